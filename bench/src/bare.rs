@@ -45,8 +45,12 @@ impl Network {
 }
 
 pub fn run(size: ClusterSize, operations: u64, seed: u64) -> Run {
-    let mut network =
-        Network { heap: BinaryHeap::new(), random: ChaCha8Rng::seed_from_u64(seed), now_ns: 0, seq: 0 };
+    let mut network = Network {
+        heap: BinaryHeap::new(),
+        random: ChaCha8Rng::seed_from_u64(seed),
+        now_ns: 0,
+        seq: 0,
+    };
     let mut nodes: Vec<Node> = (0..size.nodes).map(|index| Node::new(size, index)).collect();
     let mut clients = Clients::new(size, operations);
     let clients_index = size.clients_index();
@@ -54,7 +58,14 @@ pub fn run(size: ClusterSize, operations: u64, seed: u64) -> Run {
         network.send(clients_index, to, message);
     }
     let mut events = 0;
-    while let Some(Reverse(Arrival { at_ns, from, to, message, .. })) = network.heap.pop() {
+    while let Some(Reverse(Arrival {
+        at_ns,
+        from,
+        to,
+        message,
+        ..
+    })) = network.heap.pop()
+    {
         network.now_ns = at_ns;
         events += 1;
         let index = to as usize;
@@ -63,11 +74,19 @@ pub fn run(size: ClusterSize, operations: u64, seed: u64) -> Run {
                 network.send(clients_index, to, message);
             }
         } else {
-            for (to, message) in nodes[index].on_message(from as usize, message).into_iter().flatten() {
+            for (to, message) in nodes[index]
+                .on_message(from as usize, message)
+                .into_iter()
+                .flatten()
+            {
                 network.send(index, to, message);
             }
         }
     }
     assert!(clients.are_done());
-    Run { messages: operations * MESSAGES_PER_OPERATION, events: Some(events), simulated_ns: network.now_ns }
+    Run {
+        messages: operations * MESSAGES_PER_OPERATION,
+        events: Some(events),
+        simulated_ns: network.now_ns,
+    }
 }

@@ -62,14 +62,28 @@ impl World {
     fn new(scenario: ScenarioFile, seed: u64) -> Self {
         let report = scenario.run(seed);
         assert_eq!(report.verdict, "green", "{:?}", report.explanations());
-        Self { scenario, seed, messages: report.messages_sent, digest: report.trace_digest }
+        Self {
+            scenario,
+            seed,
+            messages: report.messages_sent,
+            digest: report.trace_digest,
+        }
     }
 
     /// Runs the world, and asserts that the run is deterministic.
     pub fn run(&self) -> Run {
-        let Report { trace_digest, events, simulated_ns, .. } = self.scenario.run(self.seed);
+        let Report {
+            trace_digest,
+            events,
+            simulated_ns,
+            ..
+        } = self.scenario.run(self.seed);
         assert_eq!(trace_digest, self.digest);
-        Run { messages: self.messages, events: Some(events), simulated_ns }
+        Run {
+            messages: self.messages,
+            events: Some(events),
+            simulated_ns,
+        }
     }
 }
 

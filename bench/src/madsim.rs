@@ -24,12 +24,17 @@ async fn bind(index: usize) -> Endpoint {
 impl Socket for Endpoint {
     async fn send(&self, to: usize, message: Message) {
         let to = SocketAddr::new(ip(to), PORT);
-        self.send_to_raw(to, TAG, Box::new(message)).await.expect("the network is up");
+        self.send_to_raw(to, TAG, Box::new(message))
+            .await
+            .expect("the network is up");
     }
 
     async fn receive(&self) -> (usize, Message) {
         let (payload, from) = self.recv_from_raw(TAG).await.expect("the network is up");
-        (host_index(from), *payload.downcast().expect("only messages are sent"))
+        (
+            host_index(from),
+            *payload.downcast().expect("only messages are sent"),
+        )
     }
 }
 
@@ -47,8 +52,15 @@ pub fn run(size: ClusterSize, operations: u64, seed: u64) -> Run {
         }
         let index = size.clients_index();
         let clients = async move { run_clients(&bind(index).await, size, operations).await };
-        host(index).spawn(clients).await.expect("the task is not cancelled");
+        host(index)
+            .spawn(clients)
+            .await
+            .expect("the task is not cancelled");
         began.elapsed().as_nanos() as u64
     });
-    Run { messages: operations * MESSAGES_PER_OPERATION, events: None, simulated_ns }
+    Run {
+        messages: operations * MESSAGES_PER_OPERATION,
+        events: None,
+        simulated_ns,
+    }
 }

@@ -27,10 +27,19 @@ use self::results::{FreshWorldSpeed, Results, Speed};
 use self::workload::ClusterSize;
 
 const FRESH_OPERATIONS: u64 = 1_000;
-const SMALL: ClusterSize = ClusterSize { nodes: 5, clients: 10 };
+const SMALL: ClusterSize = ClusterSize {
+    nodes: 5,
+    clients: 10,
+};
 /// A small cluster with many clients. turmoil advances in ticks, so busier ticks make each message cheaper.
-const SMALL_CROWDED: ClusterSize = ClusterSize { nodes: 5, clients: 100 };
-const LARGE: ClusterSize = ClusterSize { nodes: 100, clients: 200 };
+const SMALL_CROWDED: ClusterSize = ClusterSize {
+    nodes: 5,
+    clients: 100,
+};
+const LARGE: ClusterSize = ClusterSize {
+    nodes: 100,
+    clients: 200,
+};
 
 /// Compare the speed of the simulator with that of the bare event loop, madsim and turmoil.
 #[derive(Debug, Parser)]
@@ -63,7 +72,13 @@ impl Benchmark {
         worlds: u32,
         run: impl Fn(u64) -> Run + Send + Sync + 'static,
     ) -> Self {
-        Self { world, size, worlds, run: Box::new(run), samples: Vec::new() }
+        Self {
+            world,
+            size,
+            worlds,
+            run: Box::new(run),
+            samples: Vec::new(),
+        }
     }
 
     fn measure(&mut self, round: u64) {
@@ -76,7 +91,12 @@ impl Benchmark {
     }
 
     fn rate(&self, quantity: impl Fn(Run) -> f64) -> f64 {
-        median(self.samples.iter().map(|(run, took)| quantity(*run) / took.cpu.as_secs_f64()).collect())
+        median(
+            self.samples
+                .iter()
+                .map(|(run, took)| quantity(*run) / took.cpu.as_secs_f64())
+                .collect(),
+        )
     }
 
     fn messages_rate(&self) -> f64 {
@@ -91,9 +111,24 @@ impl Benchmark {
 
 /// Sized so that each run takes at most about two seconds.
 const LONG_RUNS: [LongRun; 3] = [
-    LongRun { size: SMALL, madsim: 50_000, turmoil: 50_000, cartwheel_seconds: 40 },
-    LongRun { size: SMALL_CROWDED, madsim: 50_000, turmoil: 100_000, cartwheel_seconds: 5 },
-    LongRun { size: LARGE, madsim: 50_000, turmoil: 4_000, cartwheel_seconds: 3 },
+    LongRun {
+        size: SMALL,
+        madsim: 50_000,
+        turmoil: 50_000,
+        cartwheel_seconds: 40,
+    },
+    LongRun {
+        size: SMALL_CROWDED,
+        madsim: 50_000,
+        turmoil: 100_000,
+        cartwheel_seconds: 5,
+    },
+    LongRun {
+        size: LARGE,
+        madsim: 50_000,
+        turmoil: 4_000,
+        cartwheel_seconds: 3,
+    },
 ];
 const BARE_OPERATIONS: u64 = 1_000_000;
 
@@ -107,15 +142,27 @@ struct LongRun {
 fn long_runs(share: f64) -> Vec<Benchmark> {
     let part = |of: u64| ((of as f64 * share) as u64).max(1);
     let mut benchmarks = Vec::new();
-    for LongRun { size, madsim, turmoil, cartwheel_seconds } in LONG_RUNS {
+    for LongRun {
+        size,
+        madsim,
+        turmoil,
+        cartwheel_seconds,
+    } in LONG_RUNS
+    {
         let bare = part(BARE_OPERATIONS);
         let madsim = part(madsim);
         let turmoil = part(turmoil);
         let world = cartwheel::World::steady(size, part(cartwheel_seconds), 1);
-        benchmarks.push(Benchmark::new("bare loop", size, 1, move |seed| bare::run(size, bare, seed)));
+        benchmarks.push(Benchmark::new("bare loop", size, 1, move |seed| {
+            bare::run(size, bare, seed)
+        }));
         benchmarks.push(Benchmark::new("cartwheel", size, 1, move |_| world.run()));
-        benchmarks.push(Benchmark::new("madsim", size, 1, move |seed| madsim::run(size, madsim, seed)));
-        benchmarks.push(Benchmark::new("turmoil", size, 1, move |seed| turmoil::run(size, turmoil, seed)));
+        benchmarks.push(Benchmark::new("madsim", size, 1, move |seed| {
+            madsim::run(size, madsim, seed)
+        }));
+        benchmarks.push(Benchmark::new("turmoil", size, 1, move |seed| {
+            turmoil::run(size, turmoil, seed)
+        }));
     }
     benchmarks
 }
@@ -124,10 +171,16 @@ fn fresh_worlds(share: f64) -> Vec<Benchmark> {
     let part = |of: u32| ((f64::from(of) * share) as u32).max(1);
     let ours = cartwheel::World::of_requests(SMALL, FRESH_OPERATIONS, 1);
     vec![
-        Benchmark::new("bare loop", SMALL, part(200), |seed| bare::run(SMALL, FRESH_OPERATIONS, seed)),
+        Benchmark::new("bare loop", SMALL, part(200), |seed| {
+            bare::run(SMALL, FRESH_OPERATIONS, seed)
+        }),
         Benchmark::new("cartwheel", SMALL, part(10), move |_| ours.run()),
-        Benchmark::new("madsim", SMALL, part(20), |seed| madsim::run(SMALL, FRESH_OPERATIONS, seed)),
-        Benchmark::new("turmoil", SMALL, part(20), |seed| turmoil::run(SMALL, FRESH_OPERATIONS, seed)),
+        Benchmark::new("madsim", SMALL, part(20), |seed| {
+            madsim::run(SMALL, FRESH_OPERATIONS, seed)
+        }),
+        Benchmark::new("turmoil", SMALL, part(20), |seed| {
+            turmoil::run(SMALL, FRESH_OPERATIONS, seed)
+        }),
     ]
 }
 
@@ -137,7 +190,10 @@ fn speeds(benchmarks: &[Benchmark]) -> Vec<Speed> {
     let speed = |benchmark: &Benchmark| {
         let size = benchmark.size;
         let is_bare = |other: &&Benchmark| other.world == "bare loop" && other.size == size;
-        let bare = benchmarks.iter().find(is_bare).expect("the bare loop runs with each size");
+        let bare = benchmarks
+            .iter()
+            .find(is_bare)
+            .expect("the bare loop runs with each size");
         let messages = benchmark.messages_rate();
         let events = benchmark.events_rate();
         Speed {
@@ -157,7 +213,11 @@ fn speeds(benchmarks: &[Benchmark]) -> Vec<Speed> {
 
 fn main() {
     let arguments = Arguments::parse();
-    let (share, rounds) = if arguments.quick { (0.02, 1) } else { (1.0, arguments.rounds.max(1)) };
+    let (share, rounds) = if arguments.quick {
+        (0.02, 1)
+    } else {
+        (1.0, arguments.rounds.max(1))
+    };
     let mut long = long_runs(share);
     let mut fresh = fresh_worlds(share);
     for round in 0..rounds as u64 {
@@ -172,9 +232,16 @@ fn main() {
             worlds_per_cpu_second: benchmark.rate(|_| 1.0),
         })
         .collect();
-    let results = Results { rounds, speed: speeds(&long), fresh };
+    let results = Results {
+        rounds,
+        speed: speeds(&long),
+        fresh,
+    };
     if arguments.json {
-        println!("{}", serde_json::to_string_pretty(&results).expect("the results serialize to JSON"));
+        println!(
+            "{}",
+            serde_json::to_string_pretty(&results).expect("the results serialize to JSON")
+        );
     } else {
         print!("{results}");
     }

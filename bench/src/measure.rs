@@ -25,7 +25,10 @@ pub fn measure<T: Send>(work: impl FnOnce() -> T + Send) -> (T, ElapsedTime) {
     let cpu = now(ClockId::ProcessCPUTime);
     let wall = now(ClockId::Monotonic);
     let done = std::thread::scope(|scope| scope.spawn(work).join().expect("worlds do not panic"));
-    let took = ElapsedTime { cpu: now(ClockId::ProcessCPUTime) - cpu, wall: now(ClockId::Monotonic) - wall };
+    let took = ElapsedTime {
+        cpu: now(ClockId::ProcessCPUTime) - cpu,
+        wall: now(ClockId::Monotonic) - wall,
+    };
     (done, took)
 }
 

@@ -35,7 +35,9 @@ fn speed_cells(speed: &Speed) -> Vec<String> {
         speed.nodes.to_string(),
         speed.clients.to_string(),
         millions(speed.messages_per_cpu_second),
-        speed.events_per_cpu_second.map_or_else(|| "-".to_owned(), millions),
+        speed
+            .events_per_cpu_second
+            .map_or_else(|| "-".to_owned(), millions),
         format!("{:.1}", speed.simulated_seconds_per_cpu_second),
         format!("{:.1}", speed.simulated_seconds_per_wall_second),
         times(speed.bare_by_messages),
@@ -44,7 +46,10 @@ fn speed_cells(speed: &Speed) -> Vec<String> {
 }
 
 fn fresh_cells(fresh: &FreshWorldSpeed) -> Vec<String> {
-    vec![fresh.world.to_owned(), format!("{:.1}", fresh.worlds_per_cpu_second)]
+    vec![
+        fresh.world.to_owned(),
+        format!("{:.1}", fresh.worlds_per_cpu_second),
+    ]
 }
 
 fn millions(rate: f64) -> String {
@@ -58,7 +63,13 @@ fn write_columns(
 ) -> fmt::Result {
     let mut lines = vec![head.iter().copied().map(str::to_owned).collect::<Vec<_>>()];
     lines.extend(rows);
-    let width = |column: usize| lines.iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
+    let width = |column: usize| {
+        lines
+            .iter()
+            .map(|line| line[column].chars().count())
+            .max()
+            .unwrap_or(0)
+    };
     let widths: Vec<usize> = (0..head.len()).map(width).collect();
     for line in &lines {
         write!(f, "{:<width$}", line[0], width = widths[0])?;

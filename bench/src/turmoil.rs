@@ -17,7 +17,9 @@ async fn bind() -> std::io::Result<UdpSocket> {
 impl Socket for UdpSocket {
     async fn send(&self, to: usize, message: Message) {
         let to = SocketAddr::new(ip(to), PORT);
-        self.send_to(&message.to_bytes(), to).await.expect("the network is up");
+        self.send_to(&message.to_bytes(), to)
+            .await
+            .expect("the network is up");
     }
 
     async fn receive(&self) -> (usize, Message) {
@@ -47,5 +49,9 @@ pub fn run(size: ClusterSize, operations: u64, seed: u64) -> Run {
     });
     world.run().expect("no message is lost");
     let simulated_ns = world.elapsed().as_nanos() as u64;
-    Run { messages: operations * MESSAGES_PER_OPERATION, events: None, simulated_ns }
+    Run {
+        messages: operations * MESSAGES_PER_OPERATION,
+        events: None,
+        simulated_ns,
+    }
 }

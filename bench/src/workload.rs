@@ -50,7 +50,10 @@ impl Message {
             2 => MessageKind::WriteReply,
             _ => MessageKind::Response,
         };
-        Self { kind, client: u32::from_le_bytes([a, b, c, d]) }
+        Self {
+            kind,
+            client: u32::from_le_bytes([a, b, c, d]),
+        }
     }
 }
 
@@ -66,7 +69,11 @@ pub struct Node {
 
 impl Node {
     pub fn new(size: ClusterSize, index: usize) -> Self {
-        Self { size, index, has_one_reply: vec![false; size.clients] }
+        Self {
+            size,
+            index,
+            has_one_reply: vec![false; size.clients],
+        }
     }
 
     pub fn on_message(&mut self, from: usize, Message { kind, client }: Message) -> Sends {
@@ -80,7 +87,12 @@ impl Node {
                 let has_one_reply = &mut self.has_one_reply[client as usize];
                 *has_one_reply = !*has_one_reply;
                 let is_done = !*has_one_reply;
-                [is_done.then_some(send(self.size.clients_index(), MessageKind::Response)).flatten(), None]
+                [
+                    is_done
+                        .then_some(send(self.size.clients_index(), MessageKind::Response))
+                        .flatten(),
+                    None,
+                ]
             }
             MessageKind::Response => unreachable!("only clients get responses"),
         }
@@ -97,11 +109,18 @@ pub struct Clients {
 
 impl Clients {
     pub const fn new(size: ClusterSize, operations: u64) -> Self {
-        Self { size, operations_left: operations, in_progress: 0, next_node: 0 }
+        Self {
+            size,
+            operations_left: operations,
+            in_progress: 0,
+            next_node: 0,
+        }
     }
 
     pub fn begin(&mut self) -> Vec<(usize, Message)> {
-        (0..self.size.clients as u32).filter_map(|client| self.ask(client)).collect()
+        (0..self.size.clients as u32)
+            .filter_map(|client| self.ask(client))
+            .collect()
     }
 
     /// Starts the client's next operation.
@@ -119,7 +138,13 @@ impl Clients {
         self.operations_left = self.operations_left.checked_sub(1)?;
         self.in_progress += 1;
         self.next_node = (self.next_node + 1) % self.size.nodes;
-        Some((self.next_node, Message { kind: MessageKind::Request, client }))
+        Some((
+            self.next_node,
+            Message {
+                kind: MessageKind::Request,
+                client,
+            },
+        ))
     }
 }
 
@@ -131,7 +156,9 @@ pub fn ip(index: usize) -> IpAddr {
 }
 
 pub fn host_index(address: SocketAddr) -> usize {
-    let IpAddr::V4(ip) = address.ip() else { unreachable!("all addresses are IPv4") };
+    let IpAddr::V4(ip) = address.ip() else {
+        unreachable!("all addresses are IPv4")
+    };
     let [_, _, high, low] = ip.octets();
     usize::from(high) * 256 + usize::from(low) - 1
 }
@@ -170,8 +197,12 @@ mod tests {
 
     #[test]
     fn messages_round_trip_through_bytes() {
-        for kind in [MessageKind::Request, MessageKind::Write, MessageKind::WriteReply, MessageKind::Response]
-        {
+        for kind in [
+            MessageKind::Request,
+            MessageKind::Write,
+            MessageKind::WriteReply,
+            MessageKind::Response,
+        ] {
             let message = Message { kind, client: 70_000 };
             assert_eq!(Message::from_bytes(message.to_bytes()), message);
         }

@@ -18,7 +18,11 @@ fn configuration_page() -> io::Result<String> {
     const TARGET: &str = "../../docs/operate/configuration.md";
 
     // In a checkout without symbolic links, the link is a file that contains the path of its target.
-    let path = if fs::read_to_string(LINK)? == TARGET { TARGET } else { LINK };
+    let path = if fs::read_to_string(LINK)? == TARGET {
+        TARGET
+    } else {
+        LINK
+    };
     println!("cargo::rerun-if-changed={path}");
     fs::read_to_string(path)
 }

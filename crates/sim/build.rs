@@ -38,7 +38,14 @@ fn given_commit() -> Option<String> {
 /// Returns `None` if the sources are not Cartwheel's git repository, or if git cannot read it.
 fn commit_from_git() -> Option<String> {
     let short = format!("--short={COMMIT_DIGITS}");
-    let query = ["rev-parse", "--show-prefix", "--git-path", "logs/HEAD", &short, "HEAD"];
+    let query = [
+        "rev-parse",
+        "--show-prefix",
+        "--git-path",
+        "logs/HEAD",
+        &short,
+        "HEAD",
+    ];
     let output = match Command::new("git").args(query).output() {
         Ok(output) if output.status.success() => output,
         Ok(output) => return warn_in_checkout(&String::from_utf8_lossy(&output.stderr)),
@@ -47,7 +54,9 @@ fn commit_from_git() -> Option<String> {
     let text = String::from_utf8_lossy(&output.stdout);
     // With another prefix, the sources are a part of a foreign repository, whose commits say nothing about
     // them.
-    let ["crates/sim/", log, commit] = text.lines().collect::<Vec<_>>()[..] else { return None };
+    let ["crates/sim/", log, commit] = text.lines().collect::<Vec<_>>()[..] else {
+        return None;
+    };
     // Git adds a line to this log whenever HEAD changes. If the file is missing, cargo would run this script
     // at every build.
     if Path::new(log).exists() {

@@ -21,7 +21,10 @@ async fn main() -> Result<(), Error> {
     let phone = Client::connect([nodes[0].clone()]).await?;
     let laptop = Client::connect([nodes[nodes.len() - 1].clone()]).await?;
     if options.iter().any(|option| option == "--set") {
-        let sets = [phone.bucket_type("sets").bucket("carts"), laptop.bucket_type("sets").bucket("carts")];
+        let sets = [
+            phone.bucket_type("sets").bucket("carts"),
+            laptop.bucket_type("sets").bucket("carts"),
+        ];
         with_a_set(&sets[0], &sets[1]).await
     } else {
         with_siblings(&phone.bucket("carts"), &laptop.bucket("carts")).await
@@ -94,6 +97,10 @@ async fn with_a_set(phone: &Bucket, laptop: &Bucket) -> Result<(), Error> {
 }
 
 fn show_set(what: &str, cart: Option<&BTreeSet<bytes::Bytes>>) {
-    let items: Vec<_> = cart.into_iter().flatten().map(|item| String::from_utf8_lossy(item)).collect();
+    let items: Vec<_> = cart
+        .into_iter()
+        .flatten()
+        .map(|item| String::from_utf8_lossy(item))
+        .collect();
     println!("{what:18} {}", items.join(", "));
 }

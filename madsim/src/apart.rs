@@ -24,7 +24,10 @@ pub fn run(seed: u64, sabotage: Option<PlantedBug>) -> io::Result<Outcome> {
     let done = command.stderr(std::process::Stdio::inherit()).output()?;
     Ok(serde_json::from_slice(&done.stdout).unwrap_or_else(|_| {
         let mut outcome = Outcome::default();
-        outcome.told.problems.push(format!("its process exited abnormally: {}", done.status));
+        outcome
+            .told
+            .problems
+            .push(format!("its process exited abnormally: {}", done.status));
         outcome
     }))
 }

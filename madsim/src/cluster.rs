@@ -42,7 +42,11 @@ pub struct Cluster {
 /// Call this outside the simulation: inside it, two processes would choose the same name.
 pub fn data() -> TempDir {
     let memory = Path::new("/dev/shm");
-    let made = if memory.is_dir() { tempfile::tempdir_in(memory) } else { tempfile::tempdir() };
+    let made = if memory.is_dir() {
+        tempfile::tempdir_in(memory)
+    } else {
+        tempfile::tempdir()
+    };
     made.expect("a directory for the nodes' data")
 }
 
@@ -57,9 +61,16 @@ fn name(node: usize) -> String {
 /// Returns the settings of a node, with intervals that suit a run of a few seconds.
 fn settings(node: usize, nodes: usize, data: &Path, sabotage: Option<PlantedBug>) -> Settings {
     let address = |node: usize, port: u16| SocketAddr::new(ip(node), port);
-    let members = (0..nodes).map(|node| Member::new(name(node), address(node, 8099))).collect();
-    let mut file =
-        ConfigFile::new("shop".into(), name(node), address(node, 8098), address(node, 8099), members);
+    let members = (0..nodes)
+        .map(|node| Member::new(name(node), address(node, 8099)))
+        .collect();
+    let mut file = ConfigFile::new(
+        "shop".into(),
+        name(node),
+        address(node, 8098),
+        address(node, 8099),
+        members,
+    );
     file.data = data.join(name(node));
     file.partitions = PARTITIONS;
     for (setting, ms) in [
@@ -86,13 +97,28 @@ impl Cluster {
     /// Creates the machines, without starting the nodes.
     pub fn new(plan: &Plan, sabotage: Option<PlantedBug>, trace: Trace, data: &Path) -> Self {
         let hosts = (0..plan.nodes).map(|node| {
-            let machine = Handle::current().create_node().name(name(node)).ip(ip(node)).build();
+            let machine = Handle::current()
+                .create_node()
+                .name(name(node))
+                .ip(ip(node))
+                .build();
             let settings = settings(node, plan.nodes, data, sabotage);
             let name = name(node);
             let http = settings.file.http;
-            Host { name, http, settings, machine: machine.id(), is_up: false, stop: None }
+            Host {
+                name,
+                http,
+                settings,
+                machine: machine.id(),
+                is_up: false,
+                stop: None,
+            }
         });
-        Self { hosts: hosts.collect(), trace, latency: plan.latency.clone() }
+        Self {
+            hosts: hosts.collect(),
+            trace,
+            latency: plan.latency.clone(),
+        }
     }
 
     pub fn start(&mut self, node: usize) {
@@ -111,18 +137,22 @@ impl Cluster {
         let settings = host.settings.clone();
         let name = host.name.clone();
         trace.log(format_args!("{name} starts"));
-        handle.get_node(host.machine).expect("made above").spawn(async move {
-            let ended = match start(settings).await {
-                Ok(running) => {
-                    running.run_until(async { drop(stopped.await) }).await.map_err(|error| error.to_string())
+        handle
+            .get_node(host.machine)
+            .expect("made above")
+            .spawn(async move {
+                let ended = match start(settings).await {
+                    Ok(running) => running
+                        .run_until(async { drop(stopped.await) })
+                        .await
+                        .map_err(|error| error.to_string()),
+                    Err(error) => Err(error.to_string()),
+                };
+                match ended {
+                    Ok(()) => trace.log(format_args!("{name} has stopped")),
+                    Err(error) => trace.add_problem(format_args!("{name} broke down: {error}")),
                 }
-                Err(error) => Err(error.to_string()),
-            };
-            match ended {
-                Ok(()) => trace.log(format_args!("{name} has stopped")),
-                Err(error) => trace.add_problem(format_args!("{name} broke down: {error}")),
-            }
-        });
+            });
     }
 
     pub fn kill(&mut self, node: usize) {

@@ -23,16 +23,25 @@ pub fn copies(cluster: &Cluster, shop: &Shop) -> Result<Copies, String> {
     for host in &cluster.hosts {
         let held = read_carts(&host.settings, &carts).map_err(|error| format!("{}: {error}", host.name))?;
         for (cart, siblings) in held {
-            let versions: Option<_> =
-                siblings.versions().iter().map(|version| last_write(&cart, &version.value)).collect();
+            let versions: Option<_> = siblings
+                .versions()
+                .iter()
+                .map(|version| last_write(&cart, &version.value))
+                .collect();
             let versions = versions.ok_or_else(|| format!("{} holds no carts in {cart}", host.name))?;
-            copies.entry(cart).or_default().push(Copy { node: host.name.clone(), versions });
+            copies.entry(cart).or_default().push(Copy {
+                node: host.name.clone(),
+                versions,
+            });
         }
     }
     match copies.iter().find(|(_, held)| held.len() != N) {
         Some((cart, held)) => {
             let by: Vec<&str> = held.iter().map(|copy| copy.node.as_str()).collect();
-            Err(format!("{cart} is stored by {}, but must be stored by its {N} homes", by.join("+")))
+            Err(format!(
+                "{cart} is stored by {}, but must be stored by its {N} homes",
+                by.join("+")
+            ))
         }
         None => Ok(copies),
     }
@@ -42,12 +51,18 @@ pub fn copies(cluster: &Cluster, shop: &Shop) -> Result<Copies, String> {
 fn last_write(cart: &str, value: &Value) -> Option<WriteId> {
     let Value::Data(data) = value else { return None };
     let content = Content::from_data(data).ok()?;
-    items(cart, std::str::from_utf8(&content.value).ok()?)?.last().copied().map(WriteId)
+    items(cart, std::str::from_utf8(&content.value).ok()?)?
+        .last()
+        .copied()
+        .map(WriteId)
 }
 
 fn read_carts(settings: &Settings, carts: &[String]) -> Result<BTreeMap<String, Siblings>, String> {
     let file = &settings.file;
-    let identity = Identity { cluster: file.cluster.clone(), node: file.node.clone() };
+    let identity = Identity {
+        cluster: file.cluster.clone(),
+        node: file.node.clone(),
+    };
     let opened = Store::open(&file.data, &identity).map_err(|error| error.to_string())?;
     if opened.number > 1 && opened.continuous_since == opened.number {
         return Err("its last stop was not clean".to_owned());
@@ -60,16 +75,24 @@ fn read_carts(settings: &Settings, carts: &[String]) -> Result<BTreeMap<String, 
     let (store, workers) = opened.start_stepped(file.partitions, take, || {});
     for (ticket, cart) in (0..).zip(carts) {
         let key = Key::new(BUCKET.as_bytes(), cart.as_bytes());
-        store.submit(StorageRequest { ticket: Ticket(ticket), op: StorageOp::Read { key } });
+        store.submit(StorageRequest {
+            ticket: Ticket(ticket),
+            op: StorageOp::Read { key },
+        });
     }
     while workers.iter().any(|worker| worker.step() == Step::Done) {}
     store.close().map_err(|error| error.to_string())?;
     let mut held = BTreeMap::new();
     for completion in std::mem::take(&mut *done.lock().unwrap_or_else(PoisonError::into_inner)) {
-        let StorageCompletion::Read { ticket, result } = completion else { continue };
+        let StorageCompletion::Read { ticket, result } = completion else {
+            continue;
+        };
         let siblings = result.map_err(|error| format!("{error:?}"))?;
         if !siblings.is_empty() {
-            held.insert(carts[usize::try_from(ticket.0).unwrap_or_default()].clone(), siblings);
+            held.insert(
+                carts[usize::try_from(ticket.0).unwrap_or_default()].clone(),
+                siblings,
+            );
         }
     }
     Ok(held)

@@ -34,8 +34,12 @@ impl Inspector {
     async fn reports(&mut self) -> Result<Vec<NodeReport>, String> {
         let mut reports = Vec::new();
         for client in &mut self.0 {
-            let status = client.send("GET", "/cartwheel/status", &[], String::new()).await?;
-            let partitions = client.send("GET", "/cartwheel/partitions", &[], String::new()).await?;
+            let status = client
+                .send("GET", "/cartwheel/status", &[], String::new())
+                .await?;
+            let partitions = client
+                .send("GET", "/cartwheel/partitions", &[], String::new())
+                .await?;
             let not_json = |error: serde_json::Error| error.to_string();
             reports.push(NodeReport {
                 report: serde_json::from_str(&status.body()).map_err(not_json)?,
@@ -55,13 +59,21 @@ impl Inspector {
                 return Ok(());
             };
             if began.elapsed() > SETTLED_WITHIN {
-                return Err(format!("not settled after {} s: {unsettled}", SETTLED_WITHIN.as_secs()));
+                return Err(format!(
+                    "not settled after {} s: {unsettled}",
+                    SETTLED_WITHIN.as_secs()
+                ));
             }
         }
     }
 
     async fn degradation_counters(&mut self) -> Result<Vec<DegradationCounters>, String> {
-        Ok(self.reports().await?.iter().map(|node| DegradationCounters::of(&node.report.counters)).collect())
+        Ok(self
+            .reports()
+            .await?
+            .iter()
+            .map(|node| DegradationCounters::of(&node.report.counters))
+            .collect())
     }
 }
 
@@ -75,8 +87,17 @@ struct DegradationCounters {
 
 impl DegradationCounters {
     fn of(counters: &Counters) -> Self {
-        let Counters { sloppy_writes, hints_stored, suspicions, .. } = *counters;
-        Self { sloppy_writes, hints_stored, suspicions }
+        let Counters {
+            sloppy_writes,
+            hints_stored,
+            suspicions,
+            ..
+        } = *counters;
+        Self {
+            sloppy_writes,
+            hints_stored,
+            suspicions,
+        }
     }
 }
 
@@ -99,9 +120,14 @@ fn check_reports(reports: &[NodeReport]) -> Result<(), String> {
     }
     let mut held: BTreeMap<u32, Vec<(u64, u64)>> = BTreeMap::new();
     for partition in reports.iter().flat_map(|node| &node.partitions) {
-        held.entry(partition.partition).or_default().push((partition.records, partition.bytes));
+        held.entry(partition.partition)
+            .or_default()
+            .push((partition.records, partition.bytes));
     }
-    match held.iter().find(|(_, held)| held.len() != N || held.iter().any(|one| *one != held[0])) {
+    match held
+        .iter()
+        .find(|(_, held)| held.len() != N || held.iter().any(|one| *one != held[0]))
+    {
         Some((partition, held)) => Err(format!(
             "partition {partition} does not have exactly {N} equal replicas; their records and bytes are {held:?}"
         )),
@@ -155,6 +181,9 @@ pub async fn check_disks(cluster: &mut Cluster, shop: &Shop, trace: &Trace) -> R
     Ok(check_history(
         &shop.history(),
         &copies,
-        &Explanations { may_return: &may_return, ..Explanations::NONE },
+        &Explanations {
+            may_return: &may_return,
+            ..Explanations::NONE
+        },
     ))
 }

@@ -46,15 +46,19 @@ impl Reply {
     /// Returns the key's values. Empty if the response contains no object.
     pub fn values(&self) -> Vec<String> {
         let versions = versions(&self.0).unwrap_or_default().into_iter();
-        versions.map(|version| String::from_utf8_lossy(&version.value).into_owned()).collect()
+        versions
+            .map(|version| String::from_utf8_lossy(&version.value).into_owned())
+            .collect()
     }
 
     /// Returns a hash of the `ETag` of each of the [values](Self::values).
     pub fn tags(&self) -> Vec<u64> {
         let versions = versions(&self.0).unwrap_or_default();
-        let tags =
-            versions.iter().map(|version| version.headers.get("etag").and_then(|tag| tag.to_str().ok()));
-        tags.map(|tag| xxh3_64(tag.unwrap_or_default().trim_matches('"').as_bytes())).collect()
+        let tags = versions
+            .iter()
+            .map(|version| version.headers.get("etag").and_then(|tag| tag.to_str().ok()));
+        tags.map(|tag| xxh3_64(tag.unwrap_or_default().trim_matches('"').as_bytes()))
+            .collect()
     }
 }
 
@@ -73,11 +77,16 @@ impl Client {
         headers: &[(&str, &str)],
         body: String,
     ) -> Result<Reply, String> {
-        let mut request = Request::builder().method(method).uri(path).header("host", self.to.to_string());
+        let mut request = Request::builder()
+            .method(method)
+            .uri(path)
+            .header("host", self.to.to_string());
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
-        let request = request.body(Bytes::from(body)).map_err(|error| error.to_string())?;
+        let request = request
+            .body(Bytes::from(body))
+            .map_err(|error| error.to_string())?;
         let answered = timeout(RESPONSE_TIMEOUT, self.exchange(request)).await;
         let answered = answered.unwrap_or_else(|_| Err("no answer".to_owned()));
         if answered.is_err() {
@@ -92,10 +101,16 @@ impl Client {
         let connection = match self.open.take().filter(|connection| !connection.is_closed()) {
             Some(connection) => connection,
             None => {
-                let stream = TcpStream::connect(self.to).await.map_err(|error| error.kind().to_string())?;
+                let stream = TcpStream::connect(self.to)
+                    .await
+                    .map_err(|error| error.kind().to_string())?;
                 Connection::new(stream).await.map_err(broken)?
             }
         };
-        self.open.insert(connection).send(request, BODY_BYTES_MAX).await.map_err(broken)
+        self.open
+            .insert(connection)
+            .send(request, BODY_BYTES_MAX)
+            .await
+            .map_err(broken)
     }
 }

@@ -21,7 +21,11 @@ pub fn judge(plan: &Plan, shop: &Shop) -> Judgement {
         // A connection that stalled during a partition is only detected when a message on it gets no reply.
         recovery_ns: ns(Duration::from_secs(5)),
     };
-    observations.outages.push(Outage { part: Part::Network, period: 0..=ns(START), is_total: false });
+    observations.outages.push(Outage {
+        part: Part::Network,
+        period: 0..=ns(START),
+        is_total: false,
+    });
     for fault in &plan.faults {
         let from = fault.at;
         let until = fault.at + fault.lasts;
@@ -30,7 +34,11 @@ pub fn judge(plan: &Plan, shop: &Shop) -> Judgement {
         let is_alone = plan.faults.iter().filter(overlaps).count() == 1;
         let is_total = is_alone && !matches!(fault.kind, Kind::Stop(_) | Kind::Slow(_) | Kind::Lossy(_));
         for part in parts(&fault.kind, plan.nodes) {
-            observations.outages.push(Outage { part, period: ns(from)..=ns(until), is_total });
+            observations.outages.push(Outage {
+                part,
+                period: ns(from)..=ns(until),
+                is_total,
+            });
             observations.outages.push(Outage {
                 part,
                 period: ns(until)..=ns(until + START),
@@ -51,7 +59,9 @@ fn parts(kind: &Kind, nodes: usize) -> Vec<Part> {
         Kind::OneWay { from, to } => vec![link(*from, *to)],
         Kind::Partition(side) => {
             let outside = (0..nodes).filter(|node| !side.contains(node));
-            outside.flat_map(|other| side.iter().map(move |node| link(*node, other))).collect()
+            outside
+                .flat_map(|other| side.iter().map(move |node| link(*node, other)))
+                .collect()
         }
     }
 }

@@ -48,7 +48,11 @@ fn main() -> ExitCode {
     let options = Options::parse();
     if let Some(seed) = options.one {
         let log = tracing_subscriber::EnvFilter::from_default_env();
-        tracing_subscriber::fmt().with_env_filter(log).with_writer(io::stderr).without_time().init();
+        tracing_subscriber::fmt()
+            .with_env_filter(log)
+            .with_writer(io::stderr)
+            .without_time()
+            .init();
         return match serde_json::to_writer(io::stdout(), &run(seed, options.sabotage)) {
             Ok(()) => ExitCode::SUCCESS,
             Err(_) => ExitCode::FAILURE,
@@ -96,7 +100,10 @@ fn run_and_check(seed: u64, options: &Options) -> io::Result<Outcome> {
         if again.digest != outcome.digest {
             let mut lines = outcome.told.lines.iter().zip(&again.told.lines);
             let differ = lines.find(|(one, other)| one != other);
-            outcome.told.problems.push(format!("the second run differs from the first one: {differ:?}"));
+            outcome
+                .told
+                .problems
+                .push(format!("the second run differs from the first one: {differ:?}"));
         }
     }
     Ok(outcome)
@@ -130,6 +137,9 @@ fn report(options: &Options, outcomes: mpsc::Receiver<(u64, io::Result<Outcome>)
     }
     let seeds = seed - options.seeds.start;
     writeln!(err, "{judgement}build         {}", env!("CARGO_PKG_VERSION"))?;
-    writeln!(err, "{seeds} seeds, {red} red; {acked} writes acknowledged, {packets} packets")?;
+    writeln!(
+        err,
+        "{seeds} seeds, {red} red; {acked} writes acknowledged, {packets} packets"
+    )?;
     Ok(red)
 }

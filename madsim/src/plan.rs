@@ -70,10 +70,22 @@ impl Plan {
         });
         let mut faults: Vec<Fault> = faults.collect();
         faults.sort_by_key(|fault| fault.at);
-        let latency = if random.below(2) == 0 { latency(200..2_000) } else { latency(1_000..10_000) };
+        let latency = if random.below(2) == 0 {
+            latency(200..2_000)
+        } else {
+            latency(1_000..10_000)
+        };
         let clients = random.within(3..9);
         let carts = random.within(1..5);
-        Self { seed, nodes, clients, carts, load, latency, faults }
+        Self {
+            seed,
+            nodes,
+            clients,
+            carts,
+            load,
+            latency,
+            faults,
+        }
     }
 }
 
@@ -88,7 +100,10 @@ impl Kind {
             6 => Self::Pause(node),
             7 => Self::Partition(vec![node]),
             8 => Self::Partition(vec![node, other]),
-            9 => Self::OneWay { from: node, to: other },
+            9 => Self::OneWay {
+                from: node,
+                to: other,
+            },
             10 => {
                 if random.below(2) == 0 {
                     Self::Deaf(node)
@@ -111,7 +126,11 @@ impl fmt::Display for Kind {
             Self::Stop(node) => write!(f, "{} is told to stop", name(node)),
             Self::Pause(node) => write!(f, "{} pauses", name(node)),
             Self::Partition(side) => {
-                write!(f, "{} cut off", side.iter().map(name).collect::<Vec<_>>().join("+"))
+                write!(
+                    f,
+                    "{} cut off",
+                    side.iter().map(name).collect::<Vec<_>>().join("+")
+                )
             }
             Self::OneWay { from, to } => write!(f, "{} does not reach {}", name(from), name(to)),
             Self::Deaf(node) => write!(f, "{} is deaf", name(node)),

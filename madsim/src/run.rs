@@ -54,22 +54,36 @@ pub fn run(seed: u64, sabotage: Option<PlantedBug>) -> Outcome {
     });
     world.join().unwrap_or_else(|panic| {
         let problems = vec![format!("panicked: {}", message(&*panic))];
-        Outcome { told: TraceContent { problems, lines: Vec::new() }, ..Outcome::default() }
+        Outcome {
+            told: TraceContent {
+                problems,
+                lines: Vec::new(),
+            },
+            ..Outcome::default()
+        }
     })
 }
 
 fn message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(ToString::to_string);
-    text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "(no message)".to_owned())
+    text.or_else(|| panic.downcast_ref::<String>().cloned())
+        .unwrap_or_else(|| "(no message)".to_owned())
 }
 
 async fn simulate(plan: Plan, sabotage: Option<PlantedBug>, data: &Path) -> Outcome {
     let trace = Trace::default();
     let mut cluster = Cluster::new(&plan, sabotage, trace.clone(), data);
     (0..plan.nodes).for_each(|node| cluster.start(node));
-    let shop =
-        Arc::new(Shop::new(cluster.hosts.iter().map(|host| host.http).collect(), plan.carts, trace.clone()));
-    let client_machine = Handle::current().create_node().name("clients").ip([10, 0, 1, 1].into()).build();
+    let shop = Arc::new(Shop::new(
+        cluster.hosts.iter().map(|host| host.http).collect(),
+        plan.carts,
+        trace.clone(),
+    ));
+    let client_machine = Handle::current()
+        .create_node()
+        .name("clients")
+        .ip([10, 0, 1, 1].into())
+        .build();
     let visits: Vec<_> = (0..plan.clients as u32)
         .map(|number| {
             let shopper = Shopper::new(&shop, plan.seed, number);
@@ -84,7 +98,10 @@ async fn simulate(plan: Plan, sabotage: Option<PlantedBug>, data: &Path) -> Outc
     }
     trace.log("the faults are over");
     let shopper = Shopper::new(&shop, plan.seed, plan.clients as u32);
-    match client_machine.spawn(end(cluster, Arc::clone(&shop), shopper, trace.clone())).await {
+    match client_machine
+        .spawn(end(cluster, Arc::clone(&shop), shopper, trace.clone()))
+        .await
+    {
         Ok(Ok(verdict)) => report_violations(&trace, &verdict),
         Ok(Err(problem)) => trace.add_problem(problem),
         Err(error) => trace.add_problem(error),
@@ -103,7 +120,13 @@ async fn simulate(plan: Plan, sabotage: Option<PlantedBug>, data: &Path) -> Outc
     trace.log(format_args!("{packets} packets; luck {luck:016x}"));
     let told = trace.told().clone();
     let acked = shop.history().acked().count() as u64;
-    Outcome { digest: told.digest(), acked, packets, judgement, told }
+    Outcome {
+        digest: told.digest(),
+        acked,
+        packets,
+        judgement,
+        told,
+    }
 }
 
 /// Applies the plan's faults. Returns when the load period is over and all faults have ended.
@@ -118,7 +141,11 @@ async fn inject_faults(cluster: &mut Cluster, plan: &Plan) {
     for (at, is_start, kind) in agenda {
         tokio::time::sleep(at - now).await;
         now = at;
-        if is_start { cluster.inject(&kind) } else { cluster.heal(&kind) }
+        if is_start {
+            cluster.inject(&kind)
+        } else {
+            cluster.heal(&kind)
+        }
     }
     tokio::time::sleep(plan.load.saturating_sub(now)).await;
 }
@@ -142,10 +169,20 @@ async fn end(
 }
 
 fn report_violations(trace: &Trace, verdict: &Verdict) {
-    let Verdict { lost, diverged, resurrected, false_siblings, refused_but_done, .. } = verdict;
+    let Verdict {
+        lost,
+        diverged,
+        resurrected,
+        false_siblings,
+        refused_but_done,
+        ..
+    } = verdict;
     lost.iter().for_each(|lost| trace.add_problem(&lost.why));
     diverged.iter().for_each(|cart| {
-        trace.add_problem(format_args!("the replicas of {} differ: {:?}", cart.key, cart.copies));
+        trace.add_problem(format_args!(
+            "the replicas of {} differ: {:?}",
+            cart.key, cart.copies
+        ));
     });
     [resurrected, false_siblings, refused_but_done]
         .into_iter()

@@ -43,8 +43,12 @@ fn path(cart: &str) -> String {
 /// Parses a cart's value, or returns `None` if it does not belong to this cart. Each item is the ID of the
 /// write that added it, and the last one is the write that stored this value.
 pub fn items(cart: &str, value: &str) -> Option<Vec<u64>> {
-    let items: Option<Vec<u64>> =
-        value.strip_prefix(cart)?.strip_prefix(':')?.split(',').map(|item| item.parse().ok()).collect();
+    let items: Option<Vec<u64>> = value
+        .strip_prefix(cart)?
+        .strip_prefix(':')?
+        .split(',')
+        .map(|item| item.parse().ok())
+        .collect();
     items.filter(|items| !items.is_empty())
 }
 
@@ -66,13 +70,23 @@ pub struct Shopper {
 impl Shopper {
     pub fn new(shop: &Shop, seed: u64, number: u32) -> Self {
         let clients = shop.nodes.iter().map(|node| Client::new(*node)).collect();
-        Self { number, random: RandomSource::new(seed, 1 + u64::from(number)), clients }
+        Self {
+            number,
+            random: RandomSource::new(seed, 1 + u64::from(number)),
+            clients,
+        }
     }
 }
 
 impl Shop {
     pub fn new(nodes: Vec<SocketAddr>, carts: usize, trace: Trace) -> Self {
-        Self { nodes, carts, trace, next_id: 1.into(), ..Self::default() }
+        Self {
+            nodes,
+            carts,
+            trace,
+            next_id: 1.into(),
+            ..Self::default()
+        }
     }
 
     pub fn carts(&self) -> impl Iterator<Item = String> {
@@ -97,7 +111,8 @@ impl Shop {
 
     pub fn key_histories(&self) -> Vec<KeyHistory> {
         let mut keys: Vec<KeyHistory> = lock(&self.keys).values().cloned().collect();
-        keys.iter_mut().for_each(|key| key.writes.sort_by_key(|write| write.id));
+        keys.iter_mut()
+            .for_each(|key| key.writes.sort_by_key(|write| write.id));
         keys
     }
 
@@ -141,12 +156,28 @@ impl Shop {
         let &Attempt { node, ended_ns, .. } = attempts.last()?;
         let versions: Option<Vec<Vec<u64>>> = shown.values().iter().map(|value| items(cart, value)).collect();
         let Some(versions) = versions else {
-            self.trace.add_problem(format_args!("{cart} was asked for, and {:?} was shown", shown.body()));
+            self.trace.add_problem(format_args!(
+                "{cart} was asked for, and {:?} was shown",
+                shown.body()
+            ));
             return None;
         };
-        let value =
-            Reading::Versions(versions.iter().map(|items| write_of(items)).zip(shown.tags()).collect());
-        Some((shown, versions, Read { node, ended_ns, value }))
+        let value = Reading::Versions(
+            versions
+                .iter()
+                .map(|items| write_of(items))
+                .zip(shown.tags())
+                .collect(),
+        );
+        Some((
+            shown,
+            versions,
+            Read {
+                node,
+                ended_ns,
+                value,
+            },
+        ))
     }
 
     pub async fn visit(&self, mut shopper: Shopper) {
@@ -172,9 +203,21 @@ impl Shop {
         let items: Vec<String> = union.iter().chain([&id]).map(ToString::to_string).collect();
         let request = format!("{id:032x}");
         let body = format!("{cart}:{}", items.join(","));
-        let mut headers = vec![("content-type", "text/plain"), ("x-cartwheel-request-id", &request)];
-        headers.extend(shown.header("x-riak-vclock").map(|vclock| ("x-riak-vclock", vclock)));
-        let put = CartRequest { method: "PUT", cart, headers: &headers, body: &body };
+        let mut headers = vec![
+            ("content-type", "text/plain"),
+            ("x-cartwheel-request-id", &request),
+        ];
+        headers.extend(
+            shown
+                .header("x-riak-vclock")
+                .map(|vclock| ("x-riak-vclock", vclock)),
+        );
+        let put = CartRequest {
+            method: "PUT",
+            cart,
+            headers: &headers,
+            body: &body,
+        };
         let (written, attempts) = self.ask(shopper, node, &put, attempts).await;
         let seen: Vec<WriteId> = versions.iter().map(|items| write_of(items)).collect();
         let write = Write {
@@ -192,7 +235,11 @@ impl Shop {
             deletes: false,
             seen: seen.into_iter().collect(),
             what: format!("adds item {id}"),
-            outcome: if written.is_some() { Outcome::Acked } else { Outcome::Unknown },
+            outcome: if written.is_some() {
+                Outcome::Acked
+            } else {
+                Outcome::Unknown
+            },
             ended_ns: self.trace.elapsed_ns(),
             acked_by: Vec::new(),
         });
@@ -211,11 +258,21 @@ impl Shop {
         let mut made = Vec::new();
         for attempt in 0..attempts {
             let node = (first + attempt) % self.nodes.len();
-            let CartRequest { method, cart, headers, body } = *request;
+            let CartRequest {
+                method,
+                cart,
+                headers,
+                body,
+            } = *request;
             let label = format!("c{} {method} {cart} at n{}", shopper.number, node + 1);
-            self.trace.log(format_args!("{label}: {}", body.rsplit(',').next().unwrap_or_default()));
+            self.trace.log(format_args!(
+                "{label}: {}",
+                body.rsplit(',').next().unwrap_or_default()
+            ));
             let began_ns = self.trace.elapsed_ns();
-            let answered = shopper.clients[node].send(method, &path(cart), headers, body.to_owned()).await;
+            let answered = shopper.clients[node]
+                .send(method, &path(cart), headers, body.to_owned())
+                .await;
             match &answered {
                 Err(error) => self.trace.log(format_args!("{label}: {error}")),
                 Ok(reply) => {
@@ -231,18 +288,27 @@ impl Shop {
             let node = node as u32 + 1;
             let ended_ns = self.trace.elapsed_ns();
             let reply = answered.ok();
-            let failure =
-                reply.as_ref().filter(|reply| reply.status() == 503).map(|reply| self.failure(reply));
+            let failure = reply
+                .as_ref()
+                .filter(|reply| reply.status() == 503)
+                .map(|reply| self.failure(reply));
             let is_done = reply.as_ref().is_some_and(|reply| reply.status() == 204);
             let outcome = if is_done { Outcome::Acked } else { Outcome::Unknown };
-            made.push(Attempt { node, began_ns, ended_ns, outcome, failure });
+            made.push(Attempt {
+                node,
+                began_ns,
+                ended_ns,
+                outcome,
+                failure,
+            });
             let Some(reply) = reply else { continue };
             match (method, reply.status()) {
                 ("GET", 200 | 300 | 404) | ("PUT", 204) => return (Some(reply), made),
                 // The request failed, or its result is unknown.
                 (_, 503) => {}
                 (_, status) => {
-                    self.trace.add_problem(format_args!("{label} was answered {status}: {}", reply.body()));
+                    self.trace
+                        .add_problem(format_args!("{label} was answered {status}: {}", reply.body()));
                 }
             }
         }

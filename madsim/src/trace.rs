@@ -43,7 +43,10 @@ impl Trace {
 
 impl Default for Trace {
     fn default() -> Self {
-        Self { began: Instant::now(), told: Arc::default() }
+        Self {
+            began: Instant::now(),
+            told: Arc::default(),
+        }
     }
 }
 

@@ -8,7 +8,10 @@ use cartwheel_node::PlantedBug;
 
 fn suite(options: &[&str]) -> Output {
     let command = env!("CARGO_BIN_EXE_cartwheel-madsim");
-    Command::new(command).args(options).output().expect("the command runs")
+    Command::new(command)
+        .args(options)
+        .output()
+        .expect("the command runs")
 }
 
 fn stderr(output: &Output) -> String {
@@ -25,8 +28,11 @@ fn digests_are_reproducible_and_differ_between_seeds() {
     let once = run();
     let again = run();
     assert_eq!(once, again);
-    let digests: std::collections::BTreeSet<&str> =
-        once.lines().filter_map(|line| line.split_once(' ')).map(|(_, digest)| digest).collect();
+    let digests: std::collections::BTreeSet<&str> = once
+        .lines()
+        .filter_map(|line| line.split_once(' '))
+        .map(|(_, digest)| digest)
+        .collect();
     assert_eq!(digests.len(), 4, "{once}");
 }
 
@@ -45,7 +51,11 @@ fn is_found(sabotage: PlantedBug) {
     let (seeds, why) = found(sabotage);
     let output = suite(&["--seeds", seeds, "--twice", "0", "--sabotage", sabotage.name()]);
     let stderr = stderr(&output);
-    assert_eq!(output.status.code(), Some(1), "{sabotage} was not found: {stderr}");
+    assert_eq!(
+        output.status.code(),
+        Some(1),
+        "{sabotage} was not found: {stderr}"
+    );
     assert!(why.iter().any(|why| stderr.contains(why)), "{sabotage}: {stderr}");
 }
 
@@ -73,7 +83,10 @@ fn a_start_that_does_not_look_for_hints_is_found() {
 fn invalid_options_are_explained() {
     for (options, why) in [
         (["--seeds", "five"], "is not a range of seeds"),
-        (["--sabotage", "gremlins"], "is not a planted bug; allowed: lone-frame-unflushed,"),
+        (
+            ["--sabotage", "gremlins"],
+            "is not a planted bug; allowed: lone-frame-unflushed,",
+        ),
     ] {
         let output = suite(&options);
         assert_eq!(output.status.code(), Some(2));

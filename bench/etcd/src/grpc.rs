@@ -32,15 +32,24 @@ impl Channel {
     pub fn new(server: SocketAddr) -> Self {
         let (pipe, other_end) = tokio::io::duplex(usize::MAX);
         let mut builder = Builder::new();
-        builder.initial_window_size(WINDOW_BYTES).initial_connection_window_size(WINDOW_BYTES);
+        builder
+            .initial_window_size(WINDOW_BYTES)
+            .initial_connection_window_size(WINDOW_BYTES);
         let handshake = poll_once(builder.handshake(other_end)).and_then(Result::ok);
         let (sender, connection) = handshake.expect("a client's handshake only writes to the pipe");
-        Self { server, pipe, connection, sender, calls: VecDeque::new() }
+        Self {
+            server,
+            pipe,
+            connection,
+            sender,
+            calls: VecDeque::new(),
+        }
     }
 
     pub fn call(&mut self, method: &str, message: &impl Message, outgoing: &mut BytesMut) {
         let response = self.start_stream(method, message);
-        self.calls.push_back(Box::pin(async { read_reply(response?).await }));
+        self.calls
+            .push_back(Box::pin(async { read_reply(response?).await }));
         // A connection failure shows up in the reply.
         _ = self.exchange(&mut BytesMut::new(), outgoing);
     }
@@ -49,8 +58,10 @@ impl Channel {
     pub fn exchange(&mut self, incoming: &mut BytesMut, outgoing: &mut BytesMut) -> Result<(), String> {
         poll_once(self.pipe.write_all_buf(incoming));
         if let Some(end) = poll_once(&mut self.connection) {
-            return Err(end
-                .map_or_else(|error| error.to_string(), |()| "the server closed the connection".to_owned()));
+            return Err(end.map_or_else(
+                |error| error.to_string(),
+                |()| "the server closed the connection".to_owned(),
+            ));
         }
         while let Some(Ok(1..)) = poll_once(self.pipe.read_buf(outgoing)) {}
         Ok(())
@@ -91,7 +102,12 @@ async fn read_reply(response: ResponseFuture) -> Reply {
     }
     // A call that fails immediately has its status in the headers.
     let fields = stream.trailers().await?.unwrap_or(head.headers);
-    let field = |name| fields.get(name).and_then(|value| value.to_str().ok()).unwrap_or("none");
+    let field = |name| {
+        fields
+            .get(name)
+            .and_then(|value| value.to_str().ok())
+            .unwrap_or("none")
+    };
     if field("grpc-status") != "0" || body.len() < PREFIX_BYTES {
         return Err(format!("gRPC status {}: {}", field("grpc-status"), field("grpc-message")).into());
     }

@@ -34,7 +34,10 @@ struct PutRequest {
 }
 
 pub fn open_session(node: SocketAddr, bucket: &str) -> Box<dyn Session> {
-    Box::new(KvSession { channel: Channel::new(node), prefix: format!("{bucket}/") })
+    Box::new(KvSession {
+        channel: Channel::new(node),
+        prefix: format!("{bucket}/"),
+    })
 }
 
 struct KvSession {
@@ -47,12 +50,22 @@ impl Session for KvSession {
     fn send(&mut self, request: &Request, outgoing: &mut BytesMut) {
         let path = |key: &[u8]| [self.prefix.as_bytes(), key].concat();
         match request {
-            Request::Ping => self.channel.call(RANGE, &RangeRequest { key: path(b"ping") }, outgoing),
+            Request::Ping => self
+                .channel
+                .call(RANGE, &RangeRequest { key: path(b"ping") }, outgoing),
             Request::Get { key } | Request::Head { key } => {
-                self.channel.call(RANGE, &RangeRequest { key: path(key) }, outgoing);
+                self.channel
+                    .call(RANGE, &RangeRequest { key: path(key) }, outgoing);
             }
             Request::Put { key, value, .. } => {
-                self.channel.call(PUT, &PutRequest { key: path(key), value: value.clone() }, outgoing);
+                self.channel.call(
+                    PUT,
+                    &PutRequest {
+                        key: path(key),
+                        value: value.clone(),
+                    },
+                    outgoing,
+                );
             }
             Request::Scan { .. } => {}
         }
@@ -68,13 +81,19 @@ impl Session for KvSession {
         if let Some(Request::Scan { .. }) = oldest {
             return Err("this client does not support scans".to_owned());
         }
-        let Some(reply) = self.channel.next_reply() else { return Ok(None) };
+        let Some(reply) = self.channel.next_reply() else {
+            return Ok(None);
+        };
         Ok(Some(match (oldest, reply) {
             (_, Err(why)) => Response::Refused(why.to_string()),
             (Some(Request::Put { .. }), Ok(_)) => Response::DONE,
             (_, Ok(message)) => {
                 let range = RangeResponse::decode(message).map_err(|error| error.to_string())?;
-                if range.kvs.is_empty() { Response::Missing } else { Response::DONE }
+                if range.kvs.is_empty() {
+                    Response::Missing
+                } else {
+                    Response::DONE
+                }
             }
         }))
     }

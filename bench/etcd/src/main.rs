@@ -59,7 +59,9 @@ impl Arguments {
             clients: self.clients.into(),
             pipeline: self.pipeline.into(),
             threads: self.threads.min(self.clients).into(),
-            pace: self.rate.map_or(Loop::Closed, |rate| Loop::Open { rate: rate.into() }),
+            pace: self
+                .rate
+                .map_or(Loop::Closed, |rate| Loop::Open { rate: rate.into() }),
             warmup: self.warmup,
             duration: self.duration,
             operations_max: u64::MAX,
@@ -86,7 +88,10 @@ fn compare(arguments: &Arguments) -> Result<(), Box<dyn std::error::Error>> {
     let targets = [&arguments.cartwheel, &etcd];
     let (comparison, _) = cartwheel_load::compare(targets, &arguments.plan(), arguments.rounds, &show)?;
     println!("{comparison}");
-    if [comparison.a, comparison.b].iter().any(|report| report.failed + report.missing > 0) {
+    if [comparison.a, comparison.b]
+        .iter()
+        .any(|report| report.failed + report.missing > 0)
+    {
         return Err("some requests failed, or some reads found nothing".into());
     }
     Ok(())

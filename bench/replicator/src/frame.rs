@@ -50,7 +50,12 @@ pub fn take(incoming: &mut BytesMut) -> Option<Frame> {
     let id = frame.get_u64();
     let key = usize::from(frame.get_u16());
     let key = frame.split_to(key);
-    Some(Frame { kind, id, key, value: frame })
+    Some(Frame {
+        kind,
+        id,
+        key,
+        value: frame,
+    })
 }
 
 #[cfg(test)]
@@ -68,7 +73,12 @@ mod tests {
             incoming.put_u8(byte);
             seen.extend(take(&mut incoming).map(|frame| (frame.kind, frame.id, frame.key, frame.value)));
         }
-        let put = (Kind::Put, 7, Bytes::from_static(b"key"), Bytes::from_static(b"value"));
+        let put = (
+            Kind::Put,
+            7,
+            Bytes::from_static(b"key"),
+            Bytes::from_static(b"value"),
+        );
         assert_eq!(seen, [put, (Kind::Stored, 8, Bytes::new(), Bytes::new())]);
     }
 }

@@ -34,7 +34,11 @@ impl Log {
     }
 
     pub fn add(&self, key: &[u8], value: &[u8], waiter: Waiter) {
-        let mut batch = self.0.batch.lock().expect("the writer does not panic while it holds the lock");
+        let mut batch = self
+            .0
+            .batch
+            .lock()
+            .expect("the writer does not panic while it holds the lock");
         batch.bytes.put_u32(value.len() as u32);
         batch.bytes.put_u8(key.len() as u8);
         batch.bytes.extend_from_slice(key);

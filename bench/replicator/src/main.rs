@@ -55,9 +55,14 @@ async fn main() -> io::Result<()> {
     };
     let listener = TcpListener::bind(("127.0.0.1", *port)).await?;
     let (synced, durable) = mpsc::unbounded_channel();
-    let log = log.map(File::create).transpose()?.map(|file| Log::start(file, synced));
+    let log = log
+        .map(File::create)
+        .transpose()?
+        .map(|file| Log::start(file, synced));
     let node = Rc::new(Node::new(me, ports.len(), log));
-    LocalSet::new().run_until(run(node, listener, ports, durable)).await
+    LocalSet::new()
+        .run_until(run(node, listener, ports, durable))
+        .await
 }
 
 async fn run(

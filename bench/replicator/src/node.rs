@@ -58,7 +58,12 @@ impl Node {
     /// Without a log, a put counts as stored once it is in memory.
     pub fn new(me: usize, members: usize, log: Option<Log>) -> Self {
         let peers = (0..members).map(|_| SendQueue::default()).collect();
-        Self { me, peers, log, ..Self::default() }
+        Self {
+            me,
+            peers,
+            log,
+            ..Self::default()
+        }
     }
 
     pub fn others(&self) -> impl Iterator<Item = usize> + use<> {
@@ -73,7 +78,9 @@ impl Node {
 
     fn store(&self, key: &[u8], value: &[u8], waiter: Waiter) {
         // Copy the value, because a slice would keep the whole receive buffer alive.
-        self.copies.borrow_mut().insert(Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
+        self.copies
+            .borrow_mut()
+            .insert(Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
         match &self.log {
             None => self.on_stored(waiter),
             Some(log) => log.add(key, value, waiter),
@@ -90,7 +97,9 @@ impl Node {
 
     fn add_reply(&self, id: u64, value: Option<Bytes>) {
         let mut running = self.running.borrow_mut();
-        let Some(request) = running.get_mut(&id) else { return };
+        let Some(request) = running.get_mut(&id) else {
+            return;
+        };
         request.votes += 1;
         request.value = value.or(request.value.take());
         if request.votes == QUORUM
@@ -104,20 +113,29 @@ impl Node {
     fn begin(&self) -> (u64, oneshot::Receiver<Option<Bytes>>) {
         let (done, answer) = oneshot::channel();
         let id = self.next_id.replace(self.next_id.get() + 1);
-        self.running.borrow_mut().insert(id, PendingRequest { votes: 0, value: None, done });
+        self.running.borrow_mut().insert(
+            id,
+            PendingRequest {
+                votes: 0,
+                value: None,
+                done,
+            },
+        );
         (id, answer)
     }
 
     async fn put(&self, key: &[u8], value: &[u8]) -> Option<Bytes> {
         let (id, answer) = self.begin();
-        self.others().for_each(|to| self.send(to, Kind::Put, id, key, value));
+        self.others()
+            .for_each(|to| self.send(to, Kind::Put, id, key, value));
         self.store(key, value, Waiter { origin: self.me, id });
         answer.await.ok().flatten()
     }
 
     async fn get(&self, key: &[u8]) -> Option<Bytes> {
         let (id, answer) = self.begin();
-        self.others().for_each(|to| self.send(to, Kind::Get, id, key, b""));
+        self.others()
+            .for_each(|to| self.send(to, Kind::Get, id, key, b""));
         let own = self.copies.borrow().get(key).cloned();
         self.add_reply(id, own);
         answer.await.ok().flatten()
@@ -149,15 +167,27 @@ impl Node {
             }
             code::GET_REQ => {
                 let found = self.get(&RpbGetReq::decode(body)?.key).await;
-                let content = found.map(|value| RpbContent { value, ..RpbContent::default() });
+                let content = found.map(|value| RpbContent {
+                    value,
+                    ..RpbContent::default()
+                });
                 client_frame::put(
                     out,
-                    &RpbGetResp { content: content.into_iter().collect(), ..Default::default() },
+                    &RpbGetResp {
+                        content: content.into_iter().collect(),
+                        ..Default::default()
+                    },
                 );
             }
             _ => {
                 let errmsg = Bytes::from_static(b"the replicator supports only gets and puts");
-                client_frame::put(out, &RpbErrorResp { errmsg, ..Default::default() });
+                client_frame::put(
+                    out,
+                    &RpbErrorResp {
+                        errmsg,
+                        ..Default::default()
+                    },
+                );
             }
         }
         Ok(())
@@ -175,7 +205,13 @@ impl Node {
                     Kind::Put => self.store(&key, &value, Waiter { origin: from, id }),
                     Kind::Get => {
                         let copies = self.copies.borrow();
-                        self.send(from, Kind::Found, id, b"", copies.get(&key).map_or(b"", |copy| copy));
+                        self.send(
+                            from,
+                            Kind::Found,
+                            id,
+                            b"",
+                            copies.get(&key).map_or(b"", |copy| copy),
+                        );
                     }
                     Kind::Stored => self.add_reply(id, None),
                     Kind::Found => self.add_reply(id, Some(value).filter(|value| !value.is_empty())),

@@ -8,7 +8,10 @@ use cartwheel_allocator as _;
 use cartwheel_app::App;
 
 fn main() {
-    let seeds = std::env::args().nth(1).and_then(|seeds| seeds.parse().ok()).expect("the number of seeds");
+    let seeds = std::env::args()
+        .nth(1)
+        .and_then(|seeds| seeds.parse().ok())
+        .expect("the number of seeds");
     let app = App::new(|| ()).threads(1).visit("shop", async |v, ()| {
         let change = |siblings: Vec<BTreeSet<u64>>| {
             let mut cart: BTreeSet<u64> = siblings.into_iter().flatten().collect();
@@ -19,7 +22,11 @@ fn main() {
             }
             cart
         };
-        v.client().bucket("carts").update_json(format!("cart-{}", v.random(6)), change).await.map(drop)
+        v.client()
+            .bucket("carts")
+            .update_json(format!("cart-{}", v.random(6)), change)
+            .await
+            .map(drop)
     });
     app.fuzz("shopping-cart", 0..seeds);
 }

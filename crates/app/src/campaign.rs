@@ -121,8 +121,12 @@ pub fn fuzz(subject: &dyn Subject, settings: &Settings) -> Result<Summary, Box<F
 
 fn replay_or_search(subject: &dyn Subject, settings: &Settings) -> Result<Summary, Box<Failure>> {
     check_visits(subject)?;
-    let replay = std::env::var_os(REPLAY).filter(|value| !value.is_empty()).map(PathBuf::from);
-    let seed = replay.as_ref().and_then(|value| value.to_str()?.parse::<u64>().ok());
+    let replay = std::env::var_os(REPLAY)
+        .filter(|value| !value.is_empty())
+        .map(PathBuf::from);
+    let seed = replay
+        .as_ref()
+        .and_then(|value| value.to_str()?.parse::<u64>().ok());
     if let Some(file) = replay.filter(|_| seed.is_none()) {
         let Some(owner) = settings.owner.other_in(&cartwheel_scenarios::read(&file)?) else {
             return Campaign::new(subject, settings, &file)?.replay(&file);
@@ -148,13 +152,20 @@ fn replay_or_search(subject: &dyn Subject, settings: &Settings) -> Result<Summar
 /// Names the keys of a user's scenario file that only the built-in workloads use.
 fn warn_of_ignored_keys(settings: &Settings) {
     let path = &settings.scenario;
-    let Some(text) = settings.scenario_text.clone().or_else(|| std::fs::read_to_string(path).ok()) else {
+    let Some(text) = settings
+        .scenario_text
+        .clone()
+        .or_else(|| std::fs::read_to_string(path).ok())
+    else {
         return;
     };
     let ignored = Scenario::parse("scenario", &text).map(|file| file.keys_ignored_by_applications());
     if let Ok(keys @ [_, ..]) = ignored.as_deref() {
         let keys = keys.join(", ");
-        progress::print(&format!("warning: {}: without effect on an application: {keys}", path.display()));
+        progress::print(&format!(
+            "warning: {}: without effect on an application: {keys}",
+            path.display()
+        ));
     }
 }
 
@@ -166,11 +177,17 @@ fn run_saved(subject: &dyn Subject, settings: &Settings) -> Result<u64, Box<Fail
         match Campaign::new(subject, settings, &file) {
             Ok(campaign) => {
                 if let Some(failure) = campaign.run_file(&file)?.1 {
-                    return Err(Box::new(Failure { seed: Some(seed), ..*failure }));
+                    return Err(Box::new(Failure {
+                        seed: Some(seed),
+                        ..*failure
+                    }));
                 }
                 passed += 1;
             }
-            Err(why) => progress::print(&format!("skipping {}, which can be deleted: {why}", file.display())),
+            Err(why) => progress::print(&format!(
+                "skipping {}, which can be deleted: {why}",
+                file.display()
+            )),
         }
     }
     Ok(passed)
@@ -194,7 +211,11 @@ fn check_visits(subject: &dyn Subject) -> Result<(), String> {
 /// Validates `scenario` against the application, and returns the application's bucket types.
 pub fn check(subject: &dyn Subject, scenario: &Scenario) -> Result<Vec<(String, Props)>, String> {
     let visits = &subject.definition().visits;
-    if let Some(unknown) = scenario.app_visit.iter().find(|visit| !visits.contains(&visit.name)) {
+    if let Some(unknown) = scenario
+        .app_visit
+        .iter()
+        .find(|visit| !visits.contains(&visit.name))
+    {
         let name = &unknown.name;
         let known = visits.join(", ");
         return Err(format!(
@@ -204,7 +225,10 @@ pub fn check(subject: &dyn Subject, scenario: &Scenario) -> Result<Vec<(String, 
     }
     let read = |(name, values): &(String, _)| {
         let props = cartwheel_riak::props::read(values, scenario.cluster.n);
-        Ok((name.clone(), props.map_err(|error| format!("bucket type {name:?}: {error}"))?))
+        Ok((
+            name.clone(),
+            props.map_err(|error| format!("bucket type {name:?}: {error}"))?,
+        ))
     };
     subject.definition().bucket_types.iter().map(read).collect()
 }
@@ -246,7 +270,10 @@ impl<'a> Campaign<'a> {
             )
             .expect("the settings have been checked")
         };
-        self.scenario.clone().unwrap_or_else(drawn).with_flaw(self.settings.flaw)
+        self.scenario
+            .clone()
+            .unwrap_or_else(drawn)
+            .with_flaw(self.settings.flaw)
     }
 
     fn run(&self, scenario: &Scenario, seed: u64, story: Story) -> Outcome {
@@ -261,7 +288,9 @@ impl<'a> Campaign<'a> {
         story: (Story, Variation),
     ) -> Outcome {
         let scenario = &scenario.clone().into_variant();
-        self.progress.of_seed(seed, || run(subject, &self.types, scenario, seed, story, Observers::default()))
+        self.progress.of_seed(seed, || {
+            run(subject, &self.types, scenario, seed, story, Observers::default())
+        })
     }
 
     /// Runs a seed twice while recording its story, and fails if the runs differ.
@@ -274,8 +303,10 @@ impl<'a> Campaign<'a> {
             first.report.trace_digest == second.report.trace_digest && Kind::of(&first) == Kind::of(&second);
         match first.story.first_difference(&second.story) {
             None if is_same => {
-                first.story.place =
-                    first.invalid.as_ref().and_then(|(_, ticket)| self.place_of(scenario, seed, *ticket));
+                first.story.place = first
+                    .invalid
+                    .as_ref()
+                    .and_then(|(_, ticket)| self.place_of(scenario, seed, *ticket));
                 Ok(first)
             }
             None => Err(self.not_deterministic(seed, None, false)),
@@ -283,8 +314,9 @@ impl<'a> Campaign<'a> {
                 let third = self.run(scenario, seed, Story::recording());
                 let has_settled = second.story.first_difference(&third.story).is_none();
                 let place = ticket.and_then(|ticket| self.place_of(scenario, seed, ticket));
-                let place =
-                    place.map(|place| format!("\nThe application sends it at {place}.")).unwrap_or_default();
+                let place = place
+                    .map(|place| format!("\nThe application sends it at {place}."))
+                    .unwrap_or_default();
                 Err(self.not_deterministic(seed, Some(difference + &place), has_settled))
             }
         }
@@ -308,7 +340,11 @@ impl<'a> Campaign<'a> {
             "The application is not deterministic: two runs of seed {seed} differ, so no failure could \
              be replayed. {difference}\n{advice}"
         );
-        Box::new(Failure { story, seed: Some(seed), ..Failure::default() })
+        Box::new(Failure {
+            story,
+            seed: Some(seed),
+            ..Failure::default()
+        })
     }
 
     /// Runs the first seed. If the setup turns out to be long, generated scenarios allow it more time from
@@ -322,27 +358,40 @@ impl<'a> Campaign<'a> {
             return Ok(first);
         }
         // Measure with a fixed seed, so that all shards and replays get the same result.
-        let calm = self.run(&Scenario { fault: Vec::new(), ..self.scenario_of(0) }, 0, Story::default());
+        let calm = self.run(
+            &Scenario {
+                fault: Vec::new(),
+                ..self.scenario_of(0)
+            },
+            0,
+            Story::default(),
+        );
         self.setup_ns.get_or_init(|| calm.setup_ns.unwrap_or(0));
         self.run_twice(&self.scenario_of(seed), seed)
     }
 
     fn search(&self, plan: &Plan) -> Result<Summary, Box<Failure>> {
         let mut seeds = plan.own_seeds();
-        let Some(seed) = seeds.next() else { return Ok(Summary::of_empty_shard(plan)) };
+        let Some(seed) = seeds.next() else {
+            return Ok(Summary::of_empty_shard(plan));
+        };
         let first = self.run_first(seed)?;
         if Kind::of(&first).is_some() {
             return Err(self.explain(&self.scenario_of(seed), &first));
         }
         let summary = Mutex::new(Summary::of(first, plan));
-        let goal = plan.count().map(|count| format!(" of {count}")).unwrap_or_default();
+        let goal = plan
+            .count()
+            .map(|count| format!(" of {count}"))
+            .unwrap_or_default();
         let add = |outcome: Outcome| {
             let mut summary = summary.lock().expect("no thread panics with the lock");
             summary.add(outcome);
             self.progress.set(format!("{}{goal} seeds", summary.seeds));
         };
-        let queue =
-            Mutex::new(Seeds::new(seeds.take_while(|_| !plan.is_over() && !self.subject.is_stopped())));
+        let queue = Mutex::new(Seeds::new(
+            seeds.take_while(|_| !plan.is_over() && !self.subject.is_stopped()),
+        ));
         let queue = || queue.lock().expect("no thread panics with the lock");
         let work = |subject: &dyn Subject, runner| {
             for seed in std::iter::from_fn(|| queue().take(runner)) {
@@ -357,7 +406,10 @@ impl<'a> Campaign<'a> {
             }
         };
         std::thread::scope(|scope| {
-            for subject in (1..self.settings.threads).map(|_| self.subject).chain(self.subject.workers()) {
+            for subject in (1..self.settings.threads)
+                .map(|_| self.subject)
+                .chain(self.subject.workers())
+            {
                 scope.spawn(move || work(subject, Runner::Worker));
             }
             work(self.subject, Runner::Main);
@@ -392,21 +444,33 @@ impl<'a> Campaign<'a> {
         let budget = Duration::try_from_secs_f64(self.settings.shrink_seconds).unwrap_or(Duration::MAX);
         let may_continue =
             || began.elapsed() < budget && !self.subject.is_stopped() && self.subject.breakdown().is_none();
-        let (small, runs) =
-            application::shrink(first.expanded.clone(), first.report.clone(), &mut trial, &may_continue);
+        let (small, runs) = application::shrink(
+            first.expanded.clone(),
+            first.report.clone(),
+            &mut trial,
+            &may_continue,
+        );
         let outcome = match self.run_twice(&small, small.seed.unwrap_or(seed)) {
             Ok(outcome) if Kind::of(&outcome) == kind => outcome,
             Ok(_) => return self.not_deterministic(seed, None, false),
             Err(failure) => return failure,
         };
         let was = counted(first.expanded.app_visit.len(), "visit");
-        let more = if may_continue() { "" } else { ", until the time limit" };
+        let more = if may_continue() {
+            ""
+        } else {
+            ", until the time limit"
+        };
         let head = format!(
             "Seed {seed} of {} fails after {was}. It was shrunk in {runs} runs{more}.",
             scenario.name
         );
         let about = format!("Shrunk from seed {seed} of {}.", scenario.name);
-        let small = Scenario { name: self.settings.test.clone(), about, ..small };
+        let small = Scenario {
+            name: self.settings.test.clone(),
+            about,
+            ..small
+        };
         let written = self.write(&small, seed, &outcome);
         let mut failure = self.failure(&head, &outcome, written.as_deref().ok());
         written.err().iter().for_each(|why| {
@@ -422,7 +486,8 @@ impl<'a> Campaign<'a> {
         let text = self.settings.owner.comment() + &header + &small.to_file_for_application();
         let written = saved::write(&path, &text);
         written.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
-        self.read_back(&path, outcome).map_err(|why| saved_runs::warning(&path, &why))?;
+        self.read_back(&path, outcome)
+            .map_err(|why| saved_runs::warning(&path, &why))?;
         Ok(path)
     }
 
@@ -430,7 +495,14 @@ impl<'a> Campaign<'a> {
         let copy = cartwheel_scenarios::load_for_application(path)?.with_flaw(self.settings.flaw);
         let seed = copy.seed.unwrap_or(1);
         let again = self.progress.of_seed(seed, || {
-            run(self.subject, &self.types, &copy, seed, Default::default(), Observers::default())
+            run(
+                self.subject,
+                &self.types,
+                &copy,
+                seed,
+                Default::default(),
+                Observers::default(),
+            )
         });
         saved_runs::check_replay(&outcome.report, &again.report)?;
         if Kind::of(&again) != Kind::of(outcome) {
@@ -440,14 +512,19 @@ impl<'a> Campaign<'a> {
     }
 
     fn replay(&self, file: &Path) -> Result<Summary, Box<Failure>> {
-        if let Some(other) =
-            self.scenario.as_ref().and_then(|scenario| scenario.origin.as_ref()?.other_build())
+        if let Some(other) = self
+            .scenario
+            .as_ref()
+            .and_then(|scenario| scenario.origin.as_ref()?.other_build())
         {
             progress::print(&format!("{REPLAY}: {other}"));
         }
         let (outcome, failure) = self.run_file(file)?;
         failure.map_or(Ok(()), Err)?;
-        progress::print(&format!("{REPLAY}: {} does not fail; no other seed was run", file.display()));
+        progress::print(&format!(
+            "{REPLAY}: {} does not fail; no other seed was run",
+            file.display()
+        ));
         let plan = Plan::only(outcome.report.seed);
         Ok(Summary::of(outcome, &plan))
     }
@@ -455,7 +532,9 @@ impl<'a> Campaign<'a> {
     /// Runs this campaign's scenario, which was loaded from `file`, with the seed recorded in it.
     fn run_file(&self, file: &Path) -> Result<(Outcome, Option<Box<Failure>>), Box<Failure>> {
         let scenario = self.scenario_of(1);
-        let outcome = self.progress.during(|| self.run_twice(&scenario, scenario.seed.unwrap_or(1)))?;
+        let outcome = self
+            .progress
+            .during(|| self.run_twice(&scenario, scenario.seed.unwrap_or(1)))?;
         let failure = Kind::of(&outcome).map(|_| {
             let is_as_written =
                 std::fs::read_to_string(file).is_ok_and(|text| text.contains(&outcome.report.trace_digest));
@@ -464,13 +543,22 @@ impl<'a> Campaign<'a> {
             } else {
                 "with a different digest than it records"
             };
-            self.failure(&format!("{} fails {digest_note}.", file.display()), &outcome, Some(file))
+            self.failure(
+                &format!("{} fails {digest_note}.", file.display()),
+                &outcome,
+                Some(file),
+            )
         });
         Ok((outcome, failure))
     }
 
     fn failure(&self, head: &str, outcome: &Outcome, file: Option<&Path>) -> Box<Failure> {
-        let Outcome { expanded: run, report, story, .. } = outcome;
+        let Outcome {
+            expanded: run,
+            report,
+            story,
+            ..
+        } = outcome;
         let visits = run.app_visit.len();
         let size = format!(
             "{} and {} on {}",
@@ -482,11 +570,11 @@ impl<'a> Campaign<'a> {
             .map(|file| format!("\nreplay        {}", self.command(&file.display().to_string())))
             .unwrap_or_default();
         let why = self.why(outcome);
-        let path = self
-            .settings
-            .report
-            .clone()
-            .or_else(|| std::env::var_os(REPORT).filter(|path| !path.is_empty()).map(PathBuf::from));
+        let path = self.settings.report.clone().or_else(|| {
+            std::env::var_os(REPORT)
+                .filter(|path| !path.is_empty())
+                .map(PathBuf::from)
+        });
         let page = path.map_or_else(String::new, |path| match self.write_page(&path, outcome, &why) {
             Ok(()) => format!("\npage          {}", path.display()),
             Err(error) => format!("\ncannot write {}: {error}", path.display()),
@@ -501,7 +589,13 @@ impl<'a> Campaign<'a> {
         );
         let file = file.map(Path::to_owned);
         let trace_digest = Some(report.trace_digest.clone());
-        Box::new(Failure { story, seed: Some(report.seed), visits, file, trace_digest })
+        Box::new(Failure {
+            story,
+            seed: Some(report.seed),
+            visits,
+            file,
+            trace_digest,
+        })
     }
 
     fn why(&self, outcome: &Outcome) -> Cause {
@@ -514,10 +608,20 @@ impl<'a> Campaign<'a> {
                 let scenario = &scenario.clone().into_variant();
                 let mut observers = Observers::default();
                 observers.on_recording = Some(on_recording);
-                run(self.subject, &self.types, scenario, report.seed, Default::default(), observers);
+                run(
+                    self.subject,
+                    &self.types,
+                    scenario,
+                    report.seed,
+                    Default::default(),
+                    observers,
+                );
             });
         } else if let Some((who, mistake)) = &outcome.mistake {
-            cause.say(format!("{who} fails at {}", outcome.story.place.as_ref().unwrap_or(&mistake.place)));
+            cause.say(format!(
+                "{who} fails at {}",
+                outcome.story.place.as_ref().unwrap_or(&mistake.place)
+            ));
             let end = Instant::now() + WHY_TIME_MAX;
             let repeat = |scenario: &Scenario, story, variation| {
                 (Instant::now() < end && !self.subject.is_stopped())
@@ -535,8 +639,14 @@ impl<'a> Campaign<'a> {
             may_continue: &|| Instant::now() < end && !self.subject.is_stopped(),
         };
         let fails = |scenario: &Scenario, seed| Kind::of(&self.run(scenario, seed, Story::default())) == kind;
-        Suspects { scenario, events: report.events, fails: &fails, loses_write: false, effort: &effort }
-            .ask(&mut cause);
+        Suspects {
+            scenario,
+            events: report.events,
+            fails: &fails,
+            loses_write: false,
+            effort: &effort,
+        }
+        .ask(&mut cause);
         cause
     }
 
@@ -564,6 +674,9 @@ impl std::error::Error for Failure {}
 
 impl From<String> for Box<Failure> {
     fn from(story: String) -> Self {
-        Self::new(Failure { story, ..Failure::default() })
+        Self::new(Failure {
+            story,
+            ..Failure::default()
+        })
     }
 }

@@ -14,13 +14,20 @@ pub struct Clock(Vec<(u64, i64)>);
 impl Clock {
     pub fn draw(scenario: &Scenario, seed: u64, client: usize) -> Self {
         let keys = &scenario.further.clock;
-        let Some(max_ns) = keys.client_offset_max.map(|max| max.ns()) else { return Self::default() };
+        let Some(max_ns) = keys.client_offset_max.map(|max| max.ns()) else {
+            return Self::default();
+        };
         let mut draws = Draws::from(Draws::from(seed).bits().wrapping_add(client as u64));
         let mut errors = Vec::new();
         let mut at_ns = 0;
         while at_ns <= scenario.duration.ns() && errors.len() <= JUMPS_MAX {
-            errors.push((at_ns, draws.between(0, 2 * max_ns).cast_signed() - max_ns.cast_signed()));
-            let Some(every) = keys.client_jump_every else { break };
+            errors.push((
+                at_ns,
+                draws.between(0, 2 * max_ns).cast_signed() - max_ns.cast_signed(),
+            ));
+            let Some(every) = keys.client_jump_every else {
+                break;
+            };
             at_ns = at_ns.saturating_add(draws.between(1, every.ns().saturating_mul(2)));
         }
         Self(errors)
@@ -34,11 +41,18 @@ impl Clock {
 
     /// Returns the times in the given interval at which the clock jumps.
     pub fn jumps(&self, after_ns: u64, until_ns: u64) -> impl Iterator<Item = u64> {
-        self.0.iter().map(|(at_ns, _)| *at_ns).filter(move |at_ns| after_ns < *at_ns && *at_ns <= until_ns)
+        self.0
+            .iter()
+            .map(|(at_ns, _)| *at_ns)
+            .filter(move |at_ns| after_ns < *at_ns && *at_ns <= until_ns)
     }
 }
 
 /// Formats an offset, for example as `1.250 s ahead`.
 pub fn error_in_words(error_ns: i64) -> String {
-    format!("{:.3} s {}", error_ns.unsigned_abs() as f64 / 1e9, if error_ns < 0 { "behind" } else { "ahead" })
+    format!(
+        "{:.3} s {}",
+        error_ns.unsigned_abs() as f64 / 1e9,
+        if error_ns < 0 { "behind" } else { "ahead" }
+    )
 }

@@ -60,7 +60,10 @@ pub fn fuzz(options: &Options, settings: &Settings) -> Result<Result<Summary, Bo
         workers: Vec::new(),
     };
     let workers = (1..options.processes).map(|_| copy(None)).collect();
-    let command = Command { workers, ..copy(Some(session)) };
+    let command = Command {
+        workers,
+        ..copy(Some(session))
+    };
     campaign::validate(&command, settings)?;
     let result = match campaign::fuzz(&command, settings) {
         Ok(summary) if summary.seeds == 0 => {

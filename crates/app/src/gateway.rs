@@ -103,7 +103,10 @@ fn is_answer(input: &AppInput) -> bool {
         input,
         AppInput::Executed(
             _,
-            Ok(_) | Err(AttemptFailure::Error(Unfit(_) | Refused(_) | Invalid(_) | SiblingsTooLarge { .. }))
+            Ok(_)
+                | Err(AttemptFailure::Error(
+                    Unfit(_) | Refused(_) | Invalid(_) | SiblingsTooLarge { .. }
+                ))
         ) | AppInput::Listed(_, Ok(_))
             | AppInput::Changed(_, Ok(()))
     )
@@ -138,7 +141,11 @@ impl<'a> Gateway<'a> {
 
     /// Returns when the next sleep ends, unless a request is pending.
     pub fn next_wake_ns(&self) -> Option<u64> {
-        self.replies_in_flight.values().map(|(at_ns, _)| *at_ns).min().filter(|_| self.requests.is_empty())
+        self.replies_in_flight
+            .values()
+            .map(|(at_ns, _)| *at_ns)
+            .min()
+            .filter(|_| self.requests.is_empty())
     }
 
     pub fn send(
@@ -149,7 +156,9 @@ impl<'a> Gateway<'a> {
         timeout_ns: Option<u64>,
     ) {
         self.last_request_ns = cluster.now_ns();
-        let n = cluster.status(node).map_or(u8::MAX, |status| status.cluster().homes_per_key());
+        let n = cluster
+            .status(node)
+            .map_or(u8::MAX, |status| status.cluster().homes_per_key());
         let questions = Rc::new(SimulatedNode::new(n, node, ticket));
         let asked = Rc::clone(&questions);
         let steps = Box::pin(async move {
@@ -208,11 +217,15 @@ impl<'a> Gateway<'a> {
             AppInput::Woken(ticket) if ticket & TIMEOUT != 0 => {
                 let ticket = ticket & !TIMEOUT;
                 self.note_error(ticket, Met::TimedOut);
-                return self.abandon(cluster, story, ticket).then_some((ticket, Reply::TimedOut));
+                return self
+                    .abandon(cluster, story, ticket)
+                    .then_some((ticket, Reply::TimedOut));
             }
             AppInput::Woken(ticket)
-                if let Some(Err(error)) =
-                    self.requests.get_mut(&ticket).and_then(|served| served.replaced.take()) =>
+                if let Some(Err(error)) = self
+                    .requests
+                    .get_mut(&ticket)
+                    .and_then(|served| served.replaced.take()) =>
             {
                 (ticket, Answered::Executed(Err(error.into())))
             }
@@ -223,10 +236,19 @@ impl<'a> Gateway<'a> {
                     self.note_error(ticket, met);
                 }
                 match result {
-                    Ok(answer) => (ticket, Answered::Executed(Ok(self.on_answer(cluster, ticket, answer)?))),
+                    Ok(answer) => (
+                        ticket,
+                        Answered::Executed(Ok(self.on_answer(cluster, ticket, answer)?)),
+                    ),
                     Err(AttemptFailure::Error(error)) => {
                         let is_not_applied = cluster.take_not_applied(ticket);
-                        (ticket, Answered::Executed(Err(serve::Failure { error, is_not_applied })))
+                        (
+                            ticket,
+                            Answered::Executed(Err(serve::Failure {
+                                error,
+                                is_not_applied,
+                            })),
+                        )
                     }
                     Err(failure) => {
                         let served = self.requests.remove(&ticket)?;
@@ -260,7 +282,9 @@ impl<'a> Gateway<'a> {
     }
 
     fn note_error(&mut self, ticket: Ticket, met: Met) {
-        let Some(served) = self.requests.get(&ticket).filter(|_| self.definition.is_command) else { return };
+        let Some(served) = self.requests.get(&ticket).filter(|_| self.definition.is_command) else {
+            return;
+        };
         self.met.push((served.client, met));
         if served.is_writing && matches!(met, Met::TimedOut | Met::QuorumUnmet | Met::Broken) {
             self.met.push((served.client, Met::UnknownOutcome));
@@ -294,18 +318,28 @@ impl<'a> Gateway<'a> {
         let (_, key) = served.call.as_ref()?;
         self.keys_of_actors.learn(key, &answer);
         // The node may have stopped while its response was in flight.
-        let status =
-            std::iter::once(served.node).chain(0..self.n.into()).find_map(|node| cluster.status(node));
-        let siblings = if answer.siblings.versions().len() > 1 { shown_values(&answer) } else { 0 };
+        let status = std::iter::once(served.node)
+            .chain(0..self.n.into())
+            .find_map(|node| cluster.status(node));
+        let siblings = if answer.siblings.versions().len() > 1 {
+            shown_values(&answer)
+        } else {
+            0
+        };
         let traffic = self.traffic.entry(served.client).or_default();
         traffic.siblings_max = traffic.siblings_max.max(siblings as u64);
         if served.is_writing {
             self.acknowledged.insert(key, &answer, cluster.now_ns());
         } else {
-            let policy =
-                status.as_ref().map_or(Policy::OneValue, |status| status.effective_props_of_key(key).policy);
-            traffic.stale_reads +=
-                u64::from(served.expected.iter().any(|version| lacks(&answer, version, policy)));
+            let policy = status.as_ref().map_or(Policy::OneValue, |status| {
+                status.effective_props_of_key(key).policy
+            });
+            traffic.stale_reads += u64::from(
+                served
+                    .expected
+                    .iter()
+                    .any(|version| lacks(&answer, version, policy)),
+            );
             traffic.sibling_reads += u64::from(siblings > 1);
         }
         let homes = status.map_or(0, |status| status.homes_among(key, &answer.by));
@@ -320,12 +354,19 @@ impl<'a> Gateway<'a> {
         ticket: Ticket,
         step: Step,
     ) -> Option<()> {
-        let Step { request, key, op, timeout, is_get_for_write } = step;
+        let Step {
+            request,
+            key,
+            op,
+            timeout,
+            is_get_for_write,
+        } = step;
         let served = self.requests.get_mut(&ticket)?;
         let Served { client, node, .. } = *served;
         story.begin_execution(cluster, (ticket, client, node), request, &key, &op);
         if let Some(why) = self.keys_of_actors.complaint(&key, &op) {
-            self.first_invalid.get_or_insert(InvalidRequest { ticket, client, why });
+            self.first_invalid
+                .get_or_insert(InvalidRequest { ticket, client, why });
         }
         self.executions += 1;
         if let Variation::Request(replacement) = &self.variation
@@ -342,9 +383,23 @@ impl<'a> Gateway<'a> {
         if served.is_writing {
             self.acknowledged.on_sent(&key, request);
         }
-        served.expected = if served.is_writing { Vec::new() } else { self.acknowledged.of(&key) };
-        let execute = if is_get_for_write { Cluster::get_for_write } else { Cluster::execute };
-        let call = execute(cluster, ticket, (client, node), (request, key.clone(), op), timeout);
+        served.expected = if served.is_writing {
+            Vec::new()
+        } else {
+            self.acknowledged.of(&key)
+        };
+        let execute = if is_get_for_write {
+            Cluster::get_for_write
+        } else {
+            Cluster::execute
+        };
+        let call = execute(
+            cluster,
+            ticket,
+            (client, node),
+            (request, key.clone(), op),
+            timeout,
+        );
         served.call = Some((call, key));
         Some(())
     }
@@ -356,7 +411,11 @@ impl<'a> Gateway<'a> {
             let served = self.requests.get_mut(&ticket)?;
             let client = served.client;
             let node = served.node;
-            let question = match served.steps.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+            let question = match served
+                .steps
+                .as_mut()
+                .poll(&mut Context::from_waker(Waker::noop()))
+            {
                 Poll::Ready(reply) => return self.finish(cluster, story, ticket, reply),
                 Poll::Pending => served.questions.take_question(),
             };
@@ -372,7 +431,9 @@ impl<'a> Gateway<'a> {
                         .cluster()
                         .has_type(owner.bucket_type())
                         .then(|| OwnerProps::of(&status, &owner, "n1".into()));
-                    served.questions.answer(Answered::Props(props.map(Box::new), status.serves()));
+                    served
+                        .questions
+                        .answer(Answered::Props(props.map(Box::new), status.serves()));
                     continue;
                 }
                 Question::Props(_) => _ = self.round_trip_ns(cluster, ticket),
@@ -400,11 +461,18 @@ impl<'a> Gateway<'a> {
     ) -> Option<Reply> {
         let served = self.requests.get(&ticket)?;
         let type_exists = |name: &[u8]| {
-            self.definition.bucket_types.iter().any(|(declared, _)| declared.as_bytes() == name)
+            self.definition
+                .bucket_types
+                .iter()
+                .any(|(declared, _)| declared.as_bytes() == name)
                 || cluster.has_type(name)
         };
         if let Some(why) = served.questions.validity.take().complaint(type_exists) {
-            self.first_invalid.get_or_insert(InvalidRequest { ticket, client: served.client, why });
+            self.first_invalid.get_or_insert(InvalidRequest {
+                ticket,
+                client: served.client,
+                why,
+            });
             *self.traffic.entry(served.client).or_default() += Traffic::answer(served.is_writing);
         }
         if served.has_reached_node
@@ -435,7 +503,11 @@ impl<'a> Gateway<'a> {
         match cluster.link(served.client, served.node) {
             Link::Open(ns) => return Some(ns),
             Link::Refused(ns) => {
-                let reply = if served.has_reached_node { Reply::Broken } else { Reply::Refused };
+                let reply = if served.has_reached_node {
+                    Reply::Broken
+                } else {
+                    Reply::Refused
+                };
                 self.reply_after(cluster, ticket, ns, reply);
             }
             Link::Cut => {}
@@ -445,7 +517,8 @@ impl<'a> Gateway<'a> {
 
     fn reply_after(&mut self, cluster: &mut Cluster<'_, '_>, ticket: Ticket, ns: u64, reply: Reply) {
         self.requests.remove(&ticket);
-        self.replies_in_flight.insert(ticket, (cluster.now_ns() + ns, reply));
+        self.replies_in_flight
+            .insert(ticket, (cluster.now_ns() + ns, reply));
         cluster.wake(ticket, ns);
     }
 }

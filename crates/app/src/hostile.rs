@@ -18,8 +18,16 @@ const SECOND: u64 = 1_000 * MS;
 /// The fault-free time reserved for the setup, unless it is known to need more.
 const CALM_US_MIN: u64 = 5 * SECOND;
 /// Outage lengths, chosen around the default timeouts: 5 s for a node and 30 s for a client.
-const OUTAGES_US: [u64; 8] =
-    [300 * MS, 3 * SECOND, 12 * SECOND, 25 * SECOND, 35 * SECOND, 35 * SECOND, 45 * SECOND, 130 * SECOND];
+const OUTAGES_US: [u64; 8] = [
+    300 * MS,
+    3 * SECOND,
+    12 * SECOND,
+    25 * SECOND,
+    35 * SECOND,
+    35 * SECOND,
+    45 * SECOND,
+    130 * SECOND,
+];
 
 /// All times are in microseconds.
 struct Generator<'a> {
@@ -43,7 +51,10 @@ pub fn settings_in(text: &str) -> Option<Table> {
 
 /// Checks that `settings` fit the clusters that the seeds generate.
 pub fn check(settings: &Table, names: &[String]) -> Result<(), String> {
-    if let Some(key) = ["fault", "app_visit", "seed"].iter().find(|key| settings.contains_key(**key)) {
+    if let Some(key) = ["fault", "app_visit", "seed"]
+        .iter()
+        .find(|key| settings.contains_key(**key))
+    {
         return Err(format!(
             "{NAME}: each seed generates `{key}`; to choose it, write a scenario with another name"
         ));
@@ -56,7 +67,9 @@ pub fn check(settings: &Table, names: &[String]) -> Result<(), String> {
 /// its setup.
 pub fn scenario(seed: u64, names: &[String], setup_ns: u64, settings: &Table) -> Result<Scenario, String> {
     let stated = |path: &[&str]| {
-        let value = path[1..].iter().try_fold(settings.get(path[0])?, |value, key| value.get(key))?;
+        let value = path[1..]
+            .iter()
+            .try_fold(settings.get(path[0])?, |value, key| value.get(key))?;
         // The parser rejects numbers that are out of range.
         Some(value.as_integer()?.clamp(1, 1_000).unsigned_abs())
     };
@@ -67,8 +80,15 @@ pub fn scenario(seed: u64, names: &[String], setup_ns: u64, settings: &Table) ->
         .or(stated(&["workload", "cart", "clients"]))
         .unwrap_or(draws.between(2, 4));
     let burst_max = pick(&mut draws, &[2, 3, 3, 4, 4, 12]);
-    let mut generator =
-        Generator { draws, names, nodes, clients, burst_max, faults: Vec::new(), visits: Vec::new() };
+    let mut generator = Generator {
+        draws,
+        names,
+        nodes,
+        clients,
+        burst_max,
+        faults: Vec::new(),
+        visits: Vec::new(),
+    };
     let mut now = (setup_ns / 500).next_multiple_of(SECOND).max(CALM_US_MIN);
     generator.burst(now);
     for _ in 0..generator.draws.between(1, 3) {
@@ -86,7 +106,9 @@ pub fn scenario(seed: u64, names: &[String], setup_ns: u64, settings: &Table) ->
     if !settings.is_empty() {
         let mut table: Table = text.parse().expect("a generated scenario is TOML");
         merge(&mut table, settings);
-        table["workload"].as_table_mut().map(|workload| workload.remove("clients"));
+        table["workload"]
+            .as_table_mut()
+            .map(|workload| workload.remove("clients"));
         text = table.to_string();
     }
     let mut scenario =
@@ -138,10 +160,16 @@ impl Generator<'_> {
     fn outage(&mut self, at: u64, lasts: u64) {
         let all: Vec<u64> = (1..=self.nodes).collect();
         let first = self.draws.below(self.nodes);
-        let side: Vec<u64> = (0..self.nodes / 2).map(|step| (first + step) % self.nodes + 1).collect();
+        let side: Vec<u64> = (0..self.nodes / 2)
+            .map(|step| (first + step) % self.nodes + 1)
+            .collect();
         let others: Vec<u64> = all.iter().copied().filter(|node| !side.contains(node)).collect();
-        let each =
-            |nodes: &[u64], keys: &str| nodes.iter().map(|node| format!(", node = {node}{keys}")).collect();
+        let each = |nodes: &[u64], keys: &str| {
+            nodes
+                .iter()
+                .map(|node| format!(", node = {node}{keys}"))
+                .collect()
+        };
         let (kind, faults): (&str, Vec<String>) = match self.draws.below(13) {
             // Both sides stay available, which causes siblings and stale reads.
             0..=3 => ("partition", vec![format!(", side = {side:?}")]),
@@ -157,7 +185,9 @@ impl Generator<'_> {
             _ => ("kill", each(&others, "")),
         };
         for keys in faults {
-            self.faults.push(format!("{{ {kind} = {{ at = '{at}us', lasts = '{lasts}us'{keys} }} }}"));
+            self.faults.push(format!(
+                "{{ {kind} = {{ at = '{at}us', lasts = '{lasts}us'{keys} }} }}"
+            ));
         }
     }
 
@@ -218,7 +248,10 @@ mod tests {
         for seed in 0..100 {
             let drawn = scenario(seed, &names, 0, &Table::new()).unwrap();
             assert!(
-                drawn.app_visit.iter().all(|visit| names.contains(&visit.name) && visit.at < drawn.duration)
+                drawn
+                    .app_visit
+                    .iter()
+                    .all(|visit| names.contains(&visit.name) && visit.at < drawn.duration)
             );
             assert!(!drawn.fault.is_empty());
         }

@@ -117,8 +117,12 @@ struct Pipes {
 /// `on_error` must exit this process.
 pub fn serve(on_error: fn(&str) -> !) {
     let mut pipes = Pipes::new(io::stdin(), io::stdout());
-    let Greeting { definition, settings, workers, finishes } =
-        pipes.receive().unwrap_or_else(|why| on_error(&why));
+    let Greeting {
+        definition,
+        settings,
+        workers,
+        finishes,
+    } = pipes.receive().unwrap_or_else(|why| on_error(&why));
     let worker = |pipes| Process {
         definition: definition.clone(),
         pipes: Mutex::new(pipes),
@@ -127,10 +131,27 @@ pub fn serve(on_error: fn(&str) -> !) {
         on_error: None,
         has_quit: AtomicBool::new(false),
     };
-    let workers = workers.into_iter().flat_map(Pipes::inherited).map(worker).collect();
-    let process = Process { workers, on_error: Some(on_error), ..worker(pipes) };
-    let result = match fuzz(&process, &Settings { threads: 1, ..settings }) {
-        Ok(summary) => Line::Passed { text: summary.to_string(), summary: Box::new(summary) },
+    let workers = workers
+        .into_iter()
+        .flat_map(Pipes::inherited)
+        .map(worker)
+        .collect();
+    let process = Process {
+        workers,
+        on_error: Some(on_error),
+        ..worker(pipes)
+    };
+    let result = match fuzz(
+        &process,
+        &Settings {
+            threads: 1,
+            ..settings
+        },
+    ) {
+        Ok(summary) => Line::Passed {
+            text: summary.to_string(),
+            summary: Box::new(summary),
+        },
         Err(failure) => Line::Failed(failure),
     };
     process.pipes().send(&result).unwrap_or_else(|why| on_error(&why));
@@ -138,12 +159,19 @@ pub fn serve(on_error: fn(&str) -> !) {
 
 impl Pipes {
     fn new(input: impl Read + Send + 'static, output: impl Write + Send + 'static) -> Self {
-        Self { input: BufReader::new(Box::new(input)), output: Box::new(output), buffer: Vec::new() }
+        Self {
+            input: BufReader::new(Box::new(input)),
+            output: Box::new(output),
+            buffer: Vec::new(),
+        }
     }
 
     fn inherited(descriptors: [u32; 2]) -> io::Result<Self> {
         let [input, output] = descriptors.map(|descriptor| format!("/dev/fd/{descriptor}"));
-        Ok(Self::new(File::open(input)?, File::options().write(true).open(output)?))
+        Ok(Self::new(
+            File::open(input)?,
+            File::options().write(true).open(output)?,
+        ))
     }
 
     fn send(&mut self, line: &Line<'_>) -> Result<(), String> {
@@ -178,13 +206,18 @@ impl Process {
         } else {
             pipes.send(line).and_then(|()| pipes.receive::<Vec<Step>>())
         };
-        steps.map(|steps| steps.into_iter().flat_map(actions).collect()).unwrap_or_else(|message| {
-            if let Some(on_error) = self.on_error {
-                on_error(&message);
-            }
-            self.has_quit.store(true, Ordering::Relaxed);
-            vec![Action::Fail(Mistake { place: "a worker".into(), message })]
-        })
+        steps
+            .map(|steps| steps.into_iter().flat_map(actions).collect())
+            .unwrap_or_else(|message| {
+                if let Some(on_error) = self.on_error {
+                    on_error(&message);
+                }
+                self.has_quit.store(true, Ordering::Relaxed);
+                vec![Action::Fail(Mistake {
+                    place: "a worker".into(),
+                    message,
+                })]
+            })
     }
 }
 
@@ -194,7 +227,10 @@ impl Subject for Process {
     }
 
     fn start(&self, start: &Start) -> Box<dyn Program + '_> {
-        self.exchange(&Line::Start { epoch_ns: EPOCH_NS, start });
+        self.exchange(&Line::Start {
+            epoch_ns: EPOCH_NS,
+            start,
+        });
         Box::new(self)
     }
 
@@ -207,7 +243,11 @@ impl Subject for Process {
 
     fn workers(&self) -> Vec<&dyn Subject> {
         self.workers.iter().for_each(|mut worker| _ = worker.finish());
-        self.workers.iter().filter(|worker| !worker.has_quit()).map(|worker| worker as _).collect()
+        self.workers
+            .iter()
+            .filter(|worker| !worker.has_quit())
+            .map(|worker| worker as _)
+            .collect()
     }
 
     fn has_quit(&self) -> bool {
@@ -220,45 +260,90 @@ impl Program for &Process {
         let (ticket, outcome) = match event {
             Event::Begin(task) => return self.exchange(&Line::Begin { now_ns, task }),
             Event::Reply(ticket, Reply::Http(response)) => {
-                let read = response.headers().iter().filter(|(name, _)| !UNREAD.contains(&name.as_str()));
-                let headers = read.map(|(name, value)| (name.as_str(), text(value.as_bytes()))).collect();
+                let read = response
+                    .headers()
+                    .iter()
+                    .filter(|(name, _)| !UNREAD.contains(&name.as_str()));
+                let headers = read
+                    .map(|(name, value)| (name.as_str(), text(value.as_bytes())))
+                    .collect();
                 let status = response.status().as_u16();
                 let body = text(response.body());
-                return self.exchange(&Line::Response { now_ns, ticket, status, headers, body });
+                return self.exchange(&Line::Response {
+                    now_ns,
+                    ticket,
+                    status,
+                    headers,
+                    body,
+                });
             }
             Event::Reply(ticket, Reply::Done) => (ticket, "done"),
             Event::Reply(ticket, Reply::Refused) => (ticket, "refused"),
             Event::Reply(ticket, Reply::TimedOut) => (ticket, "timed_out"),
             Event::Reply(ticket, Reply::Broken | Reply::Frames(_)) => (ticket, "broken"),
         };
-        self.exchange(&Line::Other { now_ns, ticket, outcome })
+        self.exchange(&Line::Other {
+            now_ns,
+            ticket,
+            outcome,
+        })
     }
 
     fn finish(&mut self) -> Option<Mistake> {
-        let actions = if self.finishes { self.exchange(&Line::Finish) } else { Vec::new() };
-        actions
-            .into_iter()
-            .find_map(|action| if let Action::Fail(mistake) = action { Some(mistake) } else { None })
+        let actions = if self.finishes {
+            self.exchange(&Line::Finish)
+        } else {
+            Vec::new()
+        };
+        actions.into_iter().find_map(|action| {
+            if let Action::Fail(mistake) = action {
+                Some(mistake)
+            } else {
+                None
+            }
+        })
     }
 }
 
 fn actions(mut step: Step) -> impl Iterator<Item = Action> {
-    let place = if let Step::Send { place, .. } = &mut step { place.take() } else { None };
+    let place = if let Step::Send { place, .. } = &mut step {
+        place.take()
+    } else {
+        None
+    };
     place.map(Action::Place).into_iter().chain([action(step)])
 }
 
 fn action(step: Step) -> Action {
     match step {
-        Step::Send { ticket, client, node, method, path, headers, body, timeout_ns, .. } => {
+        Step::Send {
+            ticket,
+            client,
+            node,
+            method,
+            path,
+            headers,
+            body,
+            timeout_ns,
+            ..
+        } => {
             let is_too_long = path.len() >= usize::from(u16::MAX);
             let head = http::Request::builder().method(&*method).uri(path);
-            let head = headers.iter().fold(head, |head, (name, value)| head.header(name, &*bytes(value)));
+            let head = headers
+                .iter()
+                .fold(head, |head, (name, value)| head.header(name, &*bytes(value)));
             let request = match head.body(bytes(&body)) {
                 Ok(request) => Request::Http(Box::new(request)),
                 Err(_) if is_too_long => Request::Malformed(StatusCode::URI_TOO_LONG),
                 Err(_) => Request::Malformed(StatusCode::BAD_REQUEST),
             };
-            Action::Send { ticket, client, node, request, timeout_ns: Some(timeout_ns) }
+            Action::Send {
+                ticket,
+                client,
+                node,
+                request,
+                timeout_ns: Some(timeout_ns),
+            }
         }
         Step::Sleep(ticket, ns) => Action::Sleep(ticket, ns),
         Step::Note(client, text) => Action::Note { client, text },

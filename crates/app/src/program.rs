@@ -132,7 +132,10 @@ pub enum Action {
 }
 
 #[derive(Clone, Debug)]
-#[cfg_attr(not(feature = "rust"), expect(dead_code, reason = "only the Rust client connects separately"))]
+#[cfg_attr(
+    not(feature = "rust"),
+    expect(dead_code, reason = "only the Rust client connects separately")
+)]
 pub enum Request {
     Connect,
     Frame(Bytes),
@@ -177,6 +180,10 @@ pub struct Mistake {
 
 impl Task {
     pub fn label(&self) -> String {
-        if self.id == 0 { self.name.clone() } else { format!("{} #{}", self.name, self.id) }
+        if self.id == 0 {
+            self.name.clone()
+        } else {
+            format!("{} #{}", self.name, self.id)
+        }
     }
 }

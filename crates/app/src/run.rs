@@ -121,7 +121,9 @@ pub fn run(
     let start = Start {
         seed,
         nodes: known_nodes(scenario),
-        clocks: (0..clients).map(|client| Clock::draw(scenario, seed, client)).collect(),
+        clocks: (0..clients)
+            .map(|client| Clock::draw(scenario, seed, client))
+            .collect(),
         locate: story.locate,
         allows_crashes: !matches!(variation, Variation::NoCrashes),
     };
@@ -154,9 +156,25 @@ pub fn run(
         run.fail("teardown".into(), &place, message);
     }
     (0..clients).for_each(|client| run.count_traffic(client));
-    let Run { mistake, invalid, setup_ns, tallies, story, .. } = run;
+    let Run {
+        mistake,
+        invalid,
+        setup_ns,
+        tallies,
+        story,
+        ..
+    } = run;
     let may_discard_writes = definition.has_check && scenario.expect.lost_writes_max.is_none();
-    Outcome { may_discard_writes, report, expanded, mistake, invalid, setup_ns, tallies, story }
+    Outcome {
+        may_discard_writes,
+        report,
+        expanded,
+        mistake,
+        invalid,
+        setup_ns,
+        tallies,
+        story,
+    }
 }
 
 /// Returns the nodes that each client knows: the founding members in its zone, or all of them if its zone has
@@ -167,7 +185,10 @@ fn known_nodes(scenario: &Scenario) -> Vec<Vec<u32>> {
     let of_client = |client: usize| {
         let is_near = |node: &u32| sites.zone_of_node(*node as usize) == sites.zone_of_client(client);
         let has_near_nodes = founders.clone().any(|node| is_near(&node));
-        let mut nodes: Vec<u32> = founders.clone().filter(|node| is_near(node) || !has_near_nodes).collect();
+        let mut nodes: Vec<u32> = founders
+            .clone()
+            .filter(|node| is_near(node) || !has_near_nodes)
+            .collect();
         let first = client % nodes.len();
         nodes.rotate_left(first);
         nodes
@@ -192,7 +213,12 @@ impl Application for Run<'_> {
         if self.mistake.is_some() {
             return;
         }
-        let once = |name: &str| Task { client: 0, name: name.into(), id: 0, seed: 0 };
+        let once = |name: &str| Task {
+            client: 0,
+            name: name.into(),
+            id: 0,
+            seed: 0,
+        };
         match input {
             AppInput::Start | AppInput::Woken(PREPARATION) => {
                 if self.prepare(cluster) {
@@ -206,8 +232,12 @@ impl Application for Run<'_> {
             }
             AppInput::Woken(WATCH) => self.watch(cluster),
             AppInput::Visit(visit) => {
-                let pause = visit.pause.map(|pause| (visit.pause_after.unwrap_or(1), pause.ns()));
-                self.gateway.pauses.extend(pause.map(|pause| (visit.client as usize - 1, pause)));
+                let pause = visit
+                    .pause
+                    .map(|pause| (visit.pause_after.unwrap_or(1), pause.ns()));
+                self.gateway
+                    .pauses
+                    .extend(pause.map(|pause| (visit.client as usize - 1, pause)));
                 self.begin(
                     cluster,
                     Task {
@@ -223,7 +253,11 @@ impl Application for Run<'_> {
                     && self.tallies.get(SETUP).is_none_or(|tally| tally.done > 0) =>
             {
                 self.begin(cluster, once(CHECK));
-                self.held.take().into_iter().flatten().for_each(|input| self.handle(cluster, input));
+                self.held
+                    .take()
+                    .into_iter()
+                    .flatten()
+                    .for_each(|input| self.handle(cluster, input));
             }
             input if let Some(held) = &mut self.held => held.push(input),
             input => {
@@ -243,12 +277,22 @@ impl Application for Run<'_> {
 impl Run<'_> {
     /// Takes the next step in preparing for the first visits. Returns `true` if the setup should start now.
     fn prepare(&mut self, cluster: &mut Cluster<'_, '_>) -> bool {
-        let Some((since_ns, needs_setup)) = self.waiting else { return false };
+        let Some((since_ns, needs_setup)) = self.waiting else {
+            return false;
+        };
         let serving =
             (0..self.founders).find(|node| cluster.status(*node).is_some_and(|status| status.serves()));
-        let types_exist = self.types.iter().all(|(name, _)| cluster.has_type(name.as_bytes()));
-        let is_late =
-            cluster.now_ns() >= since_ns + if types_exist { PREPARATION_NS_MAX } else { VISIT_NS_MAX };
+        let types_exist = self
+            .types
+            .iter()
+            .all(|(name, _)| cluster.has_type(name.as_bytes()));
+        let is_late = cluster.now_ns()
+            >= since_ns
+                + if types_exist {
+                    PREPARATION_NS_MAX
+                } else {
+                    VISIT_NS_MAX
+                };
         let next = serving.and_then(|node| Some((node, self.next_change(&cluster.status(node)?)?)));
         let has_types = serving.is_some() && next.is_none();
         if let Some((node, op)) = next {
@@ -266,16 +310,26 @@ impl Run<'_> {
     }
 
     fn next_change(&self, status: &Status<'_>) -> Option<AdminOp> {
-        let (name, props) =
-            self.types.iter().find(|(name, _)| !status.cluster().has_type(name.as_bytes()))?;
+        let (name, props) = self
+            .types
+            .iter()
+            .find(|(name, _)| !status.cluster().has_type(name.as_bytes()))?;
         let name = name.as_bytes().to_vec();
         let props = props.clone();
         let exists = status.cluster().types.contains_key(&name);
-        Some(if exists { AdminOp::ActivateType { name } } else { AdminOp::CreateType { name, props } })
+        Some(if exists {
+            AdminOp::ActivateType { name }
+        } else {
+            AdminOp::CreateType { name, props }
+        })
     }
 
     fn begin(&mut self, cluster: &mut Cluster<'_, '_>, task: Task) {
-        let error_ns = if task.id == 0 { 0 } else { self.clocks[task.client].error_ns(cluster.now_ns()) };
+        let error_ns = if task.id == 0 {
+            0
+        } else {
+            self.clocks[task.client].error_ns(cluster.now_ns())
+        };
         self.story.begin_task(cluster.now_ns(), &task, error_ns);
         self.count_traffic(task.client);
         self.latest_tasks.insert(task.client, task.clone());
@@ -287,12 +341,16 @@ impl Run<'_> {
     }
 
     fn watch(&mut self, cluster: &mut Cluster<'_, '_>) {
-        let late = self.tasks.values().find(|(_, began_ns)| cluster.now_ns() > began_ns + VISIT_NS_MAX);
+        let late = self
+            .tasks
+            .values()
+            .find(|(_, began_ns)| cluster.now_ns() > began_ns + VISIT_NS_MAX);
         if let Some((task, _)) = late {
             let message = "it has not ended after ten simulated minutes. It sleeps that long, retries a \
                 request forever, or waits for something that is not simulated, such as a thread or a \
                 socket of its own";
-            self.story.note(cluster.now_ns(), task.client, || "is still running".into());
+            self.story
+                .note(cluster.now_ns(), task.client, || "is still running".into());
             self.fail(task.label(), "its time limit", message.into());
         }
         let are_visits_over = self.waiting.is_none() && self.tasks.is_empty() && !cluster.may_begin_visits();
@@ -327,7 +385,13 @@ impl Run<'_> {
 
     fn count_met(&mut self, client: usize, met: Met) {
         if let Some(task) = self.latest_tasks.get(&client) {
-            *self.tallies.entry(task.name.clone()).or_default().met.entry(met).or_default() += 1;
+            *self
+                .tallies
+                .entry(task.name.clone())
+                .or_default()
+                .met
+                .entry(met)
+                .or_default() += 1;
         }
     }
 
@@ -336,8 +400,11 @@ impl Run<'_> {
     }
 
     fn count_traffic(&mut self, client: usize) {
-        if let Some((traffic, task)) =
-            self.gateway.traffic.remove(&client).zip(self.latest_tasks.get(&client))
+        if let Some((traffic, task)) = self
+            .gateway
+            .traffic
+            .remove(&client)
+            .zip(self.latest_tasks.get(&client))
         {
             self.tallies.entry(task.name.clone()).or_default().traffic += traffic;
         }
@@ -346,8 +413,14 @@ impl Run<'_> {
     /// Fails the run on an invalid request, before a visit can swallow the error. The setup and the check are
     /// test code, which may expect the error.
     fn check_requests(&mut self, cluster: &Cluster<'_, '_>) {
-        let Some(request) = self.gateway.first_invalid.take() else { return };
-        if self.tasks.get(&request.client).is_some_and(|(task, _)| [SETUP, CHECK].contains(&&*task.name)) {
+        let Some(request) = self.gateway.first_invalid.take() else {
+            return;
+        };
+        if self
+            .tasks
+            .get(&request.client)
+            .is_some_and(|(task, _)| [SETUP, CHECK].contains(&&*task.name))
+        {
             self.may_be_caught = Some(request);
         } else {
             self.fail_by(cluster, request);
@@ -359,20 +432,34 @@ impl Run<'_> {
             && !self.definition.allows_invalid_requests
             && self.mistake.is_none()
         {
-            self.story.note(cluster.now_ns(), client, || "FAILS with an invalid request".into());
+            self.story.note(cluster.now_ns(), client, || {
+                "FAILS with an invalid request".into()
+            });
             self.invalid = Some((task.name.clone(), ticket));
             self.fail(task.label(), "an invalid request", one_line(&why));
         }
     }
 
     fn fail(&mut self, who: String, place: &str, message: String) {
-        self.mistake.get_or_insert((who, Mistake { place: place.into(), message }));
+        self.mistake.get_or_insert((
+            who,
+            Mistake {
+                place: place.into(),
+                message,
+            },
+        ));
     }
 
     fn step(&mut self, cluster: &mut Cluster<'_, '_>, event: Event) {
         for action in self.program.step(cluster.now_ns(), event) {
             match action {
-                Action::Send { ticket, client, node, request, timeout_ns } => {
+                Action::Send {
+                    ticket,
+                    client,
+                    node,
+                    request,
+                    timeout_ns,
+                } => {
                     self.may_be_caught = None;
                     self.gateway.send(
                         (cluster, &mut self.story),
@@ -385,7 +472,8 @@ impl Run<'_> {
                 Action::Abandon(ticket) => _ = self.gateway.abandon(cluster, &mut self.story, ticket),
                 Action::Sleep(ticket, ns) => self.gateway.sleep(cluster, ticket, ns.min(CHECK_SLEEP_NS_MAX)),
                 Action::Note { client, text } => {
-                    self.story.note(cluster.now_ns(), client, || format!("notes: {text}"));
+                    self.story
+                        .note(cluster.now_ns(), client, || format!("notes: {text}"));
                 }
                 Action::Met { client, met } => self.count_met(client, met),
                 Action::Place(place) => self.story.place = Some(place),
@@ -399,10 +487,13 @@ impl Run<'_> {
     }
 
     fn end(&mut self, cluster: &mut Cluster<'_, '_>, client: usize, ending: Ending) {
-        let Some((task, began_ns)) = self.tasks.remove(&client) else { return };
+        let Some((task, began_ns)) = self.tasks.remove(&client) else {
+            return;
+        };
         let clock = &self.clocks[client];
         for at_ns in clock.jumps(began_ns, cluster.now_ns()).filter(|_| task.id > 0) {
-            self.story.note_clock(at_ns, client, "jumps to", clock.error_ns(at_ns));
+            self.story
+                .note_clock(at_ns, client, "jumps to", clock.error_ns(at_ns));
         }
         self.last_end_ns = cluster.now_ns();
         self.gateway.pauses.remove(&client);
@@ -418,7 +509,9 @@ impl Run<'_> {
                 tally.crashes += 1;
             }
             Ending::Error(error) => {
-                self.story.note(cluster.now_ns(), client, || format!("ends with an error: {error}"));
+                self.story.note(cluster.now_ns(), client, || {
+                    format!("ends with an error: {error}")
+                });
                 tally.errors += 1;
                 tally.first_error.get_or_insert_with(|| error.clone());
                 if task.name == CHECK {

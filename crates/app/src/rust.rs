@@ -148,7 +148,9 @@ impl<S: 'static> App<S> {
 
     /// Creates and activates a bucket type at the start of each run.
     pub fn bucket_type(mut self, name: &str, props: &Props) -> Self {
-        self.definition.bucket_types.push((name.into(), props_as_json(props)));
+        self.definition
+            .bucket_types
+            .push((name.into(), props_as_json(props)));
         self
     }
 
@@ -173,7 +175,10 @@ impl<S: 'static> App<S> {
             (0.0..=1.0).contains(&probability),
             "crashes is {probability}; expected a probability from 0 to 1"
         );
-        Self { crashes: probability, ..self }
+        Self {
+            crashes: probability,
+            ..self
+        }
     }
 
     /// Returns the errors of invalid requests to the application like any other error. By default, the first
@@ -186,7 +191,10 @@ impl<S: 'static> App<S> {
     /// Enables a planted bug on all nodes, to show that the checkers find it.
     #[doc(hidden)]
     pub fn flaw(self, flaw: Flaw) -> Self {
-        Self { flaw: Some(flaw), ..self }
+        Self {
+            flaw: Some(flaw),
+            ..self
+        }
     }
 
     /// Sets how many seeds run in parallel, which does not affect the result. Defaults to the number of
@@ -197,7 +205,10 @@ impl<S: 'static> App<S> {
 
     /// Sets the directory in which shrunk scenarios are saved. Defaults to `fuzz-failures`.
     pub fn failures(self, directory: impl Into<PathBuf>) -> Self {
-        Self { failures: directory.into(), ..self }
+        Self {
+            failures: directory.into(),
+            ..self
+        }
     }
 
     /// Sets the time limit for shrinking. Defaults to one minute.
@@ -208,7 +219,10 @@ impl<S: 'static> App<S> {
     /// Sets a time budget, after which no new seed is started. `CARTWHEEL_SECONDS` overrides it. Shrinking
     /// has [its own limit](Self::shrink_for).
     pub fn budget(self, budget: Duration) -> Self {
-        Self { budget: Some(budget), ..self }
+        Self {
+            budget: Some(budget),
+            ..self
+        }
     }
 
     /// Splits the seeds into `shards` parts and runs only part number `shard`. `CARTWHEEL_SHARD`, such as
@@ -219,14 +233,23 @@ impl<S: 'static> App<S> {
     /// Panics if `shard` is not between 1 and `shards`.
     #[track_caller]
     pub fn shard(self, shard: u64, shards: u64) -> Self {
-        assert!((1..=shards).contains(&shard), "shard {shard} of {shards}; expected 1 to {shards}");
-        Self { shard: Some((shard, shards)), ..self }
+        assert!(
+            (1..=shards).contains(&shard),
+            "shard {shard} of {shards}; expected 1 to {shards}"
+        );
+        Self {
+            shard: Some((shard, shards)),
+            ..self
+        }
     }
 
     /// Shifts the seeds to a random start, so that each campaign tries new ones. Equivalent to
     /// `CARTWHEEL_SEEDS=fresh`.
     pub fn fresh_seeds(self) -> Self {
-        Self { has_fresh_seeds: true, ..self }
+        Self {
+            has_fresh_seeds: true,
+            ..self
+        }
     }
 
     /// Runs the application with 100 seeds, or as many as its [budget](Self::budget) allows.
@@ -277,18 +300,30 @@ impl<S: 'static> App<S> {
     #[track_caller]
     fn campaign(&self, scenario: &Path, seeds: Option<Range<u64>>) -> Result<Summary, Box<Failure>> {
         // The test harness names each thread after its test.
-        let test = std::thread::current().name().filter(|name| *name != "main").map(str::to_owned);
-        let package = std::env::var("CARGO_PKG_NAME").into_iter().flat_map(|name| ["-p".into(), name]);
+        let test = std::thread::current()
+            .name()
+            .filter(|name| *name != "main")
+            .map(str::to_owned);
+        let package = std::env::var("CARGO_PKG_NAME")
+            .into_iter()
+            .flat_map(|name| ["-p".into(), name]);
         let command = match &test {
             Some(test) => {
                 let filter = [test.clone(), "--".into(), "--exact".into()];
-                ["cargo".into(), "test".into()].into_iter().chain(package).chain(filter).collect()
+                ["cargo".into(), "test".into()]
+                    .into_iter()
+                    .chain(package)
+                    .chain(filter)
+                    .collect()
             }
             None => std::env::args().collect(),
         };
         let file = std::panic::Location::caller().file();
         let owner = Owner {
-            test: test.as_ref().map(|test| format!("{file}::{test}")).unwrap_or_default(),
+            test: test
+                .as_ref()
+                .map(|test| format!("{file}::{test}"))
+                .unwrap_or_default(),
             application: self.definition.visits.join(", "),
             options: format!(
                 "{:?} {} {:?}",
@@ -323,7 +358,10 @@ impl<S: 'static> App<S> {
         // Use a new thread: the caller may be inside a tokio runtime, and each run needs its own.
         let result = std::thread::scope(|scope| {
             let thread = std::thread::Builder::new().name(simulation::RUN_THREAD.into());
-            thread.spawn_scoped(scope, || fuzz(self, &settings)).expect("a thread can be started").join()
+            thread
+                .spawn_scoped(scope, || fuzz(self, &settings))
+                .expect("a thread can be started")
+                .join()
         });
         let mut summary = result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
         summary.refused = guard.refusals();
@@ -332,7 +370,10 @@ impl<S: 'static> App<S> {
 }
 
 #[track_caller]
-#[expect(clippy::print_stderr, reason = "the test harness captures it, and shows it with `--show-output`")]
+#[expect(
+    clippy::print_stderr,
+    reason = "the test harness captures it, and shows it with `--show-output`"
+)]
 fn expect_summary(result: Result<Summary, Box<Failure>>) -> Summary {
     match result {
         Ok(summary) => {

@@ -62,16 +62,27 @@ struct Line {
 
 impl Story {
     pub fn recording() -> Self {
-        Self { is_recorded: true, ..Self::default() }
+        Self {
+            is_recorded: true,
+            ..Self::default()
+        }
     }
 
     pub fn locating(ticket: Ticket) -> Self {
-        Self { locate: Some(ticket), ..Self::default() }
+        Self {
+            locate: Some(ticket),
+            ..Self::default()
+        }
     }
 
     pub fn note_failed_task(&mut self, at_ns: u64) {
         if self.is_recorded {
-            self.lines.push(Line { at_ns, who: "a task".into(), text: "FAILS".into(), request: None });
+            self.lines.push(Line {
+                at_ns,
+                who: "a task".into(),
+                text: "FAILS".into(),
+                request: None,
+            });
         }
     }
 
@@ -95,20 +106,29 @@ impl Story {
 
     pub fn note_pause(&mut self, at_ns: u64, client: usize, pause_ns: u64) {
         let [at, seconds] = [at_ns, pause_ns].map(|ns| ns as f64 / 1e9);
-        self.pauses
-            .extend(self.labels.get(&client).map(|who| format!("{who} paused for {seconds} s at {at:.4} s")));
+        self.pauses.extend(
+            self.labels
+                .get(&client)
+                .map(|who| format!("{who} paused for {seconds} s at {at:.4} s")),
+        );
         self.note(at_ns, client, || format!("PAUSES for {seconds} s"));
     }
 
     pub fn note_crash(&mut self, at_ns: u64, client: usize) {
-        self.crashes.extend(self.labels.get(&client).map(|who| (who.clone(), at_ns)));
+        self.crashes
+            .extend(self.labels.get(&client).map(|who| (who.clone(), at_ns)));
         self.note(at_ns, client, || "CRASHES before its next request".into());
     }
 
     pub fn note(&mut self, at_ns: u64, client: usize, text: impl FnOnce() -> String) {
         if self.is_recorded {
             let who = self.labels.get(&client).cloned().unwrap_or_default();
-            self.lines.push(Line { at_ns, who, text: one_line(&text()), request: None });
+            self.lines.push(Line {
+                at_ns,
+                who,
+                text: one_line(&text()),
+                request: None,
+            });
         }
     }
 
@@ -127,10 +147,16 @@ impl Story {
         let text = match op {
             ClientOp::Get(_) => format!("reads {key}"),
             ClientOp::Merge { .. } => format!("imports {key}"),
-            ClientOp::Put { value: Value::Tombstone, .. } => format!("deletes {key}"),
+            ClientOp::Put {
+                value: Value::Tombstone,
+                ..
+            } => format!("deletes {key}"),
             ClientOp::Put { value, context, .. } => {
-                let blindly =
-                    if context.without_attempt(id) == Context::EMPTY { " without a context" } else { "" };
+                let blindly = if context.without_attempt(id) == Context::EMPTY {
+                    " without a context"
+                } else {
+                    ""
+                };
                 format!("writes {} to {key}{blindly}", value_in_words(value))
             }
             ClientOp::Update { op, .. } => format!("changes {key} by {}", operation_in_words(op, None)),
@@ -151,13 +177,27 @@ impl Story {
                 .is_some_and(|status| status.effective_props_of_key(key).policy != Policy::KeepSiblings),
             updates: Vec::new(),
         });
-        self.begin_request(at_ns, place, &(text + &options_in_words(op)), (Some(id), Some(op.clone())));
+        self.begin_request(
+            at_ns,
+            place,
+            &(text + &options_in_words(op)),
+            (Some(id), Some(op.clone())),
+        );
     }
 
     pub fn begin_listing(&mut self, at_ns: u64, place: (Ticket, usize, u32), query: &Query) {
         if self.is_recorded {
-            let verb = if let Query::Index { .. } = query { "queries" } else { "lists" };
-            self.begin_request(at_ns, place, &format!("{verb} {}", query_in_words(query)), (None, None));
+            let verb = if let Query::Index { .. } = query {
+                "queries"
+            } else {
+                "lists"
+            };
+            self.begin_request(
+                at_ns,
+                place,
+                &format!("{verb} {}", query_in_words(query)),
+                (None, None),
+            );
         }
     }
 
@@ -169,7 +209,10 @@ impl Story {
         request: (Option<RequestId>, Option<ClientOp>),
     ) {
         self.tickets.push(ticket);
-        self.open.insert(ticket, (self.lines.len(), matches!(request.1, Some(ClientOp::Get(_)))));
+        self.open.insert(
+            ticket,
+            (self.lines.len(), matches!(request.1, Some(ClientOp::Get(_)))),
+        );
         self.note(at_ns, client, || format!("{text} at n{}", node + 1));
         self.lines.last_mut().expect("the note is there").request = Some(request);
     }
@@ -183,7 +226,10 @@ impl Story {
 
     /// Finds the unacknowledged writes that have taken effect, of the keys that satisfy `is_wanted`.
     fn note_stored_writes(&mut self, cluster: &Cluster<'_, '_>, is_wanted: impl Fn(&Key) -> bool) {
-        for write in self.accesses.iter_mut().filter(|access| !access.is_read() && access.answer().is_none())
+        for write in self
+            .accesses
+            .iter_mut()
+            .filter(|access| !access.is_read() && access.answer().is_none())
         {
             write.is_stored =
                 write.is_stored || is_wanted(&write.key) && cluster.holds(&write.key, write.request);
@@ -263,11 +309,18 @@ impl Story {
         }
         let mut lines: Vec<Line> = faults.chain(own).collect();
         lines.sort_by_key(|line| line.at_ns);
-        let width = lines.iter().map(|line| line.who.chars().count()).max().unwrap_or(0);
+        let width = lines
+            .iter()
+            .map(|line| line.who.chars().count())
+            .max()
+            .unwrap_or(0);
         let mut lines: Vec<String> = lines.iter().map(|line| line.text(width)).collect();
         if lines.len() > LINES_MAX {
             let left_out = lines.len() - LINES_MAX;
-            lines.splice(LINES_MAX / 2..LINES_MAX / 2 + left_out, [format!("  ({left_out} more lines)")]);
+            lines.splice(
+                LINES_MAX / 2..LINES_MAX / 2 + left_out,
+                [format!("  ({left_out} more lines)")],
+            );
         }
         lines.join("\n")
     }
@@ -278,8 +331,11 @@ impl Story {
         let [one, other] = [self, other]
             .map(|story| Vec::from_iter(story.lines.iter().filter(|line| line.request.is_some())));
         let index = (0..one.len().max(other.len())).find(|index| one.get(*index) != other.get(*index))?;
-        let [first, second] = [one, other]
-            .map(|lines| lines.get(index).map_or("  no more requests".into(), |line| line.text(0)));
+        let [first, second] = [one, other].map(|lines| {
+            lines
+                .get(index)
+                .map_or("  no more requests".into(), |line| line.text(0))
+        });
         let hidden = if first == second {
             "\nThey differ in the request id, the metadata, the options, or the end of a long value."
         } else {
@@ -295,16 +351,25 @@ impl Story {
 
 impl Line {
     fn text(&self, width: usize) -> String {
-        format!("{:>9.4} s  {:width$}  {}", self.at_ns as f64 / 1e9, self.who, self.text)
+        format!(
+            "{:>9.4} s  {:width$}  {}",
+            self.at_ns as f64 / 1e9,
+            self.who,
+            self.text
+        )
     }
 }
 
 /// Describes the options that override the bucket's defaults.
 fn options_in_words(op: &ClientOp) -> String {
     let (names, quorums, n, is_sloppy, is_conditional) = match op {
-        ClientOp::Get(options) => {
-            (["r", "pr"], [Some(options.r), options.pr], options.n, options.sloppy, false)
-        }
+        ClientOp::Get(options) => (
+            ["r", "pr"],
+            [Some(options.r), options.pr],
+            options.n,
+            options.sloppy,
+            false,
+        ),
         ClientOp::Put { options, .. }
         | ClientOp::Update { options, .. }
         | ClientOp::Merge { options, .. } => (
@@ -327,13 +392,22 @@ fn options_in_words(op: &ClientOp) -> String {
         options.extend(write.ttl.map(|ttl| format!("ttl={ttl}")));
     }
     options.extend(is_conditional.then(|| "on a condition".into()));
-    if options.is_empty() { String::new() } else { format!(" ({})", options.join(", ")) }
+    if options.is_empty() {
+        String::new()
+    } else {
+        format!(" ({})", options.join(", "))
+    }
 }
 
 /// Returns the number of values that a client sees.
 pub fn shown_values(answer: &Answer) -> usize {
     let shown = answer.clone().shown_to_client(RequestId(0));
-    shown.siblings.versions().iter().filter(|version| version.value != Value::Tombstone).count()
+    shown
+        .siblings
+        .versions()
+        .iter()
+        .filter(|version| version.value != Value::Tombstone)
+        .count()
 }
 
 pub fn answer_in_words(answer: &Answer) -> String {
@@ -341,13 +415,20 @@ pub fn answer_in_words(answer: &Answer) -> String {
         return data_type_in_words(&value);
     }
     let shown = answer.clone().shown_to_client(RequestId(0));
-    let values: Vec<String> =
-        shown.siblings.versions().iter().map(|version| value_in_words(&version.value)).collect();
+    let values: Vec<String> = shown
+        .siblings
+        .versions()
+        .iter()
+        .map(|version| value_in_words(&version.value))
+        .collect();
     match values.len() {
         _ if !shown.siblings.is_found() => "not found".into(),
         1 => values.concat(),
         count @ ..=SIBLINGS_MAX => format!("{count} siblings, {}", values.join(" and ")),
-        count => format!("{count} siblings, such as {}", values[..SIBLINGS_MAX].join(" and ")),
+        count => format!(
+            "{count} siblings, such as {}",
+            values[..SIBLINGS_MAX].join(" and ")
+        ),
     }
 }
 
@@ -363,7 +444,11 @@ fn query_in_words(query: &Query) -> String {
 
 pub fn entries_in_words(entries: &[Entry]) -> String {
     let keys = Vec::from_iter(entries.iter().map(|entry| &entry.key[..]));
-    if keys.is_empty() { "nothing".into() } else { bytes_in_words(&keys.join(&b", "[..])) }
+    if keys.is_empty() {
+        "nothing".into()
+    } else {
+        bytes_in_words(&keys.join(&b", "[..]))
+    }
 }
 
 pub fn value_in_words(value: &Value) -> String {
@@ -377,7 +462,9 @@ pub fn value_in_words(value: &Value) -> String {
 }
 
 fn bytes_in_words(bytes: &[u8]) -> String {
-    let Ok(text) = std::str::from_utf8(bytes) else { return format!("{} bytes", bytes.len()) };
+    let Ok(text) = std::str::from_utf8(bytes) else {
+        return format!("{} bytes", bytes.len());
+    };
     match text.char_indices().nth(VALUE_LETTERS_MAX) {
         Some((end, _)) => format!("{}... ({} bytes)", &text[..end], bytes.len()),
         None if text.is_empty() => "an empty value".into(),
@@ -388,6 +475,12 @@ fn bytes_in_words(bytes: &[u8]) -> String {
 /// Escapes control characters, so that user values can neither break lines nor control the terminal.
 pub fn one_line(text: &str) -> String {
     text.chars()
-        .map(|letter| if letter.is_control() { letter.escape_debug().to_string() } else { letter.into() })
+        .map(|letter| {
+            if letter.is_control() {
+                letter.escape_debug().to_string()
+            } else {
+                letter.into()
+            }
+        })
         .collect()
 }

@@ -36,7 +36,8 @@ const FAULTS: &str = "[nemesis]\nevery = '400ms'\nlasts = '400ms'\ncrash = 2\npa
 
 fn fuzz<S: 'static>(app: App<S>, rest: &str, seeds: u64) -> Result<Summary, Box<Failure>> {
     let directory = tempfile::tempdir().unwrap();
-    app.failures(directory.path()).try_fuzz(scenario(&directory, rest), 0..seeds)
+    app.failures(directory.path())
+        .try_fuzz(scenario(&directory, rest), 0..seeds)
 }
 
 fn story<S: 'static>(app: App<S>, rest: &str) -> String {
@@ -44,7 +45,10 @@ fn story<S: 'static>(app: App<S>, rest: &str) -> String {
 }
 
 fn of_type(datatype: &str) -> Props {
-    Props { datatype: Some(datatype.into()), ..Props::default() }
+    Props {
+        datatype: Some(datatype.into()),
+        ..Props::default()
+    }
 }
 
 #[test]
@@ -57,18 +61,36 @@ fn the_store_is_not_blamed_for_any_kind_of_request() {
             let bucket = v.client().bucket("b");
             let key = format!("k{}", v.random(3));
             let content = Content::text("x").with_index_int("n_int", 1);
-            bucket.put(key.clone(), content).context(bucket.get(key).await?.context).await.map(drop)
+            bucket
+                .put(key.clone(), content)
+                .context(bucket.get(key).await?.context)
+                .await
+                .map(drop)
         })
         .visit("reuse an id", async |v, ()| {
-            let put = v.client().bucket("b").put(format!("k{}", v.random(3)), format!("{}", v.random(2)));
+            let put = v
+                .client()
+                .bucket("b")
+                .put(format!("k{}", v.random(3)), format!("{}", v.random(2)));
             put.request_id(RequestId(v.random(4).into())).await.map(drop)
         })
         .visit("put if absent", async |v, ()| {
-            v.client().bucket("b").put(format!("k{}", v.random(30)), "x").if_none_match().await.map(drop)
+            v.client()
+                .bucket("b")
+                .put(format!("k{}", v.random(30)), "x")
+                .if_none_match()
+                .await
+                .map(drop)
         })
-        .visit("read one home", async |v, ()| v.client().bucket("b").get("k0").n_val(1).await.map(drop))
-        .visit("delete", async |v, ()| v.client().bucket("b").delete(format!("k{}", v.random(3))).await)
-        .visit("list", async |v, ()| v.client().bucket("b").keys().all().await.map(drop))
+        .visit("read one home", async |v, ()| {
+            v.client().bucket("b").get("k0").n_val(1).await.map(drop)
+        })
+        .visit("delete", async |v, ()| {
+            v.client().bucket("b").delete(format!("k{}", v.random(3))).await
+        })
+        .visit("list", async |v, ()| {
+            v.client().bucket("b").keys().all().await.map(drop)
+        })
         .visit("count", async |v, ()| {
             let mut counter = v.client().bucket_type("counters").bucket("b").counter("k");
             counter.increment(v.random(9) as i64 - 4).store().await.map(drop)
@@ -77,7 +99,11 @@ fn the_store_is_not_blamed_for_any_kind_of_request() {
             let mut set = v.client().bucket_type("sets").bucket("b").set("k");
             let old = set.fetch().await?.and_then(|all| all.first().cloned());
             old.into_iter().for_each(|old| _ = set.remove(old));
-            set.add(v.id().to_string()).add(v.random(3).to_string()).store().await.map(drop)
+            set.add(v.id().to_string())
+                .add(v.random(3).to_string())
+                .store()
+                .await
+                .map(drop)
         })
         .finally(async |v, ()| {
             let bucket = v.client().bucket("b");
@@ -88,7 +114,12 @@ fn the_store_is_not_blamed_for_any_kind_of_request() {
             Ok(())
         });
     let summary = fuzz(app, FAULTS, 20).unwrap();
-    assert!(summary.to_string().contains("Kept          An acknowledged write survives: held"), "{summary}");
+    assert!(
+        summary
+            .to_string()
+            .contains("Kept          An acknowledged write survives: held"),
+        "{summary}"
+    );
 }
 
 #[test]
@@ -96,17 +127,28 @@ fn the_store_is_not_blamed_for_any_kind_of_request() {
 fn reading_the_wall_clock_is_reported_with_the_first_differing_request() {
     let app = App::new(|| ()).visit("stamp", async |v, ()| {
         v.client().bucket("b").get("k").await?;
-        v.client().bucket("b").put("k", format!("{:?}", SystemTime::now())).await.map(drop)
+        v.client()
+            .bucket("b")
+            .put("k", format!("{:?}", SystemTime::now()))
+            .await
+            .map(drop)
     });
     let story = story(app, "");
-    assert!(story.contains("not deterministic") && story.contains("stamp #1  writes SystemTime"), "{story}");
+    assert!(
+        story.contains("not deterministic") && story.contains("stamp #1  writes SystemTime"),
+        "{story}"
+    );
 }
 
 #[test]
 #[ignore = "second tier: slow"]
 fn a_single_value_bucket_is_reported_as_the_cause_of_a_loss() {
     let app = App::new(|| ()).visit("add", async |v, ()| {
-        v.client().bucket("b").update("k", |_| v.id().to_string()).await.map(drop)
+        v.client()
+            .bucket("b")
+            .update("k", |_| v.id().to_string())
+            .await
+            .map(drop)
     });
     let story = story(app, "last_write_wins = true");
     assert!(
@@ -120,19 +162,40 @@ fn a_single_value_bucket_is_reported_as_the_cause_of_a_loss() {
 fn bucket_type_settings_are_reported_too() {
     let with = |props: Props| {
         let add = async |v: &Visit, (): &()| {
-            v.client().bucket_type("t").bucket("b").update("k", |_| v.id().to_string()).await.map(drop)
+            v.client()
+                .bucket_type("t")
+                .bucket("b")
+                .update("k", |_| v.id().to_string())
+                .await
+                .map(drop)
         };
         story(App::new(|| ()).bucket_type("t", &props).visit("add", add), "")
     };
-    assert!(with(Props { allow_mult: Some(false), ..Props::default() }).contains("one_value_bucket"));
-    assert!(with(Props { n_val: Some(4), ..Props::default() }).contains("n_val = 4"));
+    assert!(
+        with(Props {
+            allow_mult: Some(false),
+            ..Props::default()
+        })
+        .contains("one_value_bucket")
+    );
+    assert!(
+        with(Props {
+            n_val: Some(4),
+            ..Props::default()
+        })
+        .contains("n_val = 4")
+    );
 }
 
 #[test]
 fn a_visit_that_expects_no_siblings_fails() {
     let app = App::new(|| ()).visit("add", async |v, ()| {
         v.client().bucket("b").get("k").await?.value()?;
-        v.client().bucket("b").put("k", v.id().to_string()).await.map(drop)
+        v.client()
+            .bucket("b")
+            .put("k", v.id().to_string())
+            .await
+            .map(drop)
     });
     assert!(story(app, "").contains("2 siblings were found"));
 }
@@ -147,7 +210,10 @@ fn a_failure_that_needs_a_fault_keeps_it() {
         Ok(())
     });
     let story = story(app, FAULTS);
-    assert!(story.contains("the read was slow") && story.contains("1 visit and 1 fault"), "{story}");
+    assert!(
+        story.contains("the read was slow") && story.contains("1 visit and 1 fault"),
+        "{story}"
+    );
 }
 
 #[test]
@@ -174,15 +240,23 @@ fn waiting_for_something_unsimulated_is_reported() {
         Ok(())
     });
     assert!(story(connects, "").contains("can await only its client"));
-    let hangs =
-        App::new(|| ()).shrink_for(Duration::ZERO).visit("hang", async |_, ()| std::future::pending().await);
+    let hangs = App::new(|| ())
+        .shrink_for(Duration::ZERO)
+        .visit("hang", async |_, ()| std::future::pending().await);
     assert!(story(hangs, "").contains("has not ended after ten simulated minutes"));
 }
 
 #[test]
 fn a_visit_that_never_succeeds_does_not_pass() {
     let app = App::new(|| ()).visit("add", async |v, ()| {
-        v.client().bucket_type("sets").bucket("b").set("k").add("x").store().await.map(drop)
+        v.client()
+            .bucket_type("sets")
+            .bucket("b")
+            .set("k")
+            .add("x")
+            .store()
+            .await
+            .map(drop)
     });
     let story = fuzz(app, "", 1).unwrap_err().story;
     assert!(
@@ -199,7 +273,13 @@ fn a_sloppy_read_reports_one_home_and_is_not_used_for_a_delete() {
             let key = format!("k{}", v.id());
             if bucket.get(key.clone()).await?.homes == Some(1) && v.now() < Duration::from_millis(1_400) {
                 sloppy_reads.update(|count| count + 1);
-                assert!(bucket.delete(key).timeout(Duration::from_millis(500)).await.is_err());
+                assert!(
+                    bucket
+                        .delete(key)
+                        .timeout(Duration::from_millis(500))
+                        .await
+                        .is_err()
+                );
             }
             Ok(())
         })

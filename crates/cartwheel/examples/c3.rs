@@ -22,8 +22,19 @@ const SMOOTHING: f64 = 0.5;
 fn lowest_scores(get: &ReadChoice<'_>, score: impl Fn(NodeId) -> f64) -> Vec<PlannedRead> {
     let mut homes = get.homes.to_vec();
     homes.rotate_left(get.random as usize % get.homes.len());
-    homes.sort_by(|a, b| a.is_suspected.cmp(&b.is_suspected).then(score(a.node).total_cmp(&score(b.node))));
-    homes.iter().take(get.needed).map(|home| PlannedRead { home: home.node, after: Duration::ZERO }).collect()
+    homes.sort_by(|a, b| {
+        a.is_suspected
+            .cmp(&b.is_suspected)
+            .then(score(a.node).total_cmp(&score(b.node)))
+    });
+    homes
+        .iter()
+        .take(get.needed)
+        .map(|home| PlannedRead {
+            home: home.node,
+            after: Duration::ZERO,
+        })
+        .collect()
 }
 
 /// Prefers the replica to which this node has the fewest requests in flight.
@@ -34,7 +45,9 @@ struct LeastOutstanding {
 
 impl StatefulReadPolicy for LeastOutstanding {
     fn plan(&mut self, get: &ReadChoice<'_>) -> Vec<PlannedRead> {
-        lowest_scores(get, |node| self.outstanding.get(&node).copied().unwrap_or(0).into())
+        lowest_scores(get, |node| {
+            self.outstanding.get(&node).copied().unwrap_or(0).into()
+        })
     }
 
     fn on_request(&mut self, replica: NodeId, _now: Duration) {
@@ -73,7 +86,11 @@ impl Estimate {
 
 impl StatefulReadPolicy for C3 {
     fn plan(&mut self, get: &ReadChoice<'_>) -> Vec<PlannedRead> {
-        lowest_scores(get, |node| self.replicas.get(&node).map_or(0.0, |replica| replica.score(get.members)))
+        lowest_scores(get, |node| {
+            self.replicas
+                .get(&node)
+                .map_or(0.0, |replica| replica.score(get.members))
+        })
     }
 
     fn on_request(&mut self, replica: NodeId, _now: Duration) {

@@ -85,7 +85,10 @@ const AUDIENCES: [manual::Audience; 3] = [
 pub fn run() -> ExitCode {
     let matches = manual::with_groups(Cli::command(), &AUDIENCES).try_get_matches();
     let arguments = matches.and_then(|matches| Cli::from_arg_matches(&matches));
-    let result = match arguments.unwrap_or_else(|error| usage::with_tip(error).exit()).command {
+    let result = match arguments
+        .unwrap_or_else(|error| usage::with_tip(error).exit())
+        .command
+    {
         Command::Simulate(command) => simulate::run(command),
         Command::Operate(command) => operate::run(command),
         Command::Data(command) => data::run(command),

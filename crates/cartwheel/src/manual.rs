@@ -26,12 +26,17 @@ pub fn with_groups(root: Command, audiences: &[Audience]) -> Command {
     for command in root.get_subcommands().filter(|command| !command.is_hide_set()) {
         let name = command.get_name();
         let about = command.get_about().cloned().unwrap_or_default();
-        let group = audiences.iter().position(|(_, has)| has(name)).unwrap_or(audiences.len());
+        let group = audiences
+            .iter()
+            .position(|(_, has)| has(name))
+            .unwrap_or(audiences.len());
         groups[group] += &format!("  {literal}{name:11}{literal:#}  {about}\n");
     }
     let titles = audiences.iter().map(|(title, _)| *title).chain(["Install"]);
-    let groups: String =
-        titles.zip(groups).map(|(title, lines)| format!("{heading}{title}:{heading:#}\n{lines}\n")).collect();
+    let groups: String = titles
+        .zip(groups)
+        .map(|(title, lines)| format!("{heading}{title}:{heading:#}\n{lines}\n"))
+        .collect();
     root.help_template(format!(
         "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{groups}{heading}Options:{heading:#}\n{{options}}\n\n\
          {heading}First steps:{heading:#}\n  {FIRST_STEPS}"

@@ -19,7 +19,10 @@ pub fn with_tip(mut error: Error) -> Error {
         None => tip(&error).map(str::to_owned),
     };
     if let Some(tip) = tip {
-        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![StyledStr::from(tip)]));
+        error.insert(
+            ContextKind::Suggested,
+            ContextValue::StyledStrs(vec![StyledStr::from(tip)]),
+        );
     }
     error
 }
@@ -48,9 +51,13 @@ fn intended_command(error: &Error) -> Option<String> {
         first if first == word => {
             let root = crate::Cli::command();
             let has_it = |group: &&str| {
-                root.find_subcommand(group).and_then(|group| group.find_subcommand(word)).is_some()
+                root.find_subcommand(group)
+                    .and_then(|group| group.find_subcommand(word))
+                    .is_some()
             };
-            let group = ["sim", "cluster", "config", "admin", "backup"].into_iter().find(has_it)?;
+            let group = ["sim", "cluster", "config", "admin", "backup"]
+                .into_iter()
+                .find(has_it)?;
             Some(format!("{group} {word}"))
         }
         _ => None,

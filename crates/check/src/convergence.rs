@@ -8,6 +8,9 @@ pub fn diverged(copies: &Copies) -> Vec<DivergedKey> {
     copies
         .iter()
         .filter(|(_, copies)| copies.windows(2).any(|pair| pair[0].versions != pair[1].versions))
-        .map(|(key, copies)| DivergedKey { key: key.clone(), copies: copies.clone() })
+        .map(|(key, copies)| DivergedKey {
+            key: key.clone(),
+            copies: copies.clone(),
+        })
         .collect()
 }

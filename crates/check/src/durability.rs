@@ -23,15 +23,23 @@ pub fn lost<'a>(
     may_return: &dyn Fn(WriteId) -> bool,
 ) -> Vec<&'a Operation> {
     let mut held = held_by_key(copies);
-    let kept: BTreeMap<&str, BTreeSet<WriteId>> =
-        held.iter().map(|(key, held)| (*key, known_to(history, held))).collect();
-    let is_kept =
-        |write: &Operation| kept.get(write.key.as_str()).is_some_and(|kept| kept.contains(&write.id));
+    let kept: BTreeMap<&str, BTreeSet<WriteId>> = held
+        .iter()
+        .map(|(key, held)| (*key, known_to(history, held)))
+        .collect();
+    let is_kept = |write: &Operation| {
+        kept.get(write.key.as_str())
+            .is_some_and(|kept| kept.contains(&write.id))
+    };
     let missing: Vec<&Operation> = history.acked().filter(|write| !is_kept(write)).collect();
     let keys: BTreeSet<&str> = missing.iter().map(|write| write.key.as_str()).collect();
-    held.values_mut().for_each(|held| held.retain(|write| !may_return(*write)));
+    held.values_mut()
+        .for_each(|held| held.retain(|write| !may_return(*write)));
     let reaped_writes = reaped_writes(history, &held, &keys);
-    missing.into_iter().filter(|write| !reaped_writes.contains(&write.id)).collect()
+    missing
+        .into_iter()
+        .filter(|write| !reaped_writes.contains(&write.id))
+        .collect()
 }
 
 /// Returns the deletes in `keys` whose tombstones may have been reaped, and all writes that their clients had
@@ -44,8 +52,10 @@ fn reaped_writes(
     let mut reaped_writes = BTreeSet::new();
     // Newest first: a later delete has usually seen the earlier ones, so if it was reaped, they can be
     // skipped.
-    let deletes: Vec<&Operation> =
-        history.writes().filter(|write| write.deletes && write.outcome != Outcome::Refused).collect();
+    let deletes: Vec<&Operation> = history
+        .writes()
+        .filter(|write| write.deletes && write.outcome != Outcome::Refused)
+        .collect();
     for delete in deletes.into_iter().rev() {
         let key = delete.key.as_str();
         if reaped_writes.contains(&delete.id) || !keys.contains(key) {

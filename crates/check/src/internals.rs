@@ -42,7 +42,11 @@ impl Peaks {
         let steps = began_ns / Self::STEP_NS..=began_ns.saturating_add(takes_ns) / Self::STEP_NS;
         // Slices are sorted, and a duration is recorded when it starts or ends, so its slices are near the
         // end.
-        let first = self.0.iter().rposition(|(step, _)| step < steps.start()).map_or(0, |index| index + 1);
+        let first = self
+            .0
+            .iter()
+            .rposition(|(step, _)| step < steps.start())
+            .map_or(0, |index| index + 1);
         for (index, step) in (first..).zip(steps) {
             match self.0.get_mut(index) {
                 Some((known, peak)) if *known == step => *peak = takes_ns.max(*peak),
@@ -100,7 +104,12 @@ pub struct FailedGet {
 impl FailedGet {
     /// Creates a failed get with no witnesses and no fillers.
     pub fn new(key: impl Into<String>, attempt: Attempt) -> Self {
-        Self { key: key.into(), attempt, witnesses: Vec::new(), fillers: Vec::new() }
+        Self {
+            key: key.into(),
+            attempt,
+            witnesses: Vec::new(),
+            fillers: Vec::new(),
+        }
     }
 }
 
@@ -126,9 +135,13 @@ mod tests {
     fn durations_are_recorded_in_every_slice_regardless_of_order() {
         const STEP: u64 = Peaks::STEP_NS;
         let mut peaks = Peaks::default();
-        for (began_ns, takes_ns) in
-            [(9 * STEP, 5), (2 * STEP, 3 * STEP - 1), (3 * STEP, 7), (0, 1), (STEP, STEP)]
-        {
+        for (began_ns, takes_ns) in [
+            (9 * STEP, 5),
+            (2 * STEP, 3 * STEP - 1),
+            (3 * STEP, 7),
+            (0, 1),
+            (STEP, STEP),
+        ] {
             peaks.note(began_ns, takes_ns);
         }
         peaks.forget_before(STEP + 1);

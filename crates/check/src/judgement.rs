@@ -25,7 +25,13 @@ pub enum Guarantee {
 
 impl Guarantee {
     /// All guarantees, in README order.
-    pub const ALL: [Self; 5] = [Self::Kept, Self::Once, Self::Writable, Self::AllShown, Self::StaysDeleted];
+    pub const ALL: [Self; 5] = [
+        Self::Kept,
+        Self::Once,
+        Self::Writable,
+        Self::AllShown,
+        Self::StaysDeleted,
+    ];
 
     /// Returns the guarantee as a sentence.
     pub fn words(self) -> &'static str {
@@ -155,12 +161,20 @@ impl Ruling {
 
     /// Returns the number of violations, which is 0 unless the verdict is `Broken`.
     pub fn violations(&self) -> u64 {
-        if let Self::Broken { violations, .. } = self { *violations } else { 0 }
+        if let Self::Broken { violations, .. } = self {
+            *violations
+        } else {
+            0
+        }
     }
 
     /// Returns one sentence for each of the first violations.
     pub fn examples(&self) -> &[String] {
-        if let Self::Broken { examples, .. } = self { examples } else { &[] }
+        if let Self::Broken { examples, .. } = self {
+            examples
+        } else {
+            &[]
+        }
     }
 
     fn add(&mut self, other: &Self) {
@@ -176,7 +190,9 @@ impl Ruling {
         } else if cases > 0 {
             *self = Self::Held { cases };
         } else if self != other {
-            *self = Self::NotChecked { why: "no run had a case".into() };
+            *self = Self::NotChecked {
+                why: "no run had a case".into(),
+            };
         }
     }
 }
@@ -186,8 +202,12 @@ impl fmt::Display for Ruling {
         match self {
             Self::Held { cases: 1 } => f.write_str("held (1 case)"),
             Self::Held { cases } => write!(f, "held ({cases} cases)"),
-            Self::Broken { cases: 1, violations, .. } => write!(f, "BROKEN ({violations} of 1 case)"),
-            Self::Broken { cases, violations, .. } => write!(f, "BROKEN ({violations} of {cases} cases)"),
+            Self::Broken {
+                cases: 1, violations, ..
+            } => write!(f, "BROKEN ({violations} of 1 case)"),
+            Self::Broken {
+                cases, violations, ..
+            } => write!(f, "BROKEN ({violations} of {cases} cases)"),
             Self::NotChecked { why } => write!(f, "not checked ({why})"),
         }
     }
@@ -273,7 +293,10 @@ impl Exemption {
             | Self::ShortTimeout
             | Self::SizeLimit
             | Self::Overloaded => {
-                matches!(judge, Judge::Guarantee(Writable) | Judge::Service(Service::Readable))
+                matches!(
+                    judge,
+                    Judge::Guarantee(Writable) | Judge::Service(Service::Readable)
+                )
             }
             // Only oracles use these.
             Self::RivalRings | Self::HintRefused | Self::CopyLost => false,
@@ -303,7 +326,13 @@ pub struct Judgement {
 
 impl PartialEq for Judgement {
     fn eq(&self, other: &Self) -> bool {
-        let Self { guarantees, service, exemptions, skipped, violations: _ } = self;
+        let Self {
+            guarantees,
+            service,
+            exemptions,
+            skipped,
+            violations: _,
+        } = self;
         (guarantees, service, exemptions) == (&other.guarantees, &other.service, &other.exemptions)
             && *skipped == other.skipped
     }
@@ -312,15 +341,24 @@ impl PartialEq for Judgement {
 impl Judgement {
     /// Returns the broken guarantees, in README order.
     pub fn broken(&self) -> impl Iterator<Item = (Guarantee, &Ruling)> {
-        let broken = self.guarantees.iter().filter(|(_, ruling)| ruling.violations() > 0);
+        let broken = self
+            .guarantees
+            .iter()
+            .filter(|(_, ruling)| ruling.violations() > 0);
         broken.map(|(guarantee, ruling)| (*guarantee, ruling))
     }
 
     /// Returns the verdicts for the guarantees, followed by those for the service guarantees.
     pub fn rulings(&self) -> impl Iterator<Item = (Judge, &Ruling)> {
-        let guarantees =
-            self.guarantees.iter().map(|(guarantee, ruling)| (Judge::Guarantee(*guarantee), ruling));
-        guarantees.chain(self.service.iter().map(|(service, ruling)| (Judge::Service(*service), ruling)))
+        let guarantees = self
+            .guarantees
+            .iter()
+            .map(|(guarantee, ruling)| (Judge::Guarantee(*guarantee), ruling));
+        guarantees.chain(
+            self.service
+                .iter()
+                .map(|(service, ruling)| (Judge::Service(*service), ruling)),
+        )
     }
 
     /// Returns the [verdicts](Self::rulings) that have violations.
@@ -351,9 +389,19 @@ impl Judgement {
     pub fn add(&mut self, other: &Self) {
         add_rulings(&mut self.guarantees, &other.guarantees);
         add_rulings(&mut self.service, &other.service);
-        other.exemptions.iter().for_each(|(exemption, uses)| self.exempt(*exemption, *uses));
-        other.skipped.iter().for_each(|(reason, cases)| self.skip(*reason, *cases));
-        other.violations.iter().cloned().for_each(|violation| self.note(violation));
+        other
+            .exemptions
+            .iter()
+            .for_each(|(exemption, uses)| self.exempt(*exemption, *uses));
+        other
+            .skipped
+            .iter()
+            .for_each(|(reason, cases)| self.skip(*reason, *cases));
+        other
+            .violations
+            .iter()
+            .cloned()
+            .for_each(|violation| self.note(violation));
     }
 
     /// Stores `violation`, unless its check already has [`Ruling::EXAMPLES_MAX`] of them. Does not change any
@@ -366,13 +414,17 @@ impl Judgement {
 
     /// Returns the first violations of the check with this name.
     pub fn violations_of<'a>(&'a self, check: &str) -> impl Iterator<Item = &'a Violation> {
-        self.violations.iter().filter(move |violation| violation.check == check)
+        self.violations
+            .iter()
+            .filter(move |violation| violation.check == check)
     }
 }
 
 fn add_rulings<K: Copy + Ord>(sums: &mut BTreeMap<K, Ruling>, others: &BTreeMap<K, Ruling>) {
     for (judge, ruling) in others {
-        sums.entry(*judge).and_modify(|sum| sum.add(ruling)).or_insert_with(|| ruling.clone());
+        sums.entry(*judge)
+            .and_modify(|sum| sum.add(ruling))
+            .or_insert_with(|| ruling.clone());
     }
 }
 
@@ -388,7 +440,12 @@ impl fmt::Display for Judgement {
             }
         }
         for (exemption, uses) in &self.exemptions {
-            writeln!(f, "exemption     {uses} {}: {}", exemption.name(), exemption.limit())?;
+            writeln!(
+                f,
+                "exemption     {uses} {}: {}",
+                exemption.name(),
+                exemption.limit()
+            )?;
         }
         for (skip, cases) in &self.skipped {
             writeln!(f, "skipped       {cases} {}: {}", skip.name(), skip.reason())?;
@@ -410,7 +467,10 @@ mod tests {
             ..Judgement::default()
         };
         let text = judgement.to_string();
-        assert!(text.contains("survives: apart from the exemptions, held (3 cases)"), "{text}");
+        assert!(
+            text.contains("survives: apart from the exemptions, held (3 cases)"),
+            "{text}"
+        );
         assert!(text.contains("can be reached: held (3 cases)"), "{text}");
     }
 
@@ -424,13 +484,22 @@ mod tests {
         let mut sum = Judgement::default();
         let mut add = |ruling| {
             sum.add(&of(ruling));
-            (sum.guarantees[&Guarantee::Kept].to_string(), sum.exemptions[&Exemption::SizeLimit])
+            (
+                sum.guarantees[&Guarantee::Kept].to_string(),
+                sum.exemptions[&Exemption::SizeLimit],
+            )
         };
-        let unchecked = Ruling::NotChecked { why: "nobody wrote".into() };
+        let unchecked = Ruling::NotChecked {
+            why: "nobody wrote".into(),
+        };
         assert_eq!(add(unchecked.clone()), ("not checked (nobody wrote)".into(), 2));
         assert_eq!(add(Ruling::Held { cases: 3 }), ("held (3 cases)".into(), 4));
         assert_eq!(add(unchecked).0, "held (3 cases)");
-        let broken = Ruling::Broken { cases: 2, violations: 1, examples: Vec::new() };
+        let broken = Ruling::Broken {
+            cases: 2,
+            violations: 1,
+            examples: Vec::new(),
+        };
         assert_eq!(add(broken).0, "BROKEN (1 of 5 cases)");
     }
 }

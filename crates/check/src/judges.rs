@@ -23,7 +23,11 @@ use crate::violation::{Violation, ViolationKind};
 
 /// Checks each guarantee, and reports whether it held, was broken, or had no cases in the run.
 pub fn judge_guarantees(observations: &Observations) -> Judgement {
-    let mut checker = Checker { observations, tallies: Default::default(), judgement: Judgement::default() };
+    let mut checker = Checker {
+        observations,
+        tallies: Default::default(),
+        judgement: Judgement::default(),
+    };
     for key in &observations.keys {
         match key.kind {
             KeyKind::Siblings | KeyKind::OneValue(_) | KeyKind::Register => {
@@ -34,7 +38,10 @@ pub fn judge_guarantees(observations: &Observations) -> Judgement {
             KeyKind::Opaque => {}
         }
     }
-    observations.final_listings.iter().for_each(|listing| checker.check_listing(listing));
+    observations
+        .final_listings
+        .iter()
+        .for_each(|listing| checker.check_listing(listing));
     writable::check(&mut checker);
     checker.finish()
 }
@@ -65,11 +72,19 @@ impl Tally {
     /// Returns the verdict, and moves the violation details into `judgement`. If `why` is given and there are
     /// no violations, the verdict is `NotChecked` with that reason.
     fn ruling(self, why: Option<&str>, judgement: &mut Judgement) -> Ruling {
-        let Self { cases, violations, examples: found } = self;
+        let Self {
+            cases,
+            violations,
+            examples: found,
+        } = self;
         let examples = found.iter().map(|violation| violation.sentence.clone()).collect();
         judgement.violations.extend(found);
         match why {
-            _ if violations > 0 => Ruling::Broken { cases: cases.max(violations), violations, examples },
+            _ if violations > 0 => Ruling::Broken {
+                cases: cases.max(violations),
+                violations,
+                examples,
+            },
             Some(why) => Ruling::NotChecked { why: why.into() },
             None => Ruling::Held { cases },
         }
@@ -91,11 +106,15 @@ impl Checker<'_> {
 
     /// Returns the exemption under which `write` may have been undone even if it was acknowledged.
     fn undo_exemption(&self, write: &Write) -> Option<Exemption> {
-        let Observations { rollbacks, destroyed, .. } = self.observations;
+        let Observations {
+            rollbacks, destroyed, ..
+        } = self.observations;
         if rollbacks.iter().any(|period| write.overlaps(period)) {
             return Some(Exemption::RolledBack);
         }
-        destroyed.contains(&write.id).then_some(Exemption::LastCopyDestroyed)
+        destroyed
+            .contains(&write.id)
+            .then_some(Exemption::LastCopyDestroyed)
     }
 
     /// Returns the outcome of a data type update. One that may have expired counts as unknown, since it need
@@ -107,7 +126,15 @@ impl Checker<'_> {
         }
     }
 
-    fn check_listing(&mut self, Listing { node, listed, found, deleted }: &Listing) {
+    fn check_listing(
+        &mut self,
+        Listing {
+            node,
+            listed,
+            found,
+            deleted,
+        }: &Listing,
+    ) {
         self.count(Guarantee::Kept, found.len());
         self.count(Guarantee::StaysDeleted, *deleted as usize);
         let facts = |key| Violation::of(ViolationKind::Other).key(key).node(*node);

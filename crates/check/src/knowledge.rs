@@ -9,7 +9,13 @@ pub(crate) fn held_by_key(copies: &Copies) -> BTreeMap<&str, BTreeSet<WriteId>> 
     copies
         .iter()
         .map(|(key, copies)| {
-            (key.as_str(), copies.iter().flat_map(|copy| copy.versions.iter().copied()).collect())
+            (
+                key.as_str(),
+                copies
+                    .iter()
+                    .flat_map(|copy| copy.versions.iter().copied())
+                    .collect(),
+            )
         })
         .collect()
 }

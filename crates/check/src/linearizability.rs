@@ -117,14 +117,20 @@ pub fn check(history: &[Operation]) -> Result<(), Anomaly> {
     let mut clusters = clusters(history)?;
     let initial = block(history, &mut clusters, None)?;
     let is_write = |index: &usize| matches!(history[*index].access, Access::Write(_));
-    let heads: Vec<usize> = clusters.values().filter_map(|cluster| cluster.write).filter(is_write).collect();
+    let heads: Vec<usize> = clusters
+        .values()
+        .filter_map(|cluster| cluster.write)
+        .filter(is_write)
+        .collect();
     let mut blocks = Vec::new();
     for head in heads {
         blocks.extend(block(history, &mut clusters, history[head].access.value())?);
     }
     // Anything left is a cycle of compare-and-sets that expect each other's values.
-    if let Some(index) =
-        clusters.values().filter(|cluster| !cluster.is_in_block).find_map(|cluster| cluster.write)
+    if let Some(index) = clusters
+        .values()
+        .filter(|cluster| !cluster.is_in_block)
+        .find_map(|cluster| cluster.write)
     {
         return Err(Anomaly::Unwritten(index));
     }
@@ -132,7 +138,11 @@ pub fn check(history: &[Operation]) -> Result<(), Anomaly> {
     if let Some((initial, first)) = initial.zip(blocks.first())
         && first.first_end.0 < initial.last_begin.0
     {
-        return Err(Anomaly::Stale { stale: initial.last_begin.1, newer: first.first_end.1, proof: None });
+        return Err(Anomaly::Stale {
+            stale: initial.last_begin.1,
+            newer: first.first_end.1,
+            proof: None,
+        });
     }
     check_order(&blocks)
 }
@@ -140,11 +150,15 @@ pub fn check(history: &[Operation]) -> Result<(), Anomaly> {
 /// Groups the operations by value, omitting unanswered writes that nobody observed.
 fn clusters(history: &[Operation]) -> Result<BTreeMap<Value, Cluster>, Anomaly> {
     let is_write = |index: &usize| !matches!(history[*index].access, Access::Read(_));
-    let writes: BTreeMap<Value, usize> =
-        (0..history.len()).filter(is_write).map(|index| (history[index].access.value(), index)).collect();
+    let writes: BTreeMap<Value, usize> = (0..history.len())
+        .filter(is_write)
+        .map(|index| (history[index].access.value(), index))
+        .collect();
     let mut clusters = BTreeMap::<Value, Cluster>::new();
-    let mut effective: Vec<usize> =
-        (0..history.len()).rev().filter(|index| history[*index].ended.is_some()).collect();
+    let mut effective: Vec<usize> = (0..history.len())
+        .rev()
+        .filter(|index| history[*index].ended.is_some())
+        .collect();
     while let Some(index) = effective.pop() {
         let access = history[index].access;
         let cluster = clusters.entry(access.value()).or_default();
@@ -181,19 +195,30 @@ fn block(
     while let Some(cluster) = value.and_then(|value| clusters.get_mut(&value)) {
         cluster.is_in_block = true;
         for group in [cluster.write.as_slice(), &cluster.reads] {
-            let first_end =
-                group.iter().map(|index| (history[*index].ended.unwrap_or(u64::MAX), *index)).min();
+            let first_end = group
+                .iter()
+                .map(|index| (history[*index].ended.unwrap_or(u64::MAX), *index))
+                .min();
             let last_begin = group.iter().map(|index| (history[*index].began, *index)).max();
-            let Some((first_end, last_begin)) = first_end.zip(last_begin) else { continue };
+            let Some((first_end, last_begin)) = first_end.zip(last_begin) else {
+                continue;
+            };
             if let Some((began, stale)) = block.map(|earlier| earlier.last_begin)
                 && first_end.0 < began
             {
                 return Err(match history[stale].access {
-                    Access::Read(_) => Anomaly::Stale { stale, newer: first_end.1, proof: None },
+                    Access::Read(_) => Anomaly::Stale {
+                        stale,
+                        newer: first_end.1,
+                        proof: None,
+                    },
                     _ => Anomaly::Unwritten(first_end.1),
                 });
             }
-            let whole = block.get_or_insert(Block { first_end, last_begin });
+            let whole = block.get_or_insert(Block {
+                first_end,
+                last_begin,
+            });
             whole.first_end = whole.first_end.min(first_end);
             whole.last_begin = whole.last_begin.max(last_begin);
         }
@@ -211,13 +236,24 @@ fn check_order(blocks: &[Block]) -> Result<(), Anomaly> {
         if let Some(&other) = latest[..predecessors].last()
             && block.first_end.0 < other.last_begin.0
         {
-            let [new, old] =
-                if block.last_begin < other.last_begin { [block, other] } else { [other, block] };
+            let [new, old] = if block.last_begin < other.last_begin {
+                [block, other]
+            } else {
+                [other, block]
+            };
             let proof = Some((old.first_end.1, new.last_begin.1));
-            return Err(Anomaly::Stale { stale: old.last_begin.1, newer: new.first_end.1, proof });
+            return Err(Anomaly::Stale {
+                stale: old.last_begin.1,
+                newer: new.first_end.1,
+                proof,
+            });
         }
         latest.push(
-            latest.last().copied().filter(|previous| previous.last_begin > block.last_begin).unwrap_or(block),
+            latest
+                .last()
+                .copied()
+                .filter(|previous| previous.last_begin > block.last_begin)
+                .unwrap_or(block),
         );
     }
     Ok(())

@@ -74,7 +74,11 @@ pub struct KeyHistory {
 impl KeyHistory {
     /// Creates an empty history.
     pub fn new(name: impl Into<String>, kind: KeyKind) -> Self {
-        Self { name: name.into(), kind, ..Self::default() }
+        Self {
+            name: name.into(),
+            kind,
+            ..Self::default()
+        }
     }
 
     pub(crate) fn violation(&self, kind: ViolationKind) -> Violation {
@@ -129,7 +133,11 @@ impl Write {
 
     /// Returns whether more than one attempt may have been applied.
     pub fn is_repeated(&self) -> bool {
-        self.attempts.iter().filter(|attempt| attempt.outcome != Outcome::Refused).count() > 1
+        self.attempts
+            .iter()
+            .filter(|attempt| attempt.outcome != Outcome::Refused)
+            .count()
+            > 1
     }
 
     /// Returns the start of the first attempt.

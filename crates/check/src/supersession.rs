@@ -21,21 +21,31 @@ pub struct SupersededVersion {
 /// Returns the versions that are still held although an acknowledged write superseded them, each with the
 /// first such write.
 pub fn resurrected(history: &History, copies: &Copies) -> Vec<SupersededVersion> {
-    let is_acked = |id| history.write(id).is_some_and(|write| write.outcome == Outcome::Acked);
+    let is_acked = |id| {
+        history
+            .write(id)
+            .is_some_and(|write| write.outcome == Outcome::Acked)
+    };
     let mut first: BTreeMap<WriteId, WriteId> = BTreeMap::new();
     for SupersededVersion { old, successor } in find_superseded(history, copies) {
         if is_acked(successor) {
             first.entry(old).or_insert(successor);
         }
     }
-    first.into_iter().map(|(old, successor)| SupersededVersion { old, successor }).collect()
+    first
+        .into_iter()
+        .map(|(old, successor)| SupersededVersion { old, successor })
+        .collect()
 }
 
 /// Returns the versions that are still held although another held version superseded them, regardless of
 /// either write's outcome.
 pub fn false_siblings(history: &History, copies: &Copies) -> Vec<SupersededVersion> {
     let held: BTreeSet<WriteId> = held_by_key(copies).into_values().flatten().collect();
-    find_superseded(history, copies).into_iter().filter(|found| held.contains(&found.successor)).collect()
+    find_superseded(history, copies)
+        .into_iter()
+        .filter(|found| held.contains(&found.successor))
+        .collect()
 }
 
 /// Pairs each held version with every write whose client had seen it, directly or transitively, ordered by
@@ -47,7 +57,12 @@ fn find_superseded(history: &History, copies: &Copies) -> Vec<SupersededVersion>
         let before: usize = knows.values().map(BTreeSet::len).sum();
         for write in history.writes().filter(|write| !write.seen.is_empty()) {
             let own = write.seen.intersection(&held).copied();
-            let through = write.seen.iter().filter_map(|seen| knows.get(seen)).flatten().copied();
+            let through = write
+                .seen
+                .iter()
+                .filter_map(|seen| knows.get(seen))
+                .flatten()
+                .copied();
             let known: BTreeSet<WriteId> = own.chain(through).collect();
             if !known.is_empty() {
                 knows.entry(write.id).or_default().extend(known);
@@ -58,7 +73,8 @@ fn find_superseded(history: &History, copies: &Copies) -> Vec<SupersededVersion>
         }
     }
     let pairs = |(successor, olds): (WriteId, BTreeSet<WriteId>)| {
-        olds.into_iter().map(move |old| SupersededVersion { old, successor })
+        olds.into_iter()
+            .map(move |old| SupersededVersion { old, successor })
     };
     knows.into_iter().flat_map(pairs).collect()
 }
@@ -66,5 +82,7 @@ fn find_superseded(history: &History, copies: &Copies) -> Vec<SupersededVersion>
 /// Returns the writes that are held although their clients were told they had not been applied.
 pub fn refused_but_done<'a>(history: &'a History, copies: &Copies) -> Vec<&'a Operation> {
     let held = held_by_key(copies).into_values().flatten();
-    held.filter_map(|id| history.write(id)).filter(|write| write.outcome == Outcome::Refused).collect()
+    held.filter_map(|id| history.write(id))
+        .filter(|write| write.outcome == Outcome::Refused)
+        .collect()
 }

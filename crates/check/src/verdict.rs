@@ -42,7 +42,10 @@ pub struct Explanations<'a> {
 
 impl Explanations<'_> {
     /// For runs without an observer: gives no causes, and allows no write to reappear.
-    pub const NONE: Explanations<'static> = Explanations { cause: &|_| None, may_return: &|_| false };
+    pub const NONE: Explanations<'static> = Explanations {
+        cause: &|_| None,
+        may_return: &|_| false,
+    };
 }
 
 impl fmt::Debug for Explanations<'_> {
@@ -101,7 +104,10 @@ pub fn check_history(history: &History, copies: &Copies, explanations: &Explanat
     let mut unexplained = |mut found: Vec<SupersededVersion>, state| {
         let harmless = found.extract_if(.., |found| (explanations.may_return)(found.old));
         explained.extend(harmless.map(|found| found.old));
-        found.into_iter().map(|found| describe_superseded(history, found, state)).collect()
+        found
+            .into_iter()
+            .map(|found| describe_superseded(history, found, state))
+            .collect()
     };
     Verdict {
         acked_writes: history.acked().count() as u64,
@@ -110,32 +116,48 @@ pub fn check_history(history: &History, copies: &Copies, explanations: &Explanat
         explained: explained.len() as u64,
         lost: lost.collect(),
         diverged: diverged(copies),
-        refused_but_done: refused_but_done(history, copies).into_iter().map(describe_refused).collect(),
+        refused_but_done: refused_but_done(history, copies)
+            .into_iter()
+            .map(describe_refused)
+            .collect(),
     }
 }
 
 fn describe_superseded(history: &History, found: SupersededVersion, state: &str) -> String {
     let SupersededVersion { old, successor } = found;
-    let Some(writer) = history.write(successor) else { return format!("{old} {state} beside {successor}") };
+    let Some(writer) = history.write(successor) else {
+        return format!("{old} {state} beside {successor}");
+    };
     let result = match writer.outcome {
         Outcome::Acked => format!("acknowledged at {}", seconds(writer.ended_ns)),
         Outcome::Refused | Outcome::Unknown => "never acknowledged".into(),
     };
-    let Operation { key, client, what, .. } = writer;
+    let Operation {
+        key, client, what, ..
+    } = writer;
     format!(
         "{old} of {key} {state}, although {successor} of client c{client} ({what}), {result}, had seen it"
     )
 }
 
 fn describe_refused(write: &Operation) -> String {
-    let Operation { id, client, what, key, .. } = write;
+    let Operation {
+        id,
+        client,
+        what,
+        key,
+        ..
+    } = write;
     let at = seconds(write.ended_ns);
     format!("{id} of client c{client} ({what} in {key}) is there, although it was refused at {at}")
 }
 
 fn explain_loss(write: &Operation, copies: &Copies, cause: &dyn Fn(WriteId) -> Option<String>) -> LostWrite {
     let copies = copies.get(&write.key).map_or(&[][..], Vec::as_slice);
-    let instead: BTreeSet<WriteId> = copies.iter().flat_map(|copy| copy.versions.iter().copied()).collect();
+    let instead: BTreeSet<WriteId> = copies
+        .iter()
+        .flat_map(|copy| copy.versions.iter().copied())
+        .collect();
     let cause = cause(write.id).unwrap_or_else(|| {
         let names: Vec<String> = instead.iter().map(ToString::to_string).collect();
         format!(
@@ -143,12 +165,25 @@ fn explain_loss(write: &Operation, copies: &Copies, cause: &dyn Fn(WriteId) -> O
             names.join(", ")
         )
     });
-    let by =
-        if write.acked_by.is_empty() { String::new() } else { format!(" by {}", write.acked_by.join("+")) };
-    let Operation { id, client, what, key, .. } = write;
+    let by = if write.acked_by.is_empty() {
+        String::new()
+    } else {
+        format!(" by {}", write.acked_by.join("+"))
+    };
+    let Operation {
+        id,
+        client,
+        what,
+        key,
+        ..
+    } = write;
     let at = seconds(write.ended_ns);
     let why = format!("{id} of client c{client} ({what} in {key}), acknowledged at {at}{by}, {cause}");
-    LostWrite { write: write.clone(), instead, why }
+    LostWrite {
+        write: write.clone(),
+        instead,
+        why,
+    }
 }
 
 /// Formats nanoseconds as `12.345 s`, without floating-point numbers.
@@ -207,7 +242,10 @@ mod tests {
         let verdict = check_history(
             &history,
             &copies(&[&[2], &[2]]),
-            &Explanations { cause: &|_| Some("was dropped at n3".into()), ..Explanations::NONE },
+            &Explanations {
+                cause: &|_| Some("was dropped at n3".into()),
+                ..Explanations::NONE
+            },
         );
         assert_eq!(verdict.acked_writes, 2);
         assert_eq!(verdict.lost.len(), 1);
@@ -229,7 +267,12 @@ mod tests {
     #[test]
     fn a_write_is_lost_if_no_replica_holds_its_key() {
         let history = history(&[write(1, &[], Outcome::Acked)]);
-        assert_eq!(check_history(&history, &Copies::new(), &Explanations::NONE).lost.len(), 1);
+        assert_eq!(
+            check_history(&history, &Copies::new(), &Explanations::NONE)
+                .lost
+                .len(),
+            1
+        );
     }
 
     #[test]
@@ -241,13 +284,21 @@ mod tests {
     }
 
     fn delete(id: u64, seen: &[u64], outcome: Outcome) -> Operation {
-        Operation { deletes: true, what: "deletes the cart".into(), ..write(id, seen, outcome) }
+        Operation {
+            deletes: true,
+            what: "deletes the cart".into(),
+            ..write(id, seen, outcome)
+        }
     }
 
     #[test]
     fn a_delete_may_vanish_once_nothing_that_it_superseded_is_held() {
         let acked = Outcome::Acked;
-        let history = history(&[write(1, &[], acked), write(2, &[1], acked), delete(3, &[2], acked)]);
+        let history = history(&[
+            write(1, &[], acked),
+            write(2, &[1], acked),
+            delete(3, &[2], acked),
+        ]);
         let judged = |held: &[&[u64]]| check_history(&history, &copies(held), &Explanations::NONE);
         assert!(judged(&[&[3], &[3]]).is_green());
         assert!(
@@ -256,22 +307,39 @@ mod tests {
         );
         let back = judged(&[&[1], &[1]]);
         let lost: Vec<WriteId> = back.lost.iter().map(|lost| lost.write.id).collect();
-        assert_eq!(lost, [WriteId(2), WriteId(3)], "the delete is undone, and the write before it is gone");
+        assert_eq!(
+            lost,
+            [WriteId(2), WriteId(3)],
+            "the delete is undone, and the write before it is gone"
+        );
         assert_eq!(
             back.resurrected,
-            ["w1 of cart is shown again, although w2 of client c1 (adds item 2), acknowledged at \
-                 0.002 s, had seen it"]
+            [
+                "w1 of cart is shown again, although w2 of client c1 (adds item 2), acknowledged at \
+                 0.002 s, had seen it"
+            ]
         );
     }
 
     #[test]
     fn a_harmless_return_does_not_count_against_a_reaped_delete() {
         let acked = Outcome::Acked;
-        let history = history(&[write(1, &[], acked), write(2, &[1], acked), delete(3, &[2], acked)]);
-        let done_twice = Explanations { may_return: &|id| id == WriteId(1), ..Explanations::NONE };
+        let history = history(&[
+            write(1, &[], acked),
+            write(2, &[1], acked),
+            delete(3, &[2], acked),
+        ]);
+        let done_twice = Explanations {
+            may_return: &|id| id == WriteId(1),
+            ..Explanations::NONE
+        };
         let judged = |held: &[&[u64]]| check_history(&history, &copies(held), &done_twice);
         assert!(judged(&[&[1], &[1]]).is_green());
-        assert_eq!(judged(&[&[2], &[2]]).lost.len(), 1, "w2 came back, and nothing explains that");
+        assert_eq!(
+            judged(&[&[2], &[2]]).lost.len(),
+            1,
+            "w2 came back, and nothing explains that"
+        );
     }
 
     #[test]
@@ -280,12 +348,19 @@ mod tests {
         let beside = history(&[write(1, &[], acked), write(2, &[], acked), delete(3, &[1], acked)]);
         assert!(check_history(&beside, &copies(&[&[2], &[2]]), &Explanations::NONE).is_green());
         assert_eq!(
-            check_history(&beside, &copies(&[&[], &[]]), &Explanations::NONE).lost.len(),
+            check_history(&beside, &copies(&[&[], &[]]), &Explanations::NONE)
+                .lost
+                .len(),
             1,
             "w2 was concurrent with it"
         );
         let refused = history(&[write(1, &[], acked), delete(2, &[1], Outcome::Refused)]);
-        assert_eq!(check_history(&refused, &copies(&[&[], &[]]), &Explanations::NONE).lost.len(), 1);
+        assert_eq!(
+            check_history(&refused, &copies(&[&[], &[]]), &Explanations::NONE)
+                .lost
+                .len(),
+            1
+        );
     }
 
     #[test]
@@ -297,16 +372,25 @@ mod tests {
         ]);
         let copies = copies(&[&[1, 3], &[1, 3]]);
         let verdict = check_history(&history, &copies, &Explanations::NONE);
-        assert_eq!(verdict.resurrected, [] as [&str; 0], "nothing acknowledged had seen it");
+        assert_eq!(
+            verdict.resurrected,
+            [] as [&str; 0],
+            "nothing acknowledged had seen it"
+        );
         assert_eq!(
             verdict.false_siblings,
-            ["w1 of cart is a sibling, although w3 of client c1 (adds item 3), never acknowledged, \
-                 had seen it"]
+            [
+                "w1 of cart is a sibling, although w3 of client c1 (adds item 3), never acknowledged, \
+                 had seen it"
+            ]
         );
         let pruned = check_history(
             &history,
             &copies,
-            &Explanations { may_return: &|id| id == WriteId(1), ..Explanations::NONE },
+            &Explanations {
+                may_return: &|id| id == WriteId(1),
+                ..Explanations::NONE
+            },
         );
         assert!(pruned.is_green());
         assert_eq!(pruned.explained, 1);

@@ -97,52 +97,82 @@ pub enum ViolationKind {
 impl Violation {
     /// Creates a violation of this kind with no other fields set.
     pub fn of(kind: ViolationKind) -> Self {
-        Self { kind, ..Self::default() }
+        Self {
+            kind,
+            ..Self::default()
+        }
     }
 
     /// Sets the `key` field.
     pub fn key(self, key: impl Display) -> Self {
-        Self { key: Some(format!("{key}")), ..self }
+        Self {
+            key: Some(format!("{key}")),
+            ..self
+        }
     }
 
     /// Sets the `write` field.
     pub fn write(self, write: impl Into<Option<WriteId>>) -> Self {
-        Self { write: write.into(), ..self }
+        Self {
+            write: write.into(),
+            ..self
+        }
     }
 
     /// Sets the `successor` field.
     pub fn successor(self, successor: WriteId) -> Self {
-        Self { successor: Some(successor), ..self }
+        Self {
+            successor: Some(successor),
+            ..self
+        }
     }
 
     /// Sets the `request` field.
     pub fn request(self, request: impl Into<Option<u128>>) -> Self {
-        Self { request: request.into(), ..self }
+        Self {
+            request: request.into(),
+            ..self
+        }
     }
 
     /// Sets the `entry` field.
     pub fn entry(self, entry: u8) -> Self {
-        Self { entry: Some(entry), ..self }
+        Self {
+            entry: Some(entry),
+            ..self
+        }
     }
 
     /// Sets the `client` field.
     pub fn client(self, client: u32) -> Self {
-        Self { client: Some(client), ..self }
+        Self {
+            client: Some(client),
+            ..self
+        }
     }
 
     /// Sets the `node` field.
     pub fn node(self, node: u32) -> Self {
-        Self { node: Some(node), ..self }
+        Self {
+            node: Some(node),
+            ..self
+        }
     }
 
     /// Sets the `peer` field.
     pub fn peer(self, peer: u32) -> Self {
-        Self { peer: Some(peer), ..self }
+        Self {
+            peer: Some(peer),
+            ..self
+        }
     }
 
     /// Sets the `at_ns` field.
     pub fn at_ns(self, at_ns: u64) -> Self {
-        Self { at_ns: Some(at_ns), ..self }
+        Self {
+            at_ns: Some(at_ns),
+            ..self
+        }
     }
 
     /// Sets the `exemption` field.
@@ -152,11 +182,18 @@ impl Violation {
 
     /// Sets the `detail` field.
     pub fn detail(self, detail: impl Into<String>) -> Self {
-        Self { detail: detail.into(), ..self }
+        Self {
+            detail: detail.into(),
+            ..self
+        }
     }
 
     /// Sets the `check` and `sentence` fields.
     pub fn found_by(self, check: impl Display, sentence: String) -> Self {
-        Self { check: format!("{check}"), sentence, ..self }
+        Self {
+            check: format!("{check}"),
+            sentence,
+            ..self
+        }
     }
 }

@@ -71,7 +71,10 @@ impl Bucket {
     }
 
     pub(crate) fn within(&self, timeout: Option<Duration>) -> Self {
-        Self { client: self.client.within(timeout), ..self.clone() }
+        Self {
+            client: self.client.within(timeout),
+            ..self.clone()
+        }
     }
 
     /// Returns the bucket's name, without its type. Buckets of different types can have the same name.

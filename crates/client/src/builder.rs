@@ -163,7 +163,11 @@ impl Builder {
         let setup = |what: &str| Err(Error::Setup(what.to_owned()));
         let credentials = match (self.tls, self.user) {
             (None, None) => None,
-            (Some(tls), Some((user, password))) => Some(Credentials { tls: tls.config()?, user, password }),
+            (Some(tls), Some((user, password))) => Some(Credentials {
+                tls: tls.config()?,
+                user,
+                password,
+            }),
             (None, Some(_)) => return setup("user: passwords are not sent unencrypted; set tls too"),
             (Some(_), None) => return setup("tls: nodes with TLS require authentication; set user too"),
         };
@@ -177,8 +181,16 @@ impl Builder {
             return setup("nodes: at least one is needed");
         }
         if let Some(node) = nodes.iter().find(|node| !node.address.contains(':')) {
-            return Err(Error::Setup(format!("node {:?}: expected host:port", node.address)));
+            return Err(Error::Setup(format!(
+                "node {:?}: expected host:port",
+                node.address
+            )));
         }
-        Ok(Client::new(ClientInner { nodes, limits, named_writes: self.named_writes, selections: 0.into() }))
+        Ok(Client::new(ClientInner {
+            nodes,
+            limits,
+            named_writes: self.named_writes,
+            selections: 0.into(),
+        }))
     }
 }

@@ -45,7 +45,12 @@ pub(crate) struct Call {
 
 impl Call {
     pub fn new<M: CodedMessage>(message: &M, retry: RetryPolicy, timeout: Option<Duration>) -> Self {
-        Self { frame: encode(message), encode_retry: None, retry, timeout }
+        Self {
+            frame: encode(message),
+            encode_retry: None,
+            retry,
+            timeout,
+        }
     }
 
     /// Numbers the attempts. No other put or delete may use the same ID, because a numbered attempt would
@@ -75,7 +80,11 @@ impl Call {
 
     /// Returns the fate of an attempt that was sent but got no response.
     pub fn fate(&self) -> Fate {
-        if self.retry == RetryPolicy::Read { Fate::NotDone } else { Fate::Unknown }
+        if self.retry == RetryPolicy::Read {
+            Fate::NotDone
+        } else {
+            Fate::Unknown
+        }
     }
 }
 
@@ -104,8 +113,14 @@ impl ClientInner {
             last_node = Some(index);
             let node = &self.nodes[index];
             let request = node.begin_request();
-            let result =
-                send_once(node, call, in_doubt, self.patience(deadline, attempt, silences), &read).await;
+            let result = send_once(
+                node,
+                call,
+                in_doubt,
+                self.patience(deadline, attempt, silences),
+                &read,
+            )
+            .await;
             request.end();
             let (error, kind) = match result {
                 Ok(response) => return Ok(response),
@@ -122,10 +137,18 @@ impl ClientInner {
             let has_other_node = !must_stay
                 && (attempt as usize) < self.nodes.len()
                 && self.nodes.iter().any(|node| node.backoff().is_zero());
-            let pause = if has_other_node { Duration::ZERO } else { self.pause(attempt) };
+            let pause = if has_other_node {
+                Duration::ZERO
+            } else {
+                self.pause(attempt)
+            };
             let is_exhausted = attempt >= self.limits.attempts || instant_after(pause) >= deadline.at;
             if next == NextAttempt::None || is_exhausted {
-                return Err(if in_doubt > 0 { error.with_unknown_fate() } else { error });
+                return Err(if in_doubt > 0 {
+                    error.with_unknown_fate()
+                } else {
+                    error
+                });
             }
             if !has_other_node {
                 sleep(pause).await;
@@ -143,7 +166,10 @@ impl ClientInner {
                 .limits
                 .connect_timeout
                 .or(has_other_node(attempt as usize).then_some(CONNECT_TIMEOUT)),
-            silence: self.limits.attempt_timeout.or(has_other_node(silences + 1).then_some(ATTEMPT_TIMEOUT)),
+            silence: self
+                .limits
+                .attempt_timeout
+                .or(has_other_node(silences + 1).then_some(ATTEMPT_TIMEOUT)),
         }
     }
 
@@ -160,14 +186,19 @@ impl ClientInner {
             (!backoff.is_zero(), avoid == Some(*index), backoff, node.load())
         };
         let chosen = candidates.min_by_key(rank).unwrap_or(0);
-        (0..count).filter(|index| *index != chosen).for_each(|index| self.nodes[index].ping_if_due());
+        (0..count)
+            .filter(|index| *index != chosen)
+            .for_each(|index| self.nodes[index].ping_if_due());
         chosen
     }
 
     /// Returns the delay after an attempt: exponential backoff with jitter, so that clients that failed
     /// together do not all retry together.
     fn pause(&self, attempt: u32) -> Duration {
-        let longest = self.limits.backoff.saturating_mul(1 << attempt.saturating_sub(1).min(8));
+        let longest = self
+            .limits
+            .backoff
+            .saturating_mul(1 << attempt.saturating_sub(1).min(8));
         let [random] = random_bytes();
         longest / 2 + longest / 2 / u32::from(u8::MAX) * u32::from(random)
     }
@@ -190,7 +221,10 @@ async fn send_once<T>(
     })?;
     let fate = call.fate();
     let error = match lease.connection.exchange(&call.frame(in_doubt), patience).await {
-        Ok(Frame { code: code::ERROR_RESP, body }) => {
+        Ok(Frame {
+            code: code::ERROR_RESP,
+            body,
+        }) => {
             let message = decode_error(body);
             if !message.ends_connection() {
                 lease.release();
@@ -202,14 +236,23 @@ async fn send_once<T>(
             Err(what) => Error::Protocol { what, fate },
         },
         Err(source) if source.kind() == io::ErrorKind::TimedOut => patience.error(fate),
-        Err(source) if source.kind() == io::ErrorKind::InvalidData => {
-            Error::Broken { node: name(), source, fate }
-        }
+        Err(source) if source.kind() == io::ErrorKind::InvalidData => Error::Broken {
+            node: name(),
+            source,
+            fate,
+        },
         Err(source) => {
             if !lease.is_reused {
                 node.mark_failed();
             }
-            return Err((Error::Broken { node: name(), source, fate }, FailureKind::MaybeExecuted));
+            return Err((
+                Error::Broken {
+                    node: name(),
+                    source,
+                    fate,
+                },
+                FailureKind::MaybeExecuted,
+            ));
         }
     };
     node.mark_failed();

@@ -79,7 +79,10 @@ impl Client {
         if tokio::runtime::Handle::try_current().is_ok() && !crate::simulation::is_running() {
             tokio::spawn(close_idle(Arc::downgrade(&inner)));
         }
-        Self { inner, deadline: None }
+        Self {
+            inner,
+            deadline: None,
+        }
     }
 
     /// Returns a handle for a bucket of the type `default`.
@@ -89,7 +92,10 @@ impl Client {
 
     /// Returns a handle for a bucket type. This sends no request, so it does not check that the type exists.
     pub fn bucket_type(&self, name: impl Into<Bytes>) -> BucketType {
-        BucketType { client: self.clone(), name: name.into() }
+        BucketType {
+            client: self.clone(),
+            name: name.into(),
+        }
     }
 
     /// Checks that at least one node responds. Other nodes may still be down.
@@ -98,17 +104,31 @@ impl Client {
     ///
     /// Fails if no node responds.
     pub async fn ping(&self) -> Result<(), Error> {
-        self.request_ack(&Call::without_body(code::PING_REQ), code::PING_RESP).await
+        self.request_ack(&Call::without_body(code::PING_REQ), code::PING_RESP)
+            .await
     }
 
     /// Returns a client that only uses node `index`, and never retries.
     #[cfg(feature = "testing")]
     pub(crate) fn with_single_node(&self, index: usize) -> Self {
-        let ClientInner { nodes, limits, named_writes, .. } = &*self.inner;
+        let ClientInner {
+            nodes,
+            limits,
+            named_writes,
+            ..
+        } = &*self.inner;
         let nodes = vec![Arc::clone(&nodes[index])];
-        let limits = Limits { attempts: 1, ..limits.clone() };
+        let limits = Limits {
+            attempts: 1,
+            ..limits.clone()
+        };
         Self {
-            inner: Arc::new(ClientInner { nodes, limits, named_writes: *named_writes, selections: 0.into() }),
+            inner: Arc::new(ClientInner {
+                nodes,
+                limits,
+                named_writes: *named_writes,
+                selections: 0.into(),
+            }),
             deadline: None,
         }
     }
@@ -119,10 +139,14 @@ impl Client {
     ///
     /// Fails if no node responds.
     pub async fn server_info(&self) -> Result<ServerInfo, Error> {
-        let response: RpbGetServerInfoResp =
-            self.request(&Call::without_body(code::GET_SERVER_INFO_REQ)).await?;
+        let response: RpbGetServerInfoResp = self
+            .request(&Call::without_body(code::GET_SERVER_INFO_REQ))
+            .await?;
         let text = |bytes: Option<Bytes>| String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned();
-        Ok(ServerInfo { node: text(response.node), version: text(response.server_version) })
+        Ok(ServerInfo {
+            node: text(response.node),
+            version: text(response.server_version),
+        })
     }
 
     /// Returns the number of open but unused connections to each node, in the order in which the nodes were
@@ -133,11 +157,15 @@ impl Client {
 
     /// Returns a client whose requests share a deadline: `timeout` from now, or the default timeout.
     pub(crate) fn within(&self, timeout: Option<Duration>) -> Self {
-        Self { inner: Arc::clone(&self.inner), deadline: Some(self.deadline(timeout)) }
+        Self {
+            inner: Arc::clone(&self.inner),
+            deadline: Some(self.deadline(timeout)),
+        }
     }
 
     pub(crate) fn deadline(&self, timeout: Option<Duration>) -> Deadline {
-        self.deadline.unwrap_or_else(|| Deadline::after(timeout.unwrap_or(self.inner.limits.timeout)))
+        self.deadline
+            .unwrap_or_else(|| Deadline::after(timeout.unwrap_or(self.inner.limits.timeout)))
     }
 
     pub(crate) async fn call<T>(
@@ -149,8 +177,11 @@ impl Client {
             crate::escapes::check()?;
         }
         let stand_in = crate::simulation::stand_in(&self.inner);
-        let result =
-            stand_in.as_ref().unwrap_or(&self.inner).call(call, self.deadline(call.timeout), read).await;
+        let result = stand_in
+            .as_ref()
+            .unwrap_or(&self.inner)
+            .call(call, self.deadline(call.timeout), read)
+            .await;
         result.inspect_err(crate::simulation::note_error)
     }
 
@@ -171,19 +202,24 @@ impl Client {
 
     /// Sends a request whose response has no content, only the message code `expected`.
     pub(crate) async fn request_ack(&self, call: &Call, expected: u8) -> Result<(), Error> {
-        self.request_with(call, |frame| expect_code(&frame, expected)).await
+        self.request_with(call, |frame| expect_code(&frame, expected))
+            .await
     }
 
     /// Returns the encoded ID for a write, or `None` if the nodes do not use IDs.
     pub(crate) fn write_id(&self, id: Option<RequestId>) -> Option<Bytes> {
-        self.inner.named_writes.then(|| id.unwrap_or_else(RequestId::random).to_field())
+        self.inner
+            .named_writes
+            .then(|| id.unwrap_or_else(RequestId::random).to_field())
     }
 }
 
 impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let nodes: Vec<_> = self.inner.nodes.iter().map(|node| &node.address).collect();
-        f.debug_struct("Client").field("nodes", &nodes).finish_non_exhaustive()
+        f.debug_struct("Client")
+            .field("nodes", &nodes)
+            .finish_non_exhaustive()
     }
 }
 
@@ -193,12 +229,19 @@ pub(crate) fn decode<A: CodedMessage + Default>(frame: Frame) -> Result<A, Strin
 }
 
 fn expect_code(&Frame { code, .. }: &Frame, expected: u8) -> Result<(), String> {
-    if code == expected { Ok(()) } else { Err(format!("expected message {expected}, but got {code}")) }
+    if code == expected {
+        Ok(())
+    } else {
+        Err(format!("expected message {expected}, but got {code}"))
+    }
 }
 
 /// Returns the key of a write. If the request had none, the response must contain the generated key.
 pub(crate) fn written_key(asked: Option<&Bytes>, generated: Option<&Bytes>) -> Result<Bytes, String> {
-    asked.or(generated).cloned().ok_or_else(|| "the generated key is missing".to_owned())
+    asked
+        .or(generated)
+        .cloned()
+        .ok_or_else(|| "the generated key is missing".to_owned())
 }
 
 /// Closes connections that have been idle for too long, until the client is dropped.

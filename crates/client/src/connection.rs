@@ -69,7 +69,10 @@ pub(crate) struct Owner {
 
 impl Owner {
     pub fn current() -> Self {
-        Self { process: std::process::id(), runtime: Handle::current().id() }
+        Self {
+            process: std::process::id(),
+            runtime: Handle::current().id(),
+        }
     }
 }
 
@@ -100,7 +103,10 @@ impl Connection {
             return Ok(Self::new(patience.for_connect().wait(connecting).await??));
         }
         let resolved: Vec<_> = patience.for_lookup().wait(lookup_host(address)).await??.collect();
-        patience.for_connect().wait(Self::connect(address, &resolved, credentials, patience)).await?
+        patience
+            .for_connect()
+            .wait(Self::connect(address, &resolved, credentials, patience))
+            .await?
     }
 
     async fn connect(
@@ -121,7 +127,11 @@ impl Connection {
     }
 
     fn new(stream: Box<dyn Transport>) -> Self {
-        Self { stream, buffer: BytesMut::new(), owner: Owner::current() }
+        Self {
+            stream,
+            buffer: BytesMut::new(),
+            owner: Owner::current(),
+        }
     }
 
     fn take_stream(&mut self) -> Box<dyn Transport> {
@@ -134,12 +144,15 @@ impl Connection {
         credentials: &Credentials,
         patience: Patience,
     ) -> Result<Self, ConnectError> {
-        self.expect(&encode_empty(code::START_TLS), code::START_TLS, patience).await?;
+        self.expect(&encode_empty(code::START_TLS), code::START_TLS, patience)
+            .await?;
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
         let name = name
             .map_err(|error| ConnectError::Rejected(format!("{host:?} is not a valid host name: {error}")))?;
-        let tls = TlsConnector::from(Arc::clone(&credentials.tls)).connect(name, self.take_stream()).await;
+        let tls = TlsConnector::from(Arc::clone(&credentials.tls))
+            .connect(name, self.take_stream())
+            .await;
         let tls = tls.map_err(|error| {
             if error.get_ref().is_some_and(|inner| inner.is::<rustls::Error>()) {
                 ConnectError::Rejected(format!("TLS: {error}"))
@@ -151,19 +164,27 @@ impl Connection {
         let mut auth = BytesMut::new();
         let user = credentials.user.clone();
         let password = credentials.password.clone();
-        frame::put_request(&mut auth, &RpbAuthReq { user: user.into(), password: password.into() });
+        frame::put_request(
+            &mut auth,
+            &RpbAuthReq {
+                user: user.into(),
+                password: password.into(),
+            },
+        );
         encrypted.expect(&auth, code::AUTH_RESP, patience).await?;
         Ok(encrypted)
     }
 
     async fn expect(&mut self, request: &[u8], expected: u8, patience: Patience) -> Result<(), ConnectError> {
         let Frame { code, body } =
-            self.exchange(request, patience).await.map_err(|error| match error.kind() {
-                // With TLS 1.3, this is the first point at which a node can report that it rejected the
-                // client's certificate.
-                io::ErrorKind::InvalidData => ConnectError::Rejected(format!("TLS: {error}")),
-                _ => ConnectError::Unreachable(error),
-            })?;
+            self.exchange(request, patience)
+                .await
+                .map_err(|error| match error.kind() {
+                    // With TLS 1.3, this is the first point at which a node can report that it rejected the
+                    // client's certificate.
+                    io::ErrorKind::InvalidData => ConnectError::Rejected(format!("TLS: {error}")),
+                    _ => ConnectError::Unreachable(error),
+                })?;
         if code == expected {
             return Ok(());
         }
@@ -184,7 +205,9 @@ impl Connection {
         match self.send(request, patience).await {
             // The slower the link, the longer the tail of the request stays in its buffers.
             Ok(()) => {
-                let silence = patience.silence.map(|limit| limit.saturating_add(began.elapsed()));
+                let silence = patience
+                    .silence
+                    .map(|limit| limit.saturating_add(began.elapsed()));
                 self.receive(Patience { silence, ..patience }).await
             }
             Err(error) if error.kind() == io::ErrorKind::TimedOut => Err(error),

@@ -32,13 +32,20 @@ impl Content {
     /// `content_type`.
     pub fn new(value: impl Into<Bytes>, content_type: &str) -> Self {
         let content_type = Some(Bytes::copy_from_slice(content_type.as_bytes()));
-        Self(RpbContent { value: value.into(), content_type, ..RpbContent::default() })
+        Self(RpbContent {
+            value: value.into(),
+            content_type,
+            ..RpbContent::default()
+        })
     }
 
     /// Creates a value with the media type `text/plain` and the character set `utf-8`.
     pub fn text(value: impl Into<String>) -> Self {
         let content = Self::new(value.into(), "text/plain");
-        Self(RpbContent { charset: Some(Bytes::from_static(b"utf-8")), ..content.0 })
+        Self(RpbContent {
+            charset: Some(Bytes::from_static(b"utf-8")),
+            ..content.0
+        })
     }
 
     /// Serializes `value` as JSON, with the media type `application/json`.
@@ -135,7 +142,10 @@ impl Content {
     pub fn with_meta(mut self, name: impl Into<Bytes>, value: impl Into<Bytes>) -> Self {
         let key = name.into();
         self.0.usermeta.retain(|pair| pair.key != key);
-        self.0.usermeta.push(RpbPair { key, value: Some(value.into()) });
+        self.0.usermeta.push(RpbPair {
+            key,
+            value: Some(value.into()),
+        });
         self
     }
 
@@ -159,7 +169,10 @@ impl Content {
     }
 
     fn with_index(mut self, name: String, value: impl Into<Bytes>) -> Self {
-        self.0.indexes.push(RpbPair { key: name.into(), value: Some(value.into()) });
+        self.0.indexes.push(RpbPair {
+            key: name.into(),
+            value: Some(value.into()),
+        });
         self
     }
 
@@ -182,7 +195,11 @@ impl Content {
     /// Appends a link, even if the content already has an equal one.
     #[must_use]
     pub fn with_link(mut self, Link { bucket, key, tag }: Link) -> Self {
-        self.0.links.push(RpbLink { bucket: Some(bucket), key: Some(key), tag: Some(tag) });
+        self.0.links.push(RpbLink {
+            bucket: Some(bucket),
+            key: Some(key),
+            tag: Some(tag),
+        });
         self
     }
 
@@ -201,7 +218,9 @@ impl Content {
 
 fn pairs(pairs: &[RpbPair]) -> impl Iterator<Item = (&Bytes, &Bytes)> {
     static EMPTY: Bytes = Bytes::new();
-    pairs.iter().map(|pair| (&pair.key, pair.value.as_ref().unwrap_or(&EMPTY)))
+    pairs
+        .iter()
+        .map(|pair| (&pair.key, pair.value.as_ref().unwrap_or(&EMPTY)))
 }
 
 impl From<&str> for Content {
@@ -231,10 +250,16 @@ impl From<Bytes> for Content {
 impl fmt::Debug for Content {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut debug = f.debug_struct("Content");
-        debug.field("value", self.value()).field("content_type", &self.content_type());
-        debug.field("vtag", &self.vtag()).field("deleted", &self.is_deleted());
+        debug
+            .field("value", self.value())
+            .field("content_type", &self.content_type());
+        debug
+            .field("vtag", &self.vtag())
+            .field("deleted", &self.is_deleted());
         debug.field("metas", &self.metas().collect::<Vec<_>>());
-        debug.field("indexes", &self.indexes().collect::<Vec<_>>()).finish_non_exhaustive()
+        debug
+            .field("indexes", &self.indexes().collect::<Vec<_>>())
+            .finish_non_exhaustive()
     }
 }
 

@@ -185,7 +185,10 @@ impl<K: Kind> DataType<K> {
     /// not seen. It fails with [`Error::NotPresent`] if there is nothing to remove.
     #[must_use]
     pub fn without_context(self) -> Self {
-        Self { sends_context: false, ..self }
+        Self {
+            sends_context: false,
+            ..self
+        }
     }
 
     setters! {
@@ -226,7 +229,9 @@ impl<K: Kind> DataType<K> {
     }
 
     async fn read(&mut self, client: &Client, fill: Fill) -> Result<(), Error> {
-        let Some(key) = self.key.clone() else { return Ok(()) };
+        let Some(key) = self.key.clone() else {
+            return Ok(());
+        };
         let message = DtFetchReq {
             bucket: self.bucket.name.clone(),
             bucket_type: Bytes::copy_from_slice(self.bucket.bucket_type()),
@@ -243,7 +248,9 @@ impl<K: Kind> DataType<K> {
         let kind = response.data_type;
         if kind != K::TYPE as i32 {
             let wanted = K::TYPE;
-            return Err(Error::WrongType(format!("the bucket has data type {kind}, not {wanted:?}")));
+            return Err(Error::WrongType(format!(
+                "the bucket has data type {kind}, not {wanted:?}"
+            )));
         }
         self.context = response.context;
         self.homes = response.homes;
@@ -319,14 +326,20 @@ impl<K: Kind> DataType<K> {
     async fn send_pending(&mut self, client: &Client, op: DtOp) -> Result<(), Error> {
         // A node would treat 0 as an unset quorum.
         if self.message.w == Some(0) {
-            return Err(Error::Refused("w is 0, but a quorum must be at least 1".to_owned()));
+            return Err(Error::Refused(
+                "w is 0, but a quorum must be at least 1".to_owned(),
+            ));
         }
         let context = self.context_for_pending(client).await?;
         // Nodes that do not remember write IDs would count an increment once per attempt, and generate a new
         // key each time.
         let remembers_ids = self.bucket.client.inner.named_writes;
         let is_repeatable = remembers_ids || (self.key.is_some() && !K::adds_up(&self.pending));
-        let retry = if is_repeatable { RetryPolicy::Named } else { RetryPolicy::Never };
+        let retry = if is_repeatable {
+            RetryPolicy::Named
+        } else {
+            RetryPolicy::Never
+        };
         let message = DtUpdateReq {
             bucket: self.bucket.name.clone(),
             bucket_type: Bytes::copy_from_slice(self.bucket.bucket_type()),
@@ -346,7 +359,10 @@ impl<K: Kind> DataType<K> {
         let pending = std::mem::take(&mut self.pending);
         let id = self.pending_id.take();
         // Set this before sending, because the caller may drop this future before the response arrives.
-        let resend = DtUpdateReq { attempt: message.request_id.is_some().then_some(1), ..message.clone() };
+        let resend = DtUpdateReq {
+            attempt: message.request_id.is_some().then_some(1),
+            ..message.clone()
+        };
         self.unconfirmed = (retry != RetryPolicy::Never).then_some((resend, retry));
         self.send(client, &message, retry).await.inspect_err(|error| {
             if error.fate() == Fate::NotDone {
@@ -374,7 +390,10 @@ impl<K: Kind> DataType<K> {
         }
         let read = |frame| {
             let response: DtUpdateResp = decode(frame)?;
-            Ok((written_key(message.key.as_ref(), response.key.as_ref())?, response))
+            Ok((
+                written_key(message.key.as_ref(), response.key.as_ref())?,
+                response,
+            ))
         };
         let response = client.request_with(&call, read).await;
         if matches!(response, Err(Error::CounterTooLarge(_))) {
@@ -395,7 +414,9 @@ impl<K: Kind> DataType<K> {
             }));
         } else {
             // The update has been applied; only the read can still fail.
-            self.read(client, Fill::Default).await.map_err(Error::with_unknown_fate)?;
+            self.read(client, Fill::Default)
+                .await
+                .map_err(Error::with_unknown_fate)?;
         }
         Ok(())
     }
@@ -405,7 +426,10 @@ impl<K: Kind> fmt::Debug for DataType<K> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut debug = f.debug_struct("DataType");
         debug.field("bucket", &self.bucket.name).field("key", &self.key);
-        debug.field("value", &self.last_value).field("pending", &self.pending).finish_non_exhaustive()
+        debug
+            .field("value", &self.last_value)
+            .field("pending", &self.pending)
+            .finish_non_exhaustive()
     }
 }
 

@@ -24,7 +24,10 @@ pub(crate) struct Deadline {
 
 impl Deadline {
     pub fn after(limit: Duration) -> Self {
-        Self { at: instant_after(limit), limit }
+        Self {
+            at: instant_after(limit),
+            limit,
+        }
     }
 
     pub fn has_passed(self) -> bool {
@@ -32,7 +35,10 @@ impl Deadline {
     }
 
     pub fn error(self, fate: Fate) -> Error {
-        Error::TimedOut { after: Some(self.limit), fate }
+        Error::TimedOut {
+            after: Some(self.limit),
+            fate,
+        }
     }
 }
 
@@ -47,23 +53,35 @@ pub(crate) struct Patience {
 
 impl Patience {
     pub fn until(deadline: Deadline) -> Self {
-        Self { deadline, connect: None, silence: None }
+        Self {
+            deadline,
+            connect: None,
+            silence: None,
+        }
     }
 
     pub fn for_connect(self) -> Self {
-        Self { silence: self.connect.into_iter().chain(self.silence).min(), ..self }
+        Self {
+            silence: self.connect.into_iter().chain(self.silence).min(),
+            ..self
+        }
     }
 
     /// Extends the connect timeout to two thirds of the time left. A resolver takes five seconds to pass over
     /// a dead name server, for every node. The last third is for other nodes, if only this name hangs.
     pub fn for_lookup(self) -> Self {
         let share = self.deadline.at.saturating_duration_since(Instant::now()) * 2 / 3;
-        Self { silence: self.for_connect().silence.map(|limit| limit.max(share)), ..self }
+        Self {
+            silence: self.for_connect().silence.map(|limit| limit.max(share)),
+            ..self
+        }
     }
 
     /// Awaits `progress`, or fails with [`io::ErrorKind::TimedOut`].
     pub async fn wait<T>(&self, progress: impl Future<Output = T>) -> io::Result<T> {
-        let until = self.silence.map_or(self.deadline.at, |limit| instant_after(limit).min(self.deadline.at));
+        let until = self.silence.map_or(self.deadline.at, |limit| {
+            instant_after(limit).min(self.deadline.at)
+        });
         Ok(timeout_at(until, progress).await?)
     }
 

@@ -34,7 +34,13 @@ impl Delete {
             key,
             ..RpbDelReq::default()
         };
-        Self { bucket, message, timeout: None, id: None, follows_read: false }
+        Self {
+            bucket,
+            message,
+            timeout: None,
+            id: None,
+            follows_read: false,
+        }
     }
 
     setters! {
@@ -100,14 +106,27 @@ impl Delete {
                 Err(error) => return Err(error),
             };
         }
-        let Self { bucket, mut message, timeout, id, .. } = self;
+        let Self {
+            bucket,
+            mut message,
+            timeout,
+            id,
+            ..
+        } = self;
         // Without a context, each attempt would delete what it finds, including later writes of other
         // clients.
-        let retry = if message.vclock.is_some() { RetryPolicy::Named } else { RetryPolicy::Never };
+        let retry = if message.vclock.is_some() {
+            RetryPolicy::Named
+        } else {
+            RetryPolicy::Never
+        };
         message.request_id = bucket.client.write_id(id);
         let mut call = Call::new(&message, retry, timeout);
         if id.is_none() && message.request_id.is_some() {
-            call.number_attempts(move |earlier| RpbDelReq { attempt: Some(earlier), ..message.clone() });
+            call.number_attempts(move |earlier| RpbDelReq {
+                attempt: Some(earlier),
+                ..message.clone()
+            });
         }
         bucket.client.request_ack(&call, code::DEL_RESP).await
     }
@@ -132,7 +151,12 @@ impl Delete {
             // A delete is a write, so one replica is enough if R nodes are unreachable, unless the caller set
             // R explicitly.
             Err(Error::QuorumUnmet { .. }) if message.r.is_none() => {
-                self.read(&RpbGetReq { r: Some(1), notfound_ok: Some(false), ..message }).await
+                self.read(&RpbGetReq {
+                    r: Some(1),
+                    notfound_ok: Some(false),
+                    ..message
+                })
+                .await
             }
             result => result,
         }

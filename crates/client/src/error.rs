@@ -174,7 +174,11 @@ impl Error {
     /// Converts an error response. The error gets `fate` if the node leaves open whether a write was applied.
     pub(crate) fn of_message(message: &RpbErrorResp, fate: Fate) -> Self {
         let text = message.text();
-        let fate = if message.may_be_done() { fate } else { Fate::NotDone };
+        let fate = if message.may_be_done() {
+            fate
+        } else {
+            Fate::NotDone
+        };
         match message.error_code() {
             ErrorCode::Invalid | ErrorCode::TooManySiblings => Self::Refused(text),
             ErrorCode::Denied => Self::Denied(text),
@@ -189,7 +193,12 @@ impl Error {
             ErrorCode::CounterTooLarge => Self::CounterTooLarge(text),
             ErrorCode::Timeout => Self::TimedOut { after: None, fate },
             ErrorCode::QuorumUnmet if let Some((quorum, needed, got)) = unmet_quorum(&text) => {
-                Self::QuorumUnmet { quorum, needed, got, fate }
+                Self::QuorumUnmet {
+                    quorum,
+                    needed,
+                    got,
+                    fate,
+                }
             }
             _ => Self::Failed { text, fate },
         }
@@ -218,7 +227,12 @@ impl Error {
             | Self::Failed { fate, .. }
             | Self::Protocol { fate, .. } => *fate = Fate::Unknown,
             Self::CounterTooLarge(_) => {}
-            other => return Self::Failed { text: other.to_string(), fate: Fate::Unknown },
+            other => {
+                return Self::Failed {
+                    text: other.to_string(),
+                    fate: Fate::Unknown,
+                };
+            }
         }
         self
     }
@@ -227,13 +241,22 @@ impl Error {
 /// Splits an Erlang term such as `{pr_val_unsatisfied,2,1}` into the quorum, the required number and the
 /// actual number.
 fn unmet_quorum(term: &str) -> Option<(String, u32, u32)> {
-    let (name, numbers) = term.strip_prefix('{')?.strip_suffix('}')?.split_once("_val_unsatisfied,")?;
+    let (name, numbers) = term
+        .strip_prefix('{')?
+        .strip_suffix('}')?
+        .split_once("_val_unsatisfied,")?;
     let (needed, got) = numbers.split_once(',')?;
-    Some((name.to_owned(), needed.trim().parse().ok()?, got.trim().parse().ok()?))
+    Some((
+        name.to_owned(),
+        needed.trim().parse().ok()?,
+        got.trim().parse().ok()?,
+    ))
 }
 
 fn format_timeout(after: Option<Duration>) -> String {
-    after.map(|after| format!(" after {} ms", after.as_millis())).unwrap_or_default()
+    after
+        .map(|after| format!(" after {} ms", after.as_millis()))
+        .unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -243,15 +266,24 @@ mod tests {
     use super::*;
 
     fn error(code: ErrorCode, text: &'static str) -> Error {
-        let message =
-            RpbErrorResp { errmsg: text.into(), code: Some(code.name().into()), ..Default::default() };
+        let message = RpbErrorResp {
+            errmsg: text.into(),
+            code: Some(code.name().into()),
+            ..Default::default()
+        };
         Error::of_message(&message, Fate::Unknown)
     }
 
     #[test]
     fn an_unmet_quorum_has_its_numbers_and_an_unknown_fate() {
         let error = error(ErrorCode::QuorumUnmet, "{pw_val_unsatisfied,2,1}");
-        let Error::QuorumUnmet { quorum, needed: 2, got: 1, fate: Fate::Unknown } = error else {
+        let Error::QuorumUnmet {
+            quorum,
+            needed: 2,
+            got: 1,
+            fate: Fate::Unknown,
+        } = error
+        else {
             panic!("{error:?}")
         };
         assert_eq!(quorum, "pw");
@@ -260,7 +292,11 @@ mod tests {
     #[test]
     fn the_error_text_never_makes_a_write_in_doubt_look_rejected() {
         for code in ErrorCode::VARIANTS.iter().filter(|code| code.may_be_done()) {
-            assert_eq!(error(*code, "overload; nothing was done").fate(), Fate::Unknown, "{code:?}");
+            assert_eq!(
+                error(*code, "overload; nothing was done").fate(),
+                Fate::Unknown,
+                "{code:?}"
+            );
         }
         assert_eq!(error(ErrorCode::Invalid, "timeout").fate(), Fate::NotDone);
     }

@@ -44,7 +44,9 @@ impl Campaign {
     /// Starts blocking requests.
     pub fn begin() -> Self {
         CAMPAIGNS.fetch_add(1, Ordering::SeqCst);
-        Self { earlier_refusals: REFUSALS.load(Ordering::SeqCst) }
+        Self {
+            earlier_refusals: REFUSALS.load(Ordering::SeqCst),
+        }
     }
 
     /// Returns the number of requests that the process has blocked since the campaign started.
@@ -83,17 +85,26 @@ fn is_run_thread(thread: &Path) -> bool {
 fn has_run_as_ancestor() -> bool {
     let parent_of = |process: &String| {
         let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
-        status.lines().find_map(|line| Some(line.strip_prefix("PPid:")?.trim().to_owned()))
+        status
+            .lines()
+            .find_map(|line| Some(line.strip_prefix("PPid:")?.trim().to_owned()))
     };
     let chain: Vec<String> = std::iter::successors(Some(std::process::id().to_string()), parent_of)
         .take(ANCESTORS_MAX + 1)
         .collect();
     chain.iter().zip(&chain[1..]).any(|(child, parent)| {
-        let threads = fs::read_dir(format!("/proc/{parent}/task")).into_iter().flatten().flatten();
-        threads.map(|thread| thread.path()).filter(|thread| is_run_thread(thread)).any(|thread| {
-            // If the kernel does not provide this file, assume the worst.
-            fs::read_to_string(thread.join("children"))
-                .map_or(true, |children| children.split_whitespace().any(|other| other == child))
-        })
+        let threads = fs::read_dir(format!("/proc/{parent}/task"))
+            .into_iter()
+            .flatten()
+            .flatten();
+        threads
+            .map(|thread| thread.path())
+            .filter(|thread| is_run_thread(thread))
+            .any(|thread| {
+                // If the kernel does not provide this file, assume the worst.
+                fs::read_to_string(thread.join("children")).map_or(true, |children| {
+                    children.split_whitespace().any(|other| other == child)
+                })
+            })
     })
 }

@@ -31,7 +31,11 @@ impl Get {
             return_homes: Some(true),
             ..RpbGetReq::default()
         };
-        Self { bucket, message, timeout: None }
+        Self {
+            bucket,
+            message,
+            timeout: None,
+        }
     }
 
     setters! {
@@ -88,10 +92,16 @@ impl Get {
     /// Returns [`Error::QuorumUnmet`] or [`Error::TimedOut`] if too few replicas respond. Reading a missing
     /// key is not an error.
     pub async fn send(self) -> Result<Object, Error> {
-        let Self { bucket, message, timeout } = self;
+        let Self {
+            bucket,
+            message,
+            timeout,
+        } = self;
         let known_context = message.if_modified.clone();
-        let response: RpbGetResp =
-            bucket.client.request(&Call::new(&message, RetryPolicy::Read, timeout)).await?;
+        let response: RpbGetResp = bucket
+            .client
+            .request(&Call::new(&message, RetryPolicy::Read, timeout))
+            .await?;
         let mut object = Object::new(response.content, response.vclock);
         object.homes = response.homes;
         if response.unchanged == Some(true) {

@@ -44,7 +44,10 @@
 //! - [`Query`] and [`Listing`] find keys.
 //! - [`Props`] contains the properties of a bucket.
 //! - [`Tls`] is needed for nodes that authenticate their users.
-#![cfg_attr(feature = "testing", doc = "- [`testing`] runs an in-process cluster of real nodes, for tests.")]
+#![cfg_attr(
+    feature = "testing",
+    doc = "- [`testing`] runs an in-process cluster of real nodes, for tests."
+)]
 #![cfg_attr(
     not(feature = "testing"),
     doc = "- The `testing` feature adds an in-process cluster of real nodes, for tests."

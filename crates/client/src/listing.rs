@@ -44,7 +44,10 @@ impl<T: Send + Sync + 'static> Listing<T> {
         timeout: Duration,
         parts: impl Stream<Item = Result<Vec<T>, Error>> + Send + 'static,
     ) -> Self {
-        Self { items: Box::pin(parts.map_ok(|items| iter(items).map(Ok)).try_flatten()), timeout }
+        Self {
+            items: Box::pin(parts.map_ok(|items| iter(items).map(Ok)).try_flatten()),
+            timeout,
+        }
     }
 
     /// Creates a listing from the response to `call`. The response consists of messages of type `A`. `part`
@@ -57,12 +60,23 @@ impl<T: Send + Sync + 'static> Listing<T> {
         let timeout = call.timeout.unwrap_or(client.inner.limits.timeout);
         // The state becomes `None` after the last message. It has no lease before the first one.
         let parts = try_unfold(Some((client, call, part, None)), async |state| {
-            let Some((client, call, part, lease)) = state else { return Ok(None) };
+            let Some((client, call, part, lease)) = state else {
+                return Ok(None);
+            };
             let deadline = client.deadline(call.timeout);
             let silence = client.inner.limits.attempt_timeout;
             let (message, lease) = match lease {
                 None => client.call(&call, decode).await?,
-                Some(lease) => next_message(lease, Patience { silence, ..Patience::until(deadline) }).await?,
+                Some(lease) => {
+                    next_message(
+                        lease,
+                        Patience {
+                            silence,
+                            ..Patience::until(deadline)
+                        },
+                    )
+                    .await?
+                }
             };
             let (items, is_last) = part(message);
             if is_last {
@@ -87,7 +101,9 @@ impl<T: Send + Sync + 'static> Listing<T> {
     /// before it.
     pub async fn all(self) -> Result<Vec<T>, Error> {
         let deadline = Deadline::after(self.timeout);
-        timeout_at(deadline.at, self.items.try_collect()).await.map_err(|_| deadline.error(Fate::NotDone))?
+        timeout_at(deadline.at, self.items.try_collect())
+            .await
+            .map_err(|_| deadline.error(Fate::NotDone))?
     }
 }
 
@@ -108,15 +124,27 @@ async fn next_message<A: CodedMessage + Default>(
     let fate = Fate::NotDone;
     match lease.connection.receive(patience).await {
         Err(source) if source.kind() == ErrorKind::TimedOut => Err(patience.error(fate)),
-        Err(source) => Err(Error::Broken { node: lease.node().to_owned(), source, fate }),
-        Ok(Frame { code: code::ERROR_RESP, body }) => Err(Error::of_message(&decode_error(body), fate)),
-        Ok(frame) => Ok((decode(frame).map_err(|what| Error::Protocol { what, fate })?, lease)),
+        Err(source) => Err(Error::Broken {
+            node: lease.node().to_owned(),
+            source,
+            fate,
+        }),
+        Ok(Frame {
+            code: code::ERROR_RESP,
+            body,
+        }) => Err(Error::of_message(&decode_error(body), fate)),
+        Ok(frame) => Ok((
+            decode(frame).map_err(|what| Error::Protocol { what, fate })?,
+            lease,
+        )),
     }
 }
 
 /// Returns the timeout to send with a listing, so that the node does not time out before the client does.
 pub(crate) fn node_timeout_ms(client: &Client) -> Option<u32> {
-    Some(client.inner.limits.timeout).filter(|timeout| *timeout > NODE_TIMEOUT).map(to_milliseconds)
+    Some(client.inner.limits.timeout)
+        .filter(|timeout| *timeout > NODE_TIMEOUT)
+        .map(to_milliseconds)
 }
 
 impl Bucket {
@@ -139,8 +167,11 @@ impl BucketType {
     /// every node scans all its data.
     pub fn buckets(&self) -> Listing<Bytes> {
         let bucket_type = Some(self.name.clone()).filter(|name| name.as_ref() != b"default");
-        let message =
-            RpbListBucketsReq { stream: Some(true), bucket_type, timeout: node_timeout_ms(&self.client) };
+        let message = RpbListBucketsReq {
+            stream: Some(true),
+            bucket_type,
+            timeout: node_timeout_ms(&self.client),
+        };
         let call = Call::new(&message, RetryPolicy::Read, None);
         let part = |response: RpbListBucketsResp| (response.buckets, response.done == Some(true));
         Listing::from_call(self.client.clone(), call, part)

@@ -77,10 +77,17 @@ impl Node {
     pub async fn lease(self: &Arc<Self>, patience: Patience) -> Result<Lease, ConnectError> {
         let permit = patience.wait(Arc::clone(&self.permits).acquire_owned()).await;
         // The semaphore is never closed, so the second error cannot occur.
-        let permit = permit.map_err(|_| ConnectError::AllInUse)?.map_err(std::io::Error::other)?;
+        let permit = permit
+            .map_err(|_| ConnectError::AllInUse)?
+            .map_err(std::io::Error::other)?;
         while let Some(mut connection) = self.take_idle() {
             if !connection.is_stale().await {
-                return Ok(Lease { connection, is_reused: true, node: Arc::clone(self), _permit: permit });
+                return Ok(Lease {
+                    connection,
+                    is_reused: true,
+                    node: Arc::clone(self),
+                    _permit: permit,
+                });
             }
         }
         let opened = Connection::open(&self.address, self.credentials.as_ref(), patience).await;
@@ -92,7 +99,12 @@ impl Node {
                 self.mark_failed();
             }
         })?;
-        Ok(Lease { connection, is_reused: false, node: Arc::clone(self), _permit: permit })
+        Ok(Lease {
+            connection,
+            is_reused: false,
+            node: Arc::clone(self),
+            _permit: permit,
+        })
     }
 
     fn take_idle(&self) -> Option<Connection> {
@@ -109,12 +121,17 @@ impl Node {
 
     pub fn close_idle(&self) {
         let now = Instant::now();
-        self.state().idle.retain(|(_, last_used)| now.duration_since(*last_used) < self.limits.idle_timeout);
+        self.state()
+            .idle
+            .retain(|(_, last_used)| now.duration_since(*last_used) < self.limits.idle_timeout);
     }
 
     pub fn begin_request(&self) -> RequestGuard<'_> {
         self.requests.fetch_add(1, Ordering::Relaxed);
-        RequestGuard { node: self, has_ended: false }
+        RequestGuard {
+            node: self,
+            has_ended: false,
+        }
     }
 
     pub fn load(&self) -> usize {
@@ -131,23 +148,41 @@ impl Node {
         let mut state = self.state();
         if state.ping_at.is_some_and(|at| at <= Instant::now()) {
             // The task may be dropped along with its runtime, so schedule the next ping now.
-            state.ping_at = Some(instant_after(self.ping_timeout().saturating_mul(2).min(BACKOFF_MAX)));
+            state.ping_at = Some(instant_after(
+                self.ping_timeout().saturating_mul(2).min(BACKOFF_MAX),
+            ));
             drop(state);
             tokio::spawn(Arc::clone(self).ping());
         }
     }
 
     fn ping_timeout(&self) -> Duration {
-        let Limits { connect_timeout, attempt_timeout, .. } = self.limits;
-        connect_timeout.unwrap_or(CONNECT_TIMEOUT).min(attempt_timeout.unwrap_or(Duration::MAX))
+        let Limits {
+            connect_timeout,
+            attempt_timeout,
+            ..
+        } = self.limits;
+        connect_timeout
+            .unwrap_or(CONNECT_TIMEOUT)
+            .min(attempt_timeout.unwrap_or(Duration::MAX))
     }
 
     async fn ping(self: Arc<Self>) {
         let deadline = Deadline::after(self.ping_timeout().max(PING_OPEN_TIMEOUT));
-        let opening = Patience { deadline, connect: None, silence: Some(self.ping_timeout()) };
-        let Ok(mut lease) = self.lease(opening).await else { return };
+        let opening = Patience {
+            deadline,
+            connect: None,
+            silence: Some(self.ping_timeout()),
+        };
+        let Ok(mut lease) = self.lease(opening).await else {
+            return;
+        };
         let patience = Patience::until(Deadline::after(self.ping_timeout()));
-        match lease.connection.exchange(&encode_empty(code::PING_REQ), patience).await {
+        match lease
+            .connection
+            .exchange(&encode_empty(code::PING_REQ), patience)
+            .await
+        {
             Ok(response) if response.code == code::PING_RESP => lease.release(),
             _ => self.mark_failed(),
         }

@@ -32,7 +32,12 @@ pub struct Object {
 /// Ignores which nodes answered.
 impl PartialEq for Object {
     fn eq(&self, other: &Self) -> bool {
-        let Self { siblings, context, is_unchanged, homes: _ } = self;
+        let Self {
+            siblings,
+            context,
+            is_unchanged,
+            homes: _,
+        } = self;
         (siblings, context, is_unchanged) == (&other.siblings, &other.context, &other.is_unchanged)
     }
 }
@@ -40,7 +45,12 @@ impl PartialEq for Object {
 impl Object {
     pub(crate) fn new(content: Vec<cartwheel_riak::pb::message::RpbContent>, vclock: Option<Bytes>) -> Self {
         let siblings = content.into_iter().map(Content).collect();
-        Self { siblings, context: vclock.map(Context), is_unchanged: false, homes: None }
+        Self {
+            siblings,
+            context: vclock.map(Context),
+            is_unchanged: false,
+            homes: None,
+        }
     }
 
     /// Returns `true` if the key has a value: at least one sibling that is not a tombstone.

@@ -65,7 +65,10 @@ impl Props {
             rw: quorum(props.rw),
             basic_quorum: props.basic_quorum,
             notfound_ok: props.notfound_ok,
-            datatype: props.datatype.as_deref().map(|name| String::from_utf8_lossy(name).into_owned()),
+            datatype: props
+                .datatype
+                .as_deref()
+                .map(|name| String::from_utf8_lossy(name).into_owned()),
             write_once: props.write_once,
             hll_precision: to_u8(props.hll_precision),
             ttl: props.ttl,
@@ -103,7 +106,10 @@ impl Bucket {
     /// Returns [`Error::NoSuchType`] if the bucket type does not exist, or [`Error::Denied`] if the user
     /// lacks the permission.
     pub async fn props(&self) -> Result<Props, Error> {
-        let message = RpbGetBucketReq { bucket: self.name.clone(), bucket_type: self.bucket_type.clone() };
+        let message = RpbGetBucketReq {
+            bucket: self.name.clone(),
+            bucket_type: self.bucket_type.clone(),
+        };
         let call = Call::new(&message, RetryPolicy::Read, None);
         let response: RpbGetBucketResp = self.client.request(&call).await?;
         Ok(Props::from_message(&response.props))
@@ -132,7 +138,10 @@ impl Bucket {
     /// Returns [`Error::NoSuchType`] if the bucket type does not exist, or [`Error::Denied`] if the user
     /// lacks the permission.
     pub async fn reset_props(&self) -> Result<(), Error> {
-        let message = RpbResetBucketReq { bucket: self.name.clone(), bucket_type: self.bucket_type.clone() };
+        let message = RpbResetBucketReq {
+            bucket: self.name.clone(),
+            bucket_type: self.bucket_type.clone(),
+        };
         let call = Call::new(&message, RetryPolicy::Named, None);
         self.client.request_ack(&call, code::RESET_BUCKET_RESP).await
     }
@@ -146,7 +155,9 @@ impl BucketType {
     /// Returns [`Error::NoSuchType`] if the bucket type does not exist, or [`Error::Denied`] if the user
     /// lacks the permission.
     pub async fn props(&self) -> Result<Props, Error> {
-        let message = RpbGetBucketTypeReq { bucket_type: self.name.clone() };
+        let message = RpbGetBucketTypeReq {
+            bucket_type: self.name.clone(),
+        };
         let call = Call::new(&message, RetryPolicy::Read, None);
         let response: RpbGetBucketResp = self.client.request(&call).await?;
         Ok(Props::from_message(&response.props))
@@ -160,7 +171,10 @@ impl BucketType {
     /// Returns [`Error::NoSuchType`] if the bucket type does not exist, or [`Error::Refused`] if a property
     /// is invalid.
     pub async fn set_props(&self, props: &Props) -> Result<(), Error> {
-        let message = RpbSetBucketTypeReq { bucket_type: self.name.clone(), props: props.message() };
+        let message = RpbSetBucketTypeReq {
+            bucket_type: self.name.clone(),
+            props: props.message(),
+        };
         let call = Call::new(&message, RetryPolicy::Named, None);
         self.client.request_ack(&call, code::SET_BUCKET_RESP).await
     }

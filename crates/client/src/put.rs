@@ -46,7 +46,13 @@ impl Put {
             content: content.to_request(),
             ..RpbPutReq::default()
         };
-        Self { bucket, message, timeout: None, id: None, follows_read: false }
+        Self {
+            bucket,
+            message,
+            timeout: None,
+            id: None,
+            follows_read: false,
+        }
     }
 
     setters! {
@@ -121,9 +127,9 @@ impl Put {
             match self.clone().write().await {
                 Err(Error::Condition(UnmetCondition::NotFound)) if self.is_still_deleted().await? => {}
                 // The same rejection, after an attempt without a response.
-                Err(Error::Failed { fate: Fate::Unknown, .. })
-                    if matches!(self.is_still_deleted().await, Ok(true)) =>
-                {
+                Err(Error::Failed {
+                    fate: Fate::Unknown, ..
+                }) if matches!(self.is_still_deleted().await, Ok(true)) => {
                     is_in_doubt = true;
                 }
                 result => return result,
@@ -139,7 +145,9 @@ impl Put {
     }
 
     async fn is_still_deleted(&self) -> Result<bool, Error> {
-        let Some(key) = self.message.key.clone() else { return Ok(false) };
+        let Some(key) = self.message.key.clone() else {
+            return Ok(false);
+        };
         match self.bucket.get(key).head().without_sloppy_read().await {
             Ok(found) => {
                 Ok(!found.is_found() && found.context.map(|context| context.0) == self.message.vclock)
@@ -150,7 +158,13 @@ impl Put {
     }
 
     async fn write(self) -> Result<PutResponse, Error> {
-        let Self { bucket, mut message, timeout, id, .. } = self;
+        let Self {
+            bucket,
+            mut message,
+            timeout,
+            id,
+            ..
+        } = self;
         // Nodes that do not remember write IDs would generate a new key for each attempt.
         let retry = match message.key {
             None if !bucket.client.inner.named_writes => RetryPolicy::Never,
@@ -161,7 +175,10 @@ impl Put {
         let key = message.key.clone();
         let mut call = Call::new(&message, retry, timeout);
         if id.is_none() && message.request_id.is_some() {
-            call.number_attempts(move |earlier| RpbPutReq { attempt: Some(earlier), ..message.clone() });
+            call.number_attempts(move |earlier| RpbPutReq {
+                attempt: Some(earlier),
+                ..message.clone()
+            });
         }
         let read = |frame| {
             let response: RpbPutResp = decode(frame)?;

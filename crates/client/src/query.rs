@@ -95,7 +95,11 @@ impl Query {
             timeout: node_timeout_ms(&bucket.client),
             ..RpbIndexReq::default()
         };
-        Self { bucket: bucket.clone(), message, timeout: None }
+        Self {
+            bucket: bucket.clone(),
+            message,
+            timeout: None,
+        }
     }
 
     setters! {
@@ -130,11 +134,21 @@ impl Query {
     /// Returns [`Error::NoSuchType`] if the bucket type does not exist, or [`Error::TimedOut`] if the query
     /// times out.
     pub async fn page(&self, continuation: Option<Continuation>) -> Result<Page, Error> {
-        let message = RpbIndexReq { continuation: continuation.map(|token| token.0), ..self.message.clone() };
+        let message = RpbIndexReq {
+            continuation: continuation.map(|token| token.0),
+            ..self.message.clone()
+        };
         let call = Call::new(&message, RetryPolicy::Read, self.timeout);
         let response: RpbIndexResp = self.bucket.client.request(&call).await?;
-        let continuation = response.continuation.clone().filter(|token| !token.is_empty()).map(Continuation);
-        Ok(Page { entries: entries(&self.message, response), continuation })
+        let continuation = response
+            .continuation
+            .clone()
+            .filter(|token| !token.is_empty())
+            .map(Continuation);
+        Ok(Page {
+            entries: entries(&self.message, response),
+            continuation,
+        })
     }
 
     /// Reads all entries. They are sorted only if a [`page_size`](Self::page_size) is set.
@@ -142,7 +156,10 @@ impl Query {
         if self.message.max_results.is_some() {
             return self.read_pages();
         }
-        let message = RpbIndexReq { stream: Some(true), ..self.message };
+        let message = RpbIndexReq {
+            stream: Some(true),
+            ..self.message
+        };
         let call = Call::new(&message, RetryPolicy::Read, self.timeout);
         Listing::from_call(self.bucket.client, call, move |response: RpbIndexResp| {
             let is_last = response.done == Some(true);
@@ -164,9 +181,15 @@ impl Query {
 }
 
 fn entries(request: &RpbIndexReq, response: RpbIndexResp) -> Vec<IndexEntry> {
-    let found = |key| IndexEntry { key, term: request.key.clone() };
+    let found = |key| IndexEntry {
+        key,
+        term: request.key.clone(),
+    };
     let keys = response.keys.into_iter().map(found);
     let results = response.results.into_iter();
-    let pairs = results.map(|pair| IndexEntry { key: pair.value.unwrap_or_default(), term: Some(pair.key) });
+    let pairs = results.map(|pair| IndexEntry {
+        key: pair.value.unwrap_or_default(),
+        term: Some(pair.key),
+    });
     keys.chain(pairs).collect()
 }

@@ -54,7 +54,13 @@ mod tests {
 
     #[test]
     fn quorums_survive_encoding_and_decoding() {
-        for quorum in [Quorum::Default, Quorum::One, Quorum::Majority, Quorum::All, Quorum::Count(2)] {
+        for quorum in [
+            Quorum::Default,
+            Quorum::One,
+            Quorum::Majority,
+            Quorum::All,
+            Quorum::Count(2),
+        ] {
             assert_eq!(Quorum::from_code(quorum.code()), quorum);
         }
     }

@@ -70,10 +70,16 @@ pub(crate) fn stand_in(client: &Arc<ClientInner>) -> Option<Arc<ClientInner>> {
             return Some(Arc::clone(known));
         }
         let limits = client.limits.clone();
-        let nodes =
-            addresses.iter().map(|address| Arc::new(Node::new(address.clone(), None, &limits))).collect();
-        let new =
-            Arc::new(ClientInner { nodes, limits, named_writes: client.named_writes, selections: 0.into() });
+        let nodes = addresses
+            .iter()
+            .map(|address| Arc::new(Node::new(address.clone(), None, &limits)))
+            .collect();
+        let new = Arc::new(ClientInner {
+            nodes,
+            limits,
+            named_writes: client.named_writes,
+            selections: 0.into(),
+        });
         all.push((Arc::downgrade(client), Arc::clone(&new)));
         Some(new)
     })

@@ -131,18 +131,35 @@ impl TestClusterBuilder {
             match cluster.launch_all().await {
                 Ok(()) => return cluster.wait_until_all_ready().await.map(|()| cluster),
                 Err((_, failure)) if failure.is_port_taken && attempts.next().is_some() => {}
-                Err((node, failure)) => return Err(TestError::Node { node, why: failure.why }),
+                Err((node, failure)) => {
+                    return Err(TestError::Node {
+                        node,
+                        why: failure.why,
+                    });
+                }
             }
         }
     }
 
     fn stopped_cluster(&self) -> Result<TestCluster, TestError> {
         let configs = self.configs()?;
-        let addresses = configs.iter().filter_map(|config| config.pb).map(|pb| pb.to_string());
-        let client =
-            self.client.clone().build(addresses).map_err(|error| TestError::Config(error.to_string()))?;
+        let addresses = configs
+            .iter()
+            .filter_map(|config| config.pb)
+            .map(|pb| pb.to_string());
+        let client = self
+            .client
+            .clone()
+            .build(addresses)
+            .map_err(|error| TestError::Config(error.to_string()))?;
         let nodes = configs.iter().map(|_| None).collect();
-        Ok(TestCluster { nodes, configs, dir: TempDir::new()?, wipe_count: 0, client })
+        Ok(TestCluster {
+            nodes,
+            configs,
+            dir: TempDir::new()?,
+            wipe_count: 0,
+            client,
+        })
     }
 
     fn configs(&self) -> Result<Vec<ConfigFile>, TestError> {
@@ -159,7 +176,10 @@ impl TestClusterBuilder {
             addresses.push((free_address()?, free_address()?, free_address()?));
         }
         let name = |index: usize| format!("n{}", index + 1);
-        let members = addresses.iter().enumerate().map(|(index, (.., peer))| Member::new(name(index), *peer));
+        let members = addresses
+            .iter()
+            .enumerate()
+            .map(|(index, (.., peer))| Member::new(name(index), *peer));
         let members: Vec<_> = members.collect();
         let n = u8::try_from(self.nodes).unwrap_or(u8::MAX).min(3);
         let config = |(index, (http, pb, peer)): (usize, &(SocketAddr, SocketAddr, SocketAddr))| ConfigFile {
@@ -191,7 +211,12 @@ impl TestCluster {
     /// Returns a builder, for a cluster that needs authentication or custom client settings.
     pub fn builder(nodes: usize) -> TestClusterBuilder {
         let client = crate::client::Client::builder();
-        TestClusterBuilder { nodes, client, security: None, client_tls: None }
+        TestClusterBuilder {
+            nodes,
+            client,
+            security: None,
+            client_tls: None,
+        }
     }
 
     /// Returns a client that knows the addresses of all nodes, including those that are down.
@@ -234,8 +259,10 @@ impl TestCluster {
     pub async fn start_node(&mut self, index: usize) -> Result<(), TestError> {
         if self.nodes[index].is_none() {
             let started = TestNode::start(self.config(index)).await;
-            self.nodes[index] =
-                Some(started.map_err(|failure| TestError::Node { node: index, why: failure.why })?);
+            self.nodes[index] = Some(started.map_err(|failure| TestError::Node {
+                node: index,
+                why: failure.why,
+            })?);
         }
         self.wait_until_ready(index, Quorum::Default).await
     }
@@ -252,11 +279,14 @@ impl TestCluster {
         let Some(first) = self.nodes.iter().position(Option::is_some) else {
             return Err(TestError::BucketType("no node is running".to_owned()));
         };
-        types::create(self.configs[first].http, name, props).await.map_err(TestError::BucketType)?;
+        types::create(self.configs[first].http, name, props)
+            .await
+            .map_err(TestError::BucketType)?;
         let running = (0..self.nodes.len()).filter(|index| self.nodes[*index].is_some());
         for index in running {
             let client = self.client.with_single_node(index);
-            self.retry_until_ok(async || client.bucket_type(name.to_owned()).props().await.map(drop)).await?;
+            self.retry_until_ok(async || client.bucket_type(name.to_owned()).props().await.map(drop))
+                .await?;
         }
         Ok(())
     }
@@ -272,8 +302,12 @@ impl TestCluster {
     ///
     /// Fails like [`start_node`](Self::start_node). Do not use the cluster after an error.
     pub async fn wipe(&mut self) -> Result<(), TestError> {
-        let killed: Vec<_> =
-            self.nodes.iter_mut().filter_map(Option::take).map(|node| tokio::spawn(node.kill())).collect();
+        let killed: Vec<_> = self
+            .nodes
+            .iter_mut()
+            .filter_map(Option::take)
+            .map(|node| tokio::spawn(node.kill()))
+            .collect();
         for node in killed {
             // A node that panicked has stopped too.
             _ = node.await;
@@ -281,7 +315,12 @@ impl TestCluster {
         let old = self.data_dir();
         self.wipe_count += 1;
         drop(tokio::task::spawn_blocking(move || std::fs::remove_dir_all(old)));
-        self.launch_all().await.map_err(|(node, failure)| TestError::Node { node, why: failure.why })?;
+        self.launch_all()
+            .await
+            .map_err(|(node, failure)| TestError::Node {
+                node,
+                why: failure.why,
+            })?;
         self.wait_until_all_ready().await
     }
 
@@ -291,10 +330,13 @@ impl TestCluster {
 
     /// On failure, returns the index of the node that did not start.
     async fn launch_all(&mut self) -> Result<(), (usize, StartFailure)> {
-        let starting: Vec<_> =
-            (0..self.configs.len()).map(|index| tokio::spawn(TestNode::start(self.config(index)))).collect();
+        let starting: Vec<_> = (0..self.configs.len())
+            .map(|index| tokio::spawn(TestNode::start(self.config(index))))
+            .collect();
         for (index, starting) in starting.into_iter().enumerate() {
-            let started = starting.await.unwrap_or_else(|error| Err(error.to_string().into()));
+            let started = starting
+                .await
+                .unwrap_or_else(|error| Err(error.to_string().into()));
             self.nodes[index] = Some(started.map_err(|failure| (index, failure))?);
         }
         Ok(())
@@ -310,12 +352,16 @@ impl TestCluster {
 
     fn config(&self, index: usize) -> ConfigFile {
         let config = self.configs[index].clone();
-        ConfigFile { data: self.data_dir().join(&config.node), ..config }
+        ConfigFile {
+            data: self.data_dir().join(&config.node),
+            ..config
+        }
     }
 
     async fn wait_until_ready(&self, index: usize, pr: Quorum) -> Result<(), TestError> {
         let client = self.client.with_single_node(index);
-        self.retry_until_ok(async || client.bucket("ready?").get("ready?").pr(pr).await.map(drop)).await
+        self.retry_until_ok(async || client.bucket("ready?").get("ready?").pr(pr).await.map(drop))
+            .await
     }
 
     async fn retry_until_ok(&self, request: impl AsyncFn() -> Result<(), Error>) -> Result<(), TestError> {

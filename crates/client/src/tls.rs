@@ -26,9 +26,14 @@ impl Tls {
     pub fn with_ca_file(ca: impl AsRef<Path>) -> Result<Self, Error> {
         let mut roots = RootCertStore::empty();
         for certificate in chain(ca.as_ref())? {
-            roots.add(certificate).map_err(|error| file_error(ca.as_ref(), &error))?;
+            roots
+                .add(certificate)
+                .map_err(|error| file_error(ca.as_ref(), &error))?;
         }
-        Ok(Self { roots, identity: None })
+        Ok(Self {
+            roots,
+            identity: None,
+        })
     }
 
     /// Authenticates the client with the certificate in the PEM file `certificate`. Its private key is in the
@@ -56,9 +61,9 @@ impl Tls {
             .with_root_certificates(self.roots.clone());
         Ok(Arc::new(match &self.identity {
             None => builder.with_no_client_auth(),
-            Some((chain, key)) => {
-                builder.with_client_auth_cert(chain.clone(), key.clone_key()).map_err(fail)?
-            }
+            Some((chain, key)) => builder
+                .with_client_auth_cert(chain.clone(), key.clone_key())
+                .map_err(fail)?,
         }))
     }
 }

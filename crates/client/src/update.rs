@@ -24,7 +24,10 @@ impl Bucket {
     /// does not set itself. By default, they are dropped, with one warning on standard error.
     #[must_use]
     pub fn keep_metadata(self, keep: bool) -> Self {
-        Self { keeps_metadata: Some(keep), ..self }
+        Self {
+            keeps_metadata: Some(keep),
+            ..self
+        }
     }
 
     /// Reads `key`, passes all its values (none, one, or several siblings) to `change`, and replaces them
@@ -49,7 +52,12 @@ impl Bucket {
         let bucket = self.within(None);
         let object = bucket.get(key.clone()).for_update().await?;
         let content = change(&values(&object)).into();
-        bucket.put_replacing(key, content, &object).await?.context(object.context).return_body(true).await
+        bucket
+            .put_replacing(key, content, &object)
+            .await?
+            .context(object.context)
+            .return_body(true)
+            .await
     }
 
     /// Updates `key` like [`update`](Self::update), but starts again if another client has changed the key
@@ -74,14 +82,23 @@ impl Bucket {
         for _ in 0..ATTEMPTS_MAX {
             let object = bucket.get(key.clone()).await?;
             let content = change(&values(&object)).into();
-            let put = bucket.put_replacing(key.clone(), content, &object).await?.return_body(true);
-            let put = if object.is_found() { put.if_not_modified() } else { put.if_none_match() };
+            let put = bucket
+                .put_replacing(key.clone(), content, &object)
+                .await?
+                .return_body(true);
+            let put = if object.is_found() {
+                put.if_not_modified()
+            } else {
+                put.if_none_match()
+            };
             match put.context(object.context).await {
                 Err(Error::Condition(_)) => {}
                 result => return result,
             }
         }
-        Err(Error::Overtaken { attempts: ATTEMPTS_MAX })
+        Err(Error::Overtaken {
+            attempts: ATTEMPTS_MAX,
+        })
     }
 
     /// Like [`update`](Self::update), but for JSON values. Returns the value that was written.
@@ -99,7 +116,11 @@ impl Bucket {
         let bucket = self.within(None);
         let object = bucket.get(key.clone()).for_update().await?;
         let value = change(object.parse_json()?);
-        bucket.put_replacing(key, Content::json(&value)?, &object).await?.context(object.context).await?;
+        bucket
+            .put_replacing(key, Content::json(&value)?, &object)
+            .await?
+            .context(object.context)
+            .await?;
         Ok(value)
     }
 
@@ -125,7 +146,15 @@ impl Bucket {
                 });
             }
         }
-        self.put_keeping_expiry(key, if self.keeps_metadata == Some(true) { kept } else { content }).await
+        self.put_keeping_expiry(
+            key,
+            if self.keeps_metadata == Some(true) {
+                kept
+            } else {
+                content
+            },
+        )
+        .await
     }
 
     async fn has_ttl(&self) -> Result<bool, Error> {

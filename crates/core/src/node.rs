@@ -109,7 +109,10 @@ impl Node {
         let mut env = Env::new(config, boot, now);
         let seed = env.split_seed();
         let machines = Machines {
-            inventory: env.config.keeps_inventory.then(|| InventoryKeeper::new(env.config.node, &env.boot)),
+            inventory: env
+                .config
+                .keeps_inventory
+                .then(|| InventoryKeeper::new(env.config.node, &env.boot)),
             gets: Gets::default(),
             puts: Puts::default(),
             copy_checks: CopyChecks::default(),
@@ -131,8 +134,17 @@ impl Node {
             postponed: Vec::new(),
             ring: env.cluster.ring.version(),
         };
-        let mut node = Self { env, startup, machines };
-        let cx = &mut Cx { now, env: &mut node.env, startup: &mut node.startup, out };
+        let mut node = Self {
+            env,
+            startup,
+            machines,
+        };
+        let cx = &mut Cx {
+            now,
+            env: &mut node.env,
+            startup: &mut node.startup,
+            out,
+        };
         Machines::watch_clocks(cx);
         node.machines.start(cx);
         node
@@ -143,7 +155,12 @@ impl Node {
         if self.startup.has_stopped() {
             return;
         }
-        let cx = &mut Cx { now, env: &mut self.env, startup: &mut self.startup, out };
+        let cx = &mut Cx {
+            now,
+            env: &mut self.env,
+            startup: &mut self.startup,
+            out,
+        };
         let machines = &mut self.machines;
         Machines::watch_clocks(cx);
         match input {
@@ -164,13 +181,19 @@ impl Node {
     /// Reports the load of `replica` to a [stateful read policy](crate::io::read_policy::StatefulReadPolicy).
     /// Call this just before the node handles that replica's reply.
     pub fn report_load(&mut self, replica: NodeId, queue: u32, service_time: Duration) {
-        self.env.read_planner.on_load(replica, ReplicaLoad { queue, service_time });
+        self.env
+            .read_planner
+            .on_load(replica, ReplicaLoad { queue, service_time });
     }
 
     /// Returns the time at which the driver must call [`Node::handle`] with [`Input::Timeout`].
     #[inline]
     pub fn next_timeout(&self) -> Option<Instant> {
-        if self.startup.has_stopped() { None } else { self.env.deadlines.next() }
+        if self.startup.has_stopped() {
+            None
+        } else {
+            self.env.deadlines.next()
+        }
     }
 
     /// Returns a read-only view of the node's state.

@@ -2,7 +2,10 @@
 //! If 100 keys differ, the cost must match the theory for the trees' shape (one tree with 16^4 leaves per
 //! partition). If none differ, the nodes must exchange only the roots.
 
-#![expect(clippy::disallowed_types, reason = "floats only compare a measurement with the theory")]
+#![expect(
+    clippy::disallowed_types,
+    reason = "floats only compare a measurement with the theory"
+)]
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
@@ -43,14 +46,23 @@ fn next_record(before: Option<&Record>) -> Record {
             expiry: Expiry::NEVER,
         }),
         made: None,
-        mint: Actor { node: NodeId(9), store: StoreId(9), boot: 1, sequence: 1 },
+        mint: Actor {
+            node: NodeId(9),
+            store: StoreId(9),
+            boot: 1,
+            sequence: 1,
+        },
         continuous_since: 1,
         past_entries_max: 10,
         owed: None,
         policy: Policy::KeepSiblings,
         flaw: None,
     };
-    update.apply(before).expect("a put applies").0.expect("the update leaves a record")
+    update
+        .apply(before)
+        .expect("a put applies")
+        .0
+        .expect("the update leaves a record")
 }
 
 /// The data that both nodes start with. Each [`Peer`] stores only its differences from this.
@@ -71,7 +83,11 @@ impl CommonData {
             trees[partition.0 as usize].replace(&key, &Siblings::default(), &record.siblings, PARTITIONS);
             leaves.entry((partition, leaf)).or_default().push(key);
         }
-        Self { record, leaves, trees }
+        Self {
+            record,
+            leaves,
+            trees,
+        }
     }
 }
 
@@ -109,23 +125,48 @@ impl Peer {
                 vec![StorageCompletion::TreeHashes { ticket, result }]
             }
             StorageOp::LeafKeys { partition, leaves } => {
-                let keys = leaves.iter().filter_map(|leaf| common.leaves.get(&(partition, *leaf))).flatten();
+                let keys = leaves
+                    .iter()
+                    .filter_map(|leaf| common.leaves.get(&(partition, *leaf)))
+                    .flatten();
                 let named = keys.map(|key| (key.clone(), self.record(common, key).siblings.digest()));
-                vec![StorageCompletion::LeafKeys { ticket, result: Ok(named.collect()) }]
+                vec![StorageCompletion::LeafKeys {
+                    ticket,
+                    result: Ok(named.collect()),
+                }]
             }
             StorageOp::Apply { key, update } => {
-                let (record, change) =
-                    update.apply(Some(self.record(common, &key))).expect("the update is valid");
+                let (record, change) = update
+                    .apply(Some(self.record(common, &key)))
+                    .expect("the update is valid");
                 self.replace(common, key, record.expect("nothing is dropped here"));
-                let applied = StorageCompletion::Applied { ticket, result: Ok(Ok(change)) };
+                let applied = StorageCompletion::Applied {
+                    ticket,
+                    result: Ok(Ok(change)),
+                };
                 vec![applied, StorageCompletion::Synced { through: ticket }]
             }
-            StorageOp::SaveCluster { .. } => vec![StorageCompletion::Saved { ticket, result: Ok(()) }],
-            StorageOp::ScanHints { .. } => vec![StorageCompletion::Hints { ticket, result: Ok(Vec::new()) }],
+            StorageOp::SaveCluster { .. } => vec![StorageCompletion::Saved {
+                ticket,
+                result: Ok(()),
+            }],
+            StorageOp::ScanHints { .. } => vec![StorageCompletion::Hints {
+                ticket,
+                result: Ok(Vec::new()),
+            }],
             StorageOp::ScanPartition { .. } | StorageOp::ScanTombstones { .. } => {
-                vec![StorageCompletion::Page { ticket, result: Ok(Page { records: Vec::new(), next: None }) }]
+                vec![StorageCompletion::Page {
+                    ticket,
+                    result: Ok(Page {
+                        records: Vec::new(),
+                        next: None,
+                    }),
+                }]
             }
-            StorageOp::Occupied => vec![StorageCompletion::Occupied { ticket, result: Ok(Vec::new()) }],
+            StorageOp::Occupied => vec![StorageCompletion::Occupied {
+                ticket,
+                result: Ok(Vec::new()),
+            }],
             StorageOp::Names { .. } => unreachable!("nothing was deleted"),
             StorageOp::ScanExpired { .. } => unreachable!("nothing expires"),
             StorageOp::Scan { .. } => unreachable!("the test starts no listing"),
@@ -155,8 +196,13 @@ impl Pair {
         let ring = Ring::new(&[NodeId(1), NodeId(2)], PARTITIONS, 2).expect("a ring");
         let common = CommonData::new();
         let now = Instant(1_000_000_000);
-        let mut pair =
-            Self { common, peers: Vec::new(), now, messages: VecDeque::new(), traffic: Traffic::default() };
+        let mut pair = Self {
+            common,
+            peers: Vec::new(),
+            now,
+            messages: VecDeque::new(),
+            traffic: Traffic::default(),
+        };
         let mut outboxes = Vec::new();
         for id in [1, 2] {
             let config = Config {
@@ -175,7 +221,11 @@ impl Pair {
             };
             let mut outbox = Outbox::new();
             let node = Node::start(config.into(), boot, pair.clock(), &mut outbox);
-            pair.peers.push(Peer { node, trees: pair.common.trees.clone(), differences: BTreeMap::new() });
+            pair.peers.push(Peer {
+                node,
+                trees: pair.common.trees.clone(),
+                differences: BTreeMap::new(),
+            });
             outboxes.push(outbox);
         }
         for (index, mut outbox) in outboxes.into_iter().enumerate() {
@@ -185,7 +235,10 @@ impl Pair {
     }
 
     fn clock(&self) -> Now {
-        Now { monotonic: self.now, wall: WallTime(self.now.0 / 1_000) }
+        Now {
+            monotonic: self.now,
+            wall: WallTime(self.now.0 / 1_000),
+        }
     }
 
     fn handle(&mut self, index: usize, input: Input) {
@@ -222,7 +275,13 @@ impl Pair {
 
     fn tick(&mut self) {
         let due = |peer: &Peer| peer.node.next_timeout();
-        self.now = self.peers.iter().filter_map(due).min().expect("there are timers").max(self.now);
+        self.now = self
+            .peers
+            .iter()
+            .filter_map(due)
+            .min()
+            .expect("there are timers")
+            .max(self.now);
         for index in 0..self.peers.len() {
             if due(&self.peers[index]).is_some_and(|due| due <= self.now) {
                 self.handle(index, Input::Timeout);
@@ -312,7 +371,11 @@ fn the_cost_of_a_hundred_differences_matches_the_theory_and_equal_trees_cost_the
         let roots = PARTITIONS as usize;
         assert_eq!(
             again,
-            Traffic { hashes: roots, roots, ..Traffic::default() },
+            Traffic {
+                hashes: roots,
+                roots,
+                ..Traffic::default()
+            },
             "equal trees exchange only their roots"
         );
     }

@@ -34,7 +34,9 @@ fn assert_hashes<const COUNT: usize>(hashes: [u128; COUNT], golden: [&str; COUNT
 
 /// Lists the homes explicitly, because a later release may choose different ones.
 fn homes(first: usize) -> Vec<NodeId> {
-    (0..16).map(|index| FOUNDERS[(first + index / 2 + index % 2) % 3]).collect()
+    (0..16)
+        .map(|index| FOUNDERS[(first + index / 2 + index % 2) % 3])
+        .collect()
 }
 
 fn ring() -> Ring {
@@ -46,19 +48,41 @@ fn founded() -> Cluster {
 }
 
 fn share() -> Share {
-    Share { weight: 3, zone: "east".into() }
+    Share {
+        weight: 3,
+        zone: "east".into(),
+    }
 }
 
 fn changes() -> BTreeMap<NodeId, Change> {
-    let replace = |departure| Change::Replace { with: NodeId(9), departure };
-    let all = [Change::Join(share()), Change::Reshare(share()), Change::Leave, Change::Remove];
-    (1..).map(NodeId).zip(all.into_iter().chain([Departure::Alive, Departure::Dead].map(replace))).collect()
+    let replace = |departure| Change::Replace {
+        with: NodeId(9),
+        departure,
+    };
+    let all = [
+        Change::Join(share()),
+        Change::Reshare(share()),
+        Change::Leave,
+        Change::Remove,
+    ];
+    (1..)
+        .map(NodeId)
+        .zip(
+            all.into_iter()
+                .chain([Departure::Alive, Departure::Dead].map(replace)),
+        )
+        .collect()
 }
 
 fn state(versions: u64) -> Siblings {
     let version = |number| Version {
         dot: Dot {
-            actor: Actor { node: NodeId(1), store: StoreId(2), boot: 3, sequence: number },
+            actor: Actor {
+                node: NodeId(1),
+                store: StoreId(2),
+                boot: 3,
+                sequence: number,
+            },
             counter: 5,
         },
         past: VersionVector::default(),
@@ -77,10 +101,19 @@ fn the_standard_library_feeds_hashers_as_before() {
     assert_eq!(canonical(&"ab"), *b"ab\xff");
     assert_eq!(canonical(&vec![7_u8, 8]), [length(2), vec![7, 8]].concat());
     assert_eq!(canonical(&[7_u16]), [length(1), vec![7, 0]].concat());
-    assert_eq!(canonical(&(None::<u8>, Some(7_u8))), [length(0), length(1), vec![7]].concat());
+    assert_eq!(
+        canonical(&(None::<u8>, Some(7_u8))),
+        [length(0), length(1), vec![7]].concat()
+    );
     assert_eq!(canonical(&Err::<u8, u8>(7)), [length(1), vec![7]].concat());
-    assert_eq!(canonical(&BTreeMap::from([(7_u8, 8_u8)])), [length(1), vec![7, 8]].concat());
-    assert_eq!(canonical(&Duration::new(7, 8)), [length(7), vec![8, 0, 0, 0]].concat());
+    assert_eq!(
+        canonical(&BTreeMap::from([(7_u8, 8_u8)])),
+        [length(1), vec![7, 8]].concat()
+    );
+    assert_eq!(
+        canonical(&Duration::new(7, 8)),
+        [length(7), vec![8, 0, 0, 0]].concat()
+    );
 }
 
 #[test]
@@ -115,11 +148,25 @@ fn rings_and_plans_have_the_hashes_of_earlier_releases() {
     let copying = ring().moving_to(homes(1));
     let [settled, first, second] =
         [ring(), copying.clone(), copying.advanced()].map(|ring| ring.version().fingerprint.into());
-    let plan =
-        Plan { changes: changes(), before: FOUNDERS.to_vec(), after: FOUNDERS[1..].to_vec(), ring: copying };
+    let plan = Plan {
+        changes: changes(),
+        before: FOUNDERS.to_vec(),
+        after: FOUNDERS[1..].to_vec(),
+        ring: copying,
+    };
     assert_hashes(
-        [settled, first, second, xxhash_rust::xxh3::xxh3_128(&canonical(&plan))],
-        ["154518ad8f64507b", "aabc135e6a3a8506", "32725318fab4ac74", "fa2e62291cc37b950831b85f53eecff2"],
+        [
+            settled,
+            first,
+            second,
+            xxhash_rust::xxh3::xxh3_128(&canonical(&plan)),
+        ],
+        [
+            "154518ad8f64507b",
+            "aabc135e6a3a8506",
+            "32725318fab4ac74",
+            "fa2e62291cc37b950831b85f53eecff2",
+        ],
     );
 }
 
@@ -136,18 +183,37 @@ fn members_have_the_digests_of_earlier_releases() {
     ];
     for (node, status) in (1..).map(NodeId).zip(statuses) {
         cluster.members.update(node, |member| {
-            let contact = Contact { name: "alpha".into(), address: "10.0.0.1:8099,ring=homes".into() };
+            let contact = Contact {
+                name: "alpha".into(),
+                address: "10.0.0.1:8099,ring=homes".into(),
+            };
             member.status = status;
-            member.contact = Register { count: 1, by: node, value: contact };
-            member.share = Register { count: 2, by: node, value: share() };
+            member.contact = Register {
+                count: 1,
+                by: node,
+                value: contact,
+            };
+            member.share = Register {
+                count: 2,
+                by: node,
+                value: share(),
+            };
             member.progress.seen = ring().version();
             member.progress.received.extend([Partition(1), Partition(5)]);
             member.boots.insert(StoreId(7), LastBoot::new(8, 9));
-            member.lost = Register { count: 3, by: node, value: true };
+            member.lost = Register {
+                count: 3,
+                by: node,
+                value: true,
+            };
         });
     }
     let with_members = cluster.digest().0;
-    cluster.staged = Register { count: 4, by: NodeId(2), value: changes() };
+    cluster.staged = Register {
+        count: 4,
+        by: NodeId(2),
+        value: changes(),
+    };
     cluster.fence = 11;
     cluster.ring = ring().moving_to(homes(1));
     assert_hashes(
@@ -179,21 +245,48 @@ fn properties_types_and_metadata_have_the_digests_of_earlier_releases() {
         ..Props::default()
     };
     let mut cluster = founded();
-    let bucket = Bucket { bucket_type: Key::DEFAULT_TYPE.to_vec(), name: b"carts".to_vec() };
-    cluster.props.insert(bucket, Register { count: 1, by: NodeId(1), value: props });
+    let bucket = Bucket {
+        bucket_type: Key::DEFAULT_TYPE.to_vec(),
+        name: b"carts".to_vec(),
+    };
+    cluster.props.insert(
+        bucket,
+        Register {
+            count: 1,
+            by: NodeId(1),
+            value: props,
+        },
+    );
     let with_props = cluster.digest().0;
-    let datatypes = [Datatype::Counter, Datatype::Set, Datatype::Map, Datatype::Gset, Datatype::Hll];
+    let datatypes = [
+        Datatype::Counter,
+        Datatype::Set,
+        Datatype::Map,
+        Datatype::Gset,
+        Datatype::Hll,
+    ];
     for (name, datatype) in (b'a'..).zip(datatypes) {
         let datatype = Some(datatype);
         let others = others.clone();
-        let value =
-            Props { datatype, hll_precision: Some(12), write_once: Some(false), others, ..Props::default() };
-        cluster.types.entry(vec![name]).or_default().props = Register { count: 2, by: NodeId(2), value };
+        let value = Props {
+            datatype,
+            hll_precision: Some(12),
+            write_once: Some(false),
+            others,
+            ..Props::default()
+        };
+        cluster.types.entry(vec![name]).or_default().props = Register {
+            count: 2,
+            by: NodeId(2),
+            value,
+        };
     }
     cluster.activate_type(b"a").expect("the type exists");
     let with_types = cluster.digest().0;
     let entries = vec![(b"user".to_vec(), Some(MetadataValue(b"alice".to_vec())))];
-    cluster.set_metadata(NodeId(3), entries).expect("the entry is within the limits");
+    cluster
+        .set_metadata(NodeId(3), entries)
+        .expect("the entry is within the limits");
     assert_hashes(
         [with_props, with_types, cluster.digest().0],
         [

@@ -58,17 +58,29 @@ impl Driver {
     fn execute(&mut self, StorageRequest { ticket, op }: StorageRequest) -> Vec<StorageCompletion> {
         match op {
             StorageOp::Read { key } => {
-                let siblings =
-                    self.records.get(&key).map(|record| record.siblings.clone()).unwrap_or_default();
-                vec![StorageCompletion::Read { ticket, result: Ok(siblings) }]
+                let siblings = self
+                    .records
+                    .get(&key)
+                    .map(|record| record.siblings.clone())
+                    .unwrap_or_default();
+                vec![StorageCompletion::Read {
+                    ticket,
+                    result: Ok(siblings),
+                }]
             }
             StorageOp::Apply { key, update } => {
                 let (record, change) = update.apply(self.records.get(&key)).expect("no refusal");
                 self.records.insert(key, record.expect("a record"));
-                let applied = StorageCompletion::Applied { ticket, result: Ok(Ok(change)) };
+                let applied = StorageCompletion::Applied {
+                    ticket,
+                    result: Ok(Ok(change)),
+                };
                 vec![applied, StorageCompletion::Synced { through: ticket }]
             }
-            StorageOp::SaveCluster { .. } => vec![StorageCompletion::Saved { ticket, result: Ok(()) }],
+            StorageOp::SaveCluster { .. } => vec![StorageCompletion::Saved {
+                ticket,
+                result: Ok(()),
+            }],
             _ => Vec::new(),
         }
     }
@@ -91,15 +103,24 @@ fn a_node_from_the_deprecated_constructor_serves_puts_and_gets() {
         seed: [7; 32],
     };
     let node = Node::new(config, boot, Now::default(), &mut Outbox::new());
-    let mut driver = Driver { node, records: BTreeMap::new(), calls: 0 };
+    let mut driver = Driver {
+        node,
+        records: BTreeMap::new(),
+        calls: 0,
+    };
 
     let value = Value::Data(Bytes::from_static(b"milk"));
-    let put =
-        ClientOp::Put { context: Context::default(), value: value.clone(), options: WriteOptions::default() };
+    let put = ClientOp::Put {
+        context: Context::default(),
+        value: value.clone(),
+        options: WriteOptions::default(),
+    };
     let written = driver.ask(put).dot;
     let read = driver.ask(ClientOp::Get(ReadOptions::default()));
 
-    let [version] = read.siblings.versions() else { panic!("{read:?}") };
+    let [version] = read.siblings.versions() else {
+        panic!("{read:?}")
+    };
     assert_eq!((Some(version.dot), &version.value), (written, &value));
 }
 
@@ -114,7 +135,12 @@ fn delete() -> Update {
     Update::Coordinate {
         write: Arc::new(write),
         made: None,
-        mint: Actor { node: NodeId(1), store: StoreId(2), boot: 3, sequence: 4 },
+        mint: Actor {
+            node: NodeId(1),
+            store: StoreId(2),
+            boot: 3,
+            sequence: 4,
+        },
         continuous_since: 1,
         past_entries_max: 10,
         owed: None,
@@ -129,7 +155,12 @@ fn tombstone() -> Record {
 
 #[test]
 fn a_custom_store_keeps_retention_timestamps() {
-    let stamp = Stamp::new(tombstone().siblings.digest(), 7, WallTime(80), Duration::from_micros(10));
+    let stamp = Stamp::new(
+        tombstone().siblings.digest(),
+        7,
+        WallTime(80),
+        Duration::from_micros(10),
+    );
     let update = Update::from_open(internal::Update::Stamp { stamp, valid_from: 1 }).unwrap();
     assert!(update.is_stamp() && matches!(update, Update::Merge { .. }));
 
@@ -139,21 +170,53 @@ fn a_custom_store_keeps_retention_timestamps() {
     assert!(stamped.is_stamped() && !stamped.is_reapable());
     assert_eq!(stamped.next_expiry(), Expiry(WallTime(90)));
 
-    let expire = Update::Expire { now: WallTime(90), policy: Policy::KeepSiblings };
+    let expire = Update::Expire {
+        now: WallTime(90),
+        policy: Policy::KeepSiblings,
+    };
     let woken = expire.apply(Some(&stamped)).unwrap().0.unwrap();
     assert!(woken.is_reapable());
 
-    let Update::Coordinate { write, made, mint, continuous_since, past_entries_max, owed, policy, flaw } =
-        delete()
+    let Update::Coordinate {
+        write,
+        made,
+        mint,
+        continuous_since,
+        past_entries_max,
+        owed,
+        policy,
+        flaw,
+    } = delete()
     else {
         panic!("a delete is coordinated");
     };
-    let write = Arc::new(Write { request: RequestId(write.request.0 + 1), ..Write::clone(&write) });
-    let mint = Actor { sequence: mint.sequence + 1, ..mint };
-    let again =
-        Update::Coordinate { write, made, mint, continuous_since, past_entries_max, owed, policy, flaw };
-    let next_dot = tombstone().last_dot.map(|dot| Dot { counter: dot.counter + 1, ..dot });
-    assert_eq!(again.apply(Some(&woken)).unwrap().1.dot, next_dot, "the actor continues");
+    let write = Arc::new(Write {
+        request: RequestId(write.request.0 + 1),
+        ..Write::clone(&write)
+    });
+    let mint = Actor {
+        sequence: mint.sequence + 1,
+        ..mint
+    };
+    let again = Update::Coordinate {
+        write,
+        made,
+        mint,
+        continuous_since,
+        past_entries_max,
+        owed,
+        policy,
+        flaw,
+    };
+    let next_dot = tombstone().last_dot.map(|dot| Dot {
+        counter: dot.counter + 1,
+        ..dot
+    });
+    assert_eq!(
+        again.apply(Some(&woken)).unwrap().1.dot,
+        next_dot,
+        "the actor continues"
+    );
 }
 
 #[test]
@@ -173,15 +236,35 @@ fn updates_and_changes_have_the_hashes_of_their_released_forms() {
     };
     for update in [
         delete(),
-        Update::Merge { siblings: record.siblings.clone(), owed: Some(home), policy },
+        Update::Merge {
+            siblings: record.siblings.clone(),
+            owed: Some(home),
+            policy,
+        },
         Update::Owe { home },
-        Update::Redirect { home, to: vec![NodeId(8)] },
+        Update::Redirect {
+            home,
+            to: vec![NodeId(8)],
+        },
         Update::Confirm,
         Update::Drop { held: digest },
-        Update::Settle { home, delivered: digest, settled: LastHintAction::DropRecord },
-        Update::Salvage { siblings: record.siblings.clone(), policy },
-        Update::CoordinateWithin { siblings_bytes_max: 99, coordinate: Box::new(delete()) },
-        Update::Expire { now: WallTime(6), policy },
+        Update::Settle {
+            home,
+            delivered: digest,
+            settled: LastHintAction::DropRecord,
+        },
+        Update::Salvage {
+            siblings: record.siblings.clone(),
+            policy,
+        },
+        Update::CoordinateWithin {
+            siblings_bytes_max: 99,
+            coordinate: Box::new(delete()),
+        },
+        Update::Expire {
+            now: WallTime(6),
+            policy,
+        },
         Update::from_open(stamp).unwrap(),
     ] {
         assert_eq!(bytes(&update.clone().into_open()), bytes(&update), "{update:?}");

@@ -11,7 +11,11 @@ type ScenarioFile = (String, String, PathBuf);
 fn main() -> io::Result<()> {
     // In a checkout without symbolic links, the link is an ordinary file.
     let link = Path::new("sim-scenarios");
-    let directory = if link.is_dir() { link } else { Path::new("../../../sim-scenarios") };
+    let directory = if link.is_dir() {
+        link
+    } else {
+        Path::new("../../../sim-scenarios")
+    };
     let directory = directory.canonicalize()?;
     println!("cargo::rerun-if-changed={}", directory.display());
 
@@ -28,13 +32,20 @@ fn main() -> io::Result<()> {
         );
     }
     code += "]\n";
-    fs::write(Path::new(&env::var_os("OUT_DIR").unwrap_or_default()).join("scenarios.rs"), code)
+    fs::write(
+        Path::new(&env::var_os("OUT_DIR").unwrap_or_default()).join("scenarios.rs"),
+        code,
+    )
 }
 
 fn find(directory: &Path, folder: &str, files: &mut Vec<ScenarioFile>) -> io::Result<()> {
     for entry in fs::read_dir(directory)? {
         let path = entry?.path();
-        let name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
+        let name = path
+            .file_stem()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned();
         if path.is_dir() {
             find(&path, &name, files)?;
         } else if path.extension().is_some_and(|extension| extension == "toml") {

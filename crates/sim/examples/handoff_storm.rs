@@ -20,7 +20,9 @@ const SHOWN_SECONDS: f64 = 75.0;
 const ENTRIES_PER_POINT: usize = 2;
 
 fn main() {
-    let seed = std::env::args().nth(1).map_or(1, |seed| seed.parse().expect("the argument is a seed"));
+    let seed = std::env::args()
+        .nth(1)
+        .map_or(1, |seed| seed.parse().expect("the argument is a seed"));
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let load = |name: &str| {
         let file = root.join("sim-scenarios/studies").join(name);
@@ -61,7 +63,9 @@ fn figure(unthrottled: &Report, throttled: &Report) -> Figure {
                 .timeline
                 .chunks(ENTRIES_PER_POINT)
                 .map(|entries| (entries[0].from_ms as f64 / 1_000.0, of(entries)));
-            points.take_while(|(seconds, _)| *seconds <= SHOWN_SECONDS).collect()
+            points
+                .take_while(|(seconds, _)| *seconds <= SHOWN_SECONDS)
+                .collect()
         };
         let series = vec![
             Series::new("without the controller", 1, Style::Line, points(unthrottled)),
@@ -73,20 +77,39 @@ fn figure(unthrottled: &Report, throttled: &Report) -> Figure {
                 [DOWN_MS, UP_MS].map(|ms| (ms as f64 / 1_000.0, 0.0)),
             ),
         ];
-        Panel { title: title.into(), x_label: "simulated seconds".into(), x: Scale::Linear, y, series }
+        Panel {
+            title: title.into(),
+            x_label: "simulated seconds".into(),
+            x: Scale::Linear,
+            y,
+            series,
+        }
     };
-    let mut latency = panel("99th percentile of gets and puts, in ms", Scale::Logarithmic, |entries| {
-        entries.iter().filter_map(|entry| entry.p99_us).max().map_or(f64::NAN, |us| us as f64 / 1_000.0)
-    });
+    let mut latency = panel(
+        "99th percentile of gets and puts, in ms",
+        Scale::Logarithmic,
+        |entries| {
+            entries
+                .iter()
+                .filter_map(|entry| entry.p99_us)
+                .max()
+                .map_or(f64::NAN, |us| us as f64 / 1_000.0)
+        },
+    );
     latency.series.push(Series::new(
         "target",
         7,
         Style::Dashed,
         [0.0, SHOWN_SECONDS].map(|x| (x, TARGET_MS as f64)),
     ));
-    let background = panel("background work, in records per second", Scale::Linear, |entries| {
-        entries.iter().map(|entry| entry.background_records).sum::<u64>() as f64 * 4.0 / entries.len() as f64
-    });
+    let background = panel(
+        "background work, in records per second",
+        Scale::Linear,
+        |entries| {
+            entries.iter().map(|entry| entry.background_records).sum::<u64>() as f64 * 4.0
+                / entries.len() as f64
+        },
+    );
     Figure {
         title: "A home comes back to a storm of background work".into(),
         panels: vec![latency, background],

@@ -28,7 +28,10 @@ fn one_spare(get: &ReadChoice<'_>) -> Vec<PlannedRead> {
     homes
         .iter()
         .take(get.needed + 1)
-        .map(|home| PlannedRead { home: home.node, after: Duration::ZERO })
+        .map(|home| PlannedRead {
+            home: home.node,
+            after: Duration::ZERO,
+        })
         .collect()
 }
 
@@ -37,10 +40,17 @@ fn main() {
     let mut hedged = all_at_once.clone();
     hedged.cluster.read_policy = ReadPolicySpec::Hedged;
     let mut own = all_at_once.clone();
-    own.custom_read_policy = Some(CustomReadPolicy { name: "one spare", plan: one_spare });
+    own.custom_read_policy = Some(CustomReadPolicy {
+        name: "one spare",
+        plan: one_spare,
+    });
 
     println!("policy       verdict  p50 us  p99.9 us  bytes per get  stale reads");
-    for (name, scenario) in [("all at once", all_at_once), ("hedged", hedged), ("one spare", own)] {
+    for (name, scenario) in [
+        ("all at once", all_at_once),
+        ("hedged", hedged),
+        ("one spare", own),
+    ] {
         let report = scenario.run(1);
         let latency = report.gets.latency;
         let stale = report.count(Counter::StaleReads);

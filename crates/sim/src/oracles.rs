@@ -163,7 +163,10 @@ impl Oracle {
     pub fn new(scenario: &Scenario) -> Self {
         let cluster = &scenario.cluster;
         let policy = cluster.policy();
-        let ignores_owners = matches!(scenario.flaw, Some(Flaw::AmnesiaReusesActor | Flaw::ActorFromClock));
+        let ignores_owners = matches!(
+            scenario.flaw,
+            Some(Flaw::AmnesiaReusesActor | Flaw::ActorFromClock)
+        );
         Self {
             findings: Findings::new(policy),
             node_outages: NodeOutages::new(scenario),
@@ -195,7 +198,14 @@ impl Oracle {
 
     pub fn on_start(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, start: NodeStart) {
         let commits = snapshot.disk(node.id()).log.written();
-        self.old_copies.on_start(node.id(), StoreMark { store: start.store, boot: start.boot, commits });
+        self.old_copies.on_start(
+            node.id(),
+            StoreMark {
+                store: start.store,
+                boot: start.boot,
+                commits,
+            },
+        );
         self.is_cancelling = false;
         self.fences.on_input();
         self.dots.on_start(node, start);
@@ -226,7 +236,8 @@ impl Oracle {
         self.known.losses.on_disk_lost(snapshot.at_ns, node.id());
         self.growth.on_disk_lost(node);
         self.regular_reads.on_copy_lost(node.id(), None);
-        self.overlap.on_data_lost(node.id(), |key| snapshot.homes(key).contains(&node.id()));
+        self.overlap
+            .on_data_lost(node.id(), |key| snapshot.homes(key).contains(&node.id()));
         if !self.starting_over.remove(&node.id()) {
             self.new_losses.push(None);
         }
@@ -240,9 +251,13 @@ impl Oracle {
 
     pub fn on_disk_restored(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         self.on_disk_lost(snapshot, node);
-        self.overlap.on_disk_restored(snapshot.disk(node.id()).cluster.as_ref().map(|saved| &saved.ring));
+        self.overlap
+            .on_disk_restored(snapshot.disk(node.id()).cluster.as_ref().map(|saved| &saved.ring));
         self.recovery.on_disk_restored(node.id());
-        let held = snapshot.disk(node.id()).states().flat_map(|(_, state)| snapshot.truth.of_siblings(state));
+        let held = snapshot
+            .disk(node.id())
+            .states()
+            .flat_map(|(_, state)| snapshot.truth.of_siblings(state));
         self.restored_writes.insert(node, held.collect());
         self.outdated_disks.insert(node.id());
     }
@@ -285,7 +300,9 @@ impl Oracle {
         self.growth.on_record_lost(node, key);
         self.known.losses.on_key_lost(snapshot.at_ns, node.id(), key);
         self.regular_reads.on_copy_lost(node.id(), Some(key));
-        self.overlap.on_data_lost(node.id(), |of| of == key && snapshot.homes(key).contains(&node.id()));
+        self.overlap.on_data_lost(node.id(), |of| {
+            of == key && snapshot.homes(key).contains(&node.id())
+        });
         self.new_losses.push(Some(key.clone()));
         self.listing.on_disk_changed(snapshot, node.id());
         self.check_trees(snapshot, node, "after a key was wiped");
@@ -303,13 +320,18 @@ impl Oracle {
         if let Some(cluster) = snapshot.status(node.id()).map(|status| status.cluster())
             && cluster.ring.phase().is_none()
         {
-            self.settled_n = self.settled_n.max((cluster.ring.version(), cluster.homes_per_get()));
+            self.settled_n = self
+                .settled_n
+                .max((cluster.ring.version(), cluster.homes_per_get()));
         }
         if !self.overlap.is_contested() {
-            self.cancels.on_ring_changed(snapshot, node.id(), &mut self.findings);
+            self.cancels
+                .on_ring_changed(snapshot, node.id(), &mut self.findings);
         }
-        self.overlap.on_ring_changed(snapshot, node.id(), &mut self.findings);
-        self.placement.on_ring_changed(snapshot, node.id(), &mut self.findings);
+        self.overlap
+            .on_ring_changed(snapshot, node.id(), &mut self.findings);
+        self.placement
+            .on_ring_changed(snapshot, node.id(), &mut self.findings);
         self.ring_steps.on_ring_changed(
             snapshot,
             &self.known.losses,
@@ -319,15 +341,18 @@ impl Oracle {
         );
         self.recovery.on_ring_changed(snapshot, node.id());
         self.listing.on_refusal(node.id());
-        self.ring_converge.check_node(snapshot, node.id(), &mut self.findings);
+        self.ring_converge
+            .check_node(snapshot, node.id(), &mut self.findings);
     }
 
     pub fn on_members_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
-        self.ring_converge.check_node(snapshot, node.id(), &mut self.findings);
+        self.ring_converge
+            .check_node(snapshot, node.id(), &mut self.findings);
     }
 
     pub fn on_stop_allowed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
-        self.recovery.on_stop_allowed(snapshot, node.id(), &mut self.findings);
+        self.recovery
+            .on_stop_allowed(snapshot, node.id(), &mut self.findings);
     }
 
     fn check_trees(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, what: &str) {
@@ -340,7 +365,13 @@ impl Oracle {
         self.facts.on_input(snapshot, node, input);
         let node = node.id();
         self.is_serving_peer = false;
-        self.is_cancelling = matches!(input, Input::Admin(AdminRequest { op: AdminOp::Cancel { .. }, .. }));
+        self.is_cancelling = matches!(
+            input,
+            Input::Admin(AdminRequest {
+                op: AdminOp::Cancel { .. },
+                ..
+            })
+        );
         self.watch_input(snapshot, node, input);
         self.note_import(snapshot, node, input);
         match input {
@@ -361,30 +392,42 @@ impl Oracle {
                     self.contexts.on_request(node, request.call, &request.key);
                 }
                 if let ClientOp::Get(_) = &request.op {
-                    self.regular_reads.on_get(snapshot.at_ns, node, request.call, &request.key);
+                    self.regular_reads
+                        .on_get(snapshot.at_ns, node, request.call, &request.key);
                     self.overlap.on_get(snapshot, node, request.call, &request.key);
                 } else {
                     self.once_per_request.on_client_request(node, id);
                     self.overlap.on_put(snapshot, node, id);
                 }
             }
-            Input::Peer { from, message: Message::Replica(message) } => {
-                self.is_serving_peer =
-                    matches!(message, ReplicaMessage::Read { .. } | ReplicaMessage::ReadDigest { .. });
+            Input::Peer {
+                from,
+                message: Message::Replica(message),
+            } => {
+                self.is_serving_peer = matches!(
+                    message,
+                    ReplicaMessage::Read { .. } | ReplicaMessage::ReadDigest { .. }
+                );
                 self.on_replica_message(snapshot.at_ns, node, *from, message);
             }
             // After a cluster state change, a node may resume its own clients' requests.
-            Input::Peer { message: Message::Membership(_), .. } => {}
+            Input::Peer {
+                message: Message::Membership(_),
+                ..
+            } => {}
             Input::Peer { message, .. } => {
                 // The coordinator of a forwarded data type update may start with a get of its own.
-                self.is_serving_peer =
-                    !matches!(message, Message::Forward(_) | Message::Dots(DotsMessage::Reply { .. }));
+                self.is_serving_peer = !matches!(
+                    message,
+                    Message::Forward(_) | Message::Dots(DotsMessage::Reply { .. })
+                );
                 if let Message::Forward(
                     ForwardMessage::Request { request, value, .. }
                     | ForwardMessage::Offer { request, value, .. },
                 ) = message
                 {
-                    self.overlap.on_put(snapshot, node, snapshot.truth.own_request_of(*request, value));
+                    self.overlap
+                        .on_put(snapshot, node, snapshot.truth.own_request_of(*request, value));
                 }
             }
             Input::Storage(StorageCompletion::Read { ticket, result }) => {
@@ -396,7 +439,8 @@ impl Oracle {
             }
             Input::Storage(StorageCompletion::Found { result: Err(_), .. }) => self.listing.on_refusal(node),
             Input::Coverage(request) => {
-                self.listing.on_request(snapshot, node, request, &self.recovery, &mut self.findings);
+                self.listing
+                    .on_request(snapshot, node, request, &self.recovery, &mut self.findings);
             }
             Input::Admin(request) => {
                 self.operator_acts.on_request(snapshot, node, request);
@@ -419,9 +463,11 @@ impl Oracle {
         };
         if let Some(read) = self.known.replica_requests.get(node, *op) {
             if held.is_err() {
-                self.facts.note(at_ns, &read.key, KeyFact::Digest(NodeIndex::from_id(node)));
+                self.facts
+                    .note(at_ns, &read.key, KeyFact::Digest(NodeIndex::from_id(node)));
             }
-            self.quorums.on_replica_state(node, from, read.at_ns, &read.key, held);
+            self.quorums
+                .on_replica_state(node, from, read.at_ns, &read.key, held);
         }
     }
 
@@ -431,31 +477,63 @@ impl Oracle {
         self.watch_output(snapshot, node, output);
         self.rest.on_output(snapshot.at_ns, node, output);
         self.quorums.end_waits(snapshot, node);
-        self.saved_state.on_output(snapshot, node, output, &mut self.findings);
+        self.saved_state
+            .on_output(snapshot, node, output, &mut self.findings);
         match output {
             Output::Reply(reply) => self.on_client_reply(snapshot, node, reply),
-            Output::Send { to, message: Message::Replica(message) } => {
+            Output::Send {
+                to,
+                message: Message::Replica(message),
+            } => {
                 self.on_replica_message_sent(snapshot, node, *to, message);
             }
             Output::Send {
                 to,
                 message:
                     Message::Forward(
-                        ForwardMessage::Request { op, request, key, value, needs, .. }
-                        | ForwardMessage::Offer { op, request, key, value, needs, .. },
+                        ForwardMessage::Request {
+                            op,
+                            request,
+                            key,
+                            value,
+                            needs,
+                            ..
+                        }
+                        | ForwardMessage::Offer {
+                            op,
+                            request,
+                            key,
+                            value,
+                            needs,
+                            ..
+                        },
                     ),
             } if !self.ledger.owns(key) => {
                 let total = usize::from(needs.total);
                 let homes = usize::from(needs.homes);
-                let needs = QuorumNeeds { n: needs.n, total, homes, sloppy: needs.sloppy };
+                let needs = QuorumNeeds {
+                    n: needs.n,
+                    total,
+                    homes,
+                    sloppy: needs.sloppy,
+                };
                 let request = snapshot.truth.own_request_of(*request, value);
                 self.once_per_request.on_forward(node, *to, request);
-                let put = PendingPut { at_ns: snapshot.at_ns, request, key: key.clone(), needs };
+                let put = PendingPut {
+                    at_ns: snapshot.at_ns,
+                    request,
+                    key: key.clone(),
+                    needs,
+                };
                 self.quorums.on_forward(node, *op, put);
             }
             Output::Send {
                 to,
-                message: Message::Forward(ForwardMessage::Reply { op, result: Ok(answer) }),
+                message:
+                    Message::Forward(ForwardMessage::Reply {
+                        op,
+                        result: Ok(answer),
+                    }),
             } => {
                 if let Some(put) = self.quorums.forwarded_put(*to, *op) {
                     self.on_put_acknowledged(snapshot, node, put, answer);
@@ -469,7 +547,8 @@ impl Oracle {
                     && !self.is_serving_peer
                 {
                     self.ledger.on_read(node, key);
-                    self.local_reads.insert((node, request.ticket), (snapshot.at_ns, key.clone()));
+                    self.local_reads
+                        .insert((node, request.ticket), (snapshot.at_ns, key.clone()));
                 }
             }
             Output::Event(Event::OldDataKept) => self.on_old_data_kept(snapshot, node),
@@ -487,12 +566,14 @@ impl Oracle {
                 self.listing.on_refusal(*to);
             }
             Output::Coverage(reply) => {
-                self.listing.on_reply(snapshot, node, reply, &self.expiry, &mut self.findings);
+                self.listing
+                    .on_reply(snapshot, node, reply, &self.expiry, &mut self.findings);
             }
             Output::StartOver { .. } => {
                 self.starting_over.insert(node);
                 let has_lost = self.known.losses.has_lost(node);
-                self.ring_converge.on_store_quarantined(snapshot, node, has_lost, &mut self.findings);
+                self.ring_converge
+                    .on_store_quarantined(snapshot, node, has_lost, &mut self.findings);
             }
             Output::AdminReply(reply) => self.operator_acts.on_reply(snapshot, node, reply),
             Output::Send { .. } | Output::Event(_) | Output::Contact { .. } => {}
@@ -502,7 +583,9 @@ impl Oracle {
     fn on_partition_recovered(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, partition: Partition) {
         self.recovery.on_partition_recovered(node, partition);
         self.check_recovered_partition(snapshot, node, partition);
-        let own = snapshot.status(node).and_then(|status| status.cluster().members.get(&node));
+        let own = snapshot
+            .status(node)
+            .and_then(|status| status.cluster().members.get(&node));
         if own.is_some_and(|own| own.lost.value) && !self.may_lack_data(node) {
             let facts = found(ViolationKind::NeedlessRecovery, node, snapshot.at_ns);
             self.findings.add(Promise::RingConverge, facts, || {
@@ -517,7 +600,11 @@ impl Oracle {
 
     fn on_hint_refused(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, home: NodeId, key: &Key) {
         let node = NodeIndex::from_id(node);
-        if self.facts.hint_room.is_full(&snapshot.processes[node.position()].config, home) {
+        if self
+            .facts
+            .hint_room
+            .is_full(&snapshot.processes[node.position()].config, home)
+        {
             self.facts.note(snapshot.at_ns, key, KeyFact::NoRoom(node));
             self.hints_suffice.on_hint_refused(snapshot.at_ns, home, key);
         }
@@ -530,7 +617,9 @@ impl Oracle {
         to: NodeId,
         message: &ReplicaMessage,
     ) {
-        self.known.replica_requests.on_message(snapshot.at_ns, node, message);
+        self.known
+            .replica_requests
+            .on_message(snapshot.at_ns, node, message);
         if let Some(op) = message.acknowledges()
             && let Some(request) = self.known.replica_requests.get(to, op)
             && let Some(state) = &request.state
@@ -539,7 +628,12 @@ impl Oracle {
             let key = &request.key;
             let since_ns = request.at_ns;
             let known = &self.known;
-            let claim = Claim { node, key, state, since_ns };
+            let claim = Claim {
+                node,
+                key,
+                state,
+                since_ns,
+            };
             let holds = claim.holds(snapshot, &known.losses)
                 || (known.losses.is_dropped_since(since_ns, node, key)
                     && known.reaped_tombstones.are_optional(snapshot.truth, key, state));
@@ -549,7 +643,8 @@ impl Oracle {
             && held.is_empty()
             && let Some(request) = self.known.replica_requests.get(to, *op)
         {
-            self.recovery.on_empty_reply(snapshot, node, to, &request.key, &mut self.findings);
+            self.recovery
+                .on_empty_reply(snapshot, node, to, &request.key, &mut self.findings);
         }
     }
 
@@ -562,9 +657,11 @@ impl Oracle {
     fn on_client_reply(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, reply: &ClientReply) {
         let call = (node, reply.call);
         let answer = reply.result.as_ref().ok();
-        if let (Some(put), Some(answer)) =
-            (self.quorums.take_put(snapshot, node, reply.call, &mut self.findings), answer)
-        {
+        if let (Some(put), Some(answer)) = (
+            self.quorums
+                .take_put(snapshot, node, reply.call, &mut self.findings),
+            answer,
+        ) {
             if !self.data_types.is_of_application && answer.by.len() >= put.needs.total {
                 quorum::check_n_in_force(snapshot, node, &put.key, answer, &mut self.findings);
             }
@@ -577,18 +674,25 @@ impl Oracle {
         {
             let facts = found(ViolationKind::Other, node, snapshot.at_ns);
             self.findings.add(Promise::QuorumTruth, facts, || {
-                format!("{node} refused a valid request at {}: {error}", seconds(snapshot.at_ns))
+                format!(
+                    "{node} refused a valid request at {}: {error}",
+                    seconds(snapshot.at_ns)
+                )
             });
         }
         let reaped = &self.known.reaped_tombstones;
         let findings = &mut self.findings;
-        self.quorums.on_get_response(snapshot, call, answer, &self.known.losses, findings);
-        self.regular_reads.on_get_response(snapshot, call, answer, reaped, findings);
-        self.overlap.on_get_response(snapshot, call, answer, reaped, findings);
+        self.quorums
+            .on_get_response(snapshot, call, answer, &self.known.losses, findings);
+        self.regular_reads
+            .on_get_response(snapshot, call, answer, reaped, findings);
+        self.overlap
+            .on_get_response(snapshot, call, answer, reaped, findings);
         self.contexts.on_response(snapshot, call, answer, findings);
-        answer
-            .into_iter()
-            .for_each(|answer| self.expiry.on_response(snapshot, node, &answer.siblings, findings));
+        answer.into_iter().for_each(|answer| {
+            self.expiry
+                .on_response(snapshot, node, &answer.siblings, findings)
+        });
     }
 
     fn on_put_acknowledged(
@@ -598,10 +702,22 @@ impl Oracle {
         put: PendingPut,
         answer: &Answer,
     ) {
-        let put = self.quorums.check_put(snapshot, &self.known, node, put, answer, &mut self.findings);
-        let Some(PendingPut { at_ns: since_ns, request, key, .. }) = &put else { return };
+        let put = self
+            .quorums
+            .check_put(snapshot, &self.known, node, put, answer, &mut self.findings);
+        let Some(PendingPut {
+            at_ns: since_ns,
+            request,
+            key,
+            ..
+        }) = &put
+        else {
+            return;
+        };
         let by = &answer.by[..];
-        let Some(write) = snapshot.truth.of_request(*request) else { return };
+        let Some(write) = snapshot.truth.of_request(*request) else {
+            return;
+        };
         // A copy does not count if a fault destroyed it after its node acknowledged the write.
         let still_holds = |node: &&NodeId| !self.known.losses.is_lost_since(*since_ns, **node, key);
         let by: Cow<'_, [NodeId]> = if by.iter().all(|node| still_holds(&node)) {
@@ -610,8 +726,10 @@ impl Oracle {
             by.iter().filter(still_holds).copied().collect()
         };
         self.regular_reads.on_put_acknowledged(snapshot, key, write, &by);
-        self.overlap.on_put_acknowledged(snapshot, (node, *request), key, write, &by);
-        self.hints_suffice.on_put_acknowledged(snapshot, node, *since_ns, key, write);
+        self.overlap
+            .on_put_acknowledged(snapshot, (node, *request), key, write, &by);
+        self.hints_suffice
+            .on_put_acknowledged(snapshot, node, *since_ns, key, write);
         self.handoff.on_write_acknowledged(snapshot, key, write);
     }
 
@@ -630,10 +748,15 @@ impl Oracle {
         self.facts.inspect(snapshot);
         for node in NodeIndex::all(snapshot.processes.len()) {
             if !self.may_lack_data(node.id()) {
-                self.node_outages.check_serving(snapshot, node, &mut self.findings);
+                self.node_outages
+                    .check_serving(snapshot, node, &mut self.findings);
             }
         }
-        let is_recovering = |node| snapshot.status(node).is_some_and(|status| status.recovering() > 0);
+        let is_recovering = |node| {
+            snapshot
+                .status(node)
+                .is_some_and(|status| status.recovering() > 0)
+        };
         let serves = |node| snapshot.status(node).is_some_and(|status| status.serves());
         self.old_copies.inspect(is_recovering, serves, &mut self.findings);
         self.deadlines.forget_old(snapshot.at_ns);
@@ -643,7 +766,8 @@ impl Oracle {
         self.ring_converge.record_departures(snapshot);
         let node = NodeIndex::from_position(self.inspections % snapshot.processes.len());
         self.check_trees(snapshot, node, "during a periodic check");
-        self.ring_converge.check_node(snapshot, node.id(), &mut self.findings);
+        self.ring_converge
+            .check_node(snapshot, node.id(), &mut self.findings);
         true
     }
 }
@@ -656,7 +780,9 @@ fn may_return<'a>(
     siblings: &'a SiblingOracle,
 ) -> impl Fn(WriteId) -> bool + 'a {
     move |write| {
-        requests.get(&write).is_some_and(|request| once_per_request.is_excused(*request))
+        requests
+            .get(&write)
+            .is_some_and(|request| once_per_request.is_excused(*request))
             || siblings.may_return(write)
     }
 }

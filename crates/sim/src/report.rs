@@ -52,7 +52,8 @@ impl Violations {
 
     pub(crate) fn add(&mut self, sentence: String) {
         self.count += 1;
-        self.examples.extend((self.examples.len() < Self::EXAMPLES_MAX).then_some(sentence));
+        self.examples
+            .extend((self.examples.len() < Self::EXAMPLES_MAX).then_some(sentence));
     }
 
     /// Converts the violations to a verdict. `why` is the reason it gives if there were no cases to check.
@@ -60,9 +61,11 @@ impl Violations {
         match (self.count, cases) {
             (0, 0) => Ruling::NotChecked { why: why.into() },
             (0, _) => Ruling::Held { cases },
-            (violations, _) => {
-                Ruling::Broken { cases: cases.max(violations), violations, examples: self.examples }
-            }
+            (violations, _) => Ruling::Broken {
+                cases: cases.max(violations),
+                violations,
+                examples: self.examples,
+            },
         }
     }
 }
@@ -198,19 +201,30 @@ impl Report {
         self.lost.truncate(Self::EXAMPLES_MAX);
         self.diverged_keys = verdict.diverged.len() as u64;
         self.diverged = verdict.diverged.into_iter().take(Self::EXAMPLES_MAX).collect();
-        let lost = Violations { count: self.lost_writes, examples: self.lost.clone() };
+        let lost = Violations {
+            count: self.lost_writes,
+            examples: self.lost.clone(),
+        };
+        self.oracles.insert(
+            NO_LOST_ACK.into(),
+            lost.ruling(self.acked_writes, "no plain write was acknowledged"),
+        );
         self.oracles
-            .insert(NO_LOST_ACK.into(), lost.ruling(self.acked_writes, "no plain write was acknowledged"));
-        self.oracles.insert(CONVERGE.into(), self.convergence(scenario, keys));
+            .insert(CONVERGE.into(), self.convergence(scenario, keys));
         let is_green =
             self.judgement.is_green() && self.oracles.values().all(|ruling| ruling.violations() == 0);
         self.verdict = if is_green { "green" } else { "red" }.to_string();
         self.expectations = self.check_expectations(scenario);
         self.expectations_hold = self.expectations.iter().all(|expectation| expectation.holds);
         // Stale and failed requests are violations only if they exceed the scenario's limits.
-        let within =
-            Vec::from_iter([STALE_READS, AVAILABILITY].into_iter().filter(|name| !self.misses(name)));
-        self.judgement.violations.retain(|violation| !within.contains(&&*violation.check));
+        let within = Vec::from_iter(
+            [STALE_READS, AVAILABILITY]
+                .into_iter()
+                .filter(|name| !self.misses(name)),
+        );
+        self.judgement
+            .violations
+            .retain(|violation| !within.contains(&&*violation.check));
         self
     }
 
@@ -223,11 +237,21 @@ impl Report {
             .map(|copies| format!("replicas of {} differ", copies.key));
         let hints = (self.hints_left > 0).then(|| plural(self.hints_left, "hint is left", "hints are left"));
         let others = self.unfinished.len() as u64 + u64::from(hints.is_some());
-        let examples =
-            diverged.chain(hints).chain(self.unfinished.clone()).take(Self::EXAMPLES_MAX).collect();
-        let (diverged, keys) = if converges { (self.diverged_keys, keys) } else { (0, 0) };
-        Violations { count: diverged + others, examples }
-            .ruling(keys, "neither anti-entropy nor read repair is on")
+        let examples = diverged
+            .chain(hints)
+            .chain(self.unfinished.clone())
+            .take(Self::EXAMPLES_MAX)
+            .collect();
+        let (diverged, keys) = if converges {
+            (self.diverged_keys, keys)
+        } else {
+            (0, 0)
+        };
+        Violations {
+            count: diverged + others,
+            examples,
+        }
+        .ruling(keys, "neither anti-entropy nor read repair is on")
     }
 
     /// Returns whether the named oracle had at least one case to check in this run.
@@ -245,30 +269,49 @@ impl Report {
             let mut promises = self.violations_by_promise();
             promises.find_map(|(promise, broken)| Some(format!("{promise}: {}", broken.examples.first()?)))
         };
-        let diverged =
-            || self.wrongly_diverged().first().map(|diverged| format!("replicas of {} differ", diverged.key));
+        let diverged = || {
+            self.wrongly_diverged()
+                .first()
+                .map(|diverged| format!("replicas of {} differ", diverged.key))
+        };
         unexpected.or_else(broken).or_else(diverged).or_else(lost)
     }
 
     /// Describes all problems in the report, in one sentence each.
     pub fn explanations(&self) -> Vec<String> {
         let lost = self.lost.iter().map(|why| format!("{why}."));
-        let diverged =
-            self.wrongly_diverged().iter().map(|diverged| format!("Replicas of {} differ.", diverged.key));
+        let diverged = self
+            .wrongly_diverged()
+            .iter()
+            .map(|diverged| format!("Replicas of {} differ.", diverged.key));
         let unfinished = self.unfinished.iter().map(|what| format!("Unfinished: {what}."));
         let broken = self.violations_by_promise().flat_map(|(promise, broken)| {
-            broken.examples.into_iter().map(move |example| format!("{promise}: {example}"))
+            broken
+                .examples
+                .into_iter()
+                .map(move |example| format!("{promise}: {example}"))
         });
         let guarantees = self.judgement.convictions().flat_map(|(guarantee, ruling)| {
-            ruling.examples().iter().map(move |example| format!("{guarantee}: {example}"))
+            ruling
+                .examples()
+                .iter()
+                .map(move |example| format!("{guarantee}: {example}"))
         });
-        lost.chain(guarantees).chain(diverged).chain(broken).chain(unfinished).collect()
+        lost.chain(guarantees)
+            .chain(diverged)
+            .chain(broken)
+            .chain(unfinished)
+            .collect()
     }
 
     /// Returns the fraction of requests that succeeded without a retry, between 0 and 1, or NaN if there were
     /// no requests.
     pub fn first_attempt_availability(&self) -> f64 {
-        let Measurements { gets_first_attempt, puts_first_attempt, .. } = self.measurements;
+        let Measurements {
+            gets_first_attempt,
+            puts_first_attempt,
+            ..
+        } = self.measurements;
         (gets_first_attempt + puts_first_attempt) as f64 / self.operations() as f64
     }
 
@@ -280,13 +323,19 @@ impl Report {
 
     /// Returns whether the run fails the named expectation.
     pub(crate) fn misses(&self, name: &str) -> bool {
-        self.expectations.iter().any(|expected| !expected.holds && expected.name().starts_with(name))
+        self.expectations
+            .iter()
+            .any(|expected| !expected.holds && expected.name().starts_with(name))
     }
 
     /// Returns the diverged keys that count as violations. Replicas may differ if the scenario disables
     /// repair.
     pub(crate) fn wrongly_diverged(&self) -> &[DivergedKey] {
-        if self.oracles.get(CONVERGE).is_some_and(|ruling| ruling.cases() == 0) {
+        if self
+            .oracles
+            .get(CONVERGE)
+            .is_some_and(|ruling| ruling.cases() == 0)
+        {
             &[]
         } else {
             &self.diverged
@@ -299,21 +348,30 @@ impl Report {
 
     /// Returns the oracles that checked at least one case and found no violation.
     pub(crate) fn kept_promises(&self) -> Vec<String> {
-        let kept = self.oracles.iter().filter(|(_, ruling)| matches!(ruling, Ruling::Held { .. }));
+        let kept = self
+            .oracles
+            .iter()
+            .filter(|(_, ruling)| matches!(ruling, Ruling::Held { .. }));
         kept.map(|(name, _)| name.clone()).collect()
     }
 
     fn check_expectations(&self, scenario: &Scenario) -> Vec<Expectation> {
         let expect = &scenario.expect;
         let lost_max =
-            expect.lost_writes_max.unwrap_or(if expect.lost_writes_min > 0 { u64::MAX } else { 0 });
+            expect
+                .lost_writes_max
+                .unwrap_or(if expect.lost_writes_min > 0 { u64::MAX } else { 0 });
         let mut found: Vec<Expectation> = Vec::new();
         found.extend(at_most(LOSSES, self.lost_writes, lost_max).filter(|_| self.has_checked(NO_LOST_ACK)));
         if expect.lost_writes_min > 0 {
             found.push(at_least(LOSSES, self.lost_writes, expect.lost_writes_min));
         }
         if scenario.cluster.converges() {
-            found.extend(at_most(DIVERGED_KEYS, self.diverged_keys, expect.diverged_keys_max));
+            found.extend(at_most(
+                DIVERGED_KEYS,
+                self.diverged_keys,
+                expect.diverged_keys_max,
+            ));
         }
         found.extend(
             expect
@@ -322,8 +380,9 @@ impl Report {
         );
         found.extend(at_most("hints left", self.hints_left, 0));
         found.extend(at_most("things unfinished", self.unfinished.len() as u64, 0));
-        for (promise, broken) in
-            self.violations_by_promise().filter(|(promise, _)| self.has_checked(&promise.to_string()))
+        for (promise, broken) in self
+            .violations_by_promise()
+            .filter(|(promise, _)| self.has_checked(&promise.to_string()))
         {
             found.extend(at_most(&format!("{promise} broken"), broken.count, 0));
         }
@@ -334,13 +393,24 @@ impl Report {
         let min = expect.availability_min.value();
         if !actual.is_nan() || min > 0.0 {
             let what = format!("{AVAILABILITY}: {}, at least {}", percent(actual), percent(min));
-            found.push(Expectation { what, holds: actual >= min });
+            found.push(Expectation {
+                what,
+                holds: actual >= min,
+            });
         }
         let happened = expect.happened.iter();
         found.extend(happened.map(|(counter, min)| at_least(&counter.name(), self.count_of(*counter), *min)));
-        if let Some(ruling) = self.oracles.get(Self::LINEARIZABLE).filter(|ruling| ruling.cases() > 0) {
+        if let Some(ruling) = self
+            .oracles
+            .get(Self::LINEARIZABLE)
+            .filter(|ruling| ruling.cases() > 0)
+        {
             let max = scenario.further.expect.nonlinearizable_keys_max.unwrap_or(0);
-            found.extend(at_most(&format!("{} broken", Self::LINEARIZABLE), ruling.violations(), max));
+            found.extend(at_most(
+                &format!("{} broken", Self::LINEARIZABLE),
+                ruling.violations(),
+                max,
+            ));
         }
         found
     }
@@ -366,12 +436,18 @@ fn number_or_null<'de, D: Deserializer<'de>>(from: D) -> Result<f64, D::Error> {
 
 /// Returns `None` if there is no limit.
 fn at_most(what: &str, found: u64, max: u64) -> Option<Expectation> {
-    let expectation = || Expectation { what: format!("{what}: {found}, at most {max}"), holds: found <= max };
+    let expectation = || Expectation {
+        what: format!("{what}: {found}, at most {max}"),
+        holds: found <= max,
+    };
     (max != u64::MAX).then(expectation)
 }
 
 fn at_least(what: &str, found: u64, min: u64) -> Expectation {
-    Expectation { what: format!("{what}: {found}, at least {min}"), holds: found >= min }
+    Expectation {
+        what: format!("{what}: {found}, at least {min}"),
+        holds: found >= min,
+    }
 }
 
 /// Formats a fraction between 0 and 1 as a percentage with three decimals, without ever rounding up to 100 %.
@@ -385,7 +461,9 @@ pub fn percent(part: f64) -> String {
 }
 
 pub fn describe_copies(diverged: &DivergedKey) -> String {
-    let copies =
-        diverged.copies.iter().map(|copy| format!("{} has [{}]", copy.node, join(&copy.versions, " ")));
+    let copies = diverged
+        .copies
+        .iter()
+        .map(|copy| format!("{} has [{}]", copy.node, join(&copy.versions, " ")));
     join(copies, ", ")
 }

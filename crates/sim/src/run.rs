@@ -80,8 +80,11 @@ impl Scenario {
     pub fn run_recorded(&self, seed: u64) -> (Report, Recording) {
         let mut recording = Recording::default();
         let mut keep = |whole| recording = whole;
-        let observers =
-            Observers { on_recording: Some(&mut keep), wants_whole_recording: true, ..Observers::default() };
+        let observers = Observers {
+            on_recording: Some(&mut keep),
+            wants_whole_recording: true,
+            ..Observers::default()
+        };
         (self.run_observed(seed, observers), recording)
     }
 
@@ -94,8 +97,14 @@ impl Scenario {
     pub fn run_and_spell_out(&self, seed: u64) -> (Report, Self) {
         let mut explicit = None;
         let mut keep = |scenario: Self| explicit = Some(scenario.into_variant());
-        let observers = Observers { on_explicit_scenario: Some(&mut keep), ..Observers::default() };
-        (self.run_observed(seed, observers), explicit.expect("every run emits its explicit scenario"))
+        let observers = Observers {
+            on_explicit_scenario: Some(&mut keep),
+            ..Observers::default()
+        };
+        (
+            self.run_observed(seed, observers),
+            explicit.expect("every run emits its explicit scenario"),
+        )
     }
 }
 
@@ -177,7 +186,8 @@ impl<'a> Simulator<'a> {
         if let Some(listing) = self.scenario.listing {
             self.queue.schedule_at(listing.every.ns(), Event::BeginListing);
         }
-        self.queue.schedule_at(self.scenario.duration.ns(), Event::AllFaultsEnd);
+        self.queue
+            .schedule_at(self.scenario.duration.ns(), Event::AllFaultsEnd);
     }
 
     pub fn run(&mut self) {
@@ -205,8 +215,14 @@ impl<'a> Simulator<'a> {
             let event = self.queue.pop().expect("an event is due");
             if let Event::AllFaultsEnd = event {
                 // A fault that delays messages is not over until they have arrived.
-                let late = self.queue.iter().filter(|(_, event)| matches!(event, Event::Deliver { .. }));
-                end += late.map(|(due_ns, _)| due_ns.saturating_sub(at)).max().unwrap_or(0);
+                let late = self
+                    .queue
+                    .iter()
+                    .filter(|(_, event)| matches!(event, Event::Deliver { .. }));
+                end += late
+                    .map(|(due_ns, _)| due_ns.saturating_sub(at))
+                    .max()
+                    .unwrap_or(0);
             }
             self.execute(event);
         }
@@ -217,7 +233,9 @@ impl<'a> Simulator<'a> {
         for node in self.nodes.indexes() {
             self.nodes.update_ring(now_ns, node);
         }
-        self.nodes.rings.forget(now_ns, self.scenario.cluster.request_timeout.ns());
+        self.nodes
+            .rings
+            .forget(now_ns, self.scenario.cluster.request_timeout.ns());
         self.meter.features.end_moment(now_ns, &self.nodes);
         let (checkpoints, mut evidence) = self.evidence();
         checkpoints.forget_old_writes(&mut evidence);
@@ -234,7 +252,13 @@ impl<'a> Simulator<'a> {
             return self.queue.schedule_at(until, event);
         }
         match event {
-            Event::Deliver { from, to, traffic, delta_bytes, message } => {
+            Event::Deliver {
+                from,
+                to,
+                traffic,
+                delta_bytes,
+                message,
+            } => {
                 self.deliver((from, to), traffic, delta_bytes, message);
             }
             Event::Link { from, to } => self.on_link_event((from, to)),
@@ -260,7 +284,16 @@ impl<'a> Simulator<'a> {
                 }
             }
             Event::CheckHealing => {
-                let Self { faults, queue, meter, nodes, clients, network, operator, .. } = self;
+                let Self {
+                    faults,
+                    queue,
+                    meter,
+                    nodes,
+                    clients,
+                    network,
+                    operator,
+                    ..
+                } = self;
                 faults.check_healing(queue, meter, nodes, clients, network, operator);
             }
             Event::NemesisFault => self.inject_random_fault(),
@@ -287,18 +320,51 @@ impl<'a> Simulator<'a> {
     }
 
     pub fn inform<T>(&mut self, event: impl FnOnce(&mut Oracle, &ClusterSnapshot<'_>) -> T) -> T {
-        event(&mut self.oracle, &self.nodes.snapshot(&self.queue, self.clients.truth(), &self.network))
+        event(
+            &mut self.oracle,
+            &self
+                .nodes
+                .snapshot(&self.queue, self.clients.truth(), &self.network),
+        )
     }
 
     fn record(&mut self, event: impl FnOnce(&mut Recorder, &ClusterSnapshot<'_>)) {
         if let Some(recorder) = self.audience.recorder() {
-            event(recorder, &self.nodes.snapshot(&self.queue, self.clients.truth(), &self.network));
+            event(
+                recorder,
+                &self
+                    .nodes
+                    .snapshot(&self.queue, self.clients.truth(), &self.network),
+            );
         }
     }
 
     fn evidence(&mut self) -> (&mut Checkpoints, Evidence<'_>) {
-        let Self { scenario, queue, nodes, faults, network, clients, oracle, meter, checkpoints, .. } = self;
-        (checkpoints, Evidence { scenario, queue, nodes, faults, network, clients, oracle, meter })
+        let Self {
+            scenario,
+            queue,
+            nodes,
+            faults,
+            network,
+            clients,
+            oracle,
+            meter,
+            checkpoints,
+            ..
+        } = self;
+        (
+            checkpoints,
+            Evidence {
+                scenario,
+                queue,
+                nodes,
+                faults,
+                network,
+                clients,
+                oracle,
+                meter,
+            },
+        )
     }
 }
 

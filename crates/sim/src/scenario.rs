@@ -226,7 +226,11 @@ impl ClusterSpec {
     }
 
     pub(crate) fn policy(&self) -> Policy {
-        if self.last_write_wins { Policy::LastWriteWins } else { Policy::KeepSiblings }
+        if self.last_write_wins {
+            Policy::LastWriteWins
+        } else {
+            Policy::KeepSiblings
+        }
     }
 
     fn default_n() -> u8 {
@@ -304,9 +308,17 @@ pub struct DeviceSpec {
 impl Default for DiskSpec {
     fn default() -> Self {
         Self {
-            read: Latency::Exponential { min: Span::from_us(20), mean: Span::from_us(80) },
-            write: Latency::Fixed { value: Span::from_us(10) },
-            sync: Latency::LogNormal { median: Span::from_ms(2), sigma: 0.5 },
+            read: Latency::Exponential {
+                min: Span::from_us(20),
+                mean: Span::from_us(80),
+            },
+            write: Latency::Fixed {
+                value: Span::from_us(10),
+            },
+            sync: Latency::LogNormal {
+                median: Span::from_ms(2),
+                sigma: 0.5,
+            },
             device: None,
             update_bytes: 8,
             record_bytes_max: cartwheel_wire::limits::RECORD_BYTES_MAX as u32,

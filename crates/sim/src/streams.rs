@@ -216,7 +216,9 @@ impl Chance {
     /// and 1.
     pub fn from_probability(probability: f64) -> Option<Self> {
         // Multiplying by a power of two is exact.
-        (0.0..=1.0).contains(&probability).then_some(Self((probability * (1_u64 << 53) as f64) as u64))
+        (0.0..=1.0)
+            .contains(&probability)
+            .then_some(Self((probability * (1_u64 << 53) as f64) as u64))
     }
 }
 
@@ -230,7 +232,12 @@ mod tests {
         let boot = |node, at_ns| streams.stream(Component::Boot { node, at_ns }).bits();
         assert_eq!(boot(1, 2), boot(1, 2));
         assert_ne!(boot(1, 2), boot(2, 1));
-        assert_ne!(boot(1, 2), Streams::new(43).stream(Component::Boot { node: 1, at_ns: 2 }).bits());
+        assert_ne!(
+            boot(1, 2),
+            Streams::new(43)
+                .stream(Component::Boot { node: 1, at_ns: 2 })
+                .bits()
+        );
     }
 
     #[test]

@@ -85,7 +85,10 @@ mod tests {
 
     #[test]
     fn the_digest_is_stable_and_depends_on_time_node_and_input() {
-        let ping = Input::Peer { from: NodeId(2), message: Message::Liveness(LivenessMessage::Ping) };
+        let ping = Input::Peer {
+            from: NodeId(2),
+            message: Message::Liveness(LivenessMessage::Ping),
+        };
         let digest = |now, node, input: &Input| {
             let mut trace = TraceDigest::default();
             trace.push(now, node, input);

@@ -26,7 +26,11 @@ fn union(siblings: Vec<Cart>) -> Cart {
 impl Carts for ByUnion {
     async fn add_item(client: &Client, user: &str, item: String) -> Result<(), Error> {
         let add = |siblings| union(siblings).into_iter().chain([item]).collect();
-        client.bucket("carts").update_json(user.to_owned(), add).await.map(drop)
+        client
+            .bucket("carts")
+            .update_json(user.to_owned(), add)
+            .await
+            .map(drop)
     }
 
     async fn remove_any(client: &Client, user: &str) -> Result<Option<String>, Error> {
@@ -36,12 +40,17 @@ impl Carts for ByUnion {
             removed = cart.pop_first();
             cart
         };
-        client.bucket("carts").update_json(user.to_owned(), remove).await?;
+        client
+            .bucket("carts")
+            .update_json(user.to_owned(), remove)
+            .await?;
         Ok(removed)
     }
 
     async fn read_cart(client: &Client, user: &str) -> Result<Cart, Error> {
-        Ok(union(client.bucket("carts").get(user.to_owned()).await?.parse_json()?))
+        Ok(union(
+            client.bucket("carts").get(user.to_owned()).await?.parse_json()?,
+        ))
     }
 }
 
@@ -86,8 +95,16 @@ fn any_user(v: &Visit) -> &'static str {
 /// Builds the test. Its state is the set of removed items.
 fn shop<C: Carts>() -> App<RefCell<Cart>> {
     App::new(RefCell::<Cart>::default)
-        .bucket_type("sets", &Props { datatype: Some("set".into()), ..Props::default() })
-        .visit("add", async |v, _| C::add_item(v.client(), any_user(v), format!("item-{}", v.id())).await)
+        .bucket_type(
+            "sets",
+            &Props {
+                datatype: Some("set".into()),
+                ..Props::default()
+            },
+        )
+        .visit("add", async |v, _| {
+            C::add_item(v.client(), any_user(v), format!("item-{}", v.id())).await
+        })
         .visit("remove", async |v, removed| {
             let item = C::remove_any(v.client(), any_user(v)).await?;
             removed.borrow_mut().extend(item);
@@ -120,12 +137,24 @@ async fn the_same_functions_run_on_real_nodes() {
         for item in ["bread", "milk"] {
             C::add_item(client, "alice", item.into()).await.unwrap();
         }
-        assert_eq!(C::remove_any(client, "alice").await.unwrap().as_deref(), Some("bread"));
-        assert_eq!(C::read_cart(client, "alice").await.unwrap(), Cart::from(["milk".into()]));
+        assert_eq!(
+            C::remove_any(client, "alice").await.unwrap().as_deref(),
+            Some("bread")
+        );
+        assert_eq!(
+            C::read_cart(client, "alice").await.unwrap(),
+            Cart::from(["milk".into()])
+        );
     }
     let cluster = cartwheel_client::testing::TestCluster::start(3).await.unwrap();
     cluster
-        .create_bucket_type("sets", &Props { datatype: Some("set".into()), ..Props::default() })
+        .create_bucket_type(
+            "sets",
+            &Props {
+                datatype: Some("set".into()),
+                ..Props::default()
+            },
+        )
         .await
         .unwrap();
     shop_once::<ByUnion>(&cluster.client()).await;

@@ -21,7 +21,11 @@ fn highest(siblings: Vec<i64>) -> i64 {
 
 impl Likes for ByReadAndWrite {
     async fn like(client: &Client) -> Result<(), Error> {
-        client.bucket("posts").update_json("likes", |siblings| highest(siblings) + 1).await.map(drop)
+        client
+            .bucket("posts")
+            .update_json("likes", |siblings| highest(siblings) + 1)
+            .await
+            .map(drop)
     }
 
     async fn likes(client: &Client) -> Result<i64, Error> {
@@ -33,7 +37,14 @@ struct AsCounter;
 
 impl Likes for AsCounter {
     async fn like(client: &Client) -> Result<(), Error> {
-        client.bucket_type("counters").bucket("posts").counter("likes").increment(1).store().await.map(drop)
+        client
+            .bucket_type("counters")
+            .bucket("posts")
+            .counter("likes")
+            .increment(1)
+            .store()
+            .await
+            .map(drop)
     }
 
     async fn likes(client: &Client) -> Result<i64, Error> {
@@ -57,7 +68,13 @@ struct Tally {
 
 fn blog<L: Likes>() -> App<Tally> {
     App::new(Tally::default)
-        .bucket_type("counters", &Props { datatype: Some("counter".into()), ..Props::default() })
+        .bucket_type(
+            "counters",
+            &Props {
+                datatype: Some("counter".into()),
+                ..Props::default()
+            },
+        )
         .visit("like", async |v, tally| {
             tally.tried.update(|count| count + 1);
             L::like(v.client()).await?;
@@ -67,7 +84,10 @@ fn blog<L: Likes>() -> App<Tally> {
         .finally(async |v, tally| {
             let likes = L::likes(v.client()).await?;
             let expected = tally.confirmed.get()..=tally.tried.get();
-            assert!(expected.contains(&likes), "the post has {likes} likes instead of {expected:?}");
+            assert!(
+                expected.contains(&likes),
+                "the post has {likes} likes instead of {expected:?}"
+            );
             Ok(())
         })
 }

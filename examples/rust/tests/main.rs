@@ -15,7 +15,10 @@ const SCENARIO: &str = "shopping-cart";
 #[allow(clippy::print_stdout, reason = "the story is what the example shows")]
 fn expect_story<S: 'static>(app: App<S>, words: &str) {
     let directory = tempfile::tempdir().unwrap();
-    let failure = app.failures(directory.path()).try_fuzz(SCENARIO, 0..100).unwrap_err();
+    let failure = app
+        .failures(directory.path())
+        .try_fuzz(SCENARIO, 0..100)
+        .unwrap_err();
     println!("{failure}\n");
     assert!(failure.story.contains(words) && failure.story.contains("The fault is in the application"));
     assert!((1..=6).contains(&failure.visits));

@@ -25,7 +25,11 @@ fn latest_of_each_field(siblings: Vec<Profile>) -> Profile {
 
 async fn edit(client: &Client, merge: Merge, field: &str, number: u64) -> Result<(), Error> {
     let change = |siblings| latest_of_each_field(vec![merge(siblings), [(field.into(), number)].into()]);
-    client.bucket("profiles").update_json("alice", change).await.map(drop)
+    client
+        .bucket("profiles")
+        .update_json("alice", change)
+        .await
+        .map(drop)
 }
 
 fn site(merge: Merge) -> App<RefCell<Profile>> {
@@ -39,7 +43,10 @@ fn site(merge: Merge) -> App<RefCell<Profile>> {
         .finally(async move |v, saved| {
             let profile = merge(v.client().bucket("profiles").get("alice").await?.parse_json()?);
             for (field, number) in &*saved.borrow() {
-                assert!(profile.get(field) >= Some(number), "edit {number} of {field} is lost");
+                assert!(
+                    profile.get(field) >= Some(number),
+                    "edit {number} of {field} is lost"
+                );
             }
             Ok(())
         })

@@ -18,7 +18,14 @@ impl Campaign<'_> {
         let mut keep = |whole| recording = whole;
         observers.on_recording = Some(&mut keep);
         observers.wants_whole_recording = true;
-        run(self.subject, &self.types, scenario, outcome.report.seed, Default::default(), observers);
+        run(
+            self.subject,
+            &self.types,
+            scenario,
+            outcome.report.seed,
+            Default::default(),
+            observers,
+        );
         // Most oracles assume the built-in workloads, so the page shows none of their results.
         let head = &PageHead {
             title: self.settings.test.clone(),
@@ -34,8 +41,14 @@ impl Campaign<'_> {
             ..PageHead::of_run(scenario, &outcome.report)
         };
         let mut html = Vec::new();
-        Page { window: &head.title, head, cause: Some(cause), explorer: None, recording: &recording }
-            .write(&mut html)?;
+        Page {
+            window: &head.title,
+            head,
+            cause: Some(cause),
+            explorer: None,
+            recording: &recording,
+        }
+        .write(&mut html)?;
         saved::write(&std::path::absolute(path)?, &String::from_utf8_lossy(&html))
     }
 }

@@ -28,12 +28,19 @@ pub struct Plan {
 
 impl Plan {
     pub fn only(seed: u64) -> Self {
-        Self { seeds: seed..seed.saturating_add(1), shard: Shard::WHOLE, deadline: None }
+        Self {
+            seeds: seed..seed.saturating_add(1),
+            shard: Shard::WHOLE,
+            deadline: None,
+        }
     }
 
     pub fn new(settings: &Settings, variable: impl Fn(&str) -> Option<String>) -> Result<Self, String> {
-        let variable =
-            |name| variable(name).map(|text| text.trim().to_owned()).filter(|text| !text.is_empty());
+        let variable = |name| {
+            variable(name)
+                .map(|text| text.trim().to_owned())
+                .filter(|text| !text.is_empty())
+        };
         let seconds =
             match variable(SECONDS) {
                 Some(text) => {
@@ -47,7 +54,9 @@ impl Plan {
         let shard = match variable(SHARD) {
             Some(text) => parse_shard(&text)
                 .ok_or_else(|| format!("{SHARD}={text:?}; expected I/N with 1 <= I <= N, such as 3/20"))?,
-            None => settings.shard.map_or(Shard::WHOLE, |(shard, of)| Shard { shard, of }),
+            None => settings
+                .shard
+                .map_or(Shard::WHOLE, |(shard, of)| Shard { shard, of }),
         };
         let mut seeds = settings.seeds.clone();
         if settings.has_default_seeds && seconds.is_some() {
@@ -73,7 +82,11 @@ impl Plan {
             seeds = start..start.saturating_add(seeds.end - seeds.start).min(SEED_MAX);
         }
         let budget = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-        Ok(Self { seeds, shard, deadline: budget.and_then(|budget| Instant::now().checked_add(budget)) })
+        Ok(Self {
+            seeds,
+            shard,
+            deadline: budget.and_then(|budget| Instant::now().checked_add(budget)),
+        })
     }
 
     /// Returns this shard's seeds. Shards are interleaved, so each gets its share of the seeds that fit into
@@ -97,9 +110,16 @@ mod tests {
     use super::*;
 
     fn plan(variables: &[(&str, &str)]) -> Result<Plan, String> {
-        let settings = Settings { seeds: 0..10, has_default_seeds: true, ..Settings::default() };
+        let settings = Settings {
+            seeds: 0..10,
+            has_default_seeds: true,
+            ..Settings::default()
+        };
         Plan::new(&settings, |name| {
-            variables.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).into())
+            variables
+                .iter()
+                .find(|(known, _)| *known == name)
+                .map(|(_, value)| (*value).into())
         })
     }
 
@@ -127,9 +147,13 @@ mod tests {
 
     #[test]
     fn an_invalid_variable_is_reported() {
-        for (name, value) in
-            [(SHARD, "0/2"), (SHARD, "3/2"), (SECONDS, "1m"), (SECONDS, "nan"), (SEEDS, "5..5")]
-        {
+        for (name, value) in [
+            (SHARD, "0/2"),
+            (SHARD, "3/2"),
+            (SECONDS, "1m"),
+            (SECONDS, "nan"),
+            (SEEDS, "5..5"),
+        ] {
             assert!(plan(&[(name, value)]).unwrap_err().starts_with(name));
         }
     }

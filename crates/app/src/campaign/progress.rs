@@ -49,9 +49,14 @@ impl Progress {
 
     fn line(&self) -> String {
         self.with_state(|text, running| {
-            let slow = running.iter().filter(|(_, began)| began.elapsed() >= INTERVAL / 2);
+            let slow = running
+                .iter()
+                .filter(|(_, began)| began.elapsed() >= INTERVAL / 2);
             let slow = slow.map(|(seed, began)| {
-                format!("; seed {seed} is still running after {} s", began.elapsed().as_secs())
+                format!(
+                    "; seed {seed} is still running after {} s",
+                    began.elapsed().as_secs()
+                )
             });
             format!("{}: {text}{}", self.test, slow.collect::<String>())
         })

@@ -25,27 +25,42 @@ pub struct Owner {
 
 impl Owner {
     pub fn comment(&self) -> String {
-        format!("{TEST}{}\n{APPLICATION}{}\n", one_line(&self.test), one_line(&self.application))
+        format!(
+            "{TEST}{}\n{APPLICATION}{}\n",
+            one_line(&self.test),
+            one_line(&self.application)
+        )
     }
 
     /// Returns the owner recorded in the file contents `text`, if it differs from `self`. A file without an
     /// owner, or one written by a script, matches any test.
     pub fn other_in(&self, text: &str) -> Option<String> {
-        let field =
-            |name| text.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default().trim_end();
+        let field = |name| {
+            text.lines()
+                .find_map(|line| line.strip_prefix(name))
+                .unwrap_or_default()
+                .trim_end()
+        };
         let differs = |name, own: &str| {
             !own.is_empty() && !field(name).is_empty() && field(name) != one_line(own).trim_end()
         };
         (differs(TEST, &self.test) && self.as_named_in(text).is_none()
             || differs(APPLICATION, &self.application))
-        .then(|| format!("{} ({})", field(TEST), field(APPLICATION)).trim_start().into())
+        .then(|| {
+            format!("{} ({})", field(TEST), field(APPLICATION))
+                .trim_start()
+                .into()
+        })
     }
 
     /// Returns this owner with the test name in `text`, if that has the same path from another directory.
     fn as_named_in(&self, text: &str) -> Option<Self> {
         let test = text.lines().find_map(|line| line.strip_prefix(TEST))?.trim_end();
         let [own, other] = [&self.test, test].map(|name| Path::new(name.trim_start_matches("../")));
-        (own.ends_with(other) || other.ends_with(own)).then(|| Self { test: test.into(), ..self.clone() })
+        (own.ends_with(other) || other.ends_with(own)).then(|| Self {
+            test: test.into(),
+            ..self.clone()
+        })
     }
 
     /// Computes the FNV-1a hash, which is stable across releases.
@@ -53,32 +68,54 @@ impl Owner {
         let bytes = [&self.test, &self.application, &self.options]
             .into_iter()
             .flat_map(|text| text.bytes().chain([0]));
-        bytes.fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
+        bytes.fold(0x811c_9dc5, |hash, byte| {
+            (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
+        })
     }
 }
 
 fn prefix(settings: &Settings) -> String {
-    let letters = settings.test.chars().map(|letter| if letter.is_alphanumeric() { letter } else { '-' });
+    let letters = settings
+        .test
+        .chars()
+        .map(|letter| if letter.is_alphanumeric() { letter } else { '-' });
     format!("{}-", letters.take(50).collect::<String>().trim_matches('-'))
 }
 
 pub fn path(settings: &Settings, seed: u64) -> PathBuf {
-    let path =
-        settings.failures.join(format!("{}{:08x}-{seed}.toml", prefix(settings), settings.owner.hash()));
+    let path = settings.failures.join(format!(
+        "{}{:08x}-{seed}.toml",
+        prefix(settings),
+        settings.owner.hash()
+    ));
     std::path::absolute(&path).unwrap_or(path)
 }
 
 /// Returns this campaign's saved failures by seed. A relative `failures` directory is looked for in and above the
 /// working directory and the test's own files.
 pub fn find(settings: &Settings) -> BTreeMap<u64, PathBuf> {
-    let starts =
-        settings.sources.iter().flat_map(|source| source.canonicalize()).chain(std::env::current_dir());
+    let starts = settings
+        .sources
+        .iter()
+        .flat_map(|source| source.canonicalize())
+        .chain(std::env::current_dir());
     let mut directories = BTreeSet::new();
     for start in starts {
-        directories.extend(start.ancestors().map(|directory| directory.join(&settings.failures)));
+        directories.extend(
+            start
+                .ancestors()
+                .map(|directory| directory.join(&settings.failures)),
+        );
     }
-    let files = directories.iter().flat_map(std::fs::read_dir).flatten().flatten().map(|entry| entry.path());
-    files.filter_map(|file| Some((own_seed(settings, &file)?, file))).collect()
+    let files = directories
+        .iter()
+        .flat_map(std::fs::read_dir)
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path());
+    files
+        .filter_map(|file| Some((own_seed(settings, &file)?, file)))
+        .collect()
 }
 
 /// Returns the seed in the name of `file`, if it belongs to this campaign.

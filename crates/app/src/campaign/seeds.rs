@@ -17,13 +17,21 @@ pub struct Seeds<I> {
 
 impl<I: Iterator<Item = u64>> Seeds<I> {
     pub fn new(fresh: I) -> Self {
-        Self { fresh, returned: BTreeSet::new(), failing: None }
+        Self {
+            fresh,
+            returned: BTreeSet::new(),
+            failing: None,
+        }
     }
 
     /// Returns the next seed. A seed that made one worker quit could make them all quit, so only the main
     /// process retries it.
     pub fn take(&mut self, runner: Runner) -> Option<u64> {
-        let returned = if runner == Runner::Main { self.returned.pop_first() } else { None };
+        let returned = if runner == Runner::Main {
+            self.returned.pop_first()
+        } else {
+            None
+        };
         let seed = returned.or_else(|| self.fresh.next())?;
         self.failing.is_none_or(|failing| seed < failing).then_some(seed)
     }

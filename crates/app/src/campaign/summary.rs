@@ -65,12 +65,17 @@ pub struct Summary {
 
 impl Summary {
     pub(super) fn of_empty_shard(plan: &Plan) -> Self {
-        Self { plan: Some(plan.clone()), ..Self::default() }
+        Self {
+            plan: Some(plan.clone()),
+            ..Self::default()
+        }
     }
 
     pub(super) fn of(first: Outcome, plan: &Plan) -> Self {
-        let mut summary =
-            Self { trace_digest: first.report.trace_digest.clone(), ..Self::of_empty_shard(plan) };
+        let mut summary = Self {
+            trace_digest: first.report.trace_digest.clone(),
+            ..Self::of_empty_shard(plan)
+        };
         summary.add(first);
         summary
     }
@@ -79,14 +84,35 @@ impl Summary {
         self.seeds += 1;
         self.idle_seeds += usize::from(outcome.expanded.app_visit.is_empty());
         self.judgement.add(&outcome.report.judgement);
-        for ruling in self.judgement.guarantees.values_mut().filter(|ruling| ruling.cases() == 0) {
-            *ruling = Ruling::NotChecked { why: "it did not apply to any request".into() };
+        for ruling in self
+            .judgement
+            .guarantees
+            .values_mut()
+            .filter(|ruling| ruling.cases() == 0)
+        {
+            *ruling = Ruling::NotChecked {
+                why: "it did not apply to any request".into(),
+            };
         }
         for (promise, _) in PROMISES {
-            *self.cases.entry(promise).or_default() +=
-                outcome.report.oracles.get(&promise.to_string()).map_or(0, Ruling::cases);
+            *self.cases.entry(promise).or_default() += outcome
+                .report
+                .oracles
+                .get(&promise.to_string())
+                .map_or(0, Ruling::cases);
         }
-        for (name, Tally { done, errors, crashes, traffic, first_error, mut met }) in outcome.tallies {
+        for (
+            name,
+            Tally {
+                done,
+                errors,
+                crashes,
+                traffic,
+                first_error,
+                mut met,
+            },
+        ) in outcome.tallies
+        {
             met.extend([
                 (Met::Siblings, traffic.sibling_reads),
                 (Met::StaleRead, traffic.stale_reads),
@@ -124,17 +150,24 @@ impl Summary {
             return Err(format!("The test has not checked `{name}`: in {seeds}, it {why}").into());
         }
         let mut all = Traffic::default();
-        definition.visits.iter().for_each(|name| all += self.traffic[name]);
+        definition
+            .visits
+            .iter()
+            .for_each(|name| all += self.traffic[name]);
         // A test may do its work in the setup or the check, and have visits that only ping.
         let has_answers = self.traffic.values().any(|traffic| traffic.answers > 0);
         let why = match all {
-            Traffic { answers: 0, contacts, .. } if contacts == 0 || !has_answers => {
+            Traffic {
+                answers: 0, contacts, ..
+            } if contacts == 0 || !has_answers => {
                 "no visit read or wrote any data. The visits may not be using a client, or may be \
                  swallowing its errors"
             }
-            Traffic { writes: 1.., answered_writes: 0, .. } => {
-                "all writes by visits failed. Propagate their errors to see why"
-            }
+            Traffic {
+                writes: 1..,
+                answered_writes: 0,
+                ..
+            } => "all writes by visits failed. Propagate their errors to see why",
             _ => return Ok(self),
         };
         Err(format!("The test has checked nothing: in {seeds}, {why}.").into())
@@ -143,7 +176,9 @@ impl Summary {
     /// Returns why the runs did not test the visit `name`, or `None` if they did.
     fn lack_of(&self, name: &str) -> Option<String> {
         if let Some(done @ 1..) = self.visits.get(name) {
-            let Traffic { requests, answers, .. } = self.traffic[name];
+            let Traffic {
+                requests, answers, ..
+            } = self.traffic[name];
             return (answers == 0 && requests >= *done).then(|| {
                 format!("sent {requests} requests, which all failed; propagate its errors to see why")
             });
@@ -161,12 +196,20 @@ impl Summary {
 
 impl Summary {
     fn write_seeds(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "ran           {}, all passed", counted(self.seeds as usize, "seed"))?;
+        write!(
+            f,
+            "ran           {}, all passed",
+            counted(self.seeds as usize, "seed")
+        )?;
         if let Some(plan) = &self.plan {
             if plan.seeds.start > 0 {
                 write!(f, "; starting at {}", plan.seeds.start)?;
             }
-            if let Shard { shard, of: shards @ 2.. } = plan.shard {
+            if let Shard {
+                shard,
+                of: shards @ 2..,
+            } = plan.shard
+            {
                 write!(f, "; this is shard {shard}/{shards}")?;
             }
             match plan.count() {
@@ -212,18 +255,33 @@ impl Summary {
             } else {
                 "; writes without a context add up until nodes refuse them"
             };
-            writeln!(f, "{}", row("siblings", format!("up to {count} in one key{advice}")))?;
+            writeln!(
+                f,
+                "{}",
+                row("siblings", format!("up to {count} in one key{advice}"))
+            )?;
         }
         if self.crashes.is_empty() && !self.is_of_command {
             writeln!(
                 f,
                 "{}",
-                row("crashes", "none; set `crashes` to 0.1 to stop visits between their requests")
+                row(
+                    "crashes",
+                    "none; set `crashes` to 0.1 to stop visits between their requests"
+                )
             )?;
         }
-        let how = if self.is_of_command { "by its port" } else { "with `v.per_client`" };
+        let how = if self.is_of_command {
+            "by its port"
+        } else {
+            "with `v.per_client`"
+        };
         let memory = "all clients share one process, which hides a stale cache or a local lock";
-        writeln!(f, "{}", row("memory", format!("{memory}. Give each its own {how}")))
+        writeln!(
+            f,
+            "{}",
+            row("memory", format!("{memory}. Give each its own {how}"))
+        )
     }
 
     /// Omits conditions that the visit cannot encounter, such as a stale read if it never reads.
@@ -233,7 +291,10 @@ impl Summary {
             return writeln!(
                 f,
                 "{}",
-                row("  UNTESTED", "it sent no request to its ports; does it use real nodes?")
+                row(
+                    "  UNTESTED",
+                    "it sent no request to its ports; does it use real nodes?"
+                )
             );
         }
         let mut met = Vec::new();
@@ -283,7 +344,12 @@ impl fmt::Display for Summary {
         self.write_risks(f)?;
         for (promise, words) in PROMISES {
             if let Some(cases @ 1..) = self.cases.get(&promise).copied() {
-                writeln!(f, "{:13} {words}: {}", promise.to_string(), Ruling::Held { cases })?;
+                writeln!(
+                    f,
+                    "{:13} {words}: {}",
+                    promise.to_string(),
+                    Ruling::Held { cases }
+                )?;
             }
         }
         write!(f, "{}", self.judgement)

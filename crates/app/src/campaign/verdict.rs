@@ -10,7 +10,10 @@ use crate::run::Outcome;
 /// The invariants whose oracles support arbitrary requests. The other oracles assume the built-in workloads.
 pub const PROMISES: [(Promise, &str); 3] = [
     (Promise::Merged, "A data type reflects its updates and removals"),
-    (Promise::ListingTruth, "A listing or query returns the entries that exist"),
+    (
+        Promise::ListingTruth,
+        "A listing or query returns the entries that exist",
+    ),
     (Promise::Expires, "A value expires when its time to live ends"),
 ];
 
@@ -87,7 +90,10 @@ pub fn cause(outcome: &Outcome) -> String {
 pub fn whose_fault(outcome: &Outcome, definition: &Definition) -> String {
     let judgement = &outcome.report.judgement;
     let exemptions = Vec::from_iter(judgement.exemptions.keys().map(|exemption| exemption.name())).join(", ");
-    let checked = judgement.guarantees.iter().filter(|(_, ruling)| ruling.cases() > 0);
+    let checked = judgement
+        .guarantees
+        .iter()
+        .filter(|(_, ruling)| ruling.cases() > 0);
     let checked = Vec::from_iter(checked.map(|(guarantee, _)| guarantee.to_string())).join(", ");
     match symptom(outcome) {
         Some(Symptom::LostWrite) if may_lose_writes(&outcome.report) => format!(
@@ -95,7 +101,11 @@ pub fn whose_fault(outcome: &Outcome, definition: &Definition) -> String {
              ({}). Its README lists these limits. In a bucket without siblings, a test with a `check` judges \
              such losses itself. To tolerate any loss, raise `expect.lost_writes_max` in the scenario; one \
              with `name = \"hostile\"` changes the default scenarios.",
-            if exemptions.is_empty() { Exemption::OneValueBucket.name() } else { &exemptions }
+            if exemptions.is_empty() {
+                Exemption::OneValueBucket.name()
+            } else {
+                &exemptions
+            }
         ),
         Some(_) => "The fault is in the store. Please report it, with this test and its file.".into(),
         None if let Some(caveat) = &definition.caveat => {

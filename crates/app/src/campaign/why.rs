@@ -65,16 +65,31 @@ impl Finding {
 /// Adds to `cause` the reasons why the visit `who` failed.
 pub fn explain(failed: &Outcome, who: &str, repeat: Repeat<'_>, cause: &mut Cause) {
     let accesses = &failed.story.accesses;
-    let inquiry = Inquiry { failed, who, accesses, writes: writes::of(accesses), repeat };
-    let circumstances: Vec<String> =
-        inquiry.crashes().into_iter().chain(inquiry.pauses()).chain(inquiry.clocks()).collect();
-    let (ordinary, mut findings): (Vec<_>, Vec<_>) =
-        inquiry.findings().into_iter().partition(|finding| finding.is_ordinary);
+    let inquiry = Inquiry {
+        failed,
+        who,
+        accesses,
+        writes: writes::of(accesses),
+        repeat,
+    };
+    let circumstances: Vec<String> = inquiry
+        .crashes()
+        .into_iter()
+        .chain(inquiry.pauses())
+        .chain(inquiry.clocks())
+        .collect();
+    let (ordinary, mut findings): (Vec<_>, Vec<_>) = inquiry
+        .findings()
+        .into_iter()
+        .partition(|finding| finding.is_ordinary);
     if findings.is_empty() && ordinary.len() == 1 {
         findings = ordinary;
     }
-    let mut sentences: Vec<String> =
-        findings.into_iter().take(FINDINGS_MAX).flat_map(|finding| finding.sentences).collect();
+    let mut sentences: Vec<String> = findings
+        .into_iter()
+        .take(FINDINGS_MAX)
+        .flat_map(|finding| finding.sentences)
+        .collect();
     if sentences.is_empty() {
         sentences = inquiry.compare_with_serial_run(circumstances.is_empty());
     }
@@ -133,20 +148,35 @@ impl<'a> Inquiry<'a> {
         });
         let of_reads = of_reads.chain(self.wrong_listing(|listed| listed.who == self.who));
         let mut keys = BTreeSet::new();
-        let of_reads: Vec<Finding> = of_reads.filter(|finding| keys.insert(finding.key.clone())).collect();
+        let of_reads: Vec<Finding> = of_reads
+            .filter(|finding| keys.insert(finding.key.clone()))
+            .collect();
         // Changing the result of a write changes everything after it, so a run can pass by chance. The reads
         // show which keys matter.
         let is_certain = of_reads.iter().any(|finding| !finding.is_ordinary);
-        let suspects = || self.writes.iter().rev().filter(|write| !is_certain || keys.contains(write.key()));
+        let suspects = || {
+            self.writes
+                .iter()
+                .rev()
+                .filter(|write| !is_certain || keys.contains(write.key()))
+        };
         let failed = suspects().filter(|write| write.is_in_doubt && write.acknowledgement().is_none());
         let conditional =
             suspects().filter(|write| write.is_conditional() && write.acknowledgement().is_some());
-        let of_write = (failed.take(SUSPECTS_MAX).find_map(|write| self.unknown_outcome(write)))
-            .or_else(|| conditional.take(SUSPECTS_MAX).find_map(|write| self.second_winner(write)));
+        let of_write = (failed
+            .take(SUSPECTS_MAX)
+            .find_map(|write| self.unknown_outcome(write)))
+        .or_else(|| {
+            conditional
+                .take(SUSPECTS_MAX)
+                .find_map(|write| self.second_winner(write))
+        });
         let mut findings: Vec<Finding> = of_write.into_iter().chain(of_reads).collect();
         if findings.iter().all(|finding| finding.is_effect) {
-            let stale =
-                self.reads(|read| read.who != self.who).into_iter().find_map(|index| self.stale_read(index));
+            let stale = self
+                .reads(|read| read.who != self.who)
+                .into_iter()
+                .find_map(|index| self.stale_read(index));
             findings.extend(stale.or_else(|| self.wrong_listing(|listed| listed.who != self.who)));
         }
         findings
@@ -159,7 +189,11 @@ impl<'a> Inquiry<'a> {
             .min(write.last.ended_ns)
             .saturating_sub(write.first.at_ns)
             .min(10_000_000_000);
-        self.passes(Variation::Request(Replacement { index: write.index, result: Err(error), after_ns }))
+        self.passes(Variation::Request(Replacement {
+            index: write.index,
+            result: Err(error),
+            after_ns,
+        }))
     }
 
     /// Tests whether the failure depends on a write that took effect despite returning an error.
@@ -172,7 +206,9 @@ impl<'a> Inquiry<'a> {
         let wrote = write.first.in_words();
         let mut finding = Finding::new(
             write.key(),
-            [format!("{wrote}, and got an error. But the write took effect, which can happen")],
+            [format!(
+                "{wrote}, and got an error. But the write took effect, which can happen"
+            )],
         );
         let is_retry = |later: &&Write<'_>| {
             let is_same = match (&later.first.op, &write.first.op) {
@@ -191,13 +227,20 @@ impl<'a> Inquiry<'a> {
             };
             later.index > write.index && later.first.who == write.first.who && is_same
         };
-        if let Some(retry) = self.writes.iter().filter(is_retry).find(|retry| retry.has_taken_effect()) {
+        if let Some(retry) = self
+            .writes
+            .iter()
+            .filter(is_retry)
+            .find(|retry| retry.has_taken_effect())
+        {
             let again = retry.first.in_words();
-            finding
-                .sentences
-                .push(format!("Then {again}. That retry had a new request id, so it took effect too"));
+            finding.sentences.push(format!(
+                "Then {again}. That retry had a new request id, so it took effect too"
+            ));
         }
-        finding.sentences.push("If the failed write has no effect, the run passes".into());
+        finding
+            .sentences
+            .push("If the failed write has no effect, the run passes".into());
         Some(finding)
     }
 
@@ -225,14 +268,22 @@ impl<'a> Inquiry<'a> {
 
     fn crashes(&self) -> Option<String> {
         let crashes = &self.failed.story.crashes;
-        let last_write =
-            |who: &str| self.writes.iter().rev().find(|write| write.first.who == who && write.is_done());
-        let (who, at_ns) = crashes.iter().find(|(who, _)| last_write(who).is_some()).or(crashes.first())?;
+        let last_write = |who: &str| {
+            self.writes
+                .iter()
+                .rev()
+                .find(|write| write.first.who == who && write.is_done())
+        };
+        let (who, at_ns) = crashes
+            .iter()
+            .find(|(who, _)| last_write(who).is_some())
+            .or(crashes.first())?;
         if !self.passes(Variation::NoCrashes) {
             return None;
         }
-        let before =
-            last_write(who).map(|write| format!("{}. Then ", write.first.in_words())).unwrap_or_default();
+        let before = last_write(who)
+            .map(|write| format!("{}. Then ", write.first.in_words()))
+            .unwrap_or_default();
         let others = if crashes.len() > 1 {
             format!(" {} visits crashed in total.", crashes.len())
         } else {
@@ -266,7 +317,10 @@ impl<'a> Inquiry<'a> {
     /// that run makes the failure disappear.
     fn compare_with_serial_run(&self, is_unexplained: bool) -> Vec<String> {
         let original = &self.failed.expanded;
-        let mut scenario = Scenario { fault: Vec::new(), ..original.clone() };
+        let mut scenario = Scenario {
+            fault: Vec::new(),
+            ..original.clone()
+        };
         scenario.further.clock = FurtherClockKeys::default();
         for visit in &mut scenario.app_visit {
             visit.client = 1;
@@ -312,17 +366,26 @@ impl<'a> Inquiry<'a> {
             return None;
         }
         let mut sentences = vec![read.in_words()];
-        let writes = || self.writes_of(&read.key).rev().filter(|write| write.index < index);
+        let writes = || {
+            self.writes_of(&read.key)
+                .rev()
+                .filter(|write| write.index < index)
+        };
         let race = || {
             let earlier = |later: &Write<'_>| {
                 writes().find(|other| other.index < later.index && other.is_concurrent_with(later))
             };
-            writes().take(SUSPECTS_MAX).find_map(|later| Some(concurrency_in_words(earlier(later)?, later)))
+            writes()
+                .take(SUSPECTS_MAX)
+                .find_map(|later| Some(concurrency_in_words(earlier(later)?, later)))
         };
         let failure = || {
             let failed =
                 writes().find(|write| write.acknowledgement().is_none() && write.has_taken_effect())?;
-            Some(format!("{}, and got an error. But the write took effect", failed.first.in_words()))
+            Some(format!(
+                "{}, and got an error. But the write took effect",
+                failed.first.in_words()
+            ))
         };
         let origin = || {
             Some(format!(
@@ -330,7 +393,12 @@ impl<'a> Inquiry<'a> {
                 writes().find(|write| write.is_among(answer))?.first.in_words()
             ))
         };
-        sentences.extend(self.concurrency(answer, None).or_else(race).or_else(failure).or_else(origin));
+        sentences.extend(
+            self.concurrency(answer, None)
+                .or_else(race)
+                .or_else(failure)
+                .or_else(origin),
+        );
         sentences.push(format!(
             "If the visits run sequentially without faults, that read returns {}. With this response, \
              the run passes",
@@ -342,7 +410,8 @@ impl<'a> Inquiry<'a> {
 
 /// Returns the answers to the reads in `all` that have the visit and the key of `access`.
 fn answers_like<'a>(access: &Access, all: &'a [Access]) -> Vec<&'a Answer> {
-    let reads =
-        all.iter().filter(|other| other.is_read() && other.who == access.who && other.key == access.key);
+    let reads = all
+        .iter()
+        .filter(|other| other.is_read() && other.who == access.who && other.key == access.key);
     reads.filter_map(Access::answer).collect()
 }

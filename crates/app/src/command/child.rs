@@ -42,7 +42,11 @@ impl Child {
             .stderr(writer)
             .process_group(guard.id().cast_signed())
             .spawn()?;
-        let child = Self { program, guard, tail: Arc::default() };
+        let child = Self {
+            program,
+            guard,
+            tail: Arc::default(),
+        };
         let tail = Arc::clone(&child.tail);
         let shows_output = options.shows_output;
         thread::spawn(move || {

@@ -50,7 +50,10 @@ struct Port {
 /// Returns the HTTP port and the protocol buffers port, which are served by tasks of the current runtime.
 pub async fn open(client: usize, arrivals: mpsc::Sender<Arrival>) -> io::Result<[u16; 2]> {
     let port = Port { client, arrivals };
-    Ok([port.clone().listen(Port::serve_http).await?, port.listen(Port::serve_frames).await?])
+    Ok([
+        port.clone().listen(Port::serve_http).await?,
+        port.listen(Port::serve_frames).await?,
+    ])
 }
 
 impl Port {
@@ -68,7 +71,9 @@ impl Port {
                         tokio::spawn(serve(self.clone(), stream));
                     }
                     Err(error) => {
-                        return self.reject(format!("It may not be closing its connections: {error}.")).await;
+                        return self
+                            .reject(format!("It may not be closing its connections: {error}."))
+                            .await;
                     }
                 }
             }
@@ -78,7 +83,13 @@ impl Port {
 
     async fn ask(&self, request: Request) -> Result<Reply, AnyError> {
         let (reply, replied) = oneshot::channel();
-        self.arrivals.send(Arrival::Request(Call { client: self.client, request, reply })).await?;
+        self.arrivals
+            .send(Arrival::Request(Call {
+                client: self.client,
+                request,
+                reply,
+            }))
+            .await?;
         Ok(replied.await?)
     }
 
@@ -88,11 +99,20 @@ impl Port {
 
     async fn serve_http(self, stream: TcpStream) -> Result<(), AnyError> {
         let mut server = http1::Builder::new();
-        server.auto_date_header(false).title_case_headers(true).half_close(true).max_headers(HEADERS_MAX + 1);
-        match server.serve_connection(TokioIo::new(stream), service_fn(|request| self.respond(request))).await
+        server
+            .auto_date_header(false)
+            .title_case_headers(true)
+            .half_close(true)
+            .max_headers(HEADERS_MAX + 1);
+        match server
+            .serve_connection(TokioIo::new(stream), service_fn(|request| self.respond(request)))
+            .await
         {
             Err(error) if error.is_parse() => {
-                self.reject(format!("Its request to the HTTP port is not plain HTTP/1: {error}.")).await
+                self.reject(format!(
+                    "Its request to the HTTP port is not plain HTTP/1: {error}."
+                ))
+                .await
             }
             _ => Ok(()),
         }
@@ -113,7 +133,11 @@ impl Port {
             Reply::Http(response) => *response,
             failure => {
                 let (code, text) = describe(&failure);
-                code.add_to(Response::builder().status(StatusCode::SERVICE_UNAVAILABLE).body(text.into())?)
+                code.add_to(
+                    Response::builder()
+                        .status(StatusCode::SERVICE_UNAVAILABLE)
+                        .body(text.into())?,
+                )
             }
         };
         Ok(response.map(Full::new))
@@ -125,7 +149,9 @@ impl Port {
             let mut request = BytesMut::from(&length.to_be_bytes()[..]);
             if let Err(error) = frame::announced(&request, HEADER_BYTES_MAX + BODY_BYTES_MAX) {
                 return self
-                    .reject(format!("Its request to the protocol buffers port may be HTTP: {error}."))
+                    .reject(format!(
+                        "Its request to the protocol buffers port may be HTTP: {error}."
+                    ))
                     .await;
             }
             let start = request.len();
@@ -137,7 +163,12 @@ impl Port {
                 code::PING_REQ => frame::put_bare(&mut out, code::PING_RESP),
                 code::SET_CLIENT_ID_REQ => frame::put_bare(&mut out, code::SET_CLIENT_ID_RESP),
                 code::GET_CLIENT_ID_REQ => {
-                    frame::put(&mut out, &RpbGetClientIdResp { client_id: vec![0; 4].into() });
+                    frame::put(
+                        &mut out,
+                        &RpbGetClientIdResp {
+                            client_id: vec![0; 4].into(),
+                        },
+                    );
                 }
                 code::GET_SERVER_INFO_REQ => frame::put(&mut out, &crate::gateway::server_info(1)),
                 _ => match self.ask(Request::Frame(request.freeze())).await? {
@@ -147,7 +178,11 @@ impl Port {
                         let code = Some(code.name().into());
                         frame::put(
                             &mut out,
-                            &RpbErrorResp { errmsg: text.into(), code, ..RpbErrorResp::default() },
+                            &RpbErrorResp {
+                                errmsg: text.into(),
+                                code,
+                                ..RpbErrorResp::default()
+                            },
                         );
                     }
                 },

@@ -18,20 +18,30 @@ pub enum Line {
 fn split_word(text: &str) -> (&str, &str) {
     // Some runtimes begin a UTF-8 stream with a byte order mark.
     let text = text.trim_start_matches('\u{feff}').trim();
-    text.split_once(char::is_whitespace).map_or((text, ""), |(word, rest)| (word, rest.trim_start()))
+    text.split_once(char::is_whitespace)
+        .map_or((text, ""), |(word, rest)| (word, rest.trim_start()))
 }
 
 fn unexpected(line: &str, expected: &str) -> String {
-    format!("The program sent {:?}; expected {expected}.", String::from_iter(line.chars().take(200)))
+    format!(
+        "The program sent {:?}; expected {expected}.",
+        String::from_iter(line.chars().take(200))
+    )
 }
 
 /// Reads the lines up to `visits`.
 pub fn greeting(mut next_line: impl FnMut() -> Result<String, String>) -> Result<Definition, String> {
     let line = next_line()?;
     if split_word(&line) != ("version", VERSION) {
-        return Err(unexpected(&line, &format!("`version {VERSION}`, the only version of this release")));
+        return Err(unexpected(
+            &line,
+            &format!("`version {VERSION}`, the only version of this release"),
+        ));
     }
-    let mut definition = Definition { is_command: true, ..Definition::default() };
+    let mut definition = Definition {
+        is_command: true,
+        ..Definition::default()
+    };
     loop {
         let line = next_line()?;
         match split_word(&line) {
@@ -73,7 +83,9 @@ pub fn parse(line: &str) -> Result<(u64, Line), String> {
         "error" => Line::Error(text.into()),
         "fail" => Line::Fail(text.into()),
         "note" => Line::Note(text.into()),
-        "sleep" => Line::Sleep { ms: text.parse().map_err(|_| invalid())? },
+        "sleep" => Line::Sleep {
+            ms: text.parse().map_err(|_| invalid())?,
+        },
         _ => return Err(invalid()),
     };
     Ok((id.parse().map_err(|_| invalid())?, parsed))

@@ -59,8 +59,13 @@ impl Session {
     pub fn start(options: &Options) -> Result<(Self, Definition), String> {
         let cannot_start =
             |error: io::Error| format!("cannot start {}: {error}", options.command[0].display());
-        let runtime = Builder::new_current_thread().enable_all().build().map_err(cannot_start)?;
-        let listener = runtime.block_on(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).map_err(cannot_start)?;
+        let runtime = Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .map_err(cannot_start)?;
+        let listener = runtime
+            .block_on(TcpListener::bind((Ipv4Addr::LOCALHOST, 0)))
+            .map_err(cannot_start)?;
         let port = listener.local_addr().map_err(cannot_start)?.port();
         let mut child = Child::spawn(options, port).map_err(cannot_start)?;
         let stream = runtime.block_on(accept(&listener, &mut child, options))?;
@@ -94,13 +99,18 @@ impl Session {
 
     /// Sends a line. If that fails, the next turn reports the end of the connection.
     pub fn send(&mut self, line: &str) {
-        _ = self.runtime.block_on(self.control.write_all(format!("{line}\n").as_bytes()));
+        _ = self
+            .runtime
+            .block_on(self.control.write_all(format!("{line}\n").as_bytes()));
     }
 
     pub fn ports_of(&mut self, client: usize) -> Result<[u16; 2], String> {
         while self.ports.len() <= client {
-            let opened = self.runtime.block_on(ports::open(self.ports.len(), self.sender.clone()));
-            self.ports.push(opened.map_err(|error| format!("Cannot open a port: {error}."))?);
+            let opened = self
+                .runtime
+                .block_on(ports::open(self.ports.len(), self.sender.clone()));
+            self.ports
+                .push(opened.map_err(|error| format!("Cannot open a port: {error}."))?);
         }
         Ok(self.ports[client])
     }
@@ -117,21 +127,32 @@ impl Session {
             Some(other) => return Err(self.complaint(other)),
             None if self.child.status().is_some() => return Err(self.complaint(Arrival::Closed)),
             None if (self.is_stopped)() => {
-                return Err(format!("The test was stopped while it waited for {}.", task.label()));
+                return Err(format!(
+                    "The test was stopped while it waited for {}.",
+                    task.label()
+                ));
             }
             None => return Err(self.hang(task, others)),
         };
-        let times = self.lookouts.entry((task.name.clone(), requests.min(LOOKOUT_STEPS_MAX))).or_default();
+        let times = self
+            .lookouts
+            .entry((task.name.clone(), requests.min(LOOKOUT_STEPS_MAX)))
+            .or_default();
         *times = times.saturating_add(1);
-        let extra =
-            if *times <= LOOKOUTS_MAX { self.receive(LOOKOUT) } else { self.arrivals.try_recv().ok() };
+        let extra = if *times <= LOOKOUTS_MAX {
+            self.receive(LOOKOUT)
+        } else {
+            self.arrivals.try_recv().ok()
+        };
         extra.map_or(Ok(turn), |extra| Err(self.complaint(extra)))
     }
 
     fn receive(&mut self, within: Duration) -> Option<Arrival> {
         let began = Instant::now();
         loop {
-            match self.runtime.block_on(async { timeout(within.min(STOP_POLL), self.arrivals.recv()).await })
+            match self
+                .runtime
+                .block_on(async { timeout(within.min(STOP_POLL), self.arrivals.recv()).await })
             {
                 Ok(arrival) => return arrival,
                 Err(_) if began.elapsed() >= within || (self.is_stopped)() => return None,
@@ -174,7 +195,9 @@ impl Session {
                 let how = self
                     .child
                     .await_exit()
-                    .map_or("closed its connection".into(), |status| format!("exited ({status})"));
+                    .map_or("closed its connection".into(), |status| {
+                        format!("exited ({status})")
+                    });
                 self.child.with_output(&format!(
                     "The program has {how} during the test. It must report each exception with `fail` or \
                      `error`, and run until its connection closes."
@@ -209,13 +232,21 @@ async fn read_lines(stream: OwnedReadHalf, arrivals: mpsc::Sender<Arrival>) {
     let mut stream = BufReader::new(stream);
     let last = loop {
         let mut line = Vec::new();
-        match (&mut stream).take(LINE_BYTES_MAX).read_until(b'\n', &mut line).await {
+        match (&mut stream)
+            .take(LINE_BYTES_MAX)
+            .read_until(b'\n', &mut line)
+            .await
+        {
             Ok(0) | Err(_) => break Arrival::Closed,
             Ok(count) if count as u64 == LINE_BYTES_MAX => {
                 break Arrival::Invalid("It sent a line of 1 MiB or more.".into());
             }
             Ok(_) if line.trim_ascii().is_empty() => {}
-            Ok(_) => _ = arrivals.send(Arrival::Line(String::from_utf8_lossy(&line).into())).await,
+            Ok(_) => {
+                _ = arrivals
+                    .send(Arrival::Line(String::from_utf8_lossy(&line).into()))
+                    .await
+            }
         }
     };
     _ = arrivals.send(last).await;

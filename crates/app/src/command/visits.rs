@@ -68,7 +68,11 @@ impl<'a> Visits<'a> {
             seed: start.seed,
             nodes: start.nodes.clone(),
             clocks: start.clocks.clone(),
-            crashes: if start.allows_crashes { command.options.crashes } else { 0.0 },
+            crashes: if start.allows_crashes {
+                command.options.crashes
+            } else {
+                0.0
+            },
             now_ns: 0,
             last_ticket: 0,
             waiting: BTreeMap::new(),
@@ -84,7 +88,11 @@ impl<'a> Visits<'a> {
     }
 
     fn wall_ms(&self, task: &Task) -> u64 {
-        let error_ns = if task.id == 0 { 0 } else { self.clocks[task.client].error_ns(self.now_ns) };
+        let error_ns = if task.id == 0 {
+            0
+        } else {
+            self.clocks[task.client].error_ns(self.now_ns)
+        };
         (EPOCH_NS + self.now_ns).saturating_add_signed(error_ns) / 1_000_000
     }
 
@@ -96,7 +104,12 @@ impl<'a> Visits<'a> {
         let session = self.session()?;
         let [http, pb] = session.ports_of(task.client)?;
         // The seed fits a signed 32-bit integer.
-        session.send(&format!("visit {} {} {} {time} {http} {pb}", task.id, task.name, task.seed >> 1));
+        session.send(&format!(
+            "visit {} {} {} {time} {http} {pb}",
+            task.id,
+            task.name,
+            task.seed >> 1
+        ));
         let draws = Draws::from(u64::from(task.seed) << 16 | task.client as u64);
         self.run(Visit {
             task,
@@ -132,8 +145,14 @@ impl<'a> Visits<'a> {
         if is_refused && !visit.nodes_left.is_empty() {
             return Ok(vec![self.send(visit)]);
         }
-        let met = is_refused.then_some(Action::Met { client: visit.task.client, met: Met::Unreachable });
-        let note = withheld(&reply).map(|text| Action::Note { client: visit.task.client, text: text.into() });
+        let met = is_refused.then_some(Action::Met {
+            client: visit.task.client,
+            met: Met::Unreachable,
+        });
+        let note = withheld(&reply).map(|text| Action::Note {
+            client: visit.task.client,
+            text: text.into(),
+        });
         self.resume(&mut visit, reply)?;
         Ok(met.into_iter().chain(note).chain(self.run(visit)?).collect())
     }
@@ -153,7 +172,11 @@ impl<'a> Visits<'a> {
     /// Returns the visit's next line, or `None` if it has sent a request instead.
     fn turn(&mut self, visit: &mut Visit) -> Result<Option<Line>, String> {
         visit.turns += 1;
-        let turns_max = if visit.task.id == 0 { SETUP_TURNS_MAX } else { TURNS_MAX };
+        let turns_max = if visit.task.id == 0 {
+            SETUP_TURNS_MAX
+        } else {
+            TURNS_MAX
+        };
         if visit.turns > turns_max {
             return Err(format!(
                 "The program loops: {} has not ended after {turns_max} requests and lines.",
@@ -204,7 +227,9 @@ impl<'a> Visits<'a> {
                         break Ending::Crashed;
                     }
                     visit.nodes_left.clone_from(&self.nodes[client]);
-                    visit.nodes_left.rotate_left(visit.draws.index(self.nodes[client].len()));
+                    visit
+                        .nodes_left
+                        .rotate_left(visit.draws.index(self.nodes[client].len()));
                     actions.push(self.send(visit));
                     return Ok(actions);
                 }
@@ -229,8 +254,19 @@ impl<'a> Visits<'a> {
     fn send(&mut self, mut visit: Visit) -> Action {
         let client = visit.task.client;
         let node = visit.nodes_left.pop().expect("a node is left");
-        let request = visit.call.as_ref().expect("the visit has sent a request").request.clone();
-        Action::Send { ticket: self.wait(visit), client, node, request, timeout_ns: Some(TIMEOUT_NS) }
+        let request = visit
+            .call
+            .as_ref()
+            .expect("the visit has sent a request")
+            .request
+            .clone();
+        Action::Send {
+            ticket: self.wait(visit),
+            client,
+            node,
+            request,
+            timeout_ns: Some(TIMEOUT_NS),
+        }
     }
 
     /// Refuses all further requests of a waiting visit, which to the cluster looks like a crash. Returns `true`
@@ -260,9 +296,14 @@ impl<'a> Visits<'a> {
     }
 
     fn break_down(&self, why: &str) -> Mistake {
-        let message =
-            self.command.breakdown.get_or_init(|| format!("{why}\n\nThis happened in seed {}.", self.seed));
-        Mistake { place: "the protocol".into(), message: message.clone() }
+        let message = self
+            .command
+            .breakdown
+            .get_or_init(|| format!("{why}\n\nThis happened in seed {}.", self.seed));
+        Mistake {
+            place: "the protocol".into(),
+            message: message.clone(),
+        }
     }
 }
 
@@ -293,7 +334,10 @@ fn is_failure(reply: &Reply) -> bool {
 /// Describes a response that lacks the values which the story shows for its read.
 fn withheld(reply: &Reply) -> Option<&'static str> {
     let Reply::Http(response) = reply else { return None };
-    let content_type = response.headers().get(CONTENT_TYPE).map_or(&[][..], HeaderValue::as_bytes);
+    let content_type = response
+        .headers()
+        .get(CONTENT_TYPE)
+        .map_or(&[][..], HeaderValue::as_bytes);
     match response.status() {
         StatusCode::NOT_ACCEPTABLE => {
             Some("the response is a 406 without the value; send `Accept: multipart/mixed, */*;q=0.5`")

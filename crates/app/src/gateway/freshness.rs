@@ -25,16 +25,28 @@ struct Writes {
 
 impl Acknowledged {
     pub fn on_sent(&mut self, key: &Key, request: RequestId) {
-        self.0.entry(key.clone()).or_default().unacknowledged.insert(request);
+        self.0
+            .entry(key.clone())
+            .or_default()
+            .unacknowledged
+            .insert(request);
     }
 
     /// Records the response to a write.
     pub fn insert(&mut self, key: &Key, answer: &Answer, now_ns: u64) {
-        let Some(own) = answer.siblings.versions().iter().find(|version| Some(version.dot) == answer.dot)
+        let Some(own) = answer
+            .siblings
+            .versions()
+            .iter()
+            .find(|version| Some(version.dot) == answer.dot)
         else {
             return;
         };
-        let Writes { versions, acknowledged_ns, unacknowledged } = self.0.entry(key.clone()).or_default();
+        let Writes {
+            versions,
+            acknowledged_ns,
+            unacknowledged,
+        } = self.0.entry(key.clone()).or_default();
         *acknowledged_ns = now_ns;
         unacknowledged.remove(&own.request);
         versions.retain(|version| !own.past.contains(version.dot));
@@ -42,7 +54,10 @@ impl Acknowledged {
     }
 
     pub fn of(&self, key: &Key) -> Vec<Version> {
-        self.0.get(key).map(|writes| writes.versions.clone()).unwrap_or_default()
+        self.0
+            .get(key)
+            .map(|writes| writes.versions.clone())
+            .unwrap_or_default()
     }
 
     /// Returns whether a listing shows an old state of a key whose only version was certain when it began.
@@ -55,8 +70,12 @@ impl Acknowledged {
         let mut recent = Vec::from_iter(settled);
         recent.sort_by_key(|(_, writes)| Reverse(writes.acknowledged_ns));
         recent.into_iter().take(RECENT_KEYS_MAX).any(|(key, writes)| {
-            let (shown, wanted) =
-                entries_of(listing, entries, key, &Siblings::from_versions(writes.versions.clone()));
+            let (shown, wanted) = entries_of(
+                listing,
+                entries,
+                key,
+                &Siblings::from_versions(writes.versions.clone()),
+            );
             shown != wanted
         })
     }
@@ -72,7 +91,13 @@ pub fn entries_of(
     const PARTITIONS: u32 = 8;
     let partitions = [key.token().partition(PARTITIONS)].into();
     let scan = Scan::new(listing.query.clone(), partitions, listing.after.clone(), u32::MAX);
-    let mut wanted = scan.of([(key, state)].into_iter(), PARTITIONS, cartwheel_riak::index::entries).entries;
+    let mut wanted = scan
+        .of(
+            [(key, state)].into_iter(),
+            PARTITIONS,
+            cartwheel_riak::index::entries,
+        )
+        .entries;
     if listing.limit.is_some_and(|limit| entries.len() >= limit as usize) {
         wanted.retain(|entry| Some(entry) <= entries.last());
     }

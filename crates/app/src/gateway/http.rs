@@ -14,10 +14,15 @@ pub async fn serve(node: &SimulatedNode, request: Request<Bytes>) -> Response {
     }
     let method = request.method().clone();
     let uri = request.uri().clone();
-    let response = respond(node, request).await.unwrap_or_else(|refusal| refused(&refusal));
+    let response = respond(node, request)
+        .await
+        .unwrap_or_else(|refusal| refused(&refusal));
     let status = response.status();
-    let outcomes =
-        [StatusCode::NOT_MODIFIED, StatusCode::PRECONDITION_FAILED, StatusCode::SERVICE_UNAVAILABLE];
+    let outcomes = [
+        StatusCode::NOT_MODIFIED,
+        StatusCode::PRECONDITION_FAILED,
+        StatusCode::SERVICE_UNAVAILABLE,
+    ];
     if !status.is_success() && !outcomes.contains(&status) {
         node.note_refusal(|| match String::from_utf8_lossy(response.body()).trim() {
             page if page.starts_with('<') || page.is_empty() => format!("{status}: {method} {}", uri.path()),
@@ -36,19 +41,29 @@ pub fn malformed(node: &SimulatedNode, status: StatusCode) -> Response {
 }
 
 fn head_bytes(request: &Request<Bytes>) -> usize {
-    let fields =
-        request.headers().iter().map(|(name, value)| name.as_str().len() + ": \r\n".len() + value.len());
-    request.uri().path_and_query().map_or(0, |path| path.as_str().len()) + fields.sum::<usize>()
+    let fields = request
+        .headers()
+        .iter()
+        .map(|(name, value)| name.as_str().len() + ": \r\n".len() + value.len());
+    request
+        .uri()
+        .path_and_query()
+        .map_or(0, |path| path.as_str().len())
+        + fields.sum::<usize>()
 }
 
 async fn respond(node: &SimulatedNode, request: Request<Bytes>) -> Result<Response, Refusal> {
     let (head, body) = request.into_parts();
     if body.len() > node.value_bytes_max() {
-        return Err(Refusal::BodyTooLarge { limit: node.value_bytes_max() });
+        return Err(Refusal::BodyTooLarge {
+            limit: node.value_bytes_max(),
+        });
     }
     let id = request_id(&head.headers)?.unwrap_or_else(|| node.new_request_id());
     let either = |result: Result<Response, Box<Response>>| result.unwrap_or_else(|response| *response);
-    let too_long = Refusal::ListTooLong { limit: UNSTREAMED_BYTES_MAX };
+    let too_long = Refusal::ListTooLong {
+        limit: UNSTREAMED_BYTES_MAX,
+    };
     Ok(match Call::parse(&head, node.defaults())? {
         Call::Ping => pong(),
         Call::Resources(resources) => resources.render(),
@@ -67,7 +82,9 @@ async fn respond(node: &SimulatedNode, request: Request<Bytes>) -> Result<Respon
                 return Err(too_long);
             }
             Ok(entries) => list.whole(list.all(None, entries.iter())),
-            Err(error) => list.refusal(&error).unwrap_or_else(|| list.whole(list.error(&error))),
+            Err(error) => list
+                .refusal(&error)
+                .unwrap_or_else(|| list.whole(list.error(&error))),
         },
         Call::Index(index) => {
             let entries = node.list(index.listing.clone(), index.term_filter()?).await;

@@ -48,7 +48,10 @@ impl SimulatedNode {
         let last_id = Cell::new(1 << 127 | u128::from(ticket) << 32);
         Self {
             number: node + 1,
-            defaults: Defaults { n, context_format: ContextFormat::Packed },
+            defaults: Defaults {
+                n,
+                context_format: ContextFormat::Packed,
+            },
             validity: Cell::default(),
             last_id,
             question: Cell::new(None),
@@ -85,7 +88,10 @@ impl SimulatedNode {
         filter: Option<TermFilter>,
     ) -> Result<Vec<Entry>, ListingError> {
         let entries_max = listing.limit.map_or(usize::MAX, |limit| limit as usize);
-        let listing = Listing { limit: listing.limit.filter(|_| filter.is_none()), ..listing };
+        let listing = Listing {
+            limit: listing.limit.filter(|_| filter.is_none()),
+            ..listing
+        };
         let bucket_type = listing.query.bucket_type().to_vec();
         let Answered::Listed(entries) = self.ask(Question::List(listing)).await else {
             unreachable!("{WRONG}")
@@ -128,19 +134,22 @@ impl Node for SimulatedNode {
         let Answered::Executed(result) = self.ask(Question::Execute(step)).await else {
             unreachable!("{WRONG}")
         };
-        self.validity.set(
-            result
-                .as_ref()
-                .err()
-                .map_or(Validity::Valid, |failure| Validity::of(&failure.error, &key, bytes)),
-        );
-        result.map(|reply| Reply { answer: reply.answer.shown_to_client(request), ..reply })
+        self.validity
+            .set(result.as_ref().err().map_or(Validity::Valid, |failure| {
+                Validity::of(&failure.error, &key, bytes)
+            }));
+        result.map(|reply| Reply {
+            answer: reply.answer.shown_to_client(request),
+            ..reply
+        })
     }
 
     async fn change_props(&self, owner: &Owner, op: AdminOp) -> Result<(), ChangeError> {
         // Called for its side effect: it records whether the bucket type is unknown to the node.
         _ = self.props(owner).await;
-        let Answered::Changed(result) = self.ask(Question::Change(op)).await else { unreachable!("{WRONG}") };
+        let Answered::Changed(result) = self.ask(Question::Change(op)).await else {
+            unreachable!("{WRONG}")
+        };
         if !matches!(result, Err(PlanError::Props(_) | PlanError::Type(_))) {
             self.validity.set(Validity::Valid);
         }

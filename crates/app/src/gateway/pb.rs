@@ -45,7 +45,10 @@ async fn respond(node: &SimulatedNode, request: Bytes, out: &mut BytesMut) -> Re
         Request::ListKeys(request) => {
             frame::put(
                 out,
-                &RpbListKeysResp { keys: names(list(node, list_keys(&request)?).await?), done: Some(true) },
+                &RpbListKeysResp {
+                    keys: names(list(node, list_keys(&request)?).await?),
+                    done: Some(true),
+                },
             );
         }
         Request::ListBuckets(request) => {
@@ -53,17 +56,30 @@ async fn respond(node: &SimulatedNode, request: Bytes, out: &mut BytesMut) -> Re
             if !request.stream() && needs_stream(&entries) {
                 return Err(pb::list_too_long());
             }
-            frame::put(out, &RpbListBucketsResp { buckets: names(entries), done: Some(true) });
+            frame::put(
+                out,
+                &RpbListBucketsResp {
+                    buckets: names(entries),
+                    done: Some(true),
+                },
+            );
         }
         Request::Index(request) => query(node, &Index::new(&request)?, out).await?,
         Request::GetBucket(request) => {
             frame::put(
                 out,
-                &pb::get_props(node, &Owner::Bucket(bucket(&request.bucket_type, &request.bucket))).await?,
+                &pb::get_props(
+                    node,
+                    &Owner::Bucket(bucket(&request.bucket_type, &request.bucket)),
+                )
+                .await?,
             );
         }
         Request::GetBucketType(request) => {
-            frame::put(out, &pb::get_props(node, &Owner::Type(request.bucket_type.to_vec())).await?);
+            frame::put(
+                out,
+                &pb::get_props(node, &Owner::Type(request.bucket_type.to_vec())).await?,
+            );
         }
         Request::SetBucket(request) => {
             pb::set_props(
@@ -88,11 +104,16 @@ async fn respond(node: &SimulatedNode, request: Bytes, out: &mut BytesMut) -> Re
 }
 
 pub fn server_info(node: u32) -> RpbGetServerInfoResp {
-    RpbGetServerInfoResp { node: Some(format!("n{node}").into()), server_version: Some("3.2.3".into()) }
+    RpbGetServerInfoResp {
+        node: Some(format!("n{node}").into()),
+        server_version: Some("3.2.3".into()),
+    }
 }
 
 async fn list(node: &SimulatedNode, listing: Listing) -> Result<Vec<Entry>, Refusal> {
-    node.list(listing.clone(), None).await.map_err(|error| listing_refusal(&listing.query, &error))
+    node.list(listing.clone(), None)
+        .await
+        .map_err(|error| listing_refusal(&listing.query, &error))
 }
 
 fn names(entries: Vec<Entry>) -> Vec<Bytes> {
@@ -108,14 +129,31 @@ async fn query(node: &SimulatedNode, index: &Index, out: &mut BytesMut) -> Resul
             return Err(pb::list_too_long());
         }
         let done = index.is_streamed.then_some(true);
-        frame::put(out, &RpbIndexResp { continuation, done, ..index.found(&entries) });
+        frame::put(
+            out,
+            &RpbIndexResp {
+                continuation,
+                done,
+                ..index.found(&entries)
+            },
+        );
         return Ok(());
     }
     let mut objects = Vec::new();
     for (key, op) in entries.iter().map(|entry| index.read(entry)) {
-        let answer = Step::new(node.new_request_id(), &key, op, None).without_sloppy_read().run(node).await?;
+        let answer = Step::new(node.new_request_id(), &key, op, None)
+            .without_sloppy_read()
+            .run(node)
+            .await?;
         objects.extend(Index::object(&key, &answer, node.defaults().context_format)?);
     }
-    frame::put(out, &RpbIndexBodyResp { objects, continuation, done: Some(true) });
+    frame::put(
+        out,
+        &RpbIndexBodyResp {
+            objects,
+            continuation,
+            done: Some(true),
+        },
+    );
     Ok(())
 }

@@ -18,11 +18,19 @@ pub struct Traffic {
 
 impl Traffic {
     pub fn request(is_write: bool) -> Self {
-        Self { requests: 1, writes: is_write.into(), ..Self::default() }
+        Self {
+            requests: 1,
+            writes: is_write.into(),
+            ..Self::default()
+        }
     }
 
     pub fn answer(is_write: bool) -> Self {
-        Self { answers: 1, answered_writes: is_write.into(), ..Self::default() }
+        Self {
+            answers: 1,
+            answered_writes: is_write.into(),
+            ..Self::default()
+        }
     }
 }
 

@@ -63,9 +63,11 @@ impl Validity {
 /// Returns the size of the value if `op` is a put with a context.
 pub fn replacing_bytes(op: &ClientOp) -> Option<u64> {
     match op {
-        ClientOp::Put { context, value: Value::Data(data), .. } if *context != Context::EMPTY => {
-            Some(data.len() as u64)
-        }
+        ClientOp::Put {
+            context,
+            value: Value::Data(data),
+            ..
+        } if *context != Context::EMPTY => Some(data.len() as u64),
         _ => None,
     }
 }
@@ -83,7 +85,12 @@ impl KeysOfActors {
     }
 
     pub fn complaint(&self, key: &Key, op: &ClientOp) -> Option<String> {
-        let (ClientOp::Put { context, .. } | ClientOp::Update { context: Some(context), .. }) = op else {
+        let (ClientOp::Put { context, .. }
+        | ClientOp::Update {
+            context: Some(context),
+            ..
+        }) = op
+        else {
             return None;
         };
         let other = context

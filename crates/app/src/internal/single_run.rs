@@ -24,7 +24,14 @@ pub fn run_once<S: 'static>(
     panics::install_hook();
     let mut observers = Observers::default();
     observers.on_recording = on_recording.map(|callback| callback as _);
-    let outcome = run(app, &check(app, scenario)?, scenario, seed, Default::default(), observers);
+    let outcome = run(
+        app,
+        &check(app, scenario)?,
+        scenario,
+        seed,
+        Default::default(),
+        observers,
+    );
     match verdict::Kind::of(&outcome) {
         Some(_) => Err(verdict::cause(&outcome)),
         None => Ok(outcome.report),

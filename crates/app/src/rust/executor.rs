@@ -59,7 +59,16 @@ pub struct Executor<'a, S> {
 }
 
 impl<'a, S: 'static> Executor<'a, S> {
-    pub fn new(app: &'a App<S>, Start { seed, nodes, clocks, locate, allows_crashes }: &Start) -> Self {
+    pub fn new(
+        app: &'a App<S>,
+        Start {
+            seed,
+            nodes,
+            clocks,
+            locate,
+            allows_crashes,
+        }: &Start,
+    ) -> Self {
         let outbox = Outbox::new(*locate);
         let of_blocking_tasks = outbox.clone();
         let runtime = runtime::Builder::new_current_thread()
@@ -71,7 +80,10 @@ impl<'a, S: 'static> Executor<'a, S> {
         let entered = runtime.enter();
         set_world(Some(Rc::new(SimulatedWorld::new(outbox.clone(), *seed, nodes))));
         let client = |(client, nodes): (usize, &Vec<u32>)| {
-            let built = app.client.clone().build(nodes.iter().map(|node| address(client, *node)));
+            let built = app
+                .client
+                .clone()
+                .build(nodes.iter().map(|node| address(client, *node)));
             built.unwrap_or_else(|error| panic!("invalid client settings: {error}"))
         };
         let clients = nodes.iter().enumerate().map(client).collect();
@@ -95,18 +107,34 @@ impl<'a, S: 'static> Executor<'a, S> {
         }
     }
 
-    fn begin(&mut self, Task { client, name, id, seed }: Task) {
+    fn begin(
+        &mut self,
+        Task {
+            client,
+            name,
+            id,
+            seed,
+        }: Task,
+    ) {
         let random = Draws::from(u64::from(seed)).into();
         let outbox = self.outbox.clone();
         let is_setup_or_check = [SETUP, CHECK].contains(&&*name);
-        let instances = if is_setup_or_check { Instances::default() } else { self.instances[client].clone() };
+        let instances = if is_setup_or_check {
+            Instances::default()
+        } else {
+            self.instances[client].clone()
+        };
         let visit = Rc::new(Visit {
             client: self.clients[client].clone(),
             number: client,
             id,
             random,
             run_began: self.began,
-            clock: if is_setup_or_check { Arc::default() } else { Arc::clone(&self.clocks[client]) },
+            clock: if is_setup_or_check {
+                Arc::default()
+            } else {
+                Arc::clone(&self.clocks[client])
+            },
             instances: instances.clone(),
             outbox,
         });
@@ -125,19 +153,26 @@ impl<'a, S: 'static> Executor<'a, S> {
                     Error::Setup(_) | Error::WrongType(_) if !allows_invalid_requests => "a client call",
                     _ => return Ending::Error(error.to_string()),
                 };
-                return Ending::Failed(Mistake { place: place.into(), message: error.to_string() });
+                return Ending::Failed(Mistake {
+                    place: place.into(),
+                    message: error.to_string(),
+                });
             }
             Ending::Done
         };
         let crashes = if is_setup_or_check { 0.0 } else { self.crashes };
         let running =
             AssertUnwindSafe(with_crashes(running, self.outbox.clone(), crashes, seed)).catch_unwind();
-        self.visits.push(Box::pin(CLIENT.scope(client, running).map(move |ending| {
-            if matches!(ending, Ok(Ending::Crashed)) {
-                instances.clear();
-            }
-            Action::End { client, ending: ending.unwrap_or_else(|_| Ending::Failed(panics::take_last())) }
-        })));
+        self.visits
+            .push(Box::pin(CLIENT.scope(client, running).map(move |ending| {
+                if matches!(ending, Ok(Ending::Crashed)) {
+                    instances.clear();
+                }
+                Action::End {
+                    client,
+                    ending: ending.unwrap_or_else(|_| Ending::Failed(panics::take_last())),
+                }
+            })));
     }
 }
 
@@ -218,8 +253,13 @@ pub async fn with_crashes(
     let mut draws = Draws::from(!u64::from(seed));
     let mut has_sent = false;
     let mut crashes_before = |action: &Action| {
-        matches!(action, Action::Send { request: Request::Frame(_), .. })
-            && std::mem::replace(&mut has_sent, true)
+        matches!(
+            action,
+            Action::Send {
+                request: Request::Frame(_),
+                ..
+            }
+        ) && std::mem::replace(&mut has_sent, true)
             && draws.unit() < probability
     };
     let mut visit = pin!(visit);

@@ -54,5 +54,8 @@ pub fn take_caught() -> Option<Mistake> {
 }
 
 pub fn take_last() -> Mistake {
-    FIRST.take().unwrap_or_else(|| Mistake { place: "an unknown location".into(), message: "a panic".into() })
+    FIRST.take().unwrap_or_else(|| Mistake {
+        place: "an unknown location".into(),
+        message: "a panic".into(),
+    })
 }

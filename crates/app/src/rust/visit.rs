@@ -82,8 +82,12 @@ impl Visit {
     /// instance, and the setup and the check get fresh ones.
     pub fn per_client<T: Send + Sync + 'static>(&self, new: impl FnOnce() -> T) -> Arc<T> {
         let known = self.instances.lock().get(&TypeId::of::<T>()).cloned();
-        let instance = known.and_then(|known| known.downcast().ok()).unwrap_or_else(|| Arc::new(new()));
-        self.instances.lock().insert(TypeId::of::<T>(), Arc::clone(&instance) as _);
+        let instance = known
+            .and_then(|known| known.downcast().ok())
+            .unwrap_or_else(|| Arc::new(new()));
+        self.instances
+            .lock()
+            .insert(TypeId::of::<T>(), Arc::clone(&instance) as _);
         instance
     }
 
@@ -97,6 +101,9 @@ impl Visit {
 
     /// Adds a line to the failure report.
     pub fn note(&self, text: impl Into<String>) {
-        self.outbox.push(Action::Note { client: self.number, text: text.into() });
+        self.outbox.push(Action::Note {
+            client: self.number,
+            text: text.into(),
+        });
     }
 }

@@ -43,7 +43,10 @@ struct Pending {
 
 impl Outbox {
     pub fn new(locate: Option<Ticket>) -> Self {
-        Self(Arc::new(Mutex::new(State { locate, ..State::default() })))
+        Self(Arc::new(Mutex::new(State {
+            locate,
+            ..State::default()
+        })))
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -62,7 +65,11 @@ impl Outbox {
     /// ones. Returns `true` if there was one.
     pub fn cut(&self, first: usize, is_cut: impl FnMut(&Action) -> bool) -> bool {
         let actions = &mut self.state().actions;
-        actions[first..].iter().position(is_cut).inspect(|kept| actions.truncate(first + kept)).is_some()
+        actions[first..]
+            .iter()
+            .position(is_cut)
+            .inspect(|kept| actions.truncate(first + kept))
+            .is_some()
     }
 
     pub fn take(&self) -> Vec<Action> {
@@ -83,8 +90,18 @@ impl Outbox {
             state.actions.extend(place::of_caller().map(Action::Place));
         }
         state.waiting.insert(ticket, sender);
-        state.actions.push(Action::Send { ticket, client, node, request, timeout_ns: None });
-        Pending { outbox: self.clone(), ticket, reply }
+        state.actions.push(Action::Send {
+            ticket,
+            client,
+            node,
+            request,
+            timeout_ns: None,
+        });
+        Pending {
+            outbox: self.clone(),
+            ticket,
+            reply,
+        }
     }
 }
 
@@ -116,7 +133,10 @@ pub fn address(client: usize, node: u32) -> String {
 
 fn parse_address(address: &str) -> Option<(usize, u32)> {
     let (node, client) = address.strip_prefix('n')?.split_once(':')?;
-    Some((client.parse::<usize>().ok()?.checked_sub(1)?, node.parse::<u32>().ok()?.checked_sub(1)?))
+    Some((
+        client.parse::<usize>().ok()?.checked_sub(1)?,
+        node.parse::<u32>().ok()?.checked_sub(1)?,
+    ))
 }
 
 impl SimulatedWorld {
@@ -141,8 +161,13 @@ impl World for SimulatedWorld {
             let Ok(Reply::Done) = (&mut pending.reply).await else {
                 return Err(ErrorKind::ConnectionRefused.into());
             };
-            let stream =
-                Stream { outbox, ends, written: BytesMut::new(), pending: None, received: Bytes::new() };
+            let stream = Stream {
+                outbox,
+                ends,
+                written: BytesMut::new(),
+                pending: None,
+                received: Bytes::new(),
+            };
             Ok(Box::new(stream) as Box<dyn Transport>)
         })
     }
@@ -164,8 +189,13 @@ impl World for SimulatedWorld {
             _ => None,
         };
         // A spawned task cannot be attributed to a visit.
-        let Ok(client) = CLIENT.try_with(|client| *client) else { return };
-        for met in kind.into_iter().chain((error.fate() == Fate::Unknown).then_some(Met::UnknownOutcome)) {
+        let Ok(client) = CLIENT.try_with(|client| *client) else {
+            return;
+        };
+        for met in kind
+            .into_iter()
+            .chain((error.fate() == Fate::Unknown).then_some(Met::UnknownOutcome))
+        {
             self.outbox.push(Action::Met { client, met });
         }
     }
@@ -212,7 +242,9 @@ impl AsyncRead for Stream {
         room: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         if self.received.is_empty() {
-            let Some(pending) = &mut self.pending else { return Poll::Pending };
+            let Some(pending) = &mut self.pending else {
+                return Poll::Pending;
+            };
             let reply = ready!(pending.reply.poll_unpin(context));
             self.pending = None;
             let Ok(Reply::Frames(frames)) = reply else {

@@ -38,7 +38,11 @@ pub struct Listed {
 
 impl Listed {
     pub fn in_words(&self) -> String {
-        let verb = if let Query::Index { .. } = self.listing.query { "queried" } else { "listed" };
+        let verb = if let Query::Index { .. } = self.listing.query {
+            "queried"
+        } else {
+            "listed"
+        };
         format!(
             "{} {verb} {} at {:.4} s, and got {}",
             self.who,
@@ -60,7 +64,11 @@ impl Access {
 
     /// Returns the value of a put, which may be a tombstone.
     pub fn value(&self) -> Option<&Value> {
-        if let ClientOp::Put { value, .. } = &self.op { Some(value) } else { None }
+        if let ClientOp::Put { value, .. } = &self.op {
+            Some(value)
+        } else {
+            None
+        }
     }
 
     /// Returns a clause such as `add #2 wrote [1] to carts/alice at 0.1040 s`.
@@ -69,10 +77,15 @@ impl Access {
         let at = format!("at {:.4} s", self.at_ns as f64 / 1e9);
         match &self.op {
             ClientOp::Get(_) => {
-                let found = self.answer().map(|answer| format!(", and got {}", answer_in_words(answer)));
+                let found = self
+                    .answer()
+                    .map(|answer| format!(", and got {}", answer_in_words(answer)));
                 format!("{who} read {key} {at}{}", found.unwrap_or_default())
             }
-            ClientOp::Put { value: Value::Tombstone, .. } => format!("{who} deleted {key} {at}"),
+            ClientOp::Put {
+                value: Value::Tombstone,
+                ..
+            } => format!("{who} deleted {key} {at}"),
             ClientOp::Put { value, .. } => format!("{who} wrote {} to {key} {at}", value_in_words(value)),
             ClientOp::Update { op, .. } => {
                 format!("{who} changed {key} by {} {at}", operation_in_words(op, None))

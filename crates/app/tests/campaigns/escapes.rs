@@ -9,9 +9,19 @@ use cartwheel_client::{Builder, Client, Error};
 use super::fuzz;
 
 fn put(builder: Builder, address: &str) -> Error {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
     runtime.block_on(async {
-        builder.attempts(1).build([address]).unwrap().bucket("b").put("k", "x").await.unwrap_err()
+        builder
+            .attempts(1)
+            .build([address])
+            .unwrap()
+            .bucket("b")
+            .put("k", "x")
+            .await
+            .unwrap_err()
     })
 }
 
@@ -24,7 +34,9 @@ fn assert_no_connection(escape: fn(String)) {
             escape(address.clone());
             Ok(())
         })
-        .visit("read", async |v, _| v.client().bucket("b").get("k").await.map(drop));
+        .visit("read", async |v, _| {
+            v.client().bucket("b").get("k").await.map(drop)
+        });
     fuzz(app, "", 1).unwrap();
     listener.set_nonblocking(true).unwrap();
     assert_eq!(listener.accept().unwrap_err().kind(), ErrorKind::WouldBlock);
@@ -33,11 +45,27 @@ fn assert_no_connection(escape: fn(String)) {
 #[test]
 fn a_thread_is_refused_unless_its_client_allows_real_nodes() {
     assert_no_connection(|address| {
-        let closed = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
-        let work =
-            move || [put(Client::builder(), &address), put(Client::builder().allow_real_nodes(), &closed)];
-        let errors = std::thread::Builder::new().name("mailer".into()).spawn(work).unwrap().join().unwrap();
-        assert!(matches!(errors, [Error::Setup(_), Error::Unreachable { .. }]), "{errors:?}");
+        let closed = TcpListener::bind("127.0.0.1:0")
+            .unwrap()
+            .local_addr()
+            .unwrap()
+            .to_string();
+        let work = move || {
+            [
+                put(Client::builder(), &address),
+                put(Client::builder().allow_real_nodes(), &closed),
+            ]
+        };
+        let errors = std::thread::Builder::new()
+            .name("mailer".into())
+            .spawn(work)
+            .unwrap()
+            .join()
+            .unwrap();
+        assert!(
+            matches!(errors, [Error::Setup(_), Error::Unreachable { .. }]),
+            "{errors:?}"
+        );
     });
 }
 
@@ -51,7 +79,15 @@ fn a_subprocess_is_refused() {
     }
     assert_no_connection(|address| {
         let mut child = std::process::Command::new(std::env::current_exe().unwrap());
-        let output = child.env_clear().env(ADDRESS, address).arg("a_subprocess_is_refused").output().unwrap();
-        assert!(String::from_utf8_lossy(&output.stdout).contains("1 passed"), "{output:?}");
+        let output = child
+            .env_clear()
+            .env(ADDRESS, address)
+            .arg("a_subprocess_is_refused")
+            .output()
+            .unwrap();
+        assert!(
+            String::from_utf8_lossy(&output.stdout).contains("1 passed"),
+            "{output:?}"
+        );
     });
 }

@@ -11,7 +11,11 @@ use cartwheel_client::{Content, Error};
 use super::{fuzz, scenario};
 
 async fn write(v: &Visit) -> Result<(), Error> {
-    v.client().bucket("b").put(v.id().to_string(), "x").await.map(drop)
+    v.client()
+        .bucket("b")
+        .put(v.id().to_string(), "x")
+        .await
+        .map(drop)
 }
 
 fn quick_story<S: 'static>(app: App<S>, rest: &str) -> String {
@@ -32,8 +36,9 @@ fn a_saved_failure_runs_first_and_a_teardown_follows_each_run() {
             assert!(is_fixed);
             write(v).await
         };
-        let app =
-            App::new(new_state).visit("go", visit).teardown(|open| _ = open.fetch_sub(1, Ordering::Relaxed));
+        let app = App::new(new_state)
+            .visit("go", visit)
+            .teardown(|open| _ = open.fetch_sub(1, Ordering::Relaxed));
         app.failures(directory.path()).shrink_for(Duration::ZERO)
     };
     let scenario = scenario(&directory, "");
@@ -78,8 +83,17 @@ fn an_update_keeps_the_expiry_of_a_content_that_was_read() {
         let bucket = v.client().bucket("b");
         let key = v.id().to_string();
         bucket.put(key.clone(), "x").ttl(Duration::from_hours(1)).await?;
-        let updated = bucket.update(key, |contents: &[Content]| contents[0].clone()).await?;
-        let expires = updated.object.unwrap().values().next().unwrap().expires().unwrap();
+        let updated = bucket
+            .update(key, |contents: &[Content]| contents[0].clone())
+            .await?;
+        let expires = updated
+            .object
+            .unwrap()
+            .values()
+            .next()
+            .unwrap()
+            .expires()
+            .unwrap();
         assert!((3_598..=3_601).contains(&expires.duration_since(v.wall_clock()).unwrap().as_secs()));
         Ok(())
     });
@@ -90,7 +104,11 @@ fn an_update_keeps_the_expiry_of_a_content_that_was_read() {
 #[ignore = "second tier: slow"]
 fn the_default_scenarios_give_correct_code_errors_and_stale_reads_and_pass() {
     let app = App::new(|| ()).visit("go", async |v, ()| {
-        v.client().bucket("b").update_json("k", |_: Vec<u64>| v.id()).await.map(drop)
+        v.client()
+            .bucket("b")
+            .update_json("k", |_: Vec<u64>| v.id())
+            .await
+            .map(drop)
     });
     let summary = app.run();
     for kind in [

@@ -17,7 +17,10 @@ use tokio::time::sleep;
 use self::calls::Case;
 use self::values::{expand, fields, items, props};
 
-const SCENARIO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../conformance/cases-scenario.toml");
+const SCENARIO: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../../conformance/cases-scenario.toml"
+);
 
 fn table() -> Value {
     toml::from_str(include_str!("../../../../conformance/cases.toml")).unwrap()
@@ -37,20 +40,26 @@ async fn real_nodes_give_the_answers_of_the_table() {
 #[ignore = "second tier: slow"]
 fn the_simulator_gives_the_answers_of_the_table() {
     let failures = tempfile::tempdir().unwrap();
-    let mut app = App::new(|| ()).allow_invalid_requests().visit("table", async |v, ()| {
-        assert_no_difference(v.client()).await;
-        Ok(())
-    });
+    let mut app = App::new(|| ())
+        .allow_invalid_requests()
+        .visit("table", async |v, ()| {
+            assert_no_difference(v.client()).await;
+            Ok(())
+        });
     for (name, of_type) in fields(&table()["types"]) {
         app = app.bucket_type(name, &props(of_type));
     }
-    app.failures(failures.path()).shrink_for(Duration::ZERO).fuzz(SCENARIO, 0..1);
+    app.failures(failures.path())
+        .shrink_for(Duration::ZERO)
+        .fuzz(SCENARIO, 0..1);
 }
 
 /// Runs every case up to its `wait` step first, so that they all share a single wait.
 async fn assert_no_difference(client: &Client) {
     let table = table();
-    let cases: Vec<_> = fields(&table["cases"]).flat_map(|(_, group)| fields(group)).collect();
+    let cases: Vec<_> = fields(&table["cases"])
+        .flat_map(|(_, group)| fields(group))
+        .collect();
     assert!(cases.len() >= 150);
     let mut differences = Vec::new();
     let mut waiting = Vec::new();

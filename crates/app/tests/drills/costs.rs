@@ -41,8 +41,11 @@ impl Case<'_> {
             return String::new();
         };
         // These two would otherwise look like a kill, so the node returns before the figures start.
-        let lasts =
-            if matches!(self.event, "restart" | "restore") { "lasts = '2s'" } else { "lasts = '13s'" };
+        let lasts = if matches!(self.event, "restart" | "restore") {
+            "lasts = '2s'"
+        } else {
+            "lasts = '13s'"
+        };
         let words = [
             ("LASTS", lasts),
             ("NODE", &self.node.to_string()),
@@ -56,15 +59,27 @@ impl Case<'_> {
             ("back = '4s'", "back = '1s'"),
             ("lasts = '2s', every = '8s'", "lasts = '1s', every = '2s'"),
         ];
-        words.iter().fold(format!("[[fault]]\n{fault}"), |text, (word, value)| text.replace(word, value))
+        words
+            .iter()
+            .fold(format!("[[fault]]\n{fault}"), |text, (word, value)| {
+                text.replace(word, value)
+            })
     }
 
     fn scenario(&self) -> String {
-        let Layout { sites, distance_ms, name } = self.layout;
+        let Layout {
+            sites,
+            distance_ms,
+            name,
+        } = self.layout;
         let usual: u64 = sites.iter().sum();
         let nodes = usual + u64::from(self.event == "leave" && usual == 3);
         // The clients of the distant node would hide what the others wait for.
-        let avoided = if *name == "far" { [self.node, 3] } else { [self.node; 2] };
+        let avoided = if *name == "far" {
+            [self.node, 3]
+        } else {
+            [self.node; 2]
+        };
         let mut zones = String::new();
         let mut numbers = 1..;
         for (site, count) in sites.iter().enumerate().filter(|_| sites.len() > 1) {
@@ -77,7 +92,12 @@ impl Case<'_> {
         }
         if sites.len() > 1 {
             // Clients in a node's zone would be cut off with it.
-            writeln!(zones, "[[zone]]\nname = 'clients'\nclients = {:?}", Vec::from_iter(1..=1200)).unwrap();
+            writeln!(
+                zones,
+                "[[zone]]\nname = 'clients'\nclients = {:?}",
+                Vec::from_iter(1..=1200)
+            )
+            .unwrap();
             writeln!(zones, "[network]\nbetween_zones.fixed.value = '{distance_ms}ms'").unwrap();
         }
         let warmup_s = 7 + match self.event {
@@ -154,20 +174,36 @@ fn measure(title: &str, workload: &str) -> (String, Vec<String>) {
     let mut problems = Vec::new();
     let mut calm = Vec::new();
     // A cut that heals unevenly is over within five seconds.
-    let events = EVENTS.iter().map(|(name, ..)| *name).filter(|name| *name != "uneven-heal");
+    let events = EVENTS
+        .iter()
+        .map(|(name, ..)| *name)
+        .filter(|name| *name != "uneven-heal");
     for event in ["calm"].into_iter().chain(events) {
         write!(table, "| {} |", event.replace('-', " ")).unwrap();
         for (index, &(layout, node)) in columns.iter().enumerate() {
-            let case = Case { layout, workload, event, node };
+            let case = Case {
+                layout,
+                workload,
+                event,
+                node,
+            };
             let cost = case.cost();
             calm.extend((event == "calm").then_some(cost));
             let max = case.budget(calm[index]);
-            let Cost { get_ms, put_ms, bytes, catch_up_s } = cost;
+            let Cost {
+                get_ms,
+                put_ms,
+                bytes,
+                catch_up_s,
+            } = cost;
             write!(table, " {put_ms:.0} / {:.1} / {catch_up_s:.1} |", bytes / 1e3).unwrap();
             if get_ms > max.get_ms || put_ms > max.put_ms || bytes > max.bytes || catch_up_s > max.catch_up_s
             {
-                let path =
-                    format!("{}/{title}-{}-{event}-{node}.toml", env!("CARGO_TARGET_TMPDIR"), layout.name);
+                let path = format!(
+                    "{}/{title}-{}-{event}-{node}.toml",
+                    env!("CARGO_TARGET_TMPDIR"),
+                    layout.name
+                );
                 std::fs::write(&path, case.scenario()).unwrap();
                 problems.push(format!("{path}: {cost:.0?} exceeds {max:.0?}"));
             }
@@ -193,14 +229,26 @@ fn every_event_stays_within_its_budget_and_the_manual_has_the_figures() {
     if std::env::var_os("CARTWHEEL_UPDATE").is_some() {
         std::fs::write(PAGE, [&page[..start], &tables, &page[end..]].concat()).unwrap();
     } else if std::env::var_os("CARTWHEEL_COST_SEED").is_none() {
-        assert!(page[start..end] == tables, "the figures have changed; run `just costs`:\n{tables}");
+        assert!(
+            page[start..end] == tables,
+            "the figures have changed; run `just costs`:\n{tables}"
+        );
     }
 }
 
 #[test]
 #[ignore = "second tier: slow"]
 fn an_increment_costs_at_most_twice_the_bytes_of_a_small_put() {
-    let bytes = |workload: &str, event| Case { layout: &LAYOUTS[1], workload, event, node: 2 }.cost().bytes;
+    let bytes = |workload: &str, event| {
+        Case {
+            layout: &LAYOUTS[1],
+            workload,
+            event,
+            node: 2,
+        }
+        .cost()
+        .bytes
+    };
     let put = bytes(
         "value_bytes = 100\n[workload.registers]\nclients = 1200\nkeys = 100000\nrate = 80\nread = 0",
         "calm",
@@ -217,16 +265,29 @@ fn the_throttle_lets_hints_and_transfers_run_at_half_speed_or_more() {
     for layout in &LAYOUTS {
         for event in ["kill", "new-disk"] {
             let workload = "[workload.cart]\nclients = 1200\ncarts = 100000\nrate = 300";
-            let text = Case { layout, workload, event, node: 3 }.scenario().replace("'13s'", "'5s'");
+            let text = Case {
+                layout,
+                workload,
+                event,
+                node: 3,
+            }
+            .scenario()
+            .replace("'13s'", "'5s'");
             let [throttled, free] = ["50ms", "off"].map(|target| {
-                let report =
-                    run(&text.replace("spares", &format!("background_latency_target = '{target}', spares")));
+                let report = run(&text.replace(
+                    "spares",
+                    &format!("background_latency_target = '{target}', spares"),
+                ));
                 let steps = report["timeline"].as_array().unwrap().iter();
                 let records = Vec::from_iter(steps.map(|step| step["background_records"].as_u64().unwrap()));
                 assert!(records.iter().sum::<u64>() > 500);
                 records.windows(2).map(|pair| pair[0] + pair[1]).max().unwrap()
             });
-            assert!(2 * throttled >= free, "{}/{event}: {throttled} against {free}", layout.name);
+            assert!(
+                2 * throttled >= free,
+                "{}/{event}: {throttled} against {free}",
+                layout.name
+            );
         }
     }
 }
@@ -236,20 +297,37 @@ fn the_throttle_lets_hints_and_transfers_run_at_half_speed_or_more() {
 fn reaping_keeps_up_although_its_queue_holds_only_a_few_seconds_of_deletes() {
     for layout in [&LAYOUTS[0], &LAYOUTS[3]] {
         let workload = "[workload.cart]\nclients = 1200\ncarts = 100000\nrate = 100\ndelete = 1.0";
-        let text = Case { layout, workload, event: "calm", node: 3 }.scenario().replace("'15s'", "'60s'");
-        let report =
-            run(&text.replace("spares", "tombstone_retention = '1s', reap_candidates_max = 256, spares"));
-        assert!(report["counters"]["tombstones_reaped"].as_u64() > Some(15_000), "{}", report["counters"]);
+        let text = Case {
+            layout,
+            workload,
+            event: "calm",
+            node: 3,
+        }
+        .scenario()
+        .replace("'15s'", "'60s'");
+        let report = run(&text.replace(
+            "spares",
+            "tombstone_retention = '1s', reap_candidates_max = 256, spares",
+        ));
+        assert!(
+            report["counters"]["tombstones_reaped"].as_u64() > Some(15_000),
+            "{}",
+            report["counters"]
+        );
         // Six rounds of 256 tombstones at a time would take eight minutes.
-        assert!(report["simulated_ns"].as_f64().unwrap() < 200e9, "{}", report["simulated_ns"]);
+        assert!(
+            report["simulated_ns"].as_f64().unwrap() < 200e9,
+            "{}",
+            report["simulated_ns"]
+        );
     }
 }
 
 #[test]
 #[ignore = "second tier: slow"]
 fn a_replacement_copies_the_data_while_another_member_is_down() {
-    let report =
-        run("name = 'replacement'\nabout = 'Two of three members fail.'\nduration = '30s'\nsettle = '10m'
+    let report = run(
+        "name = 'replacement'\nabout = 'Two of three members fail.'\nduration = '30s'\nsettle = '10m'
          cluster = { defaults = 'real', nodes = 3, spares = 1, w = 3 }
          fault = [
              { kill = { at = '3s', lasts = '27s', node = 2 } },
@@ -257,9 +335,15 @@ fn a_replacement_copies_the_data_while_another_member_is_down() {
              { replace = { at = '5s', node = 3, with = 4 } },
          ]
          workload.rate_changes = [{ at = '2s', rate = 0 }]
-         workload.cart = { clients = 10, carts = 100000, rate = 100 }");
-    let early =
-        report["timeline"].as_array().unwrap().iter().filter(|step| step["from_ms"].as_u64() < Some(29_000));
-    let copied: u64 = early.map(|step| step["background_records"].as_u64().unwrap()).sum();
+         workload.cart = { clients = 10, carts = 100000, rate = 100 }",
+    );
+    let early = report["timeline"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter(|step| step["from_ms"].as_u64() < Some(29_000));
+    let copied: u64 = early
+        .map(|step| step["background_records"].as_u64().unwrap())
+        .sum();
     assert!(copied >= 150, "{copied}");
 }

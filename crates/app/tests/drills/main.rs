@@ -35,7 +35,10 @@ fn application(is_verified: Arc<AtomicBool>) -> App<Workers> {
                 Worker::new(format!("b{number}"), v.random(u64::MAX), Instant::now() - v.now())
             });
             for _ in 0..=v.random(3) {
-                worker.step(v.client()).await.unwrap_or_else(|problem| panic!("{problem}"));
+                worker
+                    .step(v.client())
+                    .await
+                    .unwrap_or_else(|problem| panic!("{problem}"));
             }
             workers.idle.borrow_mut().insert(0, worker);
             Ok(())
@@ -43,14 +46,22 @@ fn application(is_verified: Arc<AtomicBool>) -> App<Workers> {
         .finally(async move |v, workers| {
             let mut workers = workers.idle.take();
             let checks = workers.iter_mut().map(|worker| worker.verify(v.client()));
-            futures_util::future::try_join_all(checks).await.unwrap_or_else(|problem| panic!("{problem}"));
+            futures_util::future::try_join_all(checks)
+                .await
+                .unwrap_or_else(|problem| panic!("{problem}"));
             is_verified.store(!workers.is_empty(), Ordering::Relaxed);
             Ok(())
         });
     for name in DATA_TYPES {
         let hll_precision = (name == "hll").then_some(10);
-        app =
-            app.bucket_type(name, &Props { datatype: Some(name.into()), hll_precision, ..Props::default() });
+        app = app.bucket_type(
+            name,
+            &Props {
+                datatype: Some(name.into()),
+                hll_precision,
+                ..Props::default()
+            },
+        );
     }
     app
 }
@@ -67,8 +78,16 @@ struct Drill {
 impl Drill {
     fn new(layout: &Layout, (event, counter, fault): (&str, &'static str, &str), seed: u64) -> Self {
         let name = format!("{}/{event}", layout.name);
-        let own_seed = name.bytes().fold(seed, |hash, byte| hash.wrapping_mul(31).wrapping_add(byte.into()));
-        Self { scenario: plan::scenario(layout, event, fault, own_seed), name, counter, seed, own_seed }
+        let own_seed = name
+            .bytes()
+            .fold(seed, |hash, byte| hash.wrapping_mul(31).wrapping_add(byte.into()));
+        Self {
+            scenario: plan::scenario(layout, event, fault, own_seed),
+            name,
+            counter,
+            seed,
+            own_seed,
+        }
     }
 
     fn run(&self) -> Result<(), String> {
@@ -80,17 +99,28 @@ impl Drill {
             move |part: Recording| writer.write(&part, &mut file).unwrap()
         });
         let on_recording = trace.as_mut().map(|trace| trace as _);
-        let report =
-            run_once(&application(Arc::clone(&is_verified)), &scenario, self.own_seed, on_recording)?;
+        let report = run_once(
+            &application(Arc::clone(&is_verified)),
+            &scenario,
+            self.own_seed,
+            on_recording,
+        )?;
         let json = serde_json::to_value(&report).unwrap();
-        if ["counters", "further_counters"].iter().all(|group| json[group][self.counter].as_u64() < Some(1)) {
+        if ["counters", "further_counters"]
+            .iter()
+            .all(|group| json[group][self.counter].as_u64() < Some(1))
+        {
             return Err("the event did not happen".into());
         }
         if !is_verified.load(Ordering::Relaxed) {
             return Err("the keys were not read in the end".into());
         }
         // This one is about single attempts: nothing can save one whose coordinator stops. Its call has succeeded.
-        let mut exemptions = report.judgement.exemptions.keys().map(|exemption| exemption.name());
+        let mut exemptions = report
+            .judgement
+            .exemptions
+            .keys()
+            .map(|exemption| exemption.name());
         match exemptions.find(|name| *name != "coordinator_failed") {
             Some(name) => Err(format!("the run needs the exemption {name}")),
             None => Ok(()),
@@ -108,9 +138,14 @@ fn run_all(drills: Vec<Drill>) {
     let work = || {
         for (drill, number) in std::iter::from_fn(|| queue.lock().unwrap().next()) {
             if let Err(problem) = drill.run() {
-                let Drill { name, scenario, seed, .. } = drill;
+                let Drill {
+                    name, scenario, seed, ..
+                } = drill;
                 let fault = scenario.lines().last().unwrap();
-                print(format!("FAILED just drills {seed}..{} {name}\n{fault}\n{problem}\n", seed + 1));
+                print(format!(
+                    "FAILED just drills {seed}..{} {name}\n{fault}\n{problem}\n",
+                    seed + 1
+                ));
                 *failed.lock().unwrap() += 1;
             }
             if number % 100 == 0 {
@@ -133,9 +168,15 @@ fn one_ordinary_event_gives_no_wrong_answer() {
     let Ok(seeds) = std::env::var("CARTWHEEL_DRILL_SEEDS") else {
         // A sample: each event in two of the layouts.
         let pairs = (0..2).flat_map(|shift| EVENTS.iter().zip(LAYOUTS.iter().cycle().skip(shift)));
-        return run_all(pairs.map(|(event, layout)| Drill::new(layout, *event, 0)).collect());
+        return run_all(
+            pairs
+                .map(|(event, layout)| Drill::new(layout, *event, 0))
+                .collect(),
+        );
     };
-    let (first, end) = seeds.split_once("..").expect("the seeds are a range, such as 0..20");
+    let (first, end) = seeds
+        .split_once("..")
+        .expect("the seeds are a range, such as 0..20");
     let filter = std::env::var("CARTWHEEL_DRILLS").unwrap_or_default();
     let mut drills = Vec::new();
     for seed in first.parse().unwrap()..end.parse().unwrap() {

@@ -13,10 +13,26 @@ pub struct Layout {
 }
 
 pub const LAYOUTS: [Layout; 4] = [
-    Layout { name: "three", sites: &[3], distance_ms: 0 },
-    Layout { name: "five", sites: &[5], distance_ms: 0 },
-    Layout { name: "sites", sites: &[2, 2, 2], distance_ms: 35 },
-    Layout { name: "far", sites: &[2, 1], distance_ms: 75 },
+    Layout {
+        name: "three",
+        sites: &[3],
+        distance_ms: 0,
+    },
+    Layout {
+        name: "five",
+        sites: &[5],
+        distance_ms: 0,
+    },
+    Layout {
+        name: "sites",
+        sites: &[2, 2, 2],
+        distance_ms: 35,
+    },
+    Layout {
+        name: "far",
+        sites: &[2, 1],
+        distance_ms: 75,
+    },
 ];
 
 /// The name of each event, the counter that shows that it has happened, and its fault. The seed fills in the
@@ -25,21 +41,65 @@ pub const EVENTS: [(&str, &str, &str); 18] = [
     ("restart", "restarts", "restart = { AT, LASTS, node = NODE }"),
     ("kill", "kills", "kill = { AT, LASTS, node = NODE }"),
     ("pause", "pauses", "pause = { AT, LASTS, node = NODE }"),
-    ("cut-node", "partitions", "partition = { AT, LASTS, side = [NODE] }"),
-    ("cut-link", "partial_partitions", "partial_partition = { AT, LASTS, pairs = [PAIR] }"),
-    ("hung-disk", "disk_stalls", "disk_stall = { AT, LASTS, node = NODE, what = 'STALL' }"),
-    ("full-disk", "full_disks", "disk_full = { AT, LASTS, node = NODE }"),
+    (
+        "cut-node",
+        "partitions",
+        "partition = { AT, LASTS, side = [NODE] }",
+    ),
+    (
+        "cut-link",
+        "partial_partitions",
+        "partial_partition = { AT, LASTS, pairs = [PAIR] }",
+    ),
+    (
+        "hung-disk",
+        "disk_stalls",
+        "disk_stall = { AT, LASTS, node = NODE, what = 'STALL' }",
+    ),
+    (
+        "full-disk",
+        "full_disks",
+        "disk_full = { AT, LASTS, node = NODE }",
+    ),
     ("new-disk", "disk_wipes", "wipe_disk = { AT, LASTS, node = NODE }"),
-    ("restore", "disk_restores", "restore_disk = { AT, LASTS, node = NODE, back = '4s' }"),
-    ("slow-node", "slow_nodes", "slow_node = { AT, LASTS, node = NODE, factor = FACTOR }"),
-    ("narrow-link", "narrow_links", "narrow_link = { AT, LASTS, from = PAIR, to = PAIR, kib = KIB }"),
-    ("wrong-clock", "clock_jumps", "clock_jump = { AT, node = NODE, by_ms = JUMP }"),
+    (
+        "restore",
+        "disk_restores",
+        "restore_disk = { AT, LASTS, node = NODE, back = '4s' }",
+    ),
+    (
+        "slow-node",
+        "slow_nodes",
+        "slow_node = { AT, LASTS, node = NODE, factor = FACTOR }",
+    ),
+    (
+        "narrow-link",
+        "narrow_links",
+        "narrow_link = { AT, LASTS, from = PAIR, to = PAIR, kib = KIB }",
+    ),
+    (
+        "wrong-clock",
+        "clock_jumps",
+        "clock_jump = { AT, node = NODE, by_ms = JUMP }",
+    ),
     ("join", "joins", "join = { AT, node = SPARE }"),
     ("leave", "leaves", "leave = { AT, node = NODE }"),
-    ("replace", "replacements", "replace = { AT, node = NODE, with = SPARE }"),
-    ("rolling-restart", "rolling_restarts", "rolling_restart = { AT, lasts = '2s', every = '8s' }"),
+    (
+        "replace",
+        "replacements",
+        "replace = { AT, node = NODE, with = SPARE }",
+    ),
+    (
+        "rolling-restart",
+        "rolling_restarts",
+        "rolling_restart = { AT, lasts = '2s', every = '8s' }",
+    ),
     ("power-cut", "crashes", "crash = { AT, LASTS, node = NODE }"),
-    ("uneven-heal", "partial_partitions", "partial_partition = { AT, LASTS, pairs = [PAIR] }"),
+    (
+        "uneven-heal",
+        "partial_partitions",
+        "partial_partition = { AT, LASTS, pairs = [PAIR] }",
+    ),
 ];
 
 fn pick<T: Copy>(draws: &mut Draws, choices: &[T]) -> T {
@@ -63,11 +123,17 @@ pub fn scenario(layout: &Layout, event: &str, fault: &str, seed: u64) -> String 
         "uneven-heal" => draws.between(2_500, 5_000),
         _ => pick(draws, &[100, 1_000, 4_000, 8_000, 14_000, 14_000, 32_000]) + draws.below(500),
     };
-    let slowness = if layout.distance_ms == 0 { [50, 200, 600] } else { [2, 4, 10] };
+    let slowness = if layout.distance_ms == 0 {
+        [50, 200, 600]
+    } else {
+        [2, 4, 10]
+    };
     let fault = if event == "uneven-heal" {
         let cuts = (1..=nodes).filter(|peer| *peer != node).map(|peer| {
             let lasts = format!("lasts = '{}ms'", lasts_ms + draws.below(600));
-            fault.replace("LASTS", &lasts).replace("PAIR", &format!("[{node}, {peer}]"))
+            fault
+                .replace("LASTS", &lasts)
+                .replace("PAIR", &format!("[{node}, {peer}]"))
         });
         cuts.collect::<Vec<_>>().join("}, {")
     } else {
@@ -85,7 +151,9 @@ pub fn scenario(layout: &Layout, event: &str, fault: &str, seed: u64) -> String 
     // Only a node that is not a home of every key forwards puts.
     let moments = ["", "acknowledged", "responded", "forwarded", "accepted"];
     let fault = match pick(draws, &moments[..if nodes > 4 { 5 } else { 3 }]) {
-        "" => fault.replace("AT", &format!("at = '{at_ms}ms'")).replace("}, {", "\n[[fault]]\n"),
+        "" => fault
+            .replace("AT", &format!("at = '{at_ms}ms'"))
+            .replace("}, {", "\n[[fault]]\n"),
         moment => {
             let delay_us = pick(draws, &[1, 4_000 + 4_000 * layout.distance_ms]);
             let fault = fault.replace("AT", &format!("at = '{}us'", draws.below(delay_us)));
@@ -123,5 +191,8 @@ fn zones(sites: &[u64], distance_ms: u64) -> String {
         text += &format!("[[zone]]\nname = 'site{site}'\nnodes = {nodes:?}\n");
         text += "latency_to.clients.fixed.value = '1us'\n";
     }
-    text + &format!("[[zone]]\nname = 'clients'\nclients = {:?}", Vec::from_iter(1..=CLIENTS))
+    text + &format!(
+        "[[zone]]\nname = 'clients'\nclients = {:?}",
+        Vec::from_iter(1..=CLIENTS)
+    )
 }

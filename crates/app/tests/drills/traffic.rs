@@ -60,7 +60,10 @@ struct Random(u64);
 
 impl Random {
     fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        self.0 = self
+            .0
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 33) % bound
     }
 }
@@ -72,10 +75,22 @@ impl Worker {
         for bucket_type in [VALUES; 3].into_iter().chain(DATA_TYPES) {
             for _ in 0..KEYS_PER_TYPE {
                 let name = format!("k{}", keys.len());
-                keys.push(Key { bucket_type, name, content: None, since: began, history: Vec::new() });
+                keys.push(Key {
+                    bucket_type,
+                    name,
+                    content: None,
+                    since: began,
+                    history: Vec::new(),
+                });
             }
         }
-        Self { bucket, random: Random(seed), keys, last_key: 0, began }
+        Self {
+            bucket,
+            random: Random(seed),
+            keys,
+            last_key: 0,
+            began,
+        }
     }
 
     /// Performs one random operation. Fails if a call does, or if an answer is wrong.
@@ -84,7 +99,15 @@ impl Worker {
             let parity = Some(self.random.below(4) as i64).filter(|parity| *parity < 2);
             let any_key = &self.keys[self.random.below(self.keys.len() as u64) as usize];
             return self
-                .query(client, if parity.is_some() { VALUES } else { any_key.bucket_type }, parity)
+                .query(
+                    client,
+                    if parity.is_some() {
+                        VALUES
+                    } else {
+                        any_key.bucket_type
+                    },
+                    parity,
+                )
                 .await;
         }
         // What a fault has left behind matters most to the next operations on the same key.
@@ -119,7 +142,13 @@ impl Worker {
         };
         let key = &mut self.keys[index];
         let bucket = client.bucket_type(key.bucket_type).bucket(self.bucket.clone());
-        Step { bucket, key, random: &mut self.random, ttl, began: self.began }
+        Step {
+            bucket,
+            key,
+            random: &mut self.random,
+            ttl,
+            began: self.began,
+        }
     }
 
     /// Lists a bucket, or queries the index for the values of one parity.
@@ -155,7 +184,12 @@ impl Worker {
     }
 
     fn describe(&self, key: &Key, problem: &str) -> String {
-        let Key { bucket_type, name, history, .. } = key;
+        let Key {
+            bucket_type,
+            name,
+            history,
+            ..
+        } = key;
         let history = history[history.len().saturating_sub(12)..].join("; ");
         let now = self.began.elapsed();
         format!(
@@ -183,7 +217,11 @@ impl Step<'_> {
 
     async fn read(&mut self) -> Outcome {
         self.note("read");
-        if self.key.bucket_type == VALUES { self.get().await.map(drop) } else { self.fetch().await }
+        if self.key.bucket_type == VALUES {
+            self.get().await.map(drop)
+        } else {
+            self.fetch().await
+        }
     }
 
     async fn delete(&mut self) -> Outcome {
@@ -199,10 +237,16 @@ impl Step<'_> {
     }
 
     fn note(&mut self, operation: &str) {
-        self.key.history.push(format!("{:.3?} {operation}", self.began.elapsed()));
+        self.key
+            .history
+            .push(format!("{:.3?} {operation}", self.began.elapsed()));
     }
 }
 
 fn compare(found: &Content, expected: &Content) -> Outcome {
-    if found == expected { Ok(()) } else { Err(format!("found {found:?} instead of {expected:?}").into()) }
+    if found == expected {
+        Ok(())
+    } else {
+        Err(format!("found {found:?} instead of {expected:?}").into())
+    }
 }

@@ -60,7 +60,9 @@ impl Args {
     /// Returns a client that authenticates as `--user`, if given. Fails if a file is invalid or a password
     /// would be sent without TLS.
     pub fn client(&self) -> Result<Client> {
-        let Some(user) = &self.user else { return self.client_without_user() };
+        let Some(user) = &self.user else {
+            return self.client_without_user();
+        };
         // Without TLS, anybody on the network could read the password.
         if let Some(node) = self.node.iter().find(|node| !node.uses_tls) {
             bail!("{node}: passwords are only sent over https; use the node's https address");
@@ -103,9 +105,9 @@ impl Args {
     pub fn require_one_node(&self) -> Result<()> {
         match self.node.len() {
             1 => Ok(()),
-            count => {
-                Err(anyhow!("this command is about one node, but {count} are given; choose with --node URL"))
-            }
+            count => Err(anyhow!(
+                "this command is about one node, but {count} are given; choose with --node URL"
+            )),
         }
     }
 }

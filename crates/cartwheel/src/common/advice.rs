@@ -32,8 +32,20 @@ mod tests {
 
     #[test]
     fn only_connection_options_are_repeated() {
-        let typed = ["--node=a:1,b:2", "--key-column", "id", "--ca", "my ca.pem", "--", "--user", "x"];
+        let typed = [
+            "--node=a:1,b:2",
+            "--key-column",
+            "id",
+            "--ca",
+            "my ca.pem",
+            "--",
+            "--user",
+            "x",
+        ];
         let options = connection_options(typed.map(OsString::from).into_iter());
-        assert_eq!(shlex::split(&options).unwrap(), ["--node=a:1,b:2", "--ca", "my ca.pem"]);
+        assert_eq!(
+            shlex::split(&options).unwrap(),
+            ["--node=a:1,b:2", "--ca", "my ca.pem"]
+        );
     }
 }

@@ -66,7 +66,9 @@ pub fn lock(dir: &Path) -> Result<File> {
 /// Returns the folders in `dir`, sorted by name. Symbolic links are omitted.
 pub fn subfolders(dir: &Path) -> Result<Vec<PathBuf>> {
     let entries = fs::read_dir(dir).map_err(|error| anyhow!("{}: cannot list it: {error}", dir.display()))?;
-    let folders = entries.flatten().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+    let folders = entries
+        .flatten()
+        .filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
     let mut folders: Vec<_> = folders.map(|entry| entry.path()).collect();
     folders.sort();
     Ok(folders)
@@ -77,7 +79,11 @@ pub fn subfolders(dir: &Path) -> Result<Vec<PathBuf>> {
 pub fn node_backups(dir: &Path) -> Result<Vec<PathBuf>> {
     if let Some(manifest) = Manifest::read(dir)? {
         manifest.check_usable(dir)?;
-        return Ok(manifest.present().iter().map(|name| member_folder(dir, name)).collect());
+        return Ok(manifest
+            .present()
+            .iter()
+            .map(|name| member_folder(dir, name))
+            .collect());
     }
     let is_node = |dir: &Path| dir.join("identity").exists() || dir.join("engine").exists();
     if is_node(dir) {

@@ -89,12 +89,17 @@ impl std::error::Error for NoResponse {}
 
 /// Runs `command` to completion, and prints a one-line reason if it fails.
 pub fn run_command(command: impl Future<Output = Result<ExitCode>>) -> ExitCode {
-    runtime().and_then(|runtime| runtime.block_on(command)).unwrap_or_else(|why| report_failure(&why))
+    runtime()
+        .and_then(|runtime| runtime.block_on(command))
+        .unwrap_or_else(|why| report_failure(&why))
 }
 
 /// Returns a runtime that runs on the calling thread.
 pub fn runtime() -> Result<Runtime> {
-    Builder::new_current_thread().enable_all().build().map_err(|error| anyhow!("cannot start: {error}"))
+    Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|error| anyhow!("cannot start: {error}"))
 }
 
 /// Returns the first of `nodes` that is ready, or else the first that responds, or else the last, whose error
@@ -103,7 +108,11 @@ pub async fn choose(nodes: &[Client]) -> &Client {
     let mut chosen = None;
     let mut failures = Vec::new();
     for (index, node) in nodes.iter().enumerate() {
-        let probe = Client { response_timeout: CONNECT_TIMEOUT, credentials: None, ..node.clone() };
+        let probe = Client {
+            response_timeout: CONNECT_TIMEOUT,
+            credentials: None,
+            ..node.clone()
+        };
         match probe.send_empty(Method::GET, "/ready").await {
             Ok(response) if response.status().is_success() => {
                 chosen = Some(index);
@@ -126,7 +135,12 @@ pub async fn choose(nodes: &[Client]) -> &Client {
 impl fmt::Display for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let node = self.route.as_deref().and_then(Route::current).unwrap_or(self);
-        write!(f, "{}{}", if node.uses_tls { HTTPS } else { HTTP }, node.authority)
+        write!(
+            f,
+            "{}{}",
+            if node.uses_tls { HTTPS } else { HTTP },
+            node.authority
+        )
     }
 }
 
@@ -170,7 +184,10 @@ impl Client {
         let other_node: Self = format!("{}{address}", if self.uses_tls { HTTPS } else { HTTP })
             .parse()
             .map_err(anyhow::Error::msg)?;
-        Ok(Self { is_discovered: true, ..self.at(&other_node) })
+        Ok(Self {
+            is_discovered: true,
+            ..self.at(&other_node)
+        })
     }
 
     /// Returns a client for only the address of `node`, with the credentials and timeout of this one.
@@ -188,12 +205,18 @@ impl Client {
 
     /// Returns a client that only accepts responses from the member that `route` leads to.
     pub fn for_member(&self, route: &Arc<Route>) -> Self {
-        Self { route: Some(Arc::clone(route)), ..self.at(self) }
+        Self {
+            route: Some(Arc::clone(route)),
+            ..self.at(self)
+        }
     }
 
     /// Returns a client that remembers `nodes` as the addresses that the user gave.
     pub fn with_given(self, nodes: &[Self]) -> Self {
-        Self { given: nodes.into(), ..self }
+        Self {
+            given: nodes.into(),
+            ..self
+        }
     }
 
     /// Returns a client for each address that the user gave.
@@ -209,14 +232,21 @@ impl Client {
     pub fn with_failover(self, nodes: &[Self]) -> Self {
         let others = nodes.iter().filter(|node| node.authority != self.authority);
         let alternates = others
-            .map(|node| Self { authority: node.authority.clone(), uses_tls: node.uses_tls, ..self.clone() })
+            .map(|node| Self {
+                authority: node.authority.clone(),
+                uses_tls: node.uses_tls,
+                ..self.clone()
+            })
             .collect();
         Self { alternates, ..self }
     }
 
     /// Returns a client that retries while the node is opening its store, as it does after detecting damage.
     pub fn patient(&self) -> Self {
-        Self { retries_while_opening: true, ..self.clone() }
+        Self {
+            retries_while_opening: true,
+            ..self.clone()
+        }
     }
 
     pub async fn cluster(&self) -> Result<ClusterReport> {
@@ -247,7 +277,10 @@ impl Client {
     /// Requests a page of data, retrying a few times while the cluster is overloaded or cannot reach a
     /// quorum.
     pub async fn post_repeatable<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize) -> Result<T> {
-        let client = Self { response_timeout: PAGE_TIMEOUT, ..self.clone() };
+        let client = Self {
+            response_timeout: PAGE_TIMEOUT,
+            ..self.clone()
+        };
         let body = to_json(body);
         let mut response = client.send(Method::POST, path, body.clone()).await?;
         for pause in PAGE_PAUSES {
@@ -273,7 +306,11 @@ impl Client {
     pub async fn ready(&self) -> Result<String> {
         let response = self.send(Method::GET, "/ready", Bytes::new()).await?;
         let text = String::from_utf8_lossy(response.body()).trim_end().to_owned();
-        if response.status().is_success() { Ok(text) } else { Err(anyhow!("{self}: {text}")) }
+        if response.status().is_success() {
+            Ok(text)
+        } else {
+            Err(anyhow!("{self}: {text}"))
+        }
     }
 
     pub fn decode<T: DeserializeOwned>(&self, response: &Response<Bytes>) -> Result<T> {
@@ -290,7 +327,9 @@ impl Client {
         let mut result = send().await;
         if self.retries_while_opening && result.as_ref().is_ok_and(has_no_store) {
             let mut attempts = 0..OPENING_ATTEMPTS_MAX;
-            while !result.as_ref().is_ok_and(|response| response.status().is_success())
+            while !result
+                .as_ref()
+                .is_ok_and(|response| response.status().is_success())
                 && attempts.next().is_some()
             {
                 tokio::time::sleep(OPENING_PAUSE).await;
@@ -308,12 +347,33 @@ impl Client {
         body: Bytes,
     ) -> Result<Response<Bytes>, NoResponse> {
         if let Some(route) = &self.route {
-            return route.send(self, &mut None, &Call { method, path, headers, body }).await;
+            return route
+                .send(
+                    self,
+                    &mut None,
+                    &Call {
+                        method,
+                        path,
+                        headers,
+                        body,
+                    },
+                )
+                .await;
         }
 
         let send_to = async |node: &Self| {
-            let node = Self { response_timeout: self.response_timeout, ..node.clone() };
-            node.send_on(&mut node.open().await?, method.clone(), path, headers, body.clone()).await
+            let node = Self {
+                response_timeout: self.response_timeout,
+                ..node.clone()
+            };
+            node.send_on(
+                &mut node.open().await?,
+                method.clone(),
+                path,
+                headers,
+                body.clone(),
+            )
+            .await
         };
         let mut result = send_to(self).await;
         for node in &self.alternates {
@@ -334,8 +394,16 @@ impl Client {
         request: &impl Serialize,
     ) -> Result<Bytes> {
         let headers = [(CONTENT_TYPE.as_str(), "application/json")];
-        let call = Call { method: Method::POST, path, headers: &headers, body: to_json(request) };
-        let route = self.route.as_ref().expect("downloads come from a surveyed member");
+        let call = Call {
+            method: Method::POST,
+            path,
+            headers: &headers,
+            body: to_json(request),
+        };
+        let route = self
+            .route
+            .as_ref()
+            .expect("downloads come from a surveyed member");
 
         let response = route.send(self, kept, &call).await?;
         if !response.status().is_success() {
@@ -349,9 +417,15 @@ impl Client {
         // The resolver has its own timeouts, and takes five seconds to pass over a dead name server.
         let addresses = lookup::addresses(self.host(), self.authority.port_u16().unwrap_or(80)).await;
         let addresses = addresses.map_err(|error| self.unsent(&format!("cannot connect: {error}")))?;
-        let stream = timeout(CONNECT_TIMEOUT.min(self.response_timeout), self.connect(&addresses)).await;
+        let stream = timeout(
+            CONNECT_TIMEOUT.min(self.response_timeout),
+            self.connect(&addresses),
+        )
+        .await;
         let stream = stream.unwrap_or_else(|_| Err(self.unsent("cannot connect: timed out")))?;
-        Connection::new(stream).await.map_err(|error| self.unsent(&format!("connection lost: {error}")))
+        Connection::new(stream)
+            .await
+            .map_err(|error| self.unsent(&format!("connection lost: {error}")))
     }
 
     async fn send_on(
@@ -365,7 +439,10 @@ impl Client {
         let time_max = self.response_timeout;
         let result = timeout(time_max, self.exchange(connection, method, path, headers, body)).await;
         let result = result.unwrap_or_else(|_| Err(format!("no response within {} s", time_max.as_secs())));
-        result.map_err(|why| NoResponse { is_sent: true, ..self.unsent(&why) })
+        result.map_err(|why| NoResponse {
+            is_sent: true,
+            ..self.unsent(&why)
+        })
     }
 
     fn unsent(&self, why: &str) -> NoResponse {
@@ -374,12 +451,19 @@ impl Client {
         } else {
             "select a running node with --node URL or CARTWHEEL_NODE"
         };
-        NoResponse { why: format!("{self}: {why}"), advice, is_sent: false }
+        NoResponse {
+            why: format!("{self}: {why}"),
+            advice,
+            is_sent: false,
+        }
     }
 
     /// Formats an error response from the Riak API, whose errors are plain text.
     pub fn failure_of_riak(&self, response: &Response<Bytes>) -> anyhow::Error {
-        let numbers = response.headers().get("x-cartwheel-error").map(http::HeaderValue::as_bytes);
+        let numbers = response
+            .headers()
+            .get("x-cartwheel-error")
+            .map(http::HeaderValue::as_bytes);
         let text = numbers.unwrap_or(response.body()).trim_ascii();
         if matches!(response.status().as_u16(), 401 | 403 | 426) || text.is_empty() || text.starts_with(b"<")
         {
@@ -389,7 +473,10 @@ impl Client {
     }
 
     fn failure(&self, response: &Response<Bytes>) -> anyhow::Error {
-        let why = match (serde_json::from_slice::<AdminError>(response.body()), response.status().as_u16()) {
+        let why = match (
+            serde_json::from_slice::<AdminError>(response.body()),
+            response.status().as_u16(),
+        ) {
             (Ok(refused), _) => refused.message,
             (_, 401) if self.credentials.is_some() => {
                 "rejected the user or the password in CARTWHEEL_PASSWORD; see the node's log for details"
@@ -436,9 +523,10 @@ impl Client {
         match &self.tls {
             _ if !self.uses_tls => Ok(Box::new(stream)),
             None => Err(self.unsent("https requires a trusted certificate authority: pass --ca FILE")),
-            Some(tls) => {
-                tls.connect(self.host(), stream).await.map_err(|error| self.unsent(&format!("TLS: {error}")))
-            }
+            Some(tls) => tls
+                .connect(self.host(), stream)
+                .await
+                .map_err(|error| self.unsent(&format!("TLS: {error}"))),
         }
     }
 
@@ -450,7 +538,10 @@ impl Client {
         headers: &[(&str, &str)],
         body: Bytes,
     ) -> Result<Response<Bytes>, String> {
-        let mut request = Request::builder().method(method).uri(path).header(HOST, self.authority.as_str());
+        let mut request = Request::builder()
+            .method(method)
+            .uri(path)
+            .header(HOST, self.authority.as_str());
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
@@ -458,13 +549,17 @@ impl Client {
             request = request.header(AUTHORIZATION, credentials);
         }
         let request = request.body(body).map_err(|error| error.to_string())?;
-        connection.send(request, RESPONSE_BYTES_MAX).await.map_err(|error| match error {
-            Error::NoResponse(error) if error.is_parse() => {
-                "not an HTTP port; it may be the node's protocol buffers port, or need https://".to_owned()
-            }
-            Error::NoResponse(error) => format!("connection lost: {error}"),
-            Error::Body(error) => format!("truncated response: {error}"),
-        })
+        connection
+            .send(request, RESPONSE_BYTES_MAX)
+            .await
+            .map_err(|error| match error {
+                Error::NoResponse(error) if error.is_parse() => {
+                    "not an HTTP port; it may be the node's protocol buffers port, or need https://"
+                        .to_owned()
+                }
+                Error::NoResponse(error) => format!("connection lost: {error}"),
+                Error::Body(error) => format!("truncated response: {error}"),
+            })
     }
 }
 
@@ -483,7 +578,10 @@ fn may_fail_over(method: &Method, result: &Result<Response<Bytes>, NoResponse>) 
 
 fn has_no_store(response: &Response<Bytes>) -> bool {
     !response.status().is_success()
-        && matches!(ErrorCode::of_response(response), ErrorCode::Starting | ErrorCode::StorageFailed)
+        && matches!(
+            ErrorCode::of_response(response),
+            ErrorCode::Starting | ErrorCode::StorageFailed
+        )
 }
 
 /// Returns the body if it is a single line of text, which is what a node without an open store sends. Other
@@ -494,7 +592,9 @@ fn one_line(body: &[u8]) -> Option<&str> {
 }
 
 fn to_json(body: &impl Serialize) -> Bytes {
-    serde_json::to_vec(body).expect("requests serialize to JSON").into()
+    serde_json::to_vec(body)
+        .expect("requests serialize to JSON")
+        .into()
 }
 
 #[cfg(test)]
@@ -510,9 +610,15 @@ mod tests {
             client.failure(&response).to_string()
         };
         let why = "degraded: the store failed; ask another node";
-        assert_eq!(failure("degraded: the store failed; ask another node\n"), format!("{client}: {why}"));
+        assert_eq!(
+            failure("degraded: the store failed; ask another node\n"),
+            format!("{client}: {why}")
+        );
         for page in ["", "<html>busy</html>", "busy\nproxy"] {
-            assert!(failure(page).ends_with("503 Service Unavailable; is it a Cartwheel node?"), "{page}");
+            assert!(
+                failure(page).ends_with("503 Service Unavailable; is it a Cartwheel node?"),
+                "{page}"
+            );
         }
     }
 
@@ -525,9 +631,18 @@ mod tests {
             ("[::1]:8098", "http://[::1]:8098"),
             ("https://n1.shop:8443", "https://n1.shop:8443"),
         ] {
-            assert_eq!(text.parse::<Client>().map(|client| client.to_string()), Ok(expected.to_owned()));
+            assert_eq!(
+                text.parse::<Client>().map(|client| client.to_string()),
+                Ok(expected.to_owned())
+            );
         }
-        for text in ["", "http://", "n1", "ftp://127.0.0.1:8098", "http://127.0.0.1:8098/cluster"] {
+        for text in [
+            "",
+            "http://",
+            "n1",
+            "ftp://127.0.0.1:8098",
+            "http://127.0.0.1:8098/cluster",
+        ] {
             assert!(text.parse::<Client>().is_err(), "{text:?}");
         }
     }
@@ -550,12 +665,19 @@ mod tests {
         };
         let serving = [node("HTTP/1.1 204 No Content\r\n\r\n")];
         let dying = node("").with_failover(&serving);
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .expect("a runtime");
         // A socket that is bound but does not listen refuses connections.
         let closed = tokio::net::TcpSocket::new_v4().expect("a socket");
         closed.bind(([127, 0, 0, 1], 0).into()).expect("a port");
-        let stopped: Client =
-            closed.local_addr().expect("an address").to_string().parse().expect("an address");
+        let stopped: Client = closed
+            .local_addr()
+            .expect("an address")
+            .to_string()
+            .parse()
+            .expect("an address");
         let send =
             |client: &Client, method| runtime.block_on(client.send_with(method, "/", &[], Bytes::new()));
 

@@ -40,25 +40,37 @@ impl NewFile {
     pub fn create(path: &Path, readers: Readers) -> io::Result<Self> {
         let path = resolve_links(path);
         match is_replaceable(&path).then(|| temporary_for(&path, readers).map(NamedTempFile::into_parts)) {
-            Some(Ok((file, temporary))) => {
-                Ok(Self { out: BufWriter::new(file), temporary: Some(temporary), path, readers })
-            }
+            Some(Ok((file, temporary))) => Ok(Self {
+                out: BufWriter::new(file),
+                temporary: Some(temporary),
+                path,
+                readers,
+            }),
             Some(Err(error)) if !may_be_writable(&error) => Err(error),
             _ => Self::in_place(path, readers),
         }
     }
 
     pub fn in_place(path: PathBuf, readers: Readers) -> io::Result<Self> {
-        Ok(Self { out: BufWriter::new(open_in_place(&path, readers)?), temporary: None, path, readers })
+        Ok(Self {
+            out: BufWriter::new(open_in_place(&path, readers)?),
+            temporary: None,
+            path,
+            readers,
+        })
     }
 
     pub fn finish(mut self) -> io::Result<()> {
         self.out.flush()?;
-        match self.temporary.map_or(Ok(()), |temporary| temporary.persist(&self.path)) {
-            Err(failed) if may_be_writable(&failed.error) => {
-                io::copy(&mut File::open(&failed.path)?, &mut open_in_place(&self.path, self.readers)?)
-                    .map(drop)
-            }
+        match self
+            .temporary
+            .map_or(Ok(()), |temporary| temporary.persist(&self.path))
+        {
+            Err(failed) if may_be_writable(&failed.error) => io::copy(
+                &mut File::open(&failed.path)?,
+                &mut open_in_place(&self.path, self.readers)?,
+            )
+            .map(drop),
             persisted => Ok(persisted?),
         }
     }
@@ -76,7 +88,12 @@ fn may_be_writable(error: &io::Error) -> bool {
 /// Opens and truncates `path`. Pipes and devices keep their mode.
 pub fn open_in_place(path: &Path, readers: Readers) -> io::Result<File> {
     register_output(path)?;
-    let file = File::options().write(true).create(true).truncate(false).mode(readers as u32).open(path)?;
+    let file = File::options()
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .mode(readers as u32)
+        .open(path)?;
     if file.metadata()?.is_file() {
         if readers == Readers::Owner {
             file.set_permissions(Permissions::from_mode(readers as u32))?;
@@ -92,7 +109,10 @@ pub fn temporary_for(path: &Path, readers: Readers) -> io::Result<NamedTempFile>
     register_output(path)?;
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     tempfile::Builder::new()
-        .prefix(&format!(".{}.", &name[..name.floor_char_boundary(NAME_BYTES_MAX)]))
+        .prefix(&format!(
+            ".{}.",
+            &name[..name.floor_char_boundary(NAME_BYTES_MAX)]
+        ))
         .suffix(".part")
         .permissions(Permissions::from_mode(readers as u32))
         .tempfile_in(directory(path))
@@ -107,7 +127,10 @@ pub fn resolve_links(path: &Path) -> PathBuf {
         let dir = directory(link).canonicalize().ok()?;
         (!dir.starts_with("/proc") && dir != Path::new("/dev")).then(|| dir.join(target))
     };
-    std::iter::successors(Some(path.to_owned()), follow).take(LINKS_MAX).last().unwrap_or_default()
+    std::iter::successors(Some(path.to_owned()), follow)
+        .take(LINKS_MAX)
+        .last()
+        .unwrap_or_default()
 }
 
 /// Restricts every file that this process creates from now on to its owner. This uses the umask because the
@@ -117,7 +140,9 @@ pub fn keep_new_files_private() {
 }
 
 pub fn directory(path: &Path) -> &Path {
-    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+    path.parent()
+        .filter(|parent| !parent.as_os_str().is_empty())
+        .unwrap_or(Path::new("."))
 }
 
 /// Checks that the file can be written later, creating its parent directories if necessary. Deletes an
@@ -152,11 +177,14 @@ pub fn fill(
 
 /// Rejects any output that is the same file as the scenario, even under another name.
 pub fn protect_scenario<'a>(scenario: &Path, outputs: impl IntoIterator<Item = &'a PathBuf>) -> Result<()> {
-    let Some(input) = identity(scenario) else { return Ok(()) };
+    let Some(input) = identity(scenario) else {
+        return Ok(());
+    };
     match outputs.into_iter().find(|path| identity(path) == Some(input)) {
-        Some(path) => {
-            Err(anyhow!("{} is the scenario and would be overwritten; choose another file", path.display()))
-        }
+        Some(path) => Err(anyhow!(
+            "{} is the scenario and would be overwritten; choose another file",
+            path.display()
+        )),
         None => Ok(()),
     }
 }
@@ -169,13 +197,18 @@ pub fn protect_requests(path: &Path) {
 
 /// Prevents all functions in this module from overwriting `path`, under any name.
 pub fn protect_input(path: &Path, description: &'static str) {
-    INPUTS.lock().unwrap_or_else(PoisonError::into_inner).extend(identity(path).zip(Some(description)));
+    INPUTS
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .extend(identity(path).zip(Some(description)));
 }
 
 pub fn check_is_not_input(output: &Path) -> io::Result<()> {
     let inputs = INPUTS.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(description) = identity(output).and_then(|output| inputs.get(&output)) {
-        Err(io::Error::other(format!("it is {description}; choose another file")))
+        Err(io::Error::other(format!(
+            "it is {description}; choose another file"
+        )))
     } else {
         Ok(())
     }
@@ -184,13 +217,17 @@ pub fn check_is_not_input(output: &Path) -> io::Result<()> {
 fn register_output(path: &Path) -> io::Result<()> {
     check_is_not_input(path)?;
     let mut outputs = OUTPUTS.lock().unwrap_or_else(PoisonError::into_inner);
-    outputs.entry(resolve_links(path)).or_insert_with_key(|path| revision(path));
+    outputs
+        .entry(resolve_links(path))
+        .or_insert_with_key(|path| revision(path));
     Ok(())
 }
 
 /// Returns `None` unless `path` is a file with content to lose.
 fn revision(path: &Path) -> Option<Revision> {
-    let file = fs::symlink_metadata(path).ok().filter(|found| found.is_file() && found.len() > 0)?;
+    let file = fs::symlink_metadata(path)
+        .ok()
+        .filter(|found| found.is_file() && found.len() > 0)?;
     Some((file.ino(), file.modified().ok()?))
 }
 
@@ -211,15 +248,25 @@ pub fn report_replaced() {
 pub fn check_format(path: &Path, extension: &str) -> Result<()> {
     const FORMATS: &str = "7z br bz2 gz lz4 tar tgz xz zip zst csv jsonl parquet sql tsv xlsx \
                            bmp eps gif jpeg jpg pdf png svg svgz tiff webp";
-    let found = path.extension().unwrap_or_default().to_string_lossy().to_lowercase();
+    let found = path
+        .extension()
+        .unwrap_or_default()
+        .to_string_lossy()
+        .to_lowercase();
     if found != extension && FORMATS.split(' ').any(|format| format == found) {
-        bail!("{}: this command writes .{extension}, not .{found}", path.display());
+        bail!(
+            "{}: this command writes .{extension}, not .{found}",
+            path.display()
+        );
     }
     Ok(())
 }
 
 fn identity(path: &Path) -> Option<(u64, u64)> {
-    fs::metadata(path).ok().filter(Metadata::is_file).map(|metadata| (metadata.dev(), metadata.ino()))
+    fs::metadata(path)
+        .ok()
+        .filter(Metadata::is_file)
+        .map(|metadata| (metadata.dev(), metadata.ino()))
 }
 
 /// Validates the `--plot` path before any work starts.
@@ -230,12 +277,17 @@ pub fn check_plot(path: &Path) -> Result<()> {
 /// Validates the path given for `option` before any work starts.
 pub fn check_output(option: &str, path: &Path, extension: &str) -> Result<()> {
     ensure!(
-        path.extension().is_some_and(|found| found.eq_ignore_ascii_case(extension)),
+        path.extension()
+            .is_some_and(|found| found.eq_ignore_ascii_case(extension)),
         "{option} {}: unknown file extension; expected .{extension}",
         path.display()
     );
     let created = fs::create_dir_all(directory(path)).and_then(|()| temporary_for(path, Readers::Anyone));
-    let writable = if path.is_dir() { Err(ErrorKind::IsADirectory.into()) } else { created.map(drop) };
+    let writable = if path.is_dir() {
+        Err(ErrorKind::IsADirectory.into())
+    } else {
+        created.map(drop)
+    };
     writable.map_err(|error| cannot_write(path, &error))
 }
 
@@ -308,7 +360,11 @@ mod tests {
         fs::write(&old, "old").unwrap();
         let reader = File::open(&old).unwrap();
         write(&old, "changed").unwrap();
-        assert_eq!(io::read_to_string(reader).unwrap(), "old", "the old file was not touched");
+        assert_eq!(
+            io::read_to_string(reader).unwrap(),
+            "old",
+            "the old file was not touched"
+        );
         std::os::unix::fs::symlink(&old, &link).unwrap();
         write(&link, "through the link").unwrap();
         fill(&link, Readers::Anyone, |_| Err(ErrorKind::StorageFull.into())).unwrap_err();
@@ -318,6 +374,10 @@ mod tests {
         write(&new, "new").unwrap();
         prepare(&new).unwrap();
         assert!(!new.exists(), "no old result remains");
-        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 3, "no temporary file remains");
+        assert_eq!(
+            fs::read_dir(dir.path()).unwrap().count(),
+            3,
+            "no temporary file remains"
+        );
     }
 }

@@ -25,7 +25,10 @@ pub async fn addresses(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
         return Ok(addresses.clone());
     }
     let addresses: Vec<_> = tokio::net::lookup_host((host, port)).await?.collect();
-    ANSWERS.lock().await.insert(key, (addresses.clone(), Instant::now() + began.elapsed() * REUSE_FACTOR));
+    ANSWERS.lock().await.insert(
+        key,
+        (addresses.clone(), Instant::now() + began.elapsed() * REUSE_FACTOR),
+    );
     Ok(addresses)
 }
 
@@ -42,19 +45,25 @@ mod tests {
         let mut client: Client = format!("localhost:{port}").parse().expect("a URL");
         client.response_timeout = Duration::from_millis(300);
         let is_sent = async || {
-            let result = client.send_with(http::Method::GET, "/ping", &[], bytes::Bytes::new()).await;
+            let result = client
+                .send_with(http::Method::GET, "/ping", &[], bytes::Bytes::new())
+                .await;
             result.expect_err("nobody answers").is_sent
         };
         // A lookup has to wait for the only blocking thread.
-        let runtime =
-            tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).enable_all().build();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .max_blocking_threads(1)
+            .enable_all()
+            .build();
         runtime.expect("a runtime").block_on(async {
             tokio::task::spawn_blocking(|| std::thread::sleep(Duration::from_secs(1)));
             assert!(is_sent().await);
             let (release, held) = std::sync::mpsc::channel();
             tokio::task::spawn_blocking(move || held.recv_timeout(Duration::from_secs(30)));
             assert!(is_sent().await);
-            release.send(()).expect("the second request did not wait for the thread");
+            release
+                .send(())
+                .expect("the second request did not wait for the thread");
         });
     }
 }

@@ -50,7 +50,9 @@ pub fn as_text(message: &impl Display) -> String {
 
 /// Returns an error if a part of the result could not be written, for example because the disk is full.
 pub fn unwritten_result() -> Option<String> {
-    WRITE_ERROR.get().map(|error| format!("the result could not be written to standard output: {error}"))
+    WRITE_ERROR
+        .get()
+        .map(|error| format!("the result could not be written to standard output: {error}"))
 }
 
 pub fn print_success(result: &impl Display) -> Result<ExitCode> {
@@ -59,7 +61,11 @@ pub fn print_success(result: &impl Display) -> Result<ExitCode> {
 }
 
 pub fn print_report(report: &(impl Display + Serialize), json: bool) {
-    if json { print_line(&to_json(report)) } else { print_line(report) }
+    if json {
+        print_line(&to_json(report))
+    } else {
+        print_line(report)
+    }
 }
 
 pub fn print_result<T: Serialize>(json: bool, what: &T, show: impl FnOnce(&T) -> String) -> Result<ExitCode> {
@@ -71,7 +77,11 @@ pub fn to_json(report: &impl Serialize) -> String {
 }
 
 pub fn success_if(has_succeeded: bool) -> ExitCode {
-    if has_succeeded { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if has_succeeded {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    }
 }
 
 pub fn report_bad_input(message: &impl Display) -> ExitCode {
@@ -116,7 +126,9 @@ pub fn shell_path(path: &Path) -> String {
 pub fn quoted(word: impl AsRef<OsStr>) -> String {
     let word = word.as_ref().to_string_lossy();
     // Only a NUL character cannot be quoted, and neither paths nor arguments contain one.
-    shlex::try_quote(&word).unwrap_or(Cow::Borrowed(&word)).into_owned()
+    shlex::try_quote(&word)
+        .unwrap_or(Cow::Borrowed(&word))
+        .into_owned()
 }
 
 pub fn print_progress(message: &impl Display) {
@@ -163,7 +175,11 @@ mod tests {
         assert_eq!(quoted("carts/n1/node.toml"), "carts/n1/node.toml");
         for word in ["my carts/node.toml", "#1", "it's $HOME", "http://[::1]:8098", ""] {
             let line = format!("serve --config {}", quoted(word));
-            assert_eq!(shlex::split(&line).expect("closed quotes"), ["serve", "--config", word], "{line}");
+            assert_eq!(
+                shlex::split(&line).expect("closed quotes"),
+                ["serve", "--config", word],
+                "{line}"
+            );
         }
         assert_eq!(shell_path(Path::new("-x")), "./-x");
     }
@@ -172,7 +188,10 @@ mod tests {
     fn control_characters_are_escaped_and_json_keeps_its_meaning() {
         let name = "ä\x1b[2J\u{9b}\r.\n";
         assert_eq!(as_text(&name), "ä\\u001b[2J\\u009b\\u000d.\n");
-        assert_eq!(serde_json::from_str::<String>(&as_text(&to_json(&name))).expect("JSON"), name);
+        assert_eq!(
+            serde_json::from_str::<String>(&as_text(&to_json(&name))).expect("JSON"),
+            name
+        );
     }
 
     #[test]

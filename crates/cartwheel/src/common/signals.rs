@@ -21,7 +21,11 @@ pub fn stop_signal() -> io::Result<impl Future<Output = ()>> {
 /// was started with `nohup`.
 pub fn terminal_closed() -> io::Result<impl Future<Output = ()>> {
     // A signal handler would undo the effect of `nohup`.
-    let mut hangup = if is_hangup_ignored() { None } else { Some(signal(SignalKind::hangup())?) };
+    let mut hangup = if is_hangup_ignored() {
+        None
+    } else {
+        Some(signal(SignalKind::hangup())?)
+    };
     Ok(async move {
         match &mut hangup {
             Some(hangup) => drop(hangup.recv().await),
@@ -35,7 +39,9 @@ fn is_hangup_ignored() -> bool {
     const HANGUP: u64 = 1;
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).is_some_and(|mask| mask & HANGUP != 0)
+    ignored
+        .and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok())
+        .is_some_and(|mask| mask & HANGUP != 0)
 }
 
 /// Logs SIGHUP instead of exiting. Must be called within the Tokio runtime.
@@ -61,10 +67,12 @@ pub fn survive_file_size_limit() -> io::Result<()> {
 /// runs until then.
 pub fn input_closed() -> io::Result<impl Future<Output = ()>> {
     let (sender, receiver) = oneshot::channel::<()>();
-    std::thread::Builder::new().name("input".to_owned()).spawn(move || {
-        // A read error also counts as end of input.
-        let _ignored = io::copy(&mut io::stdin().lock(), &mut io::sink());
-        drop(sender);
-    })?;
+    std::thread::Builder::new()
+        .name("input".to_owned())
+        .spawn(move || {
+            // A read error also counts as end of input.
+            let _ignored = io::copy(&mut io::stdin().lock(), &mut io::sink());
+            drop(sender);
+        })?;
     Ok(async move { drop(receiver.await) })
 }

@@ -52,12 +52,18 @@ pub async fn survey(client: &Client) -> Result<Survey> {
     client.response_timeout = STATUS_TIMEOUT;
     let mut given = GivenAddresses::probe(&client).await;
 
-    let present =
-        cluster.members.iter().filter(|member| !["left", "removed"].contains(&member.status.as_str()));
+    let present = cluster
+        .members
+        .iter()
+        .filter(|member| !["left", "removed"].contains(&member.status.as_str()));
     let mut requests = Vec::new();
     for member in present {
         let name = member.name.clone();
-        let http = if client.uses_tls { member.https.clone() } else { member.http.clone() };
+        let http = if client.uses_tls {
+            member.https.clone()
+        } else {
+            member.http.clone()
+        };
         let announced = http.as_deref().and_then(|http| client.other_node(http).ok());
         if let Some(announced) = &announced {
             given.forget_failure_of(announced);
@@ -68,7 +74,13 @@ pub async fn survey(client: &Client) -> Result<Survey> {
         requests.push(async move {
             let report = status_of(&node, &name).await;
             let silent = report.as_ref().err().map(ToString::to_string);
-            NodeSurvey { name, http, silent, report: report.ok(), route }
+            NodeSurvey {
+                name,
+                http,
+                silent,
+                report: report.ok(),
+                route,
+            }
         });
     }
 
@@ -76,12 +88,20 @@ pub async fn survey(client: &Client) -> Result<Survey> {
     for node in &mut nodes {
         given.explain_silence(node);
     }
-    Ok(Survey { cluster, nodes, unidentified: given.unavailable.len() })
+    Ok(Survey {
+        cluster,
+        nodes,
+        unidentified: given.unavailable.len(),
+    })
 }
 
 async fn status_of(node: &Client, member: &str) -> Result<Report> {
     let report: Report = node.get("/cartwheel/status").await?;
-    ensure!(report.about.node == member, "its address points to {}", report.about.node);
+    ensure!(
+        report.about.node == member,
+        "its address points to {}",
+        report.about.node
+    );
     Ok(report)
 }
 
@@ -96,7 +116,9 @@ struct GivenAddresses {
 
 impl GivenAddresses {
     async fn probe(client: &Client) -> Self {
-        let probes = client.given().map(|node| async move { (node.identify().await, node) });
+        let probes = client
+            .given()
+            .map(|node| async move { (node.identify().await, node) });
 
         let mut given = Self::default();
         for (result, node) in join_in_order(probes).await {
@@ -119,7 +141,9 @@ impl GivenAddresses {
         let mut preferred = Vec::new();
         let mut last_resort = Vec::new();
         for (node, found) in &self.identified {
-            let is_announced = announced.as_ref().is_some_and(|announced| announced.has_address_of(node));
+            let is_announced = announced
+                .as_ref()
+                .is_some_and(|announced| announced.has_address_of(node));
             if found.cluster.node != member || is_announced {
                 continue;
             }
@@ -131,7 +155,11 @@ impl GivenAddresses {
                 last_resort.push(node.clone());
             }
         }
-        preferred.into_iter().chain(announced).chain(last_resort).collect()
+        preferred
+            .into_iter()
+            .chain(announced)
+            .chain(last_resort)
+            .collect()
     }
 
     /// Forgets that an `announced` address has failed, because the member's own survey will show that.
@@ -167,14 +195,22 @@ async fn join_in_order<T: Send + 'static>(
 pub async fn members(client: &Client) -> Result<Vec<NodeSurvey>> {
     let mut client = client.clone();
     client.response_timeout = STATUS_TIMEOUT;
-    let Survey { cluster, mut nodes, .. } = survey(&client).await?;
+    let Survey {
+        cluster, mut nodes, ..
+    } = survey(&client).await?;
     nodes.retain(|node| {
-        cluster.members.iter().any(|member| member.name == node.name && member.status != "joining")
+        cluster
+            .members
+            .iter()
+            .any(|member| member.name == node.name && member.status != "joining")
     });
     Ok(nodes)
 }
 
 /// Returns the members that have joined and have not yet left.
 pub fn active_members(cluster: &ClusterReport) -> impl Iterator<Item = &MemberReport> {
-    cluster.members.iter().filter(|member| ["member", "leaving"].contains(&member.status.as_str()))
+    cluster
+        .members
+        .iter()
+        .filter(|member| ["member", "leaving"].contains(&member.status.as_str()))
 }

@@ -89,7 +89,9 @@ impl Args {
         match &self.command {
             Command::Delete { target, yes: false } if !io::stdin().is_terminal() => {
                 let name = target.names.literal(&target.bucket);
-                Err(anyhow!("this permanently deletes all keys in {name}; add --yes to confirm"))
+                Err(anyhow!(
+                    "this permanently deletes all keys in {name}; add --yes to confirm"
+                ))
             }
             _ => Ok(()),
         }
@@ -115,12 +117,21 @@ pub async fn keys(client: &Client, args: KeysArgs, json: bool) -> Result<ExitCod
     let mut request = bucket.request();
     if let Some(prefix) = &args.prefix {
         let prefixes = args.target.names.prefixes(prefix).into_iter();
-        let requests = prefixes.map(|prefix| PageRequest { prefix: Some(prefix), ..bucket.request() });
-        request = find(requests.collect(), async |request| listed(client, "keys", request).await).await;
+        let requests = prefixes.map(|prefix| PageRequest {
+            prefix: Some(prefix),
+            ..bucket.request()
+        });
+        request = find(requests.collect(), async |request| {
+            listed(client, "keys", request).await
+        })
+        .await;
     }
     if list(Pages::new(client, "keys", request), form).await? == 0
         && (args.prefix.is_none()
-            || matches!(listed(client, "keys", &bucket.request()).await, Ok(Presence::Absent)))
+            || matches!(
+                listed(client, "keys", &bucket.request()).await,
+                Ok(Presence::Absent)
+            ))
     {
         warn(&bucket.no_keys());
     }
@@ -130,7 +141,10 @@ pub async fn keys(client: &Client, args: KeysArgs, json: bool) -> Result<ExitCod
 pub async fn run(client: &Client, Args { command }: Args, json: bool) -> Result<ExitCode> {
     let (target, size, warnings, text) = match command {
         Command::List(names) => {
-            let bucket_type = names.find_type(client).await.unwrap_or_else(UserBytes::default_type);
+            let bucket_type = names
+                .find_type(client)
+                .await
+                .unwrap_or_else(UserBytes::default_type);
             let pages = Pages::new(client, "buckets", PageRequest::first(bucket_type, None));
             list(pages, if json { ListForm::Json } else { ListForm::Lines }).await?;
             if names.bucket_type.is_none() {
@@ -142,7 +156,11 @@ pub async fn run(client: &Client, Args { command }: Args, json: bool) -> Result<
             let target = target.find(client).await?;
             let mut size = BucketSize::default();
             add_pages(Pages::new(client, "size", target.request()), "counted", &mut size).await?;
-            let BucketSize { keys, keys_with_siblings, bytes } = size;
+            let BucketSize {
+                keys,
+                keys_with_siblings,
+                bytes,
+            } = size;
             let name = target.to_string();
             let keys = counted(keys as usize, "key");
             let text = format!(
@@ -166,8 +184,10 @@ pub async fn run(client: &Client, Args { command }: Args, json: bool) -> Result<
             let size = delete(client, &target).await?;
             let name = target.to_string();
             let keys = counted(size.keys as usize, "key");
-            let text =
-                format!("deleted {keys} ({}) from {name} and reset its properties", HumanBytes(size.bytes));
+            let text = format!(
+                "deleted {keys} ({}) from {name} and reset its properties",
+                HumanBytes(size.bytes)
+            );
             (target, size, Some(warnings), text)
         }
     };
@@ -191,7 +211,9 @@ async fn mention_other_types(client: &Client) {
     let types: Vec<_> = active.map(|line| line.bucket_type.to_string()).collect();
     if !types.is_empty() {
         let types = types.join(", ");
-        print_progress(&format!("cartwheel: buckets of other types ({types}) are left out; add --type TYPE"));
+        print_progress(&format!(
+            "cartwheel: buckets of other types ({types}) are left out; add --type TYPE"
+        ));
     }
 }
 
@@ -199,7 +221,12 @@ async fn mention_other_types(client: &Client) {
 /// stored.
 async fn delete(client: &Client, target: &Bucket) -> Result<BucketSize> {
     let mut size = BucketSize::default();
-    let deleted = add_pages(Pages::new(client, "delete", target.request()), "deleted", &mut size).await;
+    let deleted = add_pages(
+        Pages::new(client, "delete", target.request()),
+        "deleted",
+        &mut size,
+    )
+    .await;
     let keys = counted(size.keys as usize, "key");
     deleted.map_err(|why| match size.keys {
         0 => why,
@@ -211,7 +238,9 @@ async fn delete(client: &Client, target: &Bucket) -> Result<BucketSize> {
         Ok(response) => client.failure_of_riak(&response),
         Err(why) => why.into(),
     };
-    Err(anyhow!("{why}; deleted {keys}, but the bucket may still have its properties"))
+    Err(anyhow!(
+        "{why}; deleted {keys}, but the bucket may still have its properties"
+    ))
 }
 
 async fn add_pages(mut pages: Pages<'_>, verb: &str, size: &mut BucketSize) -> Result<()> {
@@ -226,8 +255,11 @@ async fn add_pages(mut pages: Pages<'_>, verb: &str, size: &mut BucketSize) -> R
 /// Prints the names and returns their count. On failure the JSON array is left unterminated, so that it
 /// cannot be mistaken for the full list.
 async fn list(mut pages: Pages<'_>, form: ListForm) -> Result<u64> {
-    let bar =
-        if io::stdout().is_terminal() { ProgressBar::hidden() } else { spinner("{human_pos} names listed") };
+    let bar = if io::stdout().is_terminal() {
+        ProgressBar::hidden()
+    } else {
+        spinner("{human_pos} names listed")
+    };
     let mut count = 0;
     loop {
         let page: Option<Vec<UserBytes>> = pages.next().await?;

@@ -22,14 +22,19 @@ pub async fn doubts_about_listings(client: &Client) -> Vec<String> {
         let mut doubts = Vec::new();
         for NodeSurvey { name, report, .. } in &nodes {
             // A listing does not query a replica that is down.
-            let hints = report
-                .iter()
-                .flat_map(|report| report.hints.iter().filter(|hint| !report.down.contains(&hint.home)));
-            doubts.extend(
-                hints.filter(|hint| hint.keys > 0).map(|hint| {
-                    format!("{name} has {} for {}", counted(hint.keys as usize, "hint"), hint.home)
-                }),
-            );
+            let hints = report.iter().flat_map(|report| {
+                report
+                    .hints
+                    .iter()
+                    .filter(|hint| !report.down.contains(&hint.home))
+            });
+            doubts.extend(hints.filter(|hint| hint.keys > 0).map(|hint| {
+                format!(
+                    "{name} has {} for {}",
+                    counted(hint.keys as usize, "hint"),
+                    hint.home
+                )
+            }));
         }
         if doubts.is_empty() || began.elapsed() > HINT_WAIT_MAX {
             let silent = nodes.iter().filter(|node| node.report.is_none());
@@ -44,6 +49,8 @@ pub async fn doubts_about_listings(client: &Client) -> Vec<String> {
 pub fn warn_of_missed_keys(doubts: &[String]) {
     if !doubts.is_empty() {
         let doubts = doubts.join("; ");
-        warn(&format!("keys that a replica has missed may be omitted: {doubts}"));
+        warn(&format!(
+            "keys that a replica has missed may be omitted: {doubts}"
+        ));
     }
 }

@@ -75,7 +75,13 @@ pub async fn run(client: Option<&Client>, file: Writer, args: &Args, json: bool)
         export(client, args, file).await?
     };
     doubts::warn_of_missed_keys(&exported.warnings);
-    let Exported { keys, buckets, types, bytes, .. } = exported;
+    let Exported {
+        keys,
+        buckets,
+        types,
+        bytes,
+        ..
+    } = exported;
     let keys = counted(keys as usize, "key");
     let buckets = counted(buckets, "bucket");
     let mut text = format!(
@@ -107,11 +113,20 @@ async fn export(client: Option<&Client>, args: &Args, file: Writer) -> Result<Ex
         backup: None,
         times: Times::default(),
     };
-    let names = NameArgs { bucket_type: args.bucket_type.clone(), reading: args.names };
+    let names = NameArgs {
+        bucket_type: args.bucket_type.clone(),
+        reading: args.names,
+    };
     let (scope, warnings) = match client {
         Some(client) => export.read_cluster(client, &names, args.bucket.as_ref()).await?,
         None => {
-            export.read_backup(MergedBackup::open(&args.from_backup)?, &names, args.bucket.as_ref()).await?
+            export
+                .read_backup(
+                    MergedBackup::open(&args.from_backup)?,
+                    &names,
+                    args.bucket.as_ref(),
+                )
+                .await?
         }
     };
     let keys = export.bar.position();
@@ -125,9 +140,20 @@ async fn export(client: Option<&Client>, args: &Args, file: Writer) -> Result<Ex
         }
         bail!("the backup has no keys in {}", bucket.in_words());
     }
-    let types = if export.file.format == Format::Export { types } else { 0 };
+    let types = if export.file.format == Format::Export {
+        types
+    } else {
+        0
+    };
     let bytes = export.file.finish(keys, &export.times)?;
-    Ok(Exported { keys, buckets: export.buckets.len(), types, bytes, warnings, backup: export.backup })
+    Ok(Exported {
+        keys,
+        buckets: export.buckets.len(),
+        types,
+        bytes,
+        warnings,
+        backup: export.backup,
+    })
 }
 
 struct Export {
@@ -150,7 +176,10 @@ impl Export {
     ) -> Result<(Scope, Vec<String>)> {
         let scope = match bucket {
             Some(name) => Scope::from(names.find_bucket(client, name).await),
-            None => Scope { bucket_type: names.find_type(client).await, bucket: None },
+            None => Scope {
+                bucket_type: names.find_type(client).await,
+                bucket: None,
+            },
         };
         let props = client.props().await?;
         let warnings = doubts::doubts_about_listings(client).await;
@@ -160,7 +189,8 @@ impl Export {
             while let Some(lines) = pages.next::<Vec<KeyLine>>().await? {
                 lines.into_iter().try_for_each(|line| self.add(line))?;
                 let name = bucket_name(&bucket.bucket_type, &bucket.name);
-                self.bar.set_message(format!(", {}, at {name}", HumanBytes(self.file.bytes)));
+                self.bar
+                    .set_message(format!(", {}, at {name}", HumanBytes(self.file.bytes)));
             }
         }
         self.times.copied_until_ms = Some(now_ms());
@@ -177,7 +207,10 @@ impl Export {
         let props = backup.props();
         let scope = match bucket {
             Some(name) => Scope::from(names.bucket_among_types(name, &props)),
-            None => Scope { bucket_type: names.bucket_type.clone(), bucket: None },
+            None => Scope {
+                bucket_type: names.bucket_type.clone(),
+                bucket: None,
+            },
         };
         if let Some(name) = &scope.bucket_type
             && name.0 != Key::DEFAULT_TYPE
@@ -187,7 +220,9 @@ impl Export {
         }
 
         self.backup = backup.copied();
-        self.times.copied_until_ms = self.backup.map(|copied| copied.ended_ms.unwrap_or(copied.began_ms));
+        self.times.copied_until_ms = self
+            .backup
+            .map(|copied| copied.ended_ms.unwrap_or(copied.began_ms));
         self.begin(&backup.cluster_name, &scope, props)?;
 
         let mut percent = 0;

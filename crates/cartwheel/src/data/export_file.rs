@@ -47,7 +47,12 @@ pub struct Times {
 
 /// Returns the time of the latest version in `state`, or 0 if it has none.
 pub fn last_written_us(state: &Siblings) -> u64 {
-    state.versions().iter().map(|version| version.written_at.0).max().unwrap_or(0)
+    state
+        .versions()
+        .iter()
+        .map(|version| version.written_at.0)
+        .max()
+        .unwrap_or(0)
 }
 
 pub struct Writer {
@@ -61,13 +66,21 @@ pub struct Writer {
 
 impl Writer {
     pub fn create(path: &Path, format: Option<Format>) -> Result<Self> {
-        let is_csv = path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("csv"));
+        let is_csv = path
+            .extension()
+            .is_some_and(|extension| extension.eq_ignore_ascii_case("csv"));
         let format = format.unwrap_or(if is_csv { Format::Csv } else { Format::Export });
         check_format(path, if format == Format::Csv { "csv" } else { "jsonl" }).map_err(|why| {
             anyhow!("{why}; to compress or convert, use a pipe: cartwheel export - | gzip > FILE")
         })?;
         let (file, temporary) = Self::open(path).map_err(|error| cannot_write(path, &error))?;
-        Ok(Self { out: BufWriter::new(file), path: path.to_owned(), temporary, bytes: 0, format })
+        Ok(Self {
+            out: BufWriter::new(file),
+            path: path.to_owned(),
+            temporary,
+            bytes: 0,
+            format,
+        })
     }
 
     fn open(path: &Path) -> io::Result<(File, Option<TempPath>)> {
@@ -94,7 +107,9 @@ impl Writer {
         props: &[PropsLine],
     ) -> Result<()> {
         if self.format == Format::Csv {
-            return self.write_bytes(&cartwheel_tables::csv_file::line(plain::COLUMNS.map(String::from)));
+            return self.write_bytes(&cartwheel_tables::csv_file::line(
+                plain::COLUMNS.map(String::from),
+            ));
         }
         let began = humantime::format_rfc3339_seconds(std::time::SystemTime::now()).to_string();
         let mut header =
@@ -126,20 +141,26 @@ impl Writer {
 
     fn write_bytes(&mut self, bytes: &[u8]) -> Result<()> {
         self.bytes += bytes.len() as u64;
-        self.out.write_all(bytes).map_err(|error| cannot_write(&self.path, &error))
+        self.out
+            .write_all(bytes)
+            .map_err(|error| cannot_write(&self.path, &error))
     }
 
     /// Writes the trailer, makes the file durable, and returns its size.
     pub fn finish(mut self, keys: u64, times: &Times) -> Result<u64> {
         self.write(&json!({ "exported_keys": keys, "times": times }))?;
         let saved = self.out.flush().and_then(|()| {
-            let Some(temporary) = self.temporary else { return Ok(()) };
+            let Some(temporary) = self.temporary else {
+                return Ok(());
+            };
             self.out.get_ref().sync_all()?;
             let path = resolve_links(&self.path);
             temporary.persist(&path)?;
             File::open(directory(&path))?.sync_all()
         });
-        saved.map(|()| self.bytes).map_err(|error| cannot_write(&self.path, &error))
+        saved
+            .map(|()| self.bytes)
+            .map_err(|error| cannot_write(&self.path, &error))
     }
 }
 
@@ -163,7 +184,13 @@ pub struct Reader {
 
 impl Reader {
     pub fn new(input: Input) -> Self {
-        Self { input, scopes: Vec::new(), times: Times::default(), began_ms: None, keys: None }
+        Self {
+            input,
+            scopes: Vec::new(),
+            times: Times::default(),
+            began_ms: None,
+            keys: None,
+        }
     }
 
     /// Returns `None` at the end of a complete file.
@@ -175,7 +202,9 @@ impl Reader {
         }
         match self.keys {
             None => Ok(None),
-            Some(_) => Err(self.input.error("the file is truncated: it ends without `exported_keys`")),
+            Some(_) => Err(self
+                .input
+                .error("the file is truncated: it ends without `exported_keys`")),
         }
     }
 
@@ -184,8 +213,10 @@ impl Reader {
         let Some(keys) = self.keys else {
             let header = parse_header(text)?;
             self.scopes.extend(Scope::deserialize(&header["scope"]).ok());
-            self.began_ms =
-                header["began"].as_str().and_then(|text| moment_us(text).ok()).map(|us| us / 1_000);
+            self.began_ms = header["began"]
+                .as_str()
+                .and_then(|text| moment_us(text).ok())
+                .map(|us| us / 1_000);
             self.keys = Some(0);
             return Ok(None);
         };
@@ -213,8 +244,10 @@ impl Reader {
 
     fn add_times(&mut self, trailer: &Value) {
         // Earlier releases only state when the export began.
-        let times = Times::deserialize(&trailer["times"])
-            .unwrap_or(Times { copied_until_ms: self.began_ms, last_deleted_us: None });
+        let times = Times::deserialize(&trailer["times"]).unwrap_or(Times {
+            copied_until_ms: self.began_ms,
+            last_deleted_us: None,
+        });
         self.times.copied_until_ms = self.times.copied_until_ms.max(times.copied_until_ms);
         self.times.last_deleted_us = self.times.last_deleted_us.max(times.last_deleted_us);
     }
@@ -224,9 +257,11 @@ fn parse_header(text: &[u8]) -> Result<Value> {
     let header: Value = serde_json::from_slice(text).unwrap_or_default();
     match &header["cartwheel_export"] {
         format if *format == FORMAT => Ok(header),
-        Value::Number(format) => {
-            Err(anyhow!("the export has format {format}, but this release reads format {FORMAT}"))
-        }
-        _ => Err(anyhow!("expected an export header, the line that contains `cartwheel_export`")),
+        Value::Number(format) => Err(anyhow!(
+            "the export has format {format}, but this release reads format {FORMAT}"
+        )),
+        _ => Err(anyhow!(
+            "expected an export header, the line that contains `cartwheel_export`"
+        )),
     }
 }

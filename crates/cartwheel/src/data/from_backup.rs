@@ -47,7 +47,11 @@ pub struct MergedBackup {
 
 impl Replica {
     fn advance(&mut self) -> Result<Option<Entry>> {
-        let next = self.entries.next().transpose().map_err(|error| unreadable(&self.path, &error))?;
+        let next = self
+            .entries
+            .next()
+            .transpose()
+            .map_err(|error| unreadable(&self.path, &error))?;
         Ok(std::mem::replace(&mut self.next, next))
     }
 }
@@ -58,9 +62,14 @@ fn unreadable(path: &Path, why: &impl std::fmt::Display) -> Error {
 
 /// Fails unless `backup` exists, and `output` replaces none of its files.
 pub fn check_paths(backup: &Path, output: &Path) -> Result<()> {
-    let dir = backup.canonicalize().map_err(|error| unreadable(backup, &error))?;
+    let dir = backup
+        .canonicalize()
+        .map_err(|error| unreadable(backup, &error))?;
     if output.canonicalize().is_ok_and(|output| output.starts_with(dir)) {
-        bail!("{} is inside the backup; write the export elsewhere", output.display());
+        bail!(
+            "{} is inside the backup; write the export elsewhere",
+            output.display()
+        );
     }
     Ok(())
 }
@@ -71,7 +80,12 @@ impl MergedBackup {
         let mut nodes = BTreeSet::new();
         let mut replicas = Vec::new();
         let mut scratch = Vec::new();
-        for path in dirs.iter().map(|dir| node_backups(dir)).collect::<Result<Vec<_>, _>>()?.concat() {
+        for path in dirs
+            .iter()
+            .map(|dir| node_backups(dir))
+            .collect::<Result<Vec<_>, _>>()?
+            .concat()
+        {
             let owner = Store::owner(&path).map_err(|error| unreadable(&path, &error))?;
             let cluster = Store::saved_cluster(&path).map_err(|error| unreadable(&path, &error))?;
             let (owner, cluster) = owner
@@ -79,19 +93,34 @@ impl MergedBackup {
                 .ok_or_else(|| unreadable(&path, &"it has no identity or no cluster state"))?;
             let (name, state) = merged.get_or_insert_with(|| (owner.cluster.clone(), cluster.clone()));
             if *name != owner.cluster || !state.is_same_cluster(&cluster) {
-                bail!("{} is from another cluster than the other backups", path.display());
+                bail!(
+                    "{} is from another cluster than the other backups",
+                    path.display()
+                );
             }
             if !nodes.insert(NodeId::from_name(&owner.node)) {
-                bail!("{} is a second backup of {}; give one for each member", path.display(), owner.node);
+                bail!(
+                    "{} is a second backup of {}; give one for each member",
+                    path.display(),
+                    owner.node
+                );
             }
             state.merge(&cluster);
             let new_folder = &mut || Ok(scratch.push_mut(tempfile::tempdir()?).path().join("engine"));
             let entries = Store::read_backup(&path, new_folder).map_err(|error| unreadable(&path, &error))?;
-            replicas.push_mut(Replica { path, entries: Box::new(entries), next: None }).advance()?;
+            replicas
+                .push_mut(Replica {
+                    path,
+                    entries: Box::new(entries),
+                    next: None,
+                })
+                .advance()?;
         }
         let (cluster_name, cluster) = merged.context("no backup was given")?;
-        let mut defaults =
-            EffectiveProps { n: cluster.n, ..Config::new(NodeId(0), cluster.ring.clone()).effective_props() };
+        let mut defaults = EffectiveProps {
+            n: cluster.n,
+            ..Config::new(NodeId(0), cluster.ring.clone()).effective_props()
+        };
         let manifest = Manifest::read(&dirs[0])?;
         if manifest.as_ref().is_some_and(|manifest| manifest.riak_defaults) {
             defaults.policy = Policy::OneValue;
@@ -112,7 +141,9 @@ impl MergedBackup {
 
     /// Returns when the backup was copied, if it has a manifest.
     pub fn copied(&self) -> Option<CopyTimes> {
-        let Manifest { began_ms, ended_ms, .. } = *self.manifest.as_ref()?;
+        let Manifest {
+            began_ms, ended_ms, ..
+        } = *self.manifest.as_ref()?;
         Some(CopyTimes { began_ms, ended_ms })
     }
 
@@ -123,13 +154,19 @@ impl MergedBackup {
     /// Returns the next key in token order. It may have been deleted.
     pub fn next(&mut self) -> Result<Option<(Key, Siblings)>> {
         let heads = self.replicas.iter().filter_map(|replica| replica.next.as_ref());
-        let Some(first) = heads.map(|(disk_key, _)| disk_key).min().cloned() else { return Ok(None) };
+        let Some(first) = heads.map(|(disk_key, _)| disk_key).min().cloned() else {
+            return Ok(None);
+        };
         let key = cartwheel_wire::decode_key(&first)
             .map_err(|error| anyhow!("the backup has an invalid key: {error}"))?;
         let policy = self.cluster.effective_props(&key, &self.defaults).policy;
         let mut state = Siblings::default();
         for replica in &mut self.replicas {
-            if replica.next.as_ref().is_some_and(|(disk_key, _)| *disk_key == first) {
+            if replica
+                .next
+                .as_ref()
+                .is_some_and(|(disk_key, _)| *disk_key == first)
+            {
                 match replica.advance()? {
                     Some((_, Some(record))) => state = state.merge(&record.siblings, policy),
                     _ => self.damaged_records += 1,
@@ -149,7 +186,9 @@ impl MergedBackup {
             doubts.extend(manifest.caveat().map(|caveat| format!("the backup {caveat}")));
         } else if absent > 0 {
             let absent = counted(absent, "member");
-            doubts.push(format!("the backup lacks {absent}; repeat --from-backup for each that you have"));
+            doubts.push(format!(
+                "the backup lacks {absent}; repeat --from-backup for each that you have"
+            ));
         }
 
         let ring = &self.cluster.ring;
@@ -157,11 +196,17 @@ impl MergedBackup {
         let homes = (0..ring.partitions()).map(|number| ring.read_homes(Partition(number), n));
         let uncovered = homes.filter(|homes| homes.iter().all(is_absent)).count();
         if uncovered > 0 {
-            doubts.push(format!("it has no replica at all of {}", counted(uncovered, "partition")));
+            doubts.push(format!(
+                "it has no replica at all of {}",
+                counted(uncovered, "partition")
+            ));
         }
 
         if self.damaged_records > 0 {
-            doubts.push(format!("the backup has {}", counted(self.damaged_records, "damaged record")));
+            doubts.push(format!(
+                "the backup has {}",
+                counted(self.damaged_records, "damaged record")
+            ));
         }
         doubts
     }

@@ -34,7 +34,9 @@ pub async fn run(client: &Client, Args { target, vtag, r }: &Args, json: bool) -
     let read = async || {
         let mut object = target.read(client, &query).await?;
         if let Some(vtag) = vtag {
-            object.versions.retain(|version| vtag_of(version) == vtag && !is_deleted(version));
+            object
+                .versions
+                .retain(|version| vtag_of(version) == vtag && !is_deleted(version));
         }
         anyhow::Ok(object)
     };
@@ -42,21 +44,38 @@ pub async fn run(client: &Client, Args { target, vtag, r }: &Args, json: bool) -
     if let (Some(kind), 1) = (object.datatype(), object.versions.len()) {
         if let Some((value, homes)) = read_data_type(client, target, &query).await? {
             let all = json!({ "vclock": object.vclock, "datatype": kind, "value": value, "homes": homes });
-            print_line(&if json { to_json(&target.json(all)) } else { to_json(&value) });
+            print_line(&if json {
+                to_json(&target.json(all))
+            } else {
+                to_json(&value)
+            });
             return Ok(ExitCode::SUCCESS);
         }
         // The data type may have been deleted in the meantime.
         object = read().await?;
     }
-    let Object { vclock, versions, homes } = object;
+    let Object {
+        vclock,
+        versions,
+        homes,
+    } = object;
     if json {
         let values: Vec<Value> = versions.iter().map(version_json).collect();
-        print_line(&to_json(&target.json(json!({ "vclock": vclock, "values": values, "homes": homes }))));
+        print_line(&to_json(
+            &target.json(json!({ "vclock": vclock, "values": values, "homes": homes })),
+        ));
     }
     match &versions[..] {
         [] => {
-            let sibling = vtag.as_ref().map(|vtag| format!(" with the tag {vtag:?}")).unwrap_or_default();
-            let doubt = if homes == Some(1) { ", according to a single replica" } else { "" };
+            let sibling = vtag
+                .as_ref()
+                .map(|vtag| format!(" with the tag {vtag:?}"))
+                .unwrap_or_default();
+            let doubt = if homes == Some(1) {
+                ", according to a single replica"
+            } else {
+                ""
+            };
             print_progress(&format!("cartwheel: {target} has no value{sibling}{doubt}"));
             Ok(NOT_FOUND.into())
         }
@@ -99,7 +118,11 @@ pub async fn read_data_type(
 fn print_value(value: &[u8]) -> Result<()> {
     let mut out = io::stdout().lock();
     let written = if out.is_terminal() {
-        writeln!(out, "{:#}", UserBytes::from(value.strip_suffix(b"\n").unwrap_or(value)))
+        writeln!(
+            out,
+            "{:#}",
+            UserBytes::from(value.strip_suffix(b"\n").unwrap_or(value))
+        )
     } else {
         out.write_all(value)
     };
@@ -119,11 +142,16 @@ fn print_sibling(version: &Version) {
         return print_line(&format!("--- {vtag}  {modified}  deleted"));
     }
     let value = UserBytes::from(&version.value[..]);
-    print_line(&format!("--- {vtag}  {modified}  {}\n{value:#}", text("content-type")));
+    print_line(&format!(
+        "--- {vtag}  {modified}  {}\n{value:#}",
+        text("content-type")
+    ));
 }
 
 fn vtag_of(version: &Version) -> &str {
-    header(&version.headers, "etag").unwrap_or_default().trim_matches('"')
+    header(&version.headers, "etag")
+        .unwrap_or_default()
+        .trim_matches('"')
 }
 
 fn is_deleted(version: &Version) -> bool {
@@ -133,9 +161,19 @@ fn is_deleted(version: &Version) -> bool {
 fn version_json(version: &Version) -> Value {
     let Version { headers, value } = version;
     let with_prefix = |prefix: &str| -> Map<String, Value> {
-        let names = headers.keys().filter_map(|name| Some((name.as_str().strip_prefix(prefix)?, name)));
-        let values = |name| headers.get_all(name).iter().map(|value| value.as_bytes()).collect::<Vec<_>>();
-        names.map(|(short, name)| (short.into(), json!(UserBytes(values(name).join(&b", "[..]))))).collect()
+        let names = headers
+            .keys()
+            .filter_map(|name| Some((name.as_str().strip_prefix(prefix)?, name)));
+        let values = |name| {
+            headers
+                .get_all(name)
+                .iter()
+                .map(|value| value.as_bytes())
+                .collect::<Vec<_>>()
+        };
+        names
+            .map(|(short, name)| (short.into(), json!(UserBytes(values(name).join(&b", "[..])))))
+            .collect()
     };
     json!({
         "value": (!is_deleted(version)).then(|| UserBytes::from(&value[..])),

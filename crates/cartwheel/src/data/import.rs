@@ -76,7 +76,10 @@ pub struct Args {
 
 impl Args {
     fn window(&self) -> Option<Window> {
-        Some(Window { since_us: self.since?, until_us: self.until? })
+        Some(Window {
+            since_us: self.since?,
+            until_us: self.until?,
+        })
     }
 }
 
@@ -107,7 +110,10 @@ impl File {
         }
         let is_plain =
             args.bucket.is_some() || args.columns.key_column.is_some() || args.columns.value_column.is_some();
-        match input.detect_format(args.format, is_plain).map_err(Stop::BadInput)? {
+        match input
+            .detect_format(args.format, is_plain)
+            .map_err(Stop::BadInput)?
+        {
             Format::Export if is_plain => refuse(
                 "the file is an export, but --bucket and the columns are for plain data; select with \
                  `export --bucket`",
@@ -118,7 +124,10 @@ impl File {
             Format::Export => Ok(Self::Export(Box::new(export_file::Reader::new(input)))),
             format => {
                 let props = client.props().await?;
-                let bucket = args.bucket.as_ref().map(|name| args.names.bucket_among_types(name, &props));
+                let bucket = args
+                    .bucket
+                    .as_ref()
+                    .map(|name| args.names.bucket_among_types(name, &props));
                 let reader = plain::Reader::new(input, format, args.columns.clone(), bucket, props);
                 Ok(Self::Plain(Box::new(reader.map_err(Stop::BadInput)?)))
             }
@@ -161,7 +170,10 @@ struct Import<'a> {
 pub async fn run(client: &Client, args: &Args, input: Input, json: bool) -> Result<ExitCode> {
     let mut summary = Summary::default();
     let (status, error) = match import(client, args, input, json, &mut summary).await {
-        Ok(()) => (u8::from(summary.replacing.as_ref().is_some_and(Replacing::has_failed)), None),
+        Ok(()) => (
+            u8::from(summary.replacing.as_ref().is_some_and(Replacing::has_failed)),
+            None,
+        ),
         Err(Stop::BadInput(why)) => (BAD_INPUT, Some(why.to_string())),
         Err(Stop::Failed(why)) => (1, Some(why.to_string())),
     };
@@ -172,11 +184,19 @@ pub async fn run(client: &Client, args: &Args, input: Input, json: bool) -> Resu
     } else if summary.error.is_none() || summary.keys() + summary.props_set > 0 {
         print_line(&summary.text());
     }
-    if let Some(Replacing { too_recent: Some(why), .. }) = &summary.replacing {
+    if let Some(Replacing {
+        too_recent: Some(why),
+        ..
+    }) = &summary.replacing
+    {
         report_failure(why);
     }
     if let Some(why) = &summary.error {
-        let advice = if summary.keys() > 0 { "; it is safe to repeat the whole import" } else { "" };
+        let advice = if summary.keys() > 0 {
+            "; it is safe to repeat the whole import"
+        } else {
+            ""
+        };
         report_bad_input(&format!("{why}{advice}"));
     }
     Ok(status.into())
@@ -191,8 +211,11 @@ async fn import(
 ) -> Result<(), Stop> {
     let file = File::open(client, args, input).await?;
     if args.rollback || matches!(file, File::Plain(_)) {
-        summary.replacing =
-            Some(Replacing { rollback: args.rollback, dry_run: args.dry_run, ..Replacing::default() });
+        summary.replacing = Some(Replacing {
+            rollback: args.rollback,
+            dry_run: args.dry_run,
+            ..Replacing::default()
+        });
     }
     if let Some((since, until)) = args.since.zip(args.until) {
         print_progress(&format!(
@@ -202,7 +225,10 @@ async fn import(
         ));
     }
     let bar = match file.input().size {
-        Some(size) => progress_bar(Some(size), "{bar:30} {bytes} of {total_bytes}, {msg} ({eta} left)"),
+        Some(size) => progress_bar(
+            Some(size),
+            "{bar:30} {bytes} of {total_bytes}, {msg} ({eta} left)",
+        ),
         None => spinner("{bytes}, {msg}"),
     };
     let mut import = Import {
@@ -237,7 +263,9 @@ impl Import<'_> {
                 continue;
             }
             self.send_batch().await?;
-            let Some(Line::Props(line)) = next.map_err(Stop::BadInput)? else { return Ok(()) };
+            let Some(Line::Props(line)) = next.map_err(Stop::BadInput)? else {
+                return Ok(());
+            };
             if !self.args.dry_run {
                 let known = match &mut known {
                     Some(known) => known,
@@ -260,7 +288,10 @@ impl Import<'_> {
         }
         self.seen.insert(hash);
         if self.args.rollback {
-            self.buckets.insert(Bucket { bucket_type: line.bucket_type.clone(), name: line.bucket.clone() });
+            self.buckets.insert(Bucket {
+                bucket_type: line.bucket_type.clone(),
+                name: line.bucket.clone(),
+            });
         }
 
         match self.period_in_file(&line) {
@@ -282,13 +313,20 @@ impl Import<'_> {
 
     async fn send_batch(&mut self) -> Result<(), Stop> {
         let (numbers, lines): (Vec<u64>, Vec<KeyLine>) = self.batch.drain(..).unzip();
-        let Some(&first) = numbers.first() else { return Ok(()) };
-        let Args { undelete, dry_run, .. } = *self.args;
+        let Some(&first) = numbers.first() else {
+            return Ok(());
+        };
+        let Args {
+            undelete, dry_run, ..
+        } = *self.args;
         let counted_before = self.summary.keys();
         let accepted = if self.summary.replacing.is_none() {
-            let outcomes: Vec<ImportOutcome> =
-                self.post("import?expired=true", &ImportRequest { lines, undelete }, first).await?;
-            outcomes.into_iter().try_for_each(|outcome| self.summary.add_merged(outcome))
+            let outcomes: Vec<ImportOutcome> = self
+                .post("import?expired=true", &ImportRequest { lines, undelete }, first)
+                .await?;
+            outcomes
+                .into_iter()
+                .try_for_each(|outcome| self.summary.add_merged(outcome))
         } else {
             let window = self.args.window();
             let plain = matches!(self.file, File::Plain(_));
@@ -326,7 +364,10 @@ impl Import<'_> {
         request: &impl Serialize,
         line: u64,
     ) -> Result<Vec<T>> {
-        let outcomes = self.client.post_repeatable(&format!("/cartwheel/data/{what}"), request).await;
+        let outcomes = self
+            .client
+            .post_repeatable(&format!("/cartwheel/data/{what}"), request)
+            .await;
         outcomes.map_err(|why| anyhow!("{why}; stopped at line {line}"))
     }
 
@@ -337,8 +378,15 @@ impl Import<'_> {
         }
 
         if let Some(name) = self.summary.add_replaced(line, &outcome)? {
-            let reason = if let ReplaceOutcome::Failed(why) = outcome { Some(why) } else { None };
-            self.list(ListedKey { reason, ..ListedKey::new(line, name) });
+            let reason = if let ReplaceOutcome::Failed(why) = outcome {
+                Some(why)
+            } else {
+                None
+            };
+            self.list(ListedKey {
+                reason,
+                ..ListedKey::new(line, name)
+            });
         }
         Ok(())
     }
@@ -347,10 +395,20 @@ impl Import<'_> {
         if self.json {
             return self.summary.replacing.get_or_insert_default().keys.push(listed);
         }
-        let ListedKey { bucket_type, bucket, key, outcome, reason, .. } = listed;
+        let ListedKey {
+            bucket_type,
+            bucket,
+            key,
+            outcome,
+            reason,
+            ..
+        } = listed;
         let reason = reason.map(|why| format!(": {why}")).unwrap_or_default();
         self.bar.suspend(|| {
-            print_line(&format!("{outcome:<11}  {} {key}{reason}", bucket_name(&bucket_type, &bucket)));
+            print_line(&format!(
+                "{outcome:<11}  {} {key}{reason}",
+                bucket_name(&bucket_type, &bucket)
+            ));
         });
     }
 }

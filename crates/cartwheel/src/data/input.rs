@@ -33,14 +33,28 @@ impl Input {
             if io::stdin().is_terminal() {
                 bail!("specify a file, or pipe an export into `-`");
             }
-            (io::stdin().as_fd().try_clone_to_owned().map(File::from), "standard input".to_owned())
+            (
+                io::stdin().as_fd().try_clone_to_owned().map(File::from),
+                "standard input".to_owned(),
+            )
         } else {
             (File::open(path), path.display().to_string())
         };
         let file = file.map_err(|error| anyhow!("{name}: cannot read: {error}"))?;
-        let size = file.metadata().ok().filter(std::fs::Metadata::is_file).map(|found| found.len());
+        let size = file
+            .metadata()
+            .ok()
+            .filter(std::fs::Metadata::is_file)
+            .map(|found| found.len());
         let bytes = Cursor::default().chain(BufReader::new(file));
-        Ok(Self { bytes, path: path.to_owned(), name, size, bytes_read: 0, line: 0 })
+        Ok(Self {
+            bytes,
+            path: path.to_owned(),
+            name,
+            size,
+            bytes_read: 0,
+            line: 0,
+        })
     }
 
     /// Checks the start of the file, and returns its format unless the user has `stated` one. `is_plain` is
@@ -62,7 +76,11 @@ impl Input {
         let extension = self.path.extension().unwrap_or_default().to_ascii_lowercase();
         let format = stated.unwrap_or(if !text.starts_with(['{', '[']) {
             let is_csv = is_plain || extension == "csv" || extension == "tsv" || text.starts_with("bucket");
-            if is_csv && extension != "jsonl" && extension != "ndjson" { Format::Csv } else { Format::Export }
+            if is_csv && extension != "jsonl" && extension != "ndjson" {
+                Format::Csv
+            } else {
+                Format::Export
+            }
         } else if !text.contains("\"cartwheel_export\"")
             && (is_plain || has_field("value") || !(has_field("crc32c") || has_field("props")))
         {
@@ -100,7 +118,11 @@ impl Input {
     pub fn next_line(&mut self) -> Result<Option<Vec<u8>>> {
         loop {
             let mut bytes = Vec::new();
-            let read = self.bytes.by_ref().take(LINE_BYTES_MAX as u64).read_until(b'\n', &mut bytes);
+            let read = self
+                .bytes
+                .by_ref()
+                .take(LINE_BYTES_MAX as u64)
+                .read_until(b'\n', &mut bytes);
             if read.map_err(|error| anyhow!("cannot read: {error}"))? == 0 {
                 return Ok(None);
             }
@@ -139,7 +161,9 @@ impl Input {
 }
 
 fn trimmed(line: &[u8]) -> &[u8] {
-    line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line).trim_ascii()
+    line.strip_prefix("\u{feff}".as_bytes())
+        .unwrap_or(line)
+        .trim_ascii()
 }
 
 pub fn json_error(error: &serde_json::Error) -> Error {

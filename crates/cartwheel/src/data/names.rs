@@ -54,14 +54,20 @@ pub enum Presence {
 impl NameArgs {
     pub fn literal(&self, name: &UserBytes) -> Bucket {
         let bucket_type = self.bucket_type.clone().unwrap_or_else(UserBytes::default_type);
-        Bucket { bucket_type, name: name.clone() }
+        Bucket {
+            bucket_type,
+            name: name.clone(),
+        }
     }
 
     /// Returns the buckets that `name` could refer to. The first one that exists wins, with the first entry
     /// as the default.
     pub fn buckets(&self, name: &UserBytes) -> Vec<Bucket> {
         let literal = self.literal(name);
-        let whole = Bucket { bucket_type: unescaped(&literal.bucket_type), name: unescaped(name) };
+        let whole = Bucket {
+            bucket_type: unescaped(&literal.bucket_type),
+            name: unescaped(name),
+        };
         let split = whole.split().filter(|_| self.bucket_type.is_none());
         self.choose([literal, whole].into_iter().chain(split).collect())
     }
@@ -103,7 +109,11 @@ impl NameArgs {
     pub async fn find_type(&self, client: &Client) -> Option<UserBytes> {
         let presence = async |name: &UserBytes| {
             let found = listed(client, "buckets", &PageRequest::first(name.clone(), None)).await?;
-            Ok(if found == Presence::Absent { Presence::Present } else { found })
+            Ok(if found == Presence::Absent {
+                Presence::Present
+            } else {
+                found
+            })
         };
         Some(find(self.meanings(self.bucket_type.as_ref()?), presence).await)
     }
@@ -123,7 +133,9 @@ pub async fn find<T>(mut meanings: Vec<T>, presence: impl AsyncFn(&T) -> Result<
         Ok(0)
     };
     let index = search.await.unwrap_or_else(|why: Error| {
-        warn(&format!("taking the name literally because the lookup failed: {why}"));
+        warn(&format!(
+            "taking the name literally because the lookup failed: {why}"
+        ));
         0
     });
     meanings.swap_remove(index)
@@ -147,7 +159,10 @@ impl Bucket {
     /// command prints.
     fn split(&self) -> Option<Self> {
         let slash = self.name.0.iter().position(|byte| *byte == b'/')?;
-        let split = Self { bucket_type: self.name.0[..slash].into(), name: self.name.0[slash + 1..].into() };
+        let split = Self {
+            bucket_type: self.name.0[..slash].into(),
+            name: self.name.0[slash + 1..].into(),
+        };
         (slash > 0 && split.is_typed() && !split.name.0.is_empty()).then_some(split)
     }
 
@@ -165,7 +180,9 @@ impl Bucket {
         if found != Presence::Absent {
             return Ok(found);
         }
-        let response = client.send(Method::GET, "/cartwheel/props", bytes::Bytes::new()).await?;
+        let response = client
+            .send(Method::GET, "/cartwheel/props", bytes::Bytes::new())
+            .await?;
         let is_own = |line: &PropsLine| {
             line.bucket_type == self.bucket_type && line.bucket.as_ref() == Some(&self.name)
         };
@@ -197,17 +214,27 @@ impl fmt::Display for Bucket {
 /// returned unchanged.
 fn unescaped(name: &UserBytes) -> UserBytes {
     let is_printed_so = |raw: &UserBytes| {
-        [raw.to_string(), raw.0.escape_ascii().to_string(), as_text(&String::from_utf8_lossy(&raw.0))]
-            .iter()
-            .any(|text| text.as_bytes() == name.0)
+        [
+            raw.to_string(),
+            raw.0.escape_ascii().to_string(),
+            as_text(&String::from_utf8_lossy(&raw.0)),
+        ]
+        .iter()
+        .any(|text| text.as_bytes() == name.0)
     };
     let has_odd_byte = |raw: &UserBytes| raw.0.iter().any(|byte| !matches!(byte, b' '..=b'~'));
     let bytes = str::from_utf8(&name.0).ok().and_then(unescape).map(UserBytes);
-    bytes.filter(|raw| has_odd_byte(raw) && is_printed_so(raw)).unwrap_or_else(|| name.clone())
+    bytes
+        .filter(|raw| has_odd_byte(raw) && is_printed_so(raw))
+        .unwrap_or_else(|| name.clone())
 }
 
 fn unescape(mut text: &str) -> Option<Vec<u8>> {
-    let hex = |digits: &str| u32::from_str_radix(digits, 16).ok().filter(|_| !digits.starts_with('+'));
+    let hex = |digits: &str| {
+        u32::from_str_radix(digits, 16)
+            .ok()
+            .filter(|_| !digits.starts_with('+'))
+    };
     let mut bytes = Vec::new();
     while let Some((plain, escape)) = text.split_once('\\') {
         bytes.extend(plain.bytes());
@@ -262,9 +289,12 @@ mod tests {
                 assert_eq!(unescape(&printed).as_ref(), Some(&name.0), "{printed}");
             }
         }
-        for (given, meant) in
-            [(r"\u001b0", "\x1b0"), (r"a\\", r"a\\"), (r"\x41", r"\x41"), (r"\u{85}", r"\u{85}")]
-        {
+        for (given, meant) in [
+            (r"\u001b0", "\x1b0"),
+            (r"a\\", r"a\\"),
+            (r"\x41", r"\x41"),
+            (r"\u{85}", r"\u{85}"),
+        ] {
             assert_eq!(unescaped(&UserBytes(given.into())).0, meant.as_bytes());
         }
         for text in [r"a\", r"\ä", r"\d", r"\x1", r"\x+1", r"\ud800", r"\u{1"] {

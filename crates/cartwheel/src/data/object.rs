@@ -47,7 +47,10 @@ pub fn bucket_path(bucket_type: &UserBytes, bucket: &UserBytes) -> String {
     if *bucket_type == UserBytes::default_type() {
         return bucket;
     }
-    format!("/types/{}{bucket}", percent_encode(&bucket_type.0, NON_ALPHANUMERIC))
+    format!(
+        "/types/{}{bucket}",
+        percent_encode(&bucket_type.0, NON_ALPHANUMERIC)
+    )
 }
 
 pub fn header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
@@ -58,16 +61,23 @@ pub fn header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
 pub fn quorum(text: &str) -> Result<String, &'static str> {
     let is_valid = text.parse::<u8>().is_ok_and(|count| count > 0) && !text.starts_with('+');
     let is_valid = is_valid || ["one", "quorum", "all"].contains(&text);
-    is_valid.then(|| text.to_owned()).ok_or("expected a number of nodes, one, quorum or all")
+    is_valid
+        .then(|| text.to_owned())
+        .ok_or("expected a number of nodes, one, quorum or all")
 }
 
 pub fn query(name: &str, quorum: Option<&str>) -> String {
-    quorum.map(|quorum| format!("?{name}={quorum}")).unwrap_or_default()
+    quorum
+        .map(|quorum| format!("?{name}={quorum}"))
+        .unwrap_or_default()
 }
 
 impl KeyArgs {
     fn literal(&self) -> Target {
-        Target { bucket: self.names.literal(&self.bucket), name: self.name.clone() }
+        Target {
+            bucket: self.names.literal(&self.bucket),
+            name: self.name.clone(),
+        }
     }
 
     pub async fn find(&self, client: &Client) -> Target {
@@ -79,14 +89,20 @@ impl KeyArgs {
         }
         // A listing shows no tombstones, and can miss a new key.
         let presence = async |key: &Target| {
-            if key.bucket == bucket { Ok(Presence::Present) } else { key.presence(client).await }
+            if key.bucket == bucket {
+                Ok(Presence::Present)
+            } else {
+                key.presence(client).await
+            }
         };
         find(vec![self.find_in(client, &literal).await, found], presence).await
     }
 
     async fn find_in(&self, client: &Client, bucket: &Bucket) -> Target {
-        let keys =
-            self.names.meanings(&self.name).into_iter().map(|name| Target { bucket: bucket.clone(), name });
+        let keys = self.names.meanings(&self.name).into_iter().map(|name| Target {
+            bucket: bucket.clone(),
+            name,
+        });
         find(keys.collect(), async |key: &Target| key.presence(client).await).await
     }
 
@@ -96,7 +112,9 @@ impl KeyArgs {
         if self.names.reading.is_none() && found != self.literal() {
             let key = &found.name;
             let bucket = found.bucket.in_words();
-            warn(&format!("the names are read as printed: {key} in {bucket}; use --names to override"));
+            warn(&format!(
+                "the names are read as printed: {key} in {bucket}; use --names to override"
+            ));
         }
         found
     }
@@ -106,7 +124,10 @@ impl KeyArgs {
     pub async fn warn_of_new_lookalike(&self, client: &Client, Target { bucket, .. }: &Target) {
         if let Some(typed) = self.names.buckets(&self.bucket).pop()
             && typed.bucket_type != bucket.bucket_type
-            && matches!(typed.presence(client).await, Ok(Presence::Absent | Presence::Present))
+            && matches!(
+                typed.presence(client).await,
+                Ok(Presence::Absent | Presence::Present)
+            )
             && matches!(bucket.presence(client).await, Ok(Presence::Absent))
         {
             warn(&format!(
@@ -135,7 +156,11 @@ impl Target {
 
     /// Returns the key's URL path. `kind` is `keys`, `datatypes` or `counters`.
     pub fn path(&self, kind: &str) -> String {
-        format!("{}/{kind}/{}", self.bucket_path(), percent_encode(&self.name.0, NON_ALPHANUMERIC))
+        format!(
+            "{}/{kind}/{}",
+            self.bucket_path(),
+            percent_encode(&self.name.0, NON_ALPHANUMERIC)
+        )
     }
 
     pub fn data_type_path(&self) -> String {
@@ -174,13 +199,17 @@ impl Target {
         Ok(match response.status().as_u16() {
             403 => Presence::Hidden,
             404 if !is_not_found(&response) => Presence::NoType,
-            _ => Object::of(client, &response)?.vclock.map_or(Presence::Absent, |_| Presence::Present),
+            _ => Object::of(client, &response)?
+                .vclock
+                .map_or(Presence::Absent, |_| Presence::Present),
         })
     }
 
     async fn send_get(&self, client: &Client, query: &str) -> Result<Response<Bytes>> {
         let accept = [("accept", "multipart/mixed, */*;q=0.5"), ("accept-encoding", "*")];
-        Ok(client.send_with(Method::GET, &(self.path("keys") + query), &accept, Bytes::new()).await?)
+        Ok(client
+            .send_with(Method::GET, &(self.path("keys") + query), &accept, Bytes::new())
+            .await?)
     }
 }
 
@@ -200,12 +229,19 @@ impl Object {
         }
         let vclock = header(response.headers(), "x-riak-vclock").map(str::to_owned);
         let versions = versions(response).map_err(|why| anyhow!("{client}: {why}"))?;
-        Ok(Self { vclock, versions, homes: homes(response) })
+        Ok(Self {
+            vclock,
+            versions,
+            homes: homes(response),
+        })
     }
 
     /// Returns the kind of the data type among the versions, if there is one.
     pub fn datatype(&self) -> Option<&str> {
-        let kinds = self.versions.iter().filter_map(|version| header(&version.headers, "content-type"));
+        let kinds = self
+            .versions
+            .iter()
+            .filter_map(|version| header(&version.headers, "content-type"));
         let mut kinds = kinds.filter_map(|content_type| content_type.strip_prefix("application/riak_"));
         kinds.find(|kind| ["counter", "set", "map", "gset", "hll"].contains(kind))
     }

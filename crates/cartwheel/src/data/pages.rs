@@ -18,13 +18,22 @@ pub struct Pages<'a> {
 impl<'a> Pages<'a> {
     /// `what` is the path after `/cartwheel/data/`.
     pub fn new(client: &'a Client, what: &str, request: PageRequest) -> Self {
-        Self { client, path: format!("/cartwheel/data/{what}"), request: Some(request) }
+        Self {
+            client,
+            path: format!("/cartwheel/data/{what}"),
+            request: Some(request),
+        }
     }
 
     pub async fn next<T: DeserializeOwned>(&mut self) -> Result<Option<T>> {
-        let Some(request) = self.request.take() else { return Ok(None) };
+        let Some(request) = self.request.take() else {
+            return Ok(None);
+        };
         let Page { found, next } = self.client.post_repeatable(&self.path, &request).await?;
-        self.request = next.map(|after| PageRequest { after: Some(after), ..request });
+        self.request = next.map(|after| PageRequest {
+            after: Some(after),
+            ..request
+        });
         Ok(Some(found))
     }
 }
@@ -39,18 +48,28 @@ pub struct Scope {
 
 impl From<Bucket> for Scope {
     fn from(bucket: Bucket) -> Self {
-        Self { bucket_type: Some(bucket.bucket_type), bucket: Some(bucket.name) }
+        Self {
+            bucket_type: Some(bucket.bucket_type),
+            bucket: Some(bucket.name),
+        }
     }
 }
 
 impl Scope {
     pub fn only_bucket(&self) -> Option<Bucket> {
-        Some(Bucket { bucket_type: self.bucket_type.clone()?, name: self.bucket.clone()? })
+        Some(Bucket {
+            bucket_type: self.bucket_type.clone()?,
+            name: self.bucket.clone()?,
+        })
     }
 
     pub fn contains(&self, bucket_type: &[u8], bucket: Option<&[u8]>) -> bool {
         self.bucket_type.as_ref().is_none_or(|only| only.0 == bucket_type)
-            && self.bucket.as_ref().zip(bucket).is_none_or(|(only, bucket)| only.0 == bucket)
+            && self
+                .bucket
+                .as_ref()
+                .zip(bucket)
+                .is_none_or(|(only, bucket)| only.0 == bucket)
     }
 }
 
@@ -62,13 +81,21 @@ pub async fn buckets(client: &Client, scope: &Scope) -> Result<Vec<Bucket>> {
     let mut types = vec![scope.bucket_type.clone().unwrap_or_else(UserBytes::default_type)];
     if scope.bucket_type.is_none() {
         let props = client.props().await?;
-        types.extend(props.into_iter().filter(|line| line.active == Some(true)).map(|line| line.bucket_type));
+        types.extend(
+            props
+                .into_iter()
+                .filter(|line| line.active == Some(true))
+                .map(|line| line.bucket_type),
+        );
     }
     let mut buckets = Vec::new();
     for bucket_type in types {
         let mut pages = Pages::new(client, "buckets", PageRequest::first(bucket_type.clone(), None));
         while let Some(names) = pages.next::<Vec<UserBytes>>().await? {
-            buckets.extend(names.into_iter().map(|name| Bucket { bucket_type: bucket_type.clone(), name }));
+            buckets.extend(names.into_iter().map(|name| Bucket {
+                bucket_type: bucket_type.clone(),
+                name,
+            }));
         }
     }
     Ok(buckets)

@@ -17,8 +17,16 @@ pub use self::reader::{Columns, Reader};
 
 /// The columns of an export. `base64` lists those of the first five that are in base64, and `siblings` is the
 /// number of consecutive rows that belong to the key.
-pub const COLUMNS: [&str; 8] =
-    ["bucket_type", "bucket", "key", "value", "content_type", "datatype", "siblings", "base64"];
+pub const COLUMNS: [&str; 8] = [
+    "bucket_type",
+    "bucket",
+    "key",
+    "value",
+    "content_type",
+    "datatype",
+    "siblings",
+    "base64",
+];
 
 const JSON: &str = "application/json";
 
@@ -55,7 +63,13 @@ pub fn lines(key: &Key, state: &Siblings, format: Format) -> Result<Vec<u8>> {
             Value::DataType(value) => (json::encode_plain(value).into(), None, Some(value.kind())),
             Value::Tombstone => continue,
         };
-        let row = Row { key: key.clone(), value, content_type, datatype, siblings: versions.len() };
+        let row = Row {
+            key: key.clone(),
+            value,
+            content_type,
+            datatype,
+            siblings: versions.len(),
+        };
         lines.extend(match format {
             Format::Csv => cartwheel_tables::csv_file::line(row.cells(format)),
             _ => row.json_line().into(),
@@ -68,7 +82,13 @@ impl Row {
     /// Returns a cell for each of the [`COLUMNS`].
     fn cells(&self, format: Format) -> Vec<String> {
         let content_type = self.content_type.as_deref().unwrap_or_default();
-        let parts = [self.key.bucket_type(), self.key.bucket(), self.key.key(), &self.value, content_type];
+        let parts = [
+            self.key.bucket_type(),
+            self.key.bucket(),
+            self.key.key(),
+            &self.value,
+            content_type,
+        ];
         let mut cells = Vec::new();
         let mut encoded = Vec::new();
         for (bytes, column) in parts.into_iter().zip(COLUMNS) {
@@ -83,8 +103,16 @@ impl Row {
                 }
             }
         }
-        let siblings = if self.siblings > 1 { self.siblings.to_string() } else { String::new() };
-        cells.extend([self.datatype.map_or("", kind_name).to_owned(), siblings, encoded.join(" ")]);
+        let siblings = if self.siblings > 1 {
+            self.siblings.to_string()
+        } else {
+            String::new()
+        };
+        cells.extend([
+            self.datatype.map_or("", kind_name).to_owned(),
+            siblings,
+            encoded.join(" "),
+        ]);
         cells
     }
 
@@ -118,7 +146,12 @@ impl Row {
     /// Wraps the value in a version. Its dot only tells it from its siblings, and is never stored.
     fn into_version(self, sibling: u64) -> Result<Version> {
         let dot = Dot {
-            actor: Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 0 },
+            actor: Actor {
+                node: NodeId(1),
+                store: StoreId(1),
+                boot: 1,
+                sequence: 0,
+            },
             counter: sibling + 1,
         };
         let request = RequestId(dot.counter.into());
@@ -134,7 +167,9 @@ impl Row {
                     format!("expected a {} as `cartwheel get` prints it", kind_name(kind))
                 })?;
                 let mut value = DataType::new(kind);
-                value.apply(&Mutation { op, context: None }, dot, request).map_err(|why| anyhow!("{why}"))?;
+                value
+                    .apply(&Mutation { op, context: None }, dot, request)
+                    .map_err(|why| anyhow!("{why}"))?;
                 Value::DataType(value.into())
             }
         };

@@ -24,7 +24,11 @@ pub fn run(args: &Args) -> CommandResult {
     let node = args.access.client()?;
     Ok(client::run_command(async {
         let report = find(&node, &args.target).await?;
-        print_line(&if args.json { to_json(&report) } else { text(&report) });
+        print_line(&if args.json {
+            to_json(&report)
+        } else {
+            text(&report)
+        });
         Ok(success_if(report.homes_agree))
     }))
 }
@@ -50,38 +54,99 @@ async fn find(node: &client::Client, KeyArgs { bucket, name, names }: &KeyArgs) 
 }
 
 fn text(report: &ObjectReport) -> String {
-    let ObjectReport { key, partition, verdict, .. } = report;
-    let mut replicas = Table::new(["node", "role", "state", "has", "lacks", "hints for", "vector clock"]);
+    let ObjectReport {
+        key,
+        partition,
+        verdict,
+        ..
+    } = report;
+    let mut replicas = Table::new([
+        "node",
+        "role",
+        "state",
+        "has",
+        "lacks",
+        "hints for",
+        "vector clock",
+    ]);
     for replica in &report.replicas {
-        let ReplicaReport { node, versions, lacks, hints, vector_clock, .. } = replica;
+        let ReplicaReport {
+            node,
+            versions,
+            lacks,
+            hints,
+            vector_clock,
+            ..
+        } = replica;
         let role = if replica.is_home { "home" } else { "other" };
-        let cells = [labels(report, versions), labels(report, lacks), list(hints), list(vector_clock)];
-        let [has, lacks, hints, clock] =
-            cells.map(|cell| if replica.error.is_some() { "?".to_owned() } else { cell });
+        let cells = [
+            labels(report, versions),
+            labels(report, lacks),
+            list(hints),
+            list(vector_clock),
+        ];
+        let [has, lacks, hints, clock] = cells.map(|cell| {
+            if replica.error.is_some() {
+                "?".to_owned()
+            } else {
+                cell
+            }
+        });
         replicas.row(&[node, &role, &state(replica.state), &has, &lacks, &hints, &clock]);
     }
     let mut versions = Table::new(["version", "state", "dot", "has read", "written", "bytes", "value"]);
     for (number, version) in (1..).zip(&report.versions) {
-        let VersionReport { dot, past, written_at, bytes, .. } = version;
+        let VersionReport {
+            dot,
+            past,
+            written_at,
+            bytes,
+            ..
+        } = version;
         let state = if version.is_current { "current" } else { "replaced" };
-        versions.row(&[&format!("v{number}"), &state, dot, &list(past), written_at, bytes, &value(version)]);
+        versions.row(&[
+            &format!("v{number}"),
+            &state,
+            dot,
+            &list(past),
+            written_at,
+            bytes,
+            &value(version),
+        ]);
     }
     let errors = report
         .replicas
         .iter()
         .filter_map(|replica| Some(format!("\n  {}: {}", replica.node, replica.error.as_ref()?)));
-    let versions = if versions.is_empty() { String::new() } else { format!("{versions}\n\n") };
-    format!("{key}, partition {partition}\n\n{replicas}\n\n{versions}{verdict}{}", errors.collect::<String>())
+    let versions = if versions.is_empty() {
+        String::new()
+    } else {
+        format!("{versions}\n\n")
+    };
+    format!(
+        "{key}, partition {partition}\n\n{replicas}\n\n{versions}{verdict}{}",
+        errors.collect::<String>()
+    )
 }
 
 /// Returns the short names of versions, such as `v1 v3`.
 fn labels(report: &ObjectReport, dots: &[String]) -> String {
-    let versions = (1..).zip(&report.versions).filter(|(_, version)| dots.contains(&version.dot));
-    list(&versions.map(|(number, _)| format!("v{number}")).collect::<Vec<_>>())
+    let versions = (1..)
+        .zip(&report.versions)
+        .filter(|(_, version)| dots.contains(&version.dot));
+    list(
+        &versions
+            .map(|(number, _)| format!("v{number}"))
+            .collect::<Vec<_>>(),
+    )
 }
 
 fn list(items: &[String]) -> String {
-    if items.is_empty() { "none".to_owned() } else { items.join(" ") }
+    if items.is_empty() {
+        "none".to_owned()
+    } else {
+        items.join(" ")
+    }
 }
 
 fn state(state: ReplicaState) -> &'static str {
@@ -95,5 +160,8 @@ fn state(state: ReplicaState) -> &'static str {
 }
 
 fn value(version: &VersionReport) -> String {
-    version.preview.as_ref().map_or_else(|| format!("({})", version.kind), |preview| format!("\"{preview}\""))
+    version.preview.as_ref().map_or_else(
+        || format!("({})", version.kind),
+        |preview| format!("\"{preview}\""),
+    )
 }

@@ -29,7 +29,11 @@ pub struct PutArgs {
     #[command(flatten)]
     target: KeyArgs,
     /// Value to write.
-    #[arg(required_unless_present = "file", conflicts_with = "file", allow_negative_numbers = true)]
+    #[arg(
+        required_unless_present = "file",
+        conflicts_with = "file",
+        allow_negative_numbers = true
+    )]
     value: Option<OsString>,
     /// Read the value from this file, or from standard input if `-`.
     #[arg(long, short)]
@@ -75,7 +79,9 @@ struct WriteArgs {
 }
 
 fn header_value(text: &str) -> Result<String, &'static str> {
-    HeaderValue::from_str(text).map(|_| text.to_owned()).map_err(|_| "control characters are not allowed")
+    HeaderValue::from_str(text)
+        .map(|_| text.to_owned())
+        .map_err(|_| "control characters are not allowed")
 }
 
 fn pair(text: &str) -> Result<(String, String), &'static str> {
@@ -98,7 +104,9 @@ fn index_entry(text: &str) -> Result<(String, String), &'static str> {
 impl PutArgs {
     pub fn value(&self) -> Result<Bytes> {
         let Some(path) = &self.file else {
-            return Ok(Bytes::copy_from_slice(self.value.as_deref().unwrap_or_default().as_bytes()));
+            return Ok(Bytes::copy_from_slice(
+                self.value.as_deref().unwrap_or_default().as_bytes(),
+            ));
         };
         let mut value = Vec::new();
         let read = if path.as_os_str() == "-" {
@@ -108,19 +116,27 @@ impl PutArgs {
         };
         match read.map_err(|error| anyhow!("{}: cannot read: {error}", path.display()))? as u64 {
             ..=VALUE_BYTES_MAX => Ok(value.into()),
-            _ => Err(anyhow!("{}: value is too large: the limit is {VALUE_BYTES_MAX} bytes", path.display())),
+            _ => Err(anyhow!(
+                "{}: value is too large: the limit is {VALUE_BYTES_MAX} bytes",
+                path.display()
+            )),
         }
     }
 }
 
 pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> Result<ExitCode> {
-    let PutArgs { target, options: WriteArgs { vclock, w }, .. } = args;
+    let PutArgs {
+        target,
+        options: WriteArgs { vclock, w },
+        ..
+    } = args;
     let target = &target.find_for_write(client).await;
     args.target.warn_of_new_lookalike(client, target).await;
     let mut vclock = vclock.clone();
     let mut replaced = None;
-    let mut datatype =
-        datatype_of_bucket(client, target).await.map_err(|why| anyhow!("{why}; nothing was written"))?;
+    let mut datatype = datatype_of_bucket(client, target)
+        .await
+        .map_err(|why| anyhow!("{why}; nothing was written"))?;
     if vclock.is_none() && !args.blind {
         let found = target.read(client, "?fill=never").await.map_err(|why| {
             anyhow!("{why}; nothing was written. With --blind, put does not read the key first")
@@ -137,11 +153,24 @@ pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> R
         let path = target.data_type_path();
         bail!("{target} is a {kind} and cannot hold a plain value; POST an update to {client}{path}");
     }
-    let indexes = args.index.iter().map(|(name, term)| (format!("x-riak-index-{name}"), term));
-    let meta = args.meta.iter().map(|(name, value)| (format!("x-riak-meta-{name}"), value));
+    let indexes = args
+        .index
+        .iter()
+        .map(|(name, term)| (format!("x-riak-index-{name}"), term));
+    let meta = args
+        .meta
+        .iter()
+        .map(|(name, value)| (format!("x-riak-meta-{name}"), value));
     let custom: Vec<_> = indexes.chain(meta).collect();
-    let default_type = if args.file.is_some() { "application/octet-stream" } else { "text/plain" };
-    let mut headers = vec![("content-type", args.content_type.as_deref().unwrap_or(default_type))];
+    let default_type = if args.file.is_some() {
+        "application/octet-stream"
+    } else {
+        "text/plain"
+    };
+    let mut headers = vec![(
+        "content-type",
+        args.content_type.as_deref().unwrap_or(default_type),
+    )];
     headers.extend(vclock.as_deref().map(|vclock| ("x-riak-vclock", vclock)));
     headers.extend(custom.iter().map(|(name, value)| (name.as_str(), value.as_str())));
     let mut path = target.path("keys") + &query("w", w.as_deref());
@@ -149,16 +178,26 @@ pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> R
         path += &format!("{}ttl={ttl}", if w.is_some() { '&' } else { '?' });
     }
     let bytes = value.len();
-    let response = client.send_with(Method::PUT, &path, &headers, value).await.map_err(unanswered)?;
+    let response = client
+        .send_with(Method::PUT, &path, &headers, value)
+        .await
+        .map_err(unanswered)?;
     if !response.status().is_success() {
         return Err(failure(client, &response));
     }
     if json {
-        return print_success(&to_json(&target.json(json!({ "bytes": bytes, "replaced": replaced }))));
+        return print_success(&to_json(
+            &target.json(json!({ "bytes": bytes, "replaced": replaced })),
+        ));
     }
-    let replaced =
-        replaced.filter(|count| *count > 0).map(|count| format!(", replacing {}", counted(count, "version")));
-    print_success(&format!("wrote {} to {target}{}", counted(bytes, "byte"), replaced.unwrap_or_default()))
+    let replaced = replaced
+        .filter(|count| *count > 0)
+        .map(|count| format!(", replacing {}", counted(count, "version")));
+    print_success(&format!(
+        "wrote {} to {target}{}",
+        counted(bytes, "byte"),
+        replaced.unwrap_or_default()
+    ))
 }
 
 /// Returns the bucket's data type, or `None` if it has none or the user may not read its properties.
@@ -166,17 +205,25 @@ async fn datatype_of_bucket(client: &Client, target: &Target) -> Result<Option<S
     if !target.is_typed() {
         return Ok(None);
     }
-    let response = client.send_empty(Method::GET, &(target.bucket_path() + "/props")).await?;
+    let response = client
+        .send_empty(Method::GET, &(target.bucket_path() + "/props"))
+        .await?;
     let shown: Value = serde_json::from_slice(response.body()).unwrap_or_default();
     Ok(shown["props"]["datatype"].as_str().map(str::to_owned))
 }
 
 pub async fn delete(client: &Client, args: &DeleteArgs, json: bool) -> Result<ExitCode> {
-    let DeleteArgs { target, options: WriteArgs { vclock, w } } = args;
+    let DeleteArgs {
+        target,
+        options: WriteArgs { vclock, w },
+    } = args;
     let target = &target.find_for_write(client).await;
     let found = match vclock {
         Some(_) => None,
-        None => target.read_for_delete(client).await.map_err(|why| anyhow!("{why}; nothing was deleted"))?,
+        None => target
+            .read_for_delete(client)
+            .await
+            .map_err(|why| anyhow!("{why}; nothing was deleted"))?,
     };
     let is_deleted = match found {
         Some(found) if found.versions.is_empty() => false,
@@ -186,12 +233,20 @@ pub async fn delete(client: &Client, args: &DeleteArgs, json: bool) -> Result<Ex
     if json {
         print_line(&to_json(&target.json(json!({ "deleted": is_deleted }))));
     } else if is_deleted {
-        let part = if vclock.is_some() { "the versions covered by the vclock from " } else { "" };
+        let part = if vclock.is_some() {
+            "the versions covered by the vclock from "
+        } else {
+            ""
+        };
         print_line(&format!("deleted {part}{target}"));
     } else {
         print_progress(&format!("cartwheel: {target} has no value"));
     }
-    Ok(if is_deleted { ExitCode::SUCCESS } else { NOT_FOUND.into() })
+    Ok(if is_deleted {
+        ExitCode::SUCCESS
+    } else {
+        NOT_FOUND.into()
+    })
 }
 
 /// Returns `false` if the node read the key itself and found no value.
@@ -203,8 +258,10 @@ async fn send_delete(
 ) -> Result<bool> {
     let headers = Vec::from_iter(vclock.map(|vclock| ("x-riak-vclock", vclock)));
     let path = target.path("keys") + &query("w", w);
-    let response =
-        client.send_with(Method::DELETE, &path, &headers, Bytes::new()).await.map_err(unanswered)?;
+    let response = client
+        .send_with(Method::DELETE, &path, &headers, Bytes::new())
+        .await
+        .map_err(unanswered)?;
     if !response.status().is_success() && !is_not_found(&response) {
         return Err(failure(client, &response));
     }
@@ -216,9 +273,16 @@ fn unanswered(failure: NoResponse) -> Error {
 }
 
 fn failure(client: &Client, response: &http::Response<Bytes>) -> Error {
-    with_doubt(ErrorCode::of_response(response).may_be_done(), client.failure_of_riak(response))
+    with_doubt(
+        ErrorCode::of_response(response).may_be_done(),
+        client.failure_of_riak(response),
+    )
 }
 
 fn with_doubt(may_be_applied: bool, why: Error) -> Error {
-    if may_be_applied { anyhow!("{why}; the write may still take effect") } else { why }
+    if may_be_applied {
+        anyhow!("{why}; the write may still take effect")
+    } else {
+        why
+    }
 }

@@ -66,7 +66,8 @@ pub struct PruneArgs {
 }
 
 fn keep(text: &str) -> Result<NonZeroUsize, &'static str> {
-    text.parse().map_err(|_| "expected 1 or more; the last usable backup is never deleted")
+    text.parse()
+        .map_err(|_| "expected 1 or more; the last usable backup is never deleted")
 }
 
 /// A folder's catalog, or a node that leads to that of the cluster.
@@ -112,7 +113,9 @@ async fn list(location: Location, json: bool) -> Result<ExitCode> {
 
 async fn prune(location: Location, args: &PruneArgs, json: bool) -> Result<ExitCode> {
     let catalog = location.catalog().await?;
-    catalog.check_all_responded().map_err(|why| anyhow!("nothing was deleted, because {why}"))?;
+    catalog
+        .check_all_responded()
+        .map_err(|why| anyhow!("nothing was deleted, because {why}"))?;
 
     let mut obsolete = retention::obsolete(&catalog.backups, args.keep.get());
     obsolete.retain(|backup| !backup.is_being_copied());
@@ -121,10 +124,17 @@ async fn prune(location: Location, args: &PruneArgs, json: bool) -> Result<ExitC
     }
 
     let kept = catalog.backups.len() - obsolete.len();
-    print_result(json, &json!({ "deleted": obsolete, "kept": kept, "dry_run": args.dry_run }), |_| {
-        let verb = if args.dry_run { "would delete" } else { "deleted" };
-        let mut lines: Vec<_> = obsolete.iter().map(|backup| format!("{verb} {}", backup.name)).collect();
-        lines.push(format!("keeping {}", counted(kept, "backup")));
-        lines.join("\n")
-    })
+    print_result(
+        json,
+        &json!({ "deleted": obsolete, "kept": kept, "dry_run": args.dry_run }),
+        |_| {
+            let verb = if args.dry_run { "would delete" } else { "deleted" };
+            let mut lines: Vec<_> = obsolete
+                .iter()
+                .map(|backup| format!("{verb} {}", backup.name))
+                .collect();
+            lines.push(format!("keeping {}", counted(kept, "backup")));
+            lines.join("\n")
+        },
+    )
 }

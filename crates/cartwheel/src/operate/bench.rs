@@ -133,7 +133,11 @@ struct Outcome {
 }
 
 pub fn run(args: &Args) -> CommandResult {
-    let Outcome { text, figure, failed_share } = measure(args)?;
+    let Outcome {
+        text,
+        figure,
+        failed_share,
+    } = measure(args)?;
     print_line(&text);
     if let Some(file) = &args.plot {
         crate::common::files::write(file, &figure.to_string())?;
@@ -157,14 +161,22 @@ fn measure(args: &Args) -> Result<Outcome> {
     let results = match &args.compare[..] {
         [a, b] => {
             cartwheel_load::compare([a, b], &plan, args.rounds, &watch).map(|(comparison, figure)| Outcome {
-                text: if args.json { to_json(&comparison) } else { comparison.to_string() },
+                text: if args.json {
+                    to_json(&comparison)
+                } else {
+                    comparison.to_string()
+                },
                 figure,
                 failed_share: comparison.a.failed_share().max(comparison.b.failed_share()),
             })
         }
         _ => cartwheel_load::run(&target(args).map_err(anyhow::Error::msg)?, &plan, &watch).map(
             |(report, figure)| Outcome {
-                text: if args.json { to_json(&report) } else { report.to_string() },
+                text: if args.json {
+                    to_json(&report)
+                } else {
+                    report.to_string()
+                },
                 figure,
                 failed_share: report.failed_share(),
             },
@@ -181,7 +193,10 @@ fn target(args: &Args) -> Result<Target, String> {
     match (&args.target, &args.node[..]) {
         (Some(target), _) => Ok(target.clone()),
         // If clap read the variable, it would conflict with TARGET.
-        (None, []) => std::env::var(NODE_VARIABLE).as_deref().unwrap_or(NODE_DEFAULT).parse(),
+        (None, []) => std::env::var(NODE_VARIABLE)
+            .as_deref()
+            .unwrap_or(NODE_DEFAULT)
+            .parse(),
         (None, nodes) => nodes.join(",").parse(),
     }
 }
@@ -249,6 +264,9 @@ fn rate(text: &str) -> Result<f64, String> {
 }
 
 fn percent(text: &str) -> Result<f64, String> {
-    let percent = text.parse().ok().filter(|percent| (0.0..=100.0).contains(percent));
+    let percent = text
+        .parse()
+        .ok()
+        .filter(|percent| (0.0..=100.0).contains(percent));
     percent.ok_or_else(|| "expected a number from 0 to 100".to_owned())
 }

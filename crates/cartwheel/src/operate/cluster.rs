@@ -175,7 +175,14 @@ struct Share {
 }
 
 pub fn run(args: Args) -> CommandResult {
-    if let Command::Set { share: Share { weight: None, zone: None }, .. } = args.command {
+    if let Command::Set {
+        share: Share {
+            weight: None,
+            zone: None,
+        },
+        ..
+    } = args.command
+    {
         bail!("cluster set: nothing to set; specify --weight, --zone or both");
     }
     if let Command::Ready
@@ -233,41 +240,65 @@ async fn run_command(Args { command, json, .. }: Args, mut client: Client) -> Re
             return print_staged(
                 &client,
                 json,
-                &client.post("/cartwheel/cluster/raise-n", &RaiseRequest { n }).await?,
+                &client
+                    .post("/cartwheel/cluster/raise-n", &RaiseRequest { n })
+                    .await?,
             )
             .await;
         }
         Command::Cancel { dead } => {
-            let response: AdminAnswer =
-                client.post("/cartwheel/cluster/cancel", &CancelRequest { dead }).await?;
+            let response: AdminAnswer = client
+                .post("/cartwheel/cluster/cancel", &CancelRequest { dead })
+                .await?;
             return print_result(json, &response, |_| format!("cancelled; {}", how_to_watch()));
         }
         Command::Clear => {
             let response: AdminAnswer = client.post("/cartwheel/cluster/clear", &()).await?;
-            return print_result(json, &response, |_| "the staged changes were discarded".to_owned());
+            return print_result(json, &response, |_| {
+                "the staged changes were discarded".to_owned()
+            });
         }
-        Command::Join { name, share: Share { weight, zone } } => {
-            ChangeReport { weight, zone, ..change(name, ChangeKind::Join) }
-        }
-        Command::Set { name, share: Share { weight, zone } } => {
-            ChangeReport { weight, zone, ..change(name, ChangeKind::Set) }
-        }
+        Command::Join {
+            name,
+            share: Share { weight, zone },
+        } => ChangeReport {
+            weight,
+            zone,
+            ..change(name, ChangeKind::Join)
+        },
+        Command::Set {
+            name,
+            share: Share { weight, zone },
+        } => ChangeReport {
+            weight,
+            zone,
+            ..change(name, ChangeKind::Set)
+        },
         Command::Leave { name } => change(name, ChangeKind::Leave),
         Command::Remove { name } => change(name, ChangeKind::Remove),
-        Command::Replace { name, with, dead } => {
-            ChangeReport { with: Some(with), dead, ..change(name, ChangeKind::Replace) }
-        }
+        Command::Replace { name, with, dead } => ChangeReport {
+            with: Some(with),
+            dead,
+            ..change(name, ChangeKind::Replace)
+        },
     };
     stage(&client, json, &change).await
 }
 
 pub async fn stage(client: &Client, json: bool, change: &ChangeReport) -> Result<ExitCode> {
-    print_staged(client, json, &client.post("/cartwheel/cluster/stage", change).await?).await
+    print_staged(
+        client,
+        json,
+        &client.post("/cartwheel/cluster/stage", change).await?,
+    )
+    .await
 }
 
 pub async fn print_staged(client: &Client, json: bool, response: &AdminAnswer) -> Result<ExitCode> {
     let warnings = warnings::of_changes(client, &response.staged).await?;
-    print_result(json, response, |response| show::admin_response(response, &warnings))
+    print_result(json, response, |response| {
+        show::admin_response(response, &warnings)
+    })
 }
 
 /// Prints the plan and then commits exactly that plan. Fails if it is not the `expected` one.
@@ -278,22 +309,37 @@ async fn commit(client: &Client, json: bool, expected: Option<String>, force: bo
         bail!("the staged plan is {now}, not {expected}; review it with `plan`");
     }
     if !json {
-        print_line(&show::plan(&plan, &warnings::of_changes(client, &plan.changes).await?));
+        print_line(&show::plan(
+            &plan,
+            &warnings::of_changes(client, &plan.changes).await?,
+        ));
     }
-    let request = CommitRequest { plan: Some(plan.plan), force };
+    let request = CommitRequest {
+        plan: Some(plan.plan),
+        force,
+    };
     let response: AdminAnswer = client.post("/cartwheel/cluster/commit", &request).await?;
     print_result(json, &response, |_| format!("committed; {}", how_to_watch()))
 }
 
 async fn accept_loss(client: &Client, json: bool) -> Result<ExitCode> {
-    let accepted: AcceptedLoss =
-        client.post("/cartwheel/cluster/accept-loss", &AcceptedLoss::default()).await?;
-    print_result(json, &accepted, |accepted| match accepted.partitions.as_ref().map_or(0, Vec::len) {
-        0 => "no loss is known, so there is nothing to accept".to_owned(),
-        count => format!("accepted the loss in {}; no keys were changed", counted(count, "partition")),
+    let accepted: AcceptedLoss = client
+        .post("/cartwheel/cluster/accept-loss", &AcceptedLoss::default())
+        .await?;
+    print_result(json, &accepted, |accepted| {
+        match accepted.partitions.as_ref().map_or(0, Vec::len) {
+            0 => "no loss is known, so there is nothing to accept".to_owned(),
+            count => format!(
+                "accepted the loss in {}; no keys were changed",
+                counted(count, "partition")
+            ),
+        }
     })
 }
 
 fn how_to_watch() -> String {
-    format!("to follow the progress: {}", next_command("cluster transfers --watch"))
+    format!(
+        "to follow the progress: {}",
+        next_command("cluster transfers --watch")
+    )
 }

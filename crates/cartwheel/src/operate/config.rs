@@ -59,14 +59,23 @@ fn check(path: &Path) -> Result<String> {
     let node = &file.node;
     let cluster = &file.cluster;
     let founders = counted(file.members.len(), "founding member");
-    let role = if file.is_founder() { "a founding member" } else { "a joining node" };
-    Ok(format!("{path}: good; node {node}, {role} of cluster {cluster}, which has {founders}"))
+    let role = if file.is_founder() {
+        "a founding member"
+    } else {
+        "a joining node"
+    };
+    Ok(format!(
+        "{path}: good; node {node}, {role} of cluster {cluster}, which has {founders}"
+    ))
 }
 
 /// Returns the example file from the documentation.
 fn example() -> &'static str {
     let docs = include_str!(concat!(env!("OUT_DIR"), "/configuration.md"));
-    let block = docs.split("```toml\n").nth(1).and_then(|rest| rest.split("```").next());
+    let block = docs
+        .split("```toml\n")
+        .nth(1)
+        .and_then(|rest| rest.split("```").next());
     block.unwrap_or_default()
 }
 

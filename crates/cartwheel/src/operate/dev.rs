@@ -83,16 +83,33 @@ fn add(data: &Path) -> CommandResult {
     let name = &node.name;
     print_line(&format!("{name} is configured in {}", node.config.display()));
     print_line(&format!("  start it with:         {}", node.command()));
-    print_line(&format!("  then stage its join:   cartwheel cluster join {name} --node http://{http}"));
-    print_line(&format!("  see what would move:   cartwheel cluster plan --node http://{http}"));
-    print_line(&format!("  and commit the plan:   cartwheel cluster commit --node http://{http}"));
+    print_line(&format!(
+        "  then stage its join:   cartwheel cluster join {name} --node http://{http}"
+    ));
+    print_line(&format!(
+        "  see what would move:   cartwheel cluster plan --node http://{http}"
+    ));
+    print_line(&format!(
+        "  and commit the plan:   cartwheel cluster commit --node http://{http}"
+    ));
     Ok(ExitCode::SUCCESS)
 }
 
-async fn cluster(Args { data: Data { data }, restart, .. }: Args, nodes: &[Node]) -> CommandResult {
+async fn cluster(
+    Args {
+        data: Data { data },
+        restart,
+        ..
+    }: Args,
+    nodes: &[Node],
+) -> CommandResult {
     let stop = stop().map_err(|error| anyhow!("cannot install the signal handlers: {error}"))?;
     let mut stop = std::pin::pin!(stop);
-    let mut cluster = Cluster { nodes, children: BTreeMap::new(), exits: JoinSet::new() };
+    let mut cluster = Cluster {
+        nodes,
+        children: BTreeMap::new(),
+        exits: JoinSet::new(),
+    };
     let started = tokio::select! {
         started = cluster.start() => started,
         () = stop.as_mut() => Err(anyhow!("stopped before all nodes were ready")),
@@ -154,7 +171,10 @@ impl Cluster<'_> {
             if index == 0 {
                 print_line(&format!("status page: http://{}/status", node.http));
             }
-            print_line(&format!("{}  http://{}  pid {}", node.name, node.http, self.children[&index].pid));
+            print_line(&format!(
+                "{}  http://{}  pid {}",
+                node.name, node.http, self.children[&index].pid
+            ));
         }
         Ok(())
     }
@@ -176,7 +196,12 @@ impl Cluster<'_> {
 
     /// Reports nodes that die, and restarts them if `restart` is set. Returns when no node is left.
     async fn watch_exits(&mut self, restart: bool) {
-        while let Some(Exit { index, pid, description }) = self.next_exit().await {
+        while let Some(Exit {
+            index,
+            pid,
+            description,
+        }) = self.next_exit().await
+        {
             let node = &self.nodes[index];
             print_line(&format!(
                 "{} (pid {pid}) {description}; its log is {}",
@@ -200,11 +225,15 @@ impl Cluster<'_> {
 
     /// Stops all nodes, and kills those that take too long.
     async fn stop(&mut self) {
-        self.children.values().for_each(|child| child.signal(Signal::TERM));
+        self.children
+            .values()
+            .for_each(|child| child.signal(Signal::TERM));
         let all_stopped = async { while self.next_exit().await.is_some() {} };
         if tokio::time::timeout(STOP_MAX, all_stopped).await.is_err() {
             print_line(&"killing the nodes that did not stop in time");
-            self.children.values().for_each(|child| child.signal(Signal::KILL));
+            self.children
+                .values()
+                .for_each(|child| child.signal(Signal::KILL));
         }
     }
 }

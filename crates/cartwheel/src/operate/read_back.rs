@@ -26,7 +26,14 @@ pub struct Args {
     dry_run: bool,
 }
 
-pub fn run(Args { old, config, bucket, dry_run }: &Args) -> CommandResult {
+pub fn run(
+    Args {
+        old,
+        config,
+        bucket,
+        dry_run,
+    }: &Args,
+) -> CommandResult {
     let settings = Settings::load_with(config, environment())?;
     let chosen = choose(bucket, &settings, old)?;
     let bar = progress_bar(None, "{spinner} {human_pos} records read ({elapsed})");
@@ -87,16 +94,25 @@ fn choose(names: &[String], settings: &Settings, old: &Path) -> Result<Vec<Bucke
         })?;
     }
     let matching = |meant: &Bucket| -> Vec<Bucket> {
-        let all = present
-            .iter()
-            .map(|(bucket_type, name)| Bucket { bucket_type: bucket_type[..].into(), name: name[..].into() });
-        all.filter(|bucket| bucket == meant || (!meant.is_typed() && bucket.name == meant.name)).collect()
+        let all = present.iter().map(|(bucket_type, name)| Bucket {
+            bucket_type: bucket_type[..].into(),
+            name: name[..].into(),
+        });
+        all.filter(|bucket| bucket == meant || (!meant.is_typed() && bucket.name == meant.name))
+            .collect()
     };
     for name in names {
-        let meanings = NameArgs { bucket_type: None, reading: None }.buckets(&name.as_bytes().into());
+        let meanings = NameArgs {
+            bucket_type: None,
+            reading: None,
+        }
+        .buckets(&name.as_bytes().into());
         match meanings.iter().map(matching).find(|found| !found.is_empty()) {
             Some(found) => chosen.extend(found),
-            None => warn(&format!("{} has no bucket {name}; --dry-run lists what it can add", old.display())),
+            None => warn(&format!(
+                "{} has no bucket {name}; --dry-run lists what it can add",
+                old.display()
+            )),
         }
     }
     Ok(chosen)

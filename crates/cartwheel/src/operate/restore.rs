@@ -42,10 +42,18 @@ pub struct Args {
     as_another: Option<String>,
 }
 
-pub fn run(Args { backup, config, as_another }: &Args) -> CommandResult {
+pub fn run(
+    Args {
+        backup,
+        config,
+        as_another,
+    }: &Args,
+) -> CommandResult {
     crate::common::files::keep_new_files_private();
     let settings = Settings::load_with(config, environment())?;
-    let identity = as_another.as_deref().map_or(RestoreTarget::Itself, RestoreTarget::Another);
+    let identity = as_another
+        .as_deref()
+        .map_or(RestoreTarget::Itself, RestoreTarget::Another);
 
     let mut backup = backup.clone();
     if let Some(manifest) = Manifest::read(&backup)? {
@@ -82,7 +90,10 @@ pub fn run(Args { backup, config, as_another }: &Args) -> CommandResult {
 /// Returns the name that `node` has in the backup, which may include a generation, as in `n4~2`.
 fn member_name(dir: &Path, manifest: &Manifest, node: &str) -> Result<String> {
     let names: Vec<&str> = manifest.members.keys().map(String::as_str).collect();
-    let Some(name) = names.iter().find(|name| **name == node || base_name(name) == node) else {
+    let Some(name) = names
+        .iter()
+        .find(|name| **name == node || base_name(name) == node)
+    else {
         bail!(
             "{} has no backup of node {node:?}, only of {}; restore those, and do not start {node} on its \
              present data",

@@ -15,9 +15,11 @@ use crate::common::output::{CommandResult, report_bad_input};
 use crate::common::signals::{ignore_hangups, input_closed, stop_signal, survive_file_size_limit};
 
 #[derive(clap::Args)]
-#[command(after_help = "Exit status: 0 after SIGTERM or Ctrl-C, 1 if the node failed, 2 if it did not \
+#[command(
+    after_help = "Exit status: 0 after SIGTERM or Ctrl-C, 1 if the node failed, 2 if it did not \
                         start. If its disk fails or is full, the node does not exit: it logs the error \
-                        and retries.")]
+                        and retries."
+)]
 pub struct Args {
     #[command(flatten)]
     config: ConfigPath,
@@ -39,11 +41,19 @@ pub struct ConfigPath {
 
 impl ConfigPath {
     pub fn path(&self) -> &Path {
-        self.file.as_deref().or(self.config.as_deref()).expect("clap requires one of them")
+        self.file
+            .as_deref()
+            .or(self.config.as_deref())
+            .expect("clap requires one of them")
     }
 }
 
-pub fn run(Args { config, stop_with_input }: Args) -> CommandResult {
+pub fn run(
+    Args {
+        config,
+        stop_with_input,
+    }: Args,
+) -> CommandResult {
     crate::common::files::keep_new_files_private();
     let mut settings = Settings::load_with(config.path(), environment())?;
     settings.commit = cartwheel_sim::COMMIT;
@@ -60,7 +70,10 @@ pub fn run(Args { config, stop_with_input }: Args) -> CommandResult {
             threads => _ = runtime.worker_threads(threads),
         }
     }
-    let runtime = runtime.enable_all().build().map_err(|error| anyhow!("cannot start: {error}"))?;
+    let runtime = runtime
+        .enable_all()
+        .build()
+        .map_err(|error| anyhow!("cannot start: {error}"))?;
     Ok(runtime.block_on(serve(settings, stop_with_input)))
 }
 
@@ -168,7 +181,11 @@ async fn serve(settings: Settings, stop_with_input: bool) -> ExitCode {
 /// Reports `error` to clients until `stop` completes. If the process exited, a supervisor would restart it.
 async fn stay_degraded(settings: &Settings, error: &str, stop: impl Future<Output = ()>) -> ExitCode {
     let node = &settings.file.node;
-    tracing::error!(node, error, "degraded: the node is out of service until it is restarted");
+    tracing::error!(
+        node,
+        error,
+        "degraded: the node is out of service until it is restarted"
+    );
     degraded::serve_unavailable(settings, error, stop).await;
     stopped_with_error(node, error)
 }
@@ -227,14 +244,20 @@ fn start_log(format: LogFormat) -> WorkerGuard {
     const WAITING_LINES_MAX: usize = 10_000;
     let filter =
         EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(format!("info,{LOG_FILTER}")));
-    let writer = NonBlockingBuilder::default().buffered_lines_limit(WAITING_LINES_MAX).thread_name("log");
+    let writer = NonBlockingBuilder::default()
+        .buffered_lines_limit(WAITING_LINES_MAX)
+        .thread_name("log");
     let (writer, guard) = writer.finish(std::io::stderr());
     // A line that cannot be written, for example because the disk is full, is dropped. Reporting that error
     // on standard error would panic.
-    let log =
-        tracing_subscriber::fmt().with_env_filter(filter).with_writer(writer).log_internal_errors(false);
+    let log = tracing_subscriber::fmt()
+        .with_env_filter(filter)
+        .with_writer(writer)
+        .log_internal_errors(false);
     match format {
-        LogFormat::Text => log.with_ansi(std::io::IsTerminal::is_terminal(&std::io::stderr())).init(),
+        LogFormat::Text => log
+            .with_ansi(std::io::IsTerminal::is_terminal(&std::io::stderr()))
+            .init(),
         LogFormat::Json => log.json().init(),
     }
     guard

@@ -25,7 +25,10 @@ impl SwarmArgs {
     pub fn scenario(&self, seed: u64) -> Scenario {
         match self {
             Self { data_types: true, .. } => swarm::data_types(seed),
-            Self { large_data_types: true, .. } => swarm::large_data_types(seed),
+            Self {
+                large_data_types: true,
+                ..
+            } => swarm::large_data_types(seed),
             _ => swarm::scenario(seed),
         }
     }
@@ -34,9 +37,10 @@ impl SwarmArgs {
     pub fn name_and_command(&self) -> (&'static str, &'static str) {
         match self {
             Self { data_types: true, .. } => ("the swarm of data types", "swarm --data-types"),
-            Self { large_data_types: true, .. } => {
-                ("the swarm of large data types", "swarm --large-data-types")
-            }
+            Self {
+                large_data_types: true,
+                ..
+            } => ("the swarm of large data types", "swarm --large-data-types"),
             _ => ("the swarm", "swarm"),
         }
     }
@@ -46,7 +50,9 @@ impl SwarmArgs {
 /// use.
 pub fn flaws() -> impl TypedValueParser<Value = PlantedBug> {
     let shown = PlantedBug::shown().map(|bug| PossibleValue::new(bug.name()));
-    let hidden = Flaw::NOT_SHOWN.iter().map(|flaw| PossibleValue::new(flaw.name()).hide(true));
+    let hidden = Flaw::NOT_SHOWN
+        .iter()
+        .map(|flaw| PossibleValue::new(flaw.name()).hide(true));
     PossibleValuesParser::new(shown.chain(hidden)).try_map(|name| name.parse().map_err(|_| "no such flaw"))
 }
 
@@ -58,7 +64,10 @@ pub fn flaw_option(flaw: Option<PlantedBug>) -> String {
 /// Rejects a leader-based scenario. `what` is the command or option that requires Cartwheel's own core.
 pub fn refuse_leader(scenario: &Scenario, what: &str) -> Result<()> {
     if scenario.has_leader() {
-        Err(anyhow!("{}: cluster.replication: leader; {what} requires leaderless", scenario.name))
+        Err(anyhow!(
+            "{}: cluster.replication: leader; {what} requires leaderless",
+            scenario.name
+        ))
     } else {
         Ok(())
     }
@@ -88,7 +97,9 @@ pub fn campaign_seeds(text: &str) -> Result<Seeds, String> {
     const FRESH_SEED_MAX: u64 = 1 << 40;
     match text {
         "fresh" => Ok(Seeds::Fresh(RandomState::new().hash_one(0) % FRESH_SEED_MAX)),
-        _ => seeds(text).map(Seeds::Range).map_err(|error| error + ", or `fresh`"),
+        _ => seeds(text)
+            .map(Seeds::Range)
+            .map_err(|error| error + ", or `fresh`"),
     }
 }
 
@@ -122,8 +133,10 @@ mod tests {
             })
         };
         assert_eq!(seeds_of("2/3"), Ok(vec![11, 14, 17]));
-        let mut all: Vec<u64> =
-            ["1/3", "2/3", "3/3"].into_iter().flat_map(|text| seeds_of(text).unwrap()).collect();
+        let mut all: Vec<u64> = ["1/3", "2/3", "3/3"]
+            .into_iter()
+            .flat_map(|text| seeds_of(text).unwrap())
+            .collect();
         all.sort_unstable();
         assert!(all.into_iter().eq(10..20));
         for bad in ["0/3", "4/3", "1", "1/0", "/", "a/b"] {

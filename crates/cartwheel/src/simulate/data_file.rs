@@ -24,7 +24,10 @@ impl Format {
         match path.extension().and_then(|extension| extension.to_str()) {
             Some("parquet") => Ok(Self::Parquet),
             Some("csv") => Ok(Self::Csv),
-            _ => Err(anyhow!("{}: unknown file extension; expected .parquet or .csv", path.display())),
+            _ => Err(anyhow!(
+                "{}: unknown file extension; expected .parquet or .csv",
+                path.display()
+            )),
         }
     }
 }
@@ -40,7 +43,12 @@ pub fn check(path: &Path, force: bool) -> Result<()> {
         return Err(cannot_write(path, &io::ErrorKind::IsADirectory.into()));
     }
     let directory = directory(path);
-    ensure!(directory.is_dir(), "{}: there is no directory {}", path.display(), directory.display());
+    ensure!(
+        directory.is_dir(),
+        "{}: there is no directory {}",
+        path.display(),
+        directory.display()
+    );
     Ok(())
 }
 
@@ -77,7 +85,12 @@ impl TableFile {
                 }
                 Format::Csv => Writer::Csv(Box::new(csv_file::Writer::new(out, columns)?)),
             };
-            Ok(Self { path: path.to_owned(), file, writer, rows: 0 })
+            Ok(Self {
+                path: path.to_owned(),
+                file,
+                writer,
+                rows: 0,
+            })
         };
         create().map_err(|error| cannot_write(path, &error))
     }
@@ -92,14 +105,22 @@ impl TableFile {
     }
 
     pub fn finish(self, force: bool) -> Result<()> {
-        let Self { path, file, writer, .. } = self;
+        let Self {
+            path, file, writer, ..
+        } = self;
         let written = match writer {
             Writer::Parquet(writer) => writer.finish(),
             Writer::Csv(writer) => writer.finish(),
         };
-        written.and_then(|()| file.as_file().sync_all()).map_err(|error| cannot_write(&path, &error))?;
+        written
+            .and_then(|()| file.as_file().sync_all())
+            .map_err(|error| cannot_write(&path, &error))?;
         let target = resolve_links(&path);
-        match if force { file.persist(target) } else { file.persist_noclobber(target) } {
+        match if force {
+            file.persist(target)
+        } else {
+            file.persist_noclobber(target)
+        } {
             Ok(_) => Ok(()),
             Err(failed) if failed.error.kind() == io::ErrorKind::AlreadyExists => Err(already_exists(&path)),
             Err(failed) => Err(cannot_write(&path, &failed.error)),
@@ -108,5 +129,8 @@ impl TableFile {
 }
 
 fn already_exists(path: &Path) -> Error {
-    anyhow!("{}: the file already exists; use --force to overwrite it", path.display())
+    anyhow!(
+        "{}: the file already exists; use --force to overwrite it",
+        path.display()
+    )
 }

@@ -29,16 +29,35 @@ use crate::common::output::{print_line, print_progress, success_if, to_json};
 
 pub fn replay(query: &super::replay::Args, trace: Option<Trace<'_>>) -> Result<ExitCode> {
     let found = find(&query.flight)?;
-    found.unreadable.iter().for_each(|line| print_progress(&format!("note          {line}")));
+    found
+        .unreadable
+        .iter()
+        .for_each(|line| print_progress(&format!("note          {line}")));
     if found.boots.is_empty() {
         bail!("--flight: none of the recordings can be read; see the notes above");
     }
     let mut recordings = Recordings::new(found);
-    let keys = query.key.as_deref().map(possible_keys).transpose()?.unwrap_or_default();
-    let until = query.until.map(|when| when.to_offset_ns(recordings.base_us)).transpose()?;
-    let since = query.since.map(|when| when.to_offset_ns(recordings.base_us)).transpose()?;
+    let keys = query
+        .key
+        .as_deref()
+        .map(possible_keys)
+        .transpose()?
+        .unwrap_or_default();
+    let until = query
+        .until
+        .map(|when| when.to_offset_ns(recordings.base_us))
+        .transpose()?;
+    let since = query
+        .since
+        .map(|when| when.to_offset_ns(recordings.base_us))
+        .transpose()?;
     // A later time would show nodes as down that were still running when their recordings ended.
-    let ends_ns = recordings.boots.iter().map(|boot| boot.ends_ns).max().unwrap_or(0);
+    let ends_ns = recordings
+        .boots
+        .iter()
+        .map(|boot| boot.ends_ns)
+        .max()
+        .unwrap_or(0);
     if until.is_some_and(|until| until > ends_ns) {
         let end = summary::seconds(ends_ns);
         bail!("--until: the recordings end at {end}; choose that time or an earlier one");
@@ -59,10 +78,16 @@ pub fn replay(query: &super::replay::Args, trace: Option<Trace<'_>>) -> Result<E
             continue;
         }
         let node = boot.boot.origin.node;
-        let recorded_keys =
-            recorded_keys.entry(node).or_insert_with(|| keys.iter().cloned().map(RecordedKey::new).collect());
-        let (replayed, core) =
-            boot.replay(stop.flatten(), recorded_keys, &mut history, &mut recordings.names, merger.as_mut());
+        let recorded_keys = recorded_keys
+            .entry(node)
+            .or_insert_with(|| keys.iter().cloned().map(RecordedKey::new).collect());
+        let (replayed, core) = boot.replay(
+            stop.flatten(),
+            recorded_keys,
+            &mut history,
+            &mut recordings.names,
+            merger.as_mut(),
+        );
         cores.remove(&node);
         cores.extend(core.map(|core| (node, core)));
         all.push(replayed);
@@ -71,8 +96,15 @@ pub fn replay(query: &super::replay::Args, trace: Option<Trace<'_>>) -> Result<E
     let at_ns = until.unwrap_or_else(|| all.iter().map(|replayed| replayed.ends_ns).max().unwrap_or(0));
     let key = key_state::choose(&keys, &recorded_keys);
     let history = history.lists(|line| recordings.with_node_names(line));
-    let situation =
-        Situation::new(&recordings, &all, &cores, key.as_ref(), at_ns, query.node.as_deref(), &history)?;
+    let situation = Situation::new(
+        &recordings,
+        &all,
+        &cores,
+        key.as_ref(),
+        at_ns,
+        query.node.as_deref(),
+        &history,
+    )?;
     if query.json {
         print_line(&recordings.with_node_names(&to_json(&situation)));
     } else {
@@ -86,7 +118,9 @@ pub fn replay(query: &super::replay::Args, trace: Option<Trace<'_>>) -> Result<E
         let merged = merger.finish();
         if let Some(path) = &query.report {
             let head = page::head(&recordings, &all, &merged, history, since, until);
-            fill(path, Readers::Owner, |out| write_with_head(&head.title, &head, &merged.recording, out))?;
+            fill(path, Readers::Owner, |out| {
+                write_with_head(&head.title, &head, &merged.recording, out)
+            })?;
             let steps = merged.recording.steps();
             print_progress(&format!("report        {steps} events in {}", path.display()));
         }
@@ -105,6 +139,8 @@ fn possible_keys(query: &str) -> Result<Vec<Key>> {
             let key = &query.as_bytes()[first.len() + 1..];
             Ok(vec![Key::new(first, key), Key::typed(first, second, third)])
         }
-        _ => Err(anyhow!("--key {query}: expected a bucket and a key, such as carts/cart-1")),
+        _ => Err(anyhow!(
+            "--key {query}: expected a bucket and a key, such as carts/cart-1"
+        )),
     }
 }

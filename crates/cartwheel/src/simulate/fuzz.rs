@@ -120,13 +120,27 @@ pub fn run(args: &Args) -> CommandResult {
         return program::run(args);
     }
     let scenario = args.settings.load_any(args.scenario.path())?;
-    for (option, is_given) in [("--flaw", args.flaw.is_some()), ("--corpus", args.corpus.is_some())] {
-        scenario.iter().filter(|_| is_given).try_for_each(|scenario| refuse_leader(scenario, option))?;
+    for (option, is_given) in [
+        ("--flaw", args.flaw.is_some()),
+        ("--corpus", args.corpus.is_some()),
+    ] {
+        scenario
+            .iter()
+            .filter(|_| is_given)
+            .try_for_each(|scenario| refuse_leader(scenario, option))?;
     }
-    args.scenario.path().iter().try_for_each(|path| files::protect_scenario(path, &args.junit))?;
+    args.scenario
+        .path()
+        .iter()
+        .try_for_each(|path| files::protect_scenario(path, &args.junit))?;
     // Check the path now, rather than reporting a typo after hours of work.
     args.junit.as_deref().map_or(Ok(()), files::prepare)?;
-    let mut corpus = args.corpus.as_deref().map(load_corpus).transpose().map_err(Error::msg)?;
+    let mut corpus = args
+        .corpus
+        .as_deref()
+        .map(load_corpus)
+        .transpose()
+        .map_err(Error::msg)?;
     for mistake in corpus.iter().flat_map(Corpus::skipped) {
         print_progress(&format!("skipped       a damaged corpus file: {mistake}"));
     }
@@ -139,7 +153,8 @@ pub fn run(args: &Args) -> CommandResult {
     }
     let mut campaign = search::search(args, scenario.as_ref(), corpus.as_mut(), &watch);
     if let (Some(scenario), Some(report), None) = (&scenario, campaign.failures.first_mut(), &corpus) {
-        args.scenario_of_seed(Some(scenario), report.seed).diagnose_settle(report);
+        args.scenario_of_seed(Some(scenario), report.seed)
+            .diagnose_settle(report);
     }
     let mut findings = Findings::new(args, &campaign, began.elapsed(), watch.unfinished());
     if args.prints_data() && findings.stopped_by == Some(StopReason::Signal) {
@@ -161,7 +176,9 @@ pub fn run(args: &Args) -> CommandResult {
     if let Some(reason) = findings.nothing_checked().filter(|_| args.prints_data()) {
         print_progress(&reason);
     }
-    Ok(success_if(campaign.failures.is_empty() && !campaign.has_checked_nothing()))
+    Ok(success_if(
+        campaign.failures.is_empty() && !campaign.has_checked_nothing(),
+    ))
 }
 
 impl Args {
@@ -180,13 +197,21 @@ impl Args {
 
     /// Returns the arguments that select the scenario of a file, which has the changed settings unless it is the user's.
     fn select(&self, path: &Path) -> String {
-        if Some(path) == self.scenario.path() { self.settings.with_path(path) } else { shell_path(path) }
+        if Some(path) == self.scenario.path() {
+            self.settings.with_path(path)
+        } else {
+            shell_path(path)
+        }
     }
 
     fn annotate(&self, annotations: &[String]) {
         if self.github || std::env::var_os("GITHUB_ACTIONS").is_some() {
             // GitHub reads both streams, whereas programs that parse the results read only standard output.
-            let print: fn(&String) = if self.prints_data() { print_progress } else { print_line };
+            let print: fn(&String) = if self.prints_data() {
+                print_progress
+            } else {
+                print_line
+            };
             annotations.iter().for_each(print);
         }
     }
@@ -197,7 +222,10 @@ impl Args {
 
     /// Returns the unmutated scenario for `seed`. `scenario` is the loaded `--scenario`.
     fn scenario_of_seed(&self, scenario: Option<&Scenario>, seed: u64) -> Scenario {
-        scenario.cloned().unwrap_or_else(|| self.swarm.scenario(seed)).with_bug(self.flaw)
+        scenario
+            .cloned()
+            .unwrap_or_else(|| self.swarm.scenario(seed))
+            .with_bug(self.flaw)
     }
 
     fn mutant_path(&self, seed: u64) -> PathBuf {
@@ -222,9 +250,14 @@ fn triage_and_write(
     corpus: Option<&Corpus>,
     findings: &mut Findings<'_>,
 ) -> Result<()> {
-    let write_junit =
-        |findings: &Findings<'_>| args.junit.as_deref().map_or(Ok(()), |path| junit::write(path, findings));
-    let saved_corpus = corpus.zip(args.corpus.as_deref()).map(|(corpus, dir)| save_corpus(corpus, dir));
+    let write_junit = |findings: &Findings<'_>| {
+        args.junit
+            .as_deref()
+            .map_or(Ok(()), |path| junit::write(path, findings))
+    };
+    let saved_corpus = corpus
+        .zip(args.corpus.as_deref())
+        .map(|(corpus, dir)| save_corpus(corpus, dir));
     let mut written = write_mutants(args, findings.campaign);
     // A CI system may kill this process during triage, so the report is also written beforehand. A pipe gets
     // only the final report.
@@ -256,8 +289,15 @@ fn triage_and_write(
 
 fn write_mutants(args: &Args, campaign: &Campaign) -> Result<()> {
     for report in &campaign.failures {
-        let Some(mutant) = campaign.mutants.get(&report.seed) else { continue };
-        rerun::write(&args.mutant_path(report.seed), &mutant.to_file_of(report), mutant, report)?;
+        let Some(mutant) = campaign.mutants.get(&report.seed) else {
+            continue;
+        };
+        rerun::write(
+            &args.mutant_path(report.seed),
+            &mutant.to_file_of(report),
+            mutant,
+            report,
+        )?;
     }
     Ok(())
 }
@@ -266,7 +306,9 @@ fn load_corpus(dir: &Path) -> Result<Corpus, String> {
     let mut requests = scenario::RequestFiles::in_folder(dir);
     Corpus::load_with(dir, |file| {
         let scenario = Scenario::load(file).map_err(|error| error.to_string())?;
-        requests.attach(scenario).map_err(|error| format!("{}: {error}", file.display()))
+        requests
+            .attach(scenario)
+            .map_err(|error| format!("{}: {error}", file.display()))
     })
 }
 
@@ -280,7 +322,10 @@ fn save_corpus(corpus: &Corpus, dir: &Path) -> Result<String> {
         result.unwrap_or_else(|why| rerun::warn(&path, &why));
     }
     let kept = plural(corpus.kept().len() as u64, "scenario", "scenarios");
-    let states = corpus.marks().filter(|mark| matches!(mark, Mark::State(..))).count();
+    let states = corpus
+        .marks()
+        .filter(|mark| matches!(mark, Mark::State(..)))
+        .count();
     let states = plural(states as u64, "combination", "combinations");
     let directory = dir.display();
     Ok(row(

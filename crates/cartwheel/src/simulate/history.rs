@@ -16,7 +16,9 @@ pub fn check(path: &Path) -> Result<()> {
 
 pub fn write(path: &Path, transcript: &Transcript) -> Result<()> {
     let mut lines = 0;
-    write_file(path, |out| transcript.write_jepsen(out).map(|written| lines = written))?;
+    write_file(path, |out| {
+        transcript.write_jepsen(out).map(|written| lines = written)
+    })?;
     print_progress(&format!("history       {lines} events in {}", path.display()));
     Ok(())
 }

@@ -54,14 +54,23 @@ pub fn run(args: &Args) -> CommandResult {
 /// Returns the scenarios for users, one to a line of at most `columns`.
 fn short_list(entries: &[[String; 3]], columns: usize) -> Table {
     let scenarios = cartwheel_scenarios::for_users();
-    let name_width = scenarios.iter().map(|scenario| scenario.name.len()).max().unwrap_or(0);
+    let name_width = scenarios
+        .iter()
+        .map(|scenario| scenario.name.len())
+        .max()
+        .unwrap_or(0);
     let room = columns.saturating_sub(name_width + 2).max(10);
     let mut table = Table::new(["scenario", "about"]);
     for scenario in scenarios {
-        let Some([name, _, about]) = entries.iter().find(|entry| entry[0] == scenario.name) else { continue };
+        let Some([name, _, about]) = entries.iter().find(|entry| entry[0] == scenario.name) else {
+            continue;
+        };
         let is_long = about.chars().count() > room;
-        let about =
-            if is_long { format!("{}…", textwrap::wrap(about, room - 1)[0]) } else { about.clone() };
+        let about = if is_long {
+            format!("{}…", textwrap::wrap(about, room - 1)[0])
+        } else {
+            about.clone()
+        };
         table.push(vec![name.clone(), about]);
     }
     table
@@ -74,7 +83,16 @@ mod tests {
     #[test]
     fn the_short_list_fits_a_screen_and_starts_with_the_lessons() {
         let text = short_list(&scenario::list().unwrap(), 80).to_string();
-        assert!(text.lines().count() <= 58 && text.lines().all(|line| line.chars().count() <= 80), "{text}");
-        assert!(text.lines().skip(1).take(5).all(|line| line.starts_with("lesson-")), "{text}");
+        assert!(
+            text.lines().count() <= 58 && text.lines().all(|line| line.chars().count() <= 80),
+            "{text}"
+        );
+        assert!(
+            text.lines()
+                .skip(1)
+                .take(5)
+                .all(|line| line.starts_with("lesson-")),
+            "{text}"
+        );
     }
 }

@@ -81,7 +81,11 @@ pub fn run(args: &Args) -> CommandResult {
     if let Some((path, scenario)) = args.plot.as_ref().zip(scenarios.iter().find(wanted)) {
         let [without, with] =
             [None, args.flaw].map(|bug| scenario.clone().with_bug(bug).run(scenario.seed.unwrap_or(1)));
-        timeline::write(path, scenario, &[("without the bug", &without), ("with the bug", &with)])?;
+        timeline::write(
+            path,
+            scenario,
+            &[("without the bug", &without), ("with the bug", &with)],
+        )?;
     }
     let widths = widths(&results);
     if !args.json {
@@ -122,7 +126,11 @@ fn row(args: &Args, (result, took): TimedResult) -> Row {
 }
 
 fn join(names: &BTreeSet<String>, separator: &str) -> String {
-    names.iter().map(String::as_str).collect::<Vec<_>>().join(separator)
+    names
+        .iter()
+        .map(String::as_str)
+        .collect::<Vec<_>>()
+        .join(separator)
 }
 
 fn search(args: &Args, result: &PlantedBugResult) -> Option<SearchResult> {
@@ -130,21 +138,36 @@ fn search(args: &Args, result: &PlantedBugResult) -> Option<SearchResult> {
     let bar = progress_bar(Some(args.seeds_max), template);
     bar.set_message(result.flaw.clone());
     if bar.is_hidden() {
-        print_progress(&format!("looking for {} with at most {} seeds", result.flaw, args.seeds_max));
+        print_progress(&format!(
+            "looking for {} with at most {} seeds",
+            result.flaw, args.seeds_max
+        ));
     }
-    let found = find_bug(result.flaw.parse().ok()?, args.seeds_max, threads(None), || bar.inc(1));
+    let found = find_bug(result.flaw.parse().ok()?, args.seeds_max, threads(None), || {
+        bar.inc(1)
+    });
     bar.finish_and_clear();
     found
 }
 
-const HEADER: [&str; 7] =
-    ["flaw", "oracle", "green without", "red with", "fuzz seeds", "fuzz sim s", "wall s"];
+const HEADER: [&str; 7] = [
+    "flaw",
+    "oracle",
+    "green without",
+    "red with",
+    "fuzz seeds",
+    "fuzz sim s",
+    "wall s",
+];
 
 /// Returns the column widths. Each row is printed as soon as its swarm search ends, so only the widths of
 /// names can be computed in advance.
 fn widths(results: &[TimedResult]) -> [usize; 7] {
     let width = |column: usize, cell: fn(&PlantedBugResult) -> usize| {
-        results.iter().map(|(result, _)| cell(result)).fold(HEADER[column].len(), usize::max)
+        results
+            .iter()
+            .map(|(result, _)| cell(result))
+            .fold(HEADER[column].len(), usize::max)
     };
     let flaw = width(0, |result| result.flaw.len());
     let oracle = width(1, |result| join(&result.oracles, ", ").len());
@@ -154,21 +177,39 @@ fn widths(results: &[TimedResult]) -> [usize; 7] {
 
 /// Prints one row. The last three columns are numeric and right-aligned.
 fn print_row(widths: [usize; 7], cells: &[String; 7]) {
-    let cells = cells.iter().zip(widths).enumerate().map(|(column, (cell, width))| {
-        if column < 4 { format!("{cell:<width$}") } else { format!("{cell:>width$}") }
-    });
+    let cells = cells
+        .iter()
+        .zip(widths)
+        .enumerate()
+        .map(|(column, (cell, width))| {
+            if column < 4 {
+                format!("{cell:<width$}")
+            } else {
+                format!("{cell:>width$}")
+            }
+        });
     print_line(&cells.collect::<Vec<_>>().join("  "));
 }
 
 fn cells(args: &Args, row: &Row) -> [String; 7] {
     let or_none = |value: Option<String>| {
-        value.unwrap_or_else(|| if args.no_fuzz { "-".into() } else { "not found".into() })
+        value.unwrap_or_else(|| {
+            if args.no_fuzz {
+                "-".into()
+            } else {
+                "not found".into()
+            }
+        })
     };
     [
         row.flaw.clone(),
         row.oracle.clone(),
         if row.green_without { "yes" } else { "NO" }.to_owned(),
-        if row.red_with.is_empty() { "NOTHING".to_owned() } else { row.red_with.join(" ") },
+        if row.red_with.is_empty() {
+            "NOTHING".to_owned()
+        } else {
+            row.red_with.join(" ")
+        },
         or_none(row.fuzz_seeds.map(|seeds| seeds.to_string())),
         or_none(row.fuzz_sim_seconds.map(|seconds| format!("{seconds:.1}"))),
         format!("{:.1}", row.wall_seconds),

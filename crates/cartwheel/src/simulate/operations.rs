@@ -24,17 +24,33 @@ const FIELDS: [Field; 18] = [
     ("attempts", Kind::Int, |row| row.attempts.into()),
     ("outcome", Kind::Text, |row| row.outcome.into()),
     ("versions", Kind::Int, |row| row.versions.into()),
-    ("behind_versions", Kind::Int, |row| row.staleness.map(|staleness| staleness.versions).into()),
-    ("behind_us", Kind::Int, |row| row.staleness.map(|staleness| staleness.time_us).into()),
+    ("behind_versions", Kind::Int, |row| {
+        row.staleness.map(|staleness| staleness.versions).into()
+    }),
+    ("behind_us", Kind::Int, |row| {
+        row.staleness.map(|staleness| staleness.time_us).into()
+    }),
     // Text, because as plain numbers a single write and a list of writes would give a CSV column different
     // types in different rows.
-    ("write", Kind::Text, |row| row.write.map(|write| write.to_string()).into()),
-    ("returned", Kind::Text, |row| {
-        row.returned.iter().map(ToString::to_string).reduce(|all, write| all + " " + &write).into()
+    ("write", Kind::Text, |row| {
+        row.write.map(|write| write.to_string()).into()
     }),
-    ("sent_us", Kind::Int, |row| (row.attempts > 0).then_some(row.sent_us).into()),
-    ("behind_own_writes", Kind::Int, |row| row.staleness.map(|staleness| staleness.own_writes).into()),
-    ("behind_own_reads", Kind::Int, |row| row.staleness.map(|staleness| staleness.own_reads).into()),
+    ("returned", Kind::Text, |row| {
+        row.returned
+            .iter()
+            .map(ToString::to_string)
+            .reduce(|all, write| all + " " + &write)
+            .into()
+    }),
+    ("sent_us", Kind::Int, |row| {
+        (row.attempts > 0).then_some(row.sent_us).into()
+    }),
+    ("behind_own_writes", Kind::Int, |row| {
+        row.staleness.map(|staleness| staleness.own_writes).into()
+    }),
+    ("behind_own_reads", Kind::Int, |row| {
+        row.staleness.map(|staleness| staleness.own_reads).into()
+    }),
 ];
 
 /// The table of a run in progress. A run cannot be stopped, so a write error is kept until its end.
@@ -52,7 +68,10 @@ impl OperationsFile {
             ("cartwheel.scenario".into(), scenario.to_file()),
         ];
         let table = TableFile::create(path, &columns, &metadata)?;
-        Ok(Self { path: path.to_owned(), table: Ok(table) })
+        Ok(Self {
+            path: path.to_owned(),
+            table: Ok(table),
+        })
     }
 
     pub fn push(&mut self, row: &OperationRow<'_>) {

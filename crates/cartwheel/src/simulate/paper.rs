@@ -116,9 +116,16 @@ fn latency_sets() -> impl TypedValueParser<Value = PublishedLatencies> {
 
 pub fn run(args: &Args) -> CommandResult {
     let is_all = matches!(args.paper, Paper::All);
-    let plot_file =
-        |path: &Path, name: &str| if is_all { path.join(format!("{name}.svg")) } else { path.to_owned() };
-    args.plot.as_deref().map_or(Ok(()), |path| files::check_plot(&plot_file(path, "fig8")))?;
+    let plot_file = |path: &Path, name: &str| {
+        if is_all {
+            path.join(format!("{name}.svg"))
+        } else {
+            path.to_owned()
+        }
+    };
+    args.plot
+        .as_deref()
+        .map_or(Ok(()), |path| files::check_plot(&plot_file(path, "fig8")))?;
     warn_if_slow();
     let bar = progress_bar(None, "{bar:30} {msg}, {elapsed}");
     let last_line = Mutex::new(Instant::now());
@@ -144,8 +151,10 @@ pub fn run(args: &Args) -> CommandResult {
         _ if args.json => print_line(&to_json(&serde_json::json!({ "papers": comparisons }))),
         _ => print_line(&comparisons.iter().map(text).collect::<Vec<_>>().join("\n\n")),
     }
-    for (path, comparison) in
-        args.plot.iter().flat_map(|path| comparisons.iter().map(move |comparison| (path, comparison)))
+    for (path, comparison) in args
+        .plot
+        .iter()
+        .flat_map(|path| comparisons.iter().map(move |comparison| (path, comparison)))
     {
         files::write_plot(&plot_file(path, comparison.name), &comparison.figure)?;
     }
@@ -161,8 +170,21 @@ impl Paper {
                 siblings::compare(None, lab)?,
                 jepsen::compare(None, lab)?,
             ],
-            &Self::Fig8 { nodes, n, tokens, partitions } => {
-                vec![fig8::compare(fig8::Parameters { nodes, n, tokens, partitions }, lab)?]
+            &Self::Fig8 {
+                nodes,
+                n,
+                tokens,
+                partitions,
+            } => {
+                vec![fig8::compare(
+                    fig8::Parameters {
+                        nodes,
+                        n,
+                        tokens,
+                        partitions,
+                    },
+                    lab,
+                )?]
             }
             Self::Pbs(args) => vec![args.compare(lab)?],
             Self::Siblings { writes } => vec![siblings::compare(*writes, lab)?],
@@ -173,16 +195,31 @@ impl Paper {
 
 impl PbsArgs {
     fn compare(&self, lab: Lab<'_>) -> Result<Comparison, String> {
-        let exponential =
-            self.w_exp.zip(self.ars_exp).map(|(write, others)| Latencies::Exponential { write, others });
+        let exponential = self
+            .w_exp
+            .zip(self.ars_exp)
+            .map(|(write, others)| Latencies::Exponential { write, others });
         let latencies = exponential.or(self.latencies.map(Latencies::Published));
         if self.n.or(self.r).or(self.w).is_none() && latencies.is_none() && self.at.is_empty() {
             return pbs::compare_all(self.trials, lab);
         }
         let latencies = latencies.unwrap_or(Latencies::Published(PublishedLatencies::LnkdDisk));
-        let model =
-            Model { n: self.n.unwrap_or(3), r: self.r.unwrap_or(1), w: self.w.unwrap_or(1), latencies };
-        pbs::compare(model, if self.at.is_empty() { &[0.0, 1.0, 10.0] } else { &self.at }, self.trials, lab)
+        let model = Model {
+            n: self.n.unwrap_or(3),
+            r: self.r.unwrap_or(1),
+            w: self.w.unwrap_or(1),
+            latencies,
+        };
+        pbs::compare(
+            model,
+            if self.at.is_empty() {
+                &[0.0, 1.0, 10.0]
+            } else {
+                &self.at
+            },
+            self.trials,
+            lab,
+        )
     }
 }
 
@@ -204,17 +241,34 @@ fn text(comparison: &Comparison) -> String {
         _ = writeln!(text, "\n{table}");
     }
     text.push('\n');
-    let outside: Vec<&Row> = comparison.rows().filter(|row| row.is_within == Some(false)).collect();
+    let outside: Vec<&Row> = comparison
+        .rows()
+        .filter(|row| row.is_within == Some(false))
+        .collect();
     for row in &outside {
-        _ = writeln!(text, "outside       {}: {}", row.what, row.why.unwrap_or("the reason is not known"));
+        _ = writeln!(
+            text,
+            "outside       {}: {}",
+            row.what,
+            row.why.unwrap_or("the reason is not known")
+        );
     }
-    comparison.notes.iter().for_each(|note| _ = writeln!(text, "note          {note}"));
+    comparison
+        .notes
+        .iter()
+        .for_each(|note| _ = writeln!(text, "note          {note}"));
     let judged = comparison.rows().filter(|row| row.is_within.is_some());
-    match (judged.clone().count(), BTreeSet::from_iter(judged.map(|row| row.published.is_some()))) {
+    match (
+        judged.clone().count(),
+        BTreeSet::from_iter(judged.map(|row| row.published.is_some())),
+    ) {
         (0, _) => text + "result        nothing was published for these parameters",
         (judged, kinds) => {
-            let by_check =
-                if kinds.contains(&false) { "; where none is published, the check is used" } else { "" };
+            let by_check = if kinds.contains(&false) {
+                "; where none is published, the check is used"
+            } else {
+                ""
+            };
             format!(
                 "{text}result        {} of {judged} numbers are within their tolerance{by_check}",
                 judged - outside.len()
@@ -225,8 +279,11 @@ fn text(comparison: &Comparison) -> String {
 
 fn cells(row: &Row) -> Vec<String> {
     let decimals = row.decimals;
-    let number =
-        |number: Option<f64>| number.map(|number| format!("{number:.decimals$}")).unwrap_or_default();
+    let number = |number: Option<f64>| {
+        number
+            .map(|number| format!("{number:.decimals$}"))
+            .unwrap_or_default()
+    };
     let tolerance = |[low, high]: [f64; 2]| {
         if -low == high {
             format!("±{high:.decimals$}")
@@ -241,8 +298,12 @@ fn cells(row: &Row) -> Vec<String> {
         row.source.name().to_owned(),
         number(row.check),
         row.check_source.map_or("", |source| source.name()).to_owned(),
-        row.difference.map(|difference| format!("{difference:+.decimals$}")).unwrap_or_default(),
+        row.difference
+            .map(|difference| format!("{difference:+.decimals$}"))
+            .unwrap_or_default(),
         row.tolerance.map(tolerance).unwrap_or_default(),
-        row.is_within.map_or("", |is_within| if is_within { "within" } else { "OUTSIDE" }).to_owned(),
+        row.is_within
+            .map_or("", |is_within| if is_within { "within" } else { "OUTSIDE" })
+            .to_owned(),
     ]
 }

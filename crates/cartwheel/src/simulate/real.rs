@@ -71,7 +71,10 @@ pub struct Args {
 
 pub fn run(args: &Args) -> CommandResult {
     let paths = [&args.scenarios[..], &args.scenario].concat();
-    let times = args.seeds.as_ref().map_or(args.times, |seeds| seeds.end - seeds.start);
+    let times = args
+        .seeds
+        .as_ref()
+        .map_or(args.times, |seeds| seeds.end - seeds.start);
     for (option, path) in [("--operations", &args.operations), ("--history", &args.history)] {
         if path.is_some() && (times > 1 || paths.len() > 1) {
             bail!("{option} requires a single run; specify one scenario, without --times");
@@ -79,9 +82,15 @@ pub fn run(args: &Args) -> CommandResult {
     }
     protect_scenario(&paths[0], args.operations.iter().chain(&args.history))?;
     args.history.iter().try_for_each(|path| history::check(path))?;
-    let scenarios = paths.iter().map(|path| Ok(with_duration(args.settings.load(path)?, args.duration)));
+    let scenarios = paths
+        .iter()
+        .map(|path| Ok(with_duration(args.settings.load(path)?, args.duration)));
     let scenarios: Vec<Scenario> = scenarios.collect::<Result<_>>()?;
-    let network = if args.loopback { NetworkKind::Loopback } else { NetworkKind::detect() };
+    let network = if args.loopback {
+        NetworkKind::Loopback
+    } else {
+        NetworkKind::detect()
+    };
     if network == NetworkKind::Loopback && !args.loopback {
         print_progress(
             &"SKIPPED: cannot create network namespaces (this needs root, and `ip` from iproute2): \
@@ -109,8 +118,11 @@ fn with_duration(mut scenario: Scenario, duration: Option<std::time::Duration>) 
 
 fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) -> Result<bool> {
     check(scenario).map_err(|error| anyhow!("{}: {error}", scenario.name))?;
-    let table =
-        args.operations.as_deref().map(|path| OperationsFile::create(path, scenario, seed)).transpose()?;
+    let table = args
+        .operations
+        .as_deref()
+        .map(|path| OperationsFile::create(path, scenario, seed))
+        .transpose()?;
     let table = Arc::new(Mutex::new(table));
     let mut temporary = None;
     let dir = match &args.dir {
@@ -136,16 +148,29 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
         network,
         keeps_transcript: args.history.is_some(),
     };
-    print_progress(&format!("{}, seed {seed}: nodes are in {}", scenario.name, dir.display()));
+    print_progress(&format!(
+        "{}, seed {seed}: nodes are in {}",
+        scenario.name,
+        dir.display()
+    ));
     let writer = Arc::clone(&table);
     let on_operation = move |row: &OperationRow<'_>| {
         if let Some(table) = &mut *writer.lock().unwrap_or_else(PoisonError::into_inner) {
             table.push(row);
         }
     };
-    let played = play(scenario, seed, &options, &|what| print_progress(&what), Arc::new(on_operation));
+    let played = play(
+        scenario,
+        seed,
+        &options,
+        &|what| print_progress(&what),
+        Arc::new(on_operation),
+    );
     let green = played.as_ref().is_ok_and(Report::is_green);
-    let has_begun = !matches!(played, Err(PlayError::Unplayable { .. } | PlayError::Machine { .. }));
+    let has_begun = !matches!(
+        played,
+        Err(PlayError::Unplayable { .. } | PlayError::Machine { .. })
+    );
     if !green
         && has_begun
         && let Some(temporary) = temporary
@@ -163,7 +188,11 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
     } else {
         super::rows::print_rows(report.to_string().lines().map(str::to_owned));
     }
-    table.lock().unwrap_or_else(PoisonError::into_inner).take().map_or(Ok(()), OperationsFile::finish)?;
+    table
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .take()
+        .map_or(Ok(()), OperationsFile::finish)?;
     if let Some((path, transcript)) = args.history.as_ref().zip(transcript) {
         history::write(path, &transcript)?;
     }

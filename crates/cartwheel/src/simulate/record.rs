@@ -29,7 +29,9 @@ pub struct Trace<'a> {
 
 impl TraceArgs {
     pub fn requested(&self) -> Result<Option<Trace<'_>>> {
-        let Some(path) = self.trace.as_deref() else { return Ok(None) };
+        let Some(path) = self.trace.as_deref() else {
+            return Ok(None);
+        };
         match self.trace_format.or_else(|| Format::of_file(path)) {
             Some(format) => Ok(Some(Trace { path, format })),
             None => Err(anyhow!(
@@ -55,7 +57,11 @@ impl<'a> Trace<'a> {
 
     fn begin(self, file: io::Result<NewFile>) -> Result<TraceFile<'a>> {
         let file = file.map_err(|error| cannot_write(self.path, &error))?;
-        Ok(TraceFile { trace: self, writer: TraceWriter::new(self.format), file })
+        Ok(TraceFile {
+            trace: self,
+            writer: TraceWriter::new(self.format),
+            file,
+        })
     }
 }
 
@@ -68,7 +74,9 @@ pub struct TraceFile<'a> {
 
 impl TraceFile<'_> {
     pub fn write(&mut self, part: &Recording) -> Result<()> {
-        self.writer.write(part, &mut self.file.out).map_err(|error| cannot_write(self.trace.path, &error))
+        self.writer
+            .write(part, &mut self.file.out)
+            .map_err(|error| cannot_write(self.trace.path, &error))
     }
 
     pub fn finish(mut self) -> Result<()> {
@@ -82,7 +90,11 @@ impl TraceFile<'_> {
             Format::Chrome => "; open it at ui.perfetto.dev".to_owned(),
             Format::Shiviz => format!("; ShiViz parses it with {SHIVIZ_PARSER}"),
         };
-        print_progress(&format!("trace         {} steps in {}{hint}", self.writer.steps(), path.display()));
+        print_progress(&format!(
+            "trace         {} steps in {}{hint}",
+            self.writer.steps(),
+            path.display()
+        ));
         Ok(())
     }
 }
@@ -103,7 +115,10 @@ mod tests {
     #[test]
     fn the_file_name_determines_the_format_unless_one_is_given() {
         let requested_format = |path: &str, trace_format| {
-            let args = TraceArgs { trace: Some(path.into()), trace_format };
+            let args = TraceArgs {
+                trace: Some(path.into()),
+                trace_format,
+            };
             args.requested().map(|trace| trace.map(|trace| trace.format))
         };
         for (path, format) in [
@@ -114,7 +129,10 @@ mod tests {
         ] {
             assert_eq!(requested_format(path, None).unwrap(), Some(format));
         }
-        assert_eq!(requested_format("a.txt", Some(Format::Chrome)).unwrap(), Some(Format::Chrome));
+        assert_eq!(
+            requested_format("a.txt", Some(Format::Chrome)).unwrap(),
+            Some(Format::Chrome)
+        );
         assert!(
             requested_format("a.txt", None).is_err_and(
                 |error| error.to_string().contains("a.txt") && error.to_string().contains(".shiviz")

@@ -85,7 +85,11 @@ pub fn run(args: &Args) -> CommandResult {
         Some(TimeArg::SinceStart(span)) => Some(span),
         None => None,
     };
-    let question = Question { until, key: args.key.clone(), node: args.node.clone() };
+    let question = Question {
+        until,
+        key: args.key.clone(),
+        node: args.node.clone(),
+    };
     let scenario = scenario.with_bug(args.flaw);
     let (situation, recording) = scenario
         .replay(seed, &question)

@@ -23,9 +23,15 @@ pub fn write(path: &Path, text: &str, scenario: &Scenario, report: &Report) -> R
 /// If not, prints a warning and returns the difference.
 pub fn check(path: &Path, text: &str, scenario: &Scenario, report: &Report) -> Option<String> {
     // A pipe cannot be read back.
-    let text = if files::is_replaceable(path) { std::fs::read_to_string(path) } else { Ok(text.to_owned()) };
+    let text = if files::is_replaceable(path) {
+        std::fs::read_to_string(path)
+    } else {
+        Ok(text.to_owned())
+    };
     let text = text.map_err(|error| format!("cannot read: {error}"));
-    text.and_then(|text| scenario.check_copy(&text, report)).err().inspect(|why| warn(path, why))
+    text.and_then(|text| scenario.check_copy(&text, report))
+        .err()
+        .inspect(|why| warn(path, why))
 }
 
 pub fn warn(path: &Path, why: &str) {

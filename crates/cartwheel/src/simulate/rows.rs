@@ -14,7 +14,8 @@ use crate::common::output::print_line;
 const COLUMNS_DEFAULT: usize = 80;
 
 pub fn print_rows(rows: impl IntoIterator<Item = String>) {
-    rows.into_iter().for_each(|text| print_line(&wrap(&text, &row("", ""), columns())));
+    rows.into_iter()
+        .for_each(|text| print_line(&wrap(&text, &row("", ""), columns())));
 }
 
 pub fn print_row(label: &str, text: impl Display) {
@@ -27,7 +28,10 @@ pub fn print_command(label: &str, command: &str) {
 }
 
 pub fn print_cause(cause: &Cause) {
-    cause.to_string().lines().for_each(|line| print_line(&wrap(line, "     ", columns())));
+    cause
+        .to_string()
+        .lines()
+        .for_each(|line| print_line(&wrap(line, "     ", columns())));
 }
 
 /// Prints the cause of a failure, falling back to one of the run's violations. Prints nothing if there is
@@ -41,7 +45,9 @@ pub fn print_explanation(report: &Report, cause: Option<&Cause>) {
 
 pub fn columns() -> usize {
     let size = console::Term::stdout().size_checked();
-    size.map_or(COLUMNS_DEFAULT, |(_, columns)| usize::from(columns).clamp(60, 110))
+    size.map_or(COLUMNS_DEFAULT, |(_, columns)| {
+        usize::from(columns).clamp(60, 110)
+    })
 }
 
 fn wrap(line: &str, indent: &str, columns: usize) -> String {

@@ -26,11 +26,18 @@ pub fn load(path: &Path) -> Result<Scenario> {
 }
 
 pub fn warn_of_other_build(scenario: &Scenario) {
-    scenario.origin.iter().filter_map(Origin::other_build).for_each(|text| print_origin(&text));
+    scenario
+        .origin
+        .iter()
+        .filter_map(Origin::other_build)
+        .for_each(|text| print_origin(&text));
 }
 
 pub fn print_origin(text: &str) {
-    print_progress(&format!("origin        {}", text.replace('\n', "\n              ")));
+    print_progress(&format!(
+        "origin        {}",
+        text.replace('\n', "\n              ")
+    ));
 }
 
 pub fn load_all(directory: &Path) -> Result<Vec<Scenario>> {
@@ -51,24 +58,36 @@ pub struct RequestFiles<'a> {
 
 impl<'a> RequestFiles<'a> {
     pub const fn in_folder(folder: &'a Path) -> Self {
-        Self { folder, scanned: BTreeMap::new() }
+        Self {
+            folder,
+            scanned: BTreeMap::new(),
+        }
     }
 
     /// Returns the digests of all scanned files, or `None` if there are none.
     pub fn digests(&self) -> Option<String> {
         let digests: BTreeSet<u64> = self.scanned.values().map(RequestFile::digest).collect();
-        digests.iter().map(|digest| format!("{digest:016x}")).reduce(|all, digest| all + " " + &digest)
+        digests
+            .iter()
+            .map(|digest| format!("{digest:016x}"))
+            .reduce(|all, digest| all + " " + &digest)
     }
 
     /// Attaches the scenario's request file. Makes its path absolute, so that a copy of the scenario in
     /// another folder still finds it.
     pub fn attach(&mut self, mut scenario: Scenario) -> Result<Scenario> {
-        let Some(file) = &mut scenario.further.workload.file else { return Ok(scenario) };
+        let Some(file) = &mut scenario.further.workload.file else {
+            return Ok(scenario);
+        };
         let path = self.folder.join(&*file);
         let path = path.strip_prefix(".").unwrap_or(&path);
         let absolute = std::path::absolute(path).map_err(|error| anyhow!("workload.file: {error}"))?;
-        let not_text =
-            || format!("{}: a scenario cannot refer to a path that is not UTF-8", absolute.display());
+        let not_text = || {
+            format!(
+                "{}: a scenario cannot refer to a path that is not UTF-8",
+                absolute.display()
+            )
+        };
         *file = absolute.to_str().with_context(not_text)?.to_owned();
         let requests = match self.scanned.entry(absolute) {
             Entry::Occupied(known) => known.get().clone(),
@@ -114,7 +133,15 @@ fn commented(path: &Path, requests: Requests) -> impl Iterator<Item = Result<Req
     })
 }
 
-fn listed(Request { at_ns, key, verb, size_bytes, line }: Request) -> ListedRequest {
+fn listed(
+    Request {
+        at_ns,
+        key,
+        verb,
+        size_bytes,
+        line,
+    }: Request,
+) -> ListedRequest {
     let kind = match verb {
         Verb::Get => RequestKind::Get,
         Verb::Put => RequestKind::Put,

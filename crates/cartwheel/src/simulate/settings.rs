@@ -30,7 +30,8 @@ impl ScenarioPath {
 
     pub fn required(&self) -> Result<&Path> {
         let tip = "for example shopping-cart; `cartwheel sim list` shows all built-in scenarios";
-        self.path().with_context(|| format!("a scenario is required; tip: {tip}"))
+        self.path()
+            .with_context(|| format!("a scenario is required; tip: {tip}"))
     }
 }
 
@@ -48,17 +49,19 @@ fn single(text: &str) -> Result<VariedSetting, String> {
     let setting: VariedSetting = text.parse()?;
     match setting.values.len() {
         1 => Ok(setting),
-        _ => {
-            Err("expected one value; a list needs [brackets], and `cartwheel sweep --vary` tries several"
-                .into())
-        }
+        _ => Err(
+            "expected one value; a list needs [brackets], and `cartwheel sweep --vary` tries several".into(),
+        ),
     }
 }
 
 impl Settings {
     /// Returns the options for a printed command, each with a leading space.
     pub fn options(&self) -> String {
-        self.set.iter().map(|setting| format!(" --set {setting}")).collect()
+        self.set
+            .iter()
+            .map(|setting| format!(" --set {setting}"))
+            .collect()
     }
 
     /// Returns the arguments that select the changed scenario in a printed command.
@@ -68,9 +71,9 @@ impl Settings {
 
     pub fn load_any(&self, path: Option<&Path>) -> Result<Option<Scenario>> {
         match path {
-            None if !self.set.is_empty() => {
-                Err(anyhow!("--set needs a scenario; `cartwheel sim swarm --show` prints one"))
-            }
+            None if !self.set.is_empty() => Err(anyhow!(
+                "--set needs a scenario; `cartwheel sim swarm --show` prints one"
+            )),
             _ => path.map(|path| self.load(path)).transpose(),
         }
     }
@@ -90,12 +93,17 @@ impl Settings {
             seed: Option<u64>,
         }
         let settings = Vec::from_iter(
-            self.set.iter().map(|setting| format!("{} = {}", setting.path(), setting.values[0])),
+            self.set
+                .iter()
+                .map(|setting| format!("{} = {}", setting.path(), setting.values[0])),
         );
         let name = format!("{} with {}", path.display(), settings.join(", "));
         let changed = self.apply(path, text).and_then(|table| {
             let seed = toml::from_str::<Seed>(text)?.seed;
-            Ok(Scenario { seed, ..Scenario::of_table(&name, &table)? })
+            Ok(Scenario {
+                seed,
+                ..Scenario::of_table(&name, &table)?
+            })
         });
         match changed {
             Ok(scenario) if scenario.app_visit.is_empty() => Ok(scenario),
@@ -110,7 +118,13 @@ impl Settings {
         document.get_mut().remove("seed");
         let mut table = Table::deserialize(toml::Deserializer::from(document))
             .map_err(|error| anyhow!("{}: {}", path.display(), error.message()))?;
-        table.entry("name").or_insert(path.file_stem().unwrap_or_default().to_string_lossy().as_ref().into());
+        table.entry("name").or_insert(
+            path.file_stem()
+                .unwrap_or_default()
+                .to_string_lossy()
+                .as_ref()
+                .into(),
+        );
         let mut file = Value::Table(table);
         for (index, setting) in self.set.iter().enumerate() {
             if let Some(earlier) = self.set[..index].iter().find(|earlier| setting.replaces(earlier)) {
@@ -118,7 +132,9 @@ impl Settings {
             }
             setting.apply(0, &mut file)?;
         }
-        let Value::Table(table) = file else { unreachable!("a setting cannot replace the whole file") };
+        let Value::Table(table) = file else {
+            unreachable!("a setting cannot replace the whole file")
+        };
         Ok(table)
     }
 }

@@ -58,8 +58,14 @@ pub struct Args {
 
 pub fn run(args: &Args) -> CommandResult {
     let scenario = args.settings.load_any(args.scenario.path())?;
-    args.scenario.path().iter().try_for_each(|path| files::protect_scenario(path, [&args.output]))?;
-    let seed = args.seed.or_else(|| scenario.as_ref().and_then(|scenario| scenario.seed)).unwrap_or(1);
+    args.scenario
+        .path()
+        .iter()
+        .try_for_each(|path| files::protect_scenario(path, [&args.output]))?;
+    let seed = args
+        .seed
+        .or_else(|| scenario.as_ref().and_then(|scenario| scenario.seed))
+        .unwrap_or(1);
     let swarm = || args.swarm.scenario(seed);
     let scenario = scenario.unwrap_or_else(swarm).with_bug(args.flaw);
     refuse_leader(&scenario, "`cartwheel shrink`")?;
@@ -72,7 +78,10 @@ pub fn run(args: &Args) -> CommandResult {
         };
         print_row(
             "result",
-            format!("seed {seed} of {} {finding}: there is nothing to shrink", scenario.name),
+            format!(
+                "seed {seed} of {} {finding}: there is nothing to shrink",
+                scenario.name
+            ),
         );
         return Ok(ExitCode::FAILURE);
     };
@@ -111,9 +120,14 @@ pub fn shrink_within(scenario: &Scenario, seed: u64, budget: Duration) -> Option
     });
     bar.finish_and_clear();
     if let Some(signal) = watch::signal() {
-        print_progress(&format!("shrinking was stopped by {signal}; writing the smallest scenario so far"));
+        print_progress(&format!(
+            "shrinking was stopped by {signal}; writing the smallest scenario so far"
+        ));
     }
-    Some(Shrunk { run: run?, is_cut_short: is_cut_short.get() })
+    Some(Shrunk {
+        run: run?,
+        is_cut_short: is_cut_short.get(),
+    })
 }
 
 #[derive(Serialize)]
@@ -139,7 +153,12 @@ impl ShrunkFile {
 }
 
 pub fn write(seed: u64, shrunk: &Shrunk, path: &Path) -> Result<ShrunkFile> {
-    let ShrunkRun { scenario, report, failure, .. } = &shrunk.run;
+    let ShrunkRun {
+        scenario,
+        report,
+        failure,
+        ..
+    } = &shrunk.run;
     let mut scenario = scenario.clone();
     let arguments = shell_path(path) + &flaw_option(scenario.bug());
     let replay = format!("cartwheel sim run {arguments}");
@@ -149,8 +168,10 @@ pub fn write(seed: u64, shrunk: &Shrunk, path: &Path) -> Result<ShrunkFile> {
     if let Some(flaw) = scenario.bug().filter(|_| is_green_without()) {
         about_failure += &format!("Only with the planted bug {flaw}: without it, this scenario passes.\n");
     }
-    let name =
-        path.file_stem().map_or_else(|| scenario.name.clone(), |name| name.to_string_lossy().into_owned());
+    let name = path.file_stem().map_or_else(
+        || scenario.name.clone(),
+        |name| name.to_string_lossy().into_owned(),
+    );
     let symptom = match failure {
         Failure::Symptom(symptom) if symptom.judge(report).is_none() => symptom.to_string(),
         _ => failure.check(report),
@@ -162,7 +183,14 @@ pub fn write(seed: u64, shrunk: &Shrunk, path: &Path) -> Result<ShrunkFile> {
     files::write(path, &text)?;
     let differs = rerun::check(path, &text, &scenario, report);
     let summary = summary(seed, shrunk);
-    Ok(ShrunkFile { file: path.display().to_string(), replay, scenario: text, differs, summary, explore })
+    Ok(ShrunkFile {
+        file: path.display().to_string(),
+        replay,
+        scenario: text,
+        differs,
+        summary,
+        explore,
+    })
 }
 
 fn summary(seed: u64, shrunk: &Shrunk) -> String {
@@ -178,6 +206,10 @@ fn summary(seed: u64, shrunk: &Shrunk) -> String {
             std::time::Duration::from_nanos(scenario.duration.ns()).as_secs_f64()
         ),
     };
-    let limit = if shrunk.is_cut_short { "; the search was cut short, so try a longer --shrink" } else { "" };
+    let limit = if shrunk.is_cut_short {
+        "; the search was cut short, so try a longer --shrink"
+    } else {
+        ""
+    };
     format!("{size}{limit}")
 }

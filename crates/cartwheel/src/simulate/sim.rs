@@ -128,7 +128,12 @@ pub struct OutputArgs {
 
 pub fn run(command: Command) -> CommandResult {
     match command {
-        Command::Run { scenario, settings, seed, output } => {
+        Command::Run {
+            scenario,
+            settings,
+            seed,
+            output,
+        } => {
             let path = scenario.required()?;
             files::protect_scenario(
                 path,
@@ -146,16 +151,24 @@ pub fn run(command: Command) -> CommandResult {
             run_scenario(scenario, seed, &subcommand, &output)
         }
         Command::List(args) => list::run(&args),
-        Command::Swarm { seed, swarm, show: true, output } => {
+        Command::Swarm {
+            seed,
+            swarm,
+            show: true,
+            output,
+        } => {
             let mut scenario = swarm.scenario(seed).with_bug(output.flaw);
             scenario.seed = Some(seed);
             // Print the file before running it, in case the run hangs or panics.
             print_line(&scenario.to_file_with_defaults().trim_end());
             print_success(&format!("\n# {}", Origin::comment(&scenario.run(seed))))
         }
-        Command::Swarm { seed, swarm, show: false, output } => {
-            run_scenario(swarm.scenario(seed), seed, swarm.name_and_command().1, &output)
-        }
+        Command::Swarm {
+            seed,
+            swarm,
+            show: false,
+            output,
+        } => run_scenario(swarm.scenario(seed), seed, swarm.name_and_command().1, &output),
     }
 }
 
@@ -181,15 +194,24 @@ fn run_scenario(scenario: Scenario, seed: u64, subcommand: &str, output: &Output
         .try_for_each(|(option, _)| refuse_leader(&scenario, option))?;
     let scenario = scenario.with_bug(output.flaw);
     output.plot.iter().try_for_each(|path| files::check_plot(path))?;
-    if let Some(path) = output.report.as_deref().filter(|path| !files::directory(path).is_dir()) {
-        bail!("--report {}: cannot write it: its folder does not exist", path.display());
+    if let Some(path) = output
+        .report
+        .as_deref()
+        .filter(|path| !files::directory(path).is_dir())
+    {
+        bail!(
+            "--report {}: cannot write it: its folder does not exist",
+            path.display()
+        );
     }
     let (mut report, recording) =
         with_progress(&scenario, |now_ns| run_and_write(&scenario, seed, output, now_ns))?;
     scenario.diagnose_settle(&mut report);
     let explain = || output.why.explain(&scenario, &report);
     let cause = if output.json {
-        let cause = (output.why.why_seeds.is_some() || output.report.is_some()).then(explain).flatten();
+        let cause = (output.why.why_seeds.is_some() || output.report.is_some())
+            .then(explain)
+            .flatten();
         print_line(&to_json(&Explained {
             report: &report,
             why: cause.as_ref().map(|cause| &cause.sentences[..]),
@@ -211,10 +233,17 @@ fn run_scenario(scenario: Scenario, seed: u64, subcommand: &str, output: &Output
         }
         if cause.is_some() || !report.expectations_hold {
             let flaw = flaw_option(output.flaw);
-            print_command("replay", &format!("cartwheel sim {subcommand} --seed {seed}{flaw}"));
+            print_command(
+                "replay",
+                &format!("cartwheel sim {subcommand} --seed {seed}{flaw}"),
+            );
         }
         print_rows(text::broken(&report));
-        print_rows(if output.details { text::details(&report) } else { text::overview(&report) });
+        print_rows(if output.details {
+            text::details(&report)
+        } else {
+            text::overview(&report)
+        });
         cause
     };
     scenario
@@ -222,9 +251,14 @@ fn run_scenario(scenario: Scenario, seed: u64, subcommand: &str, output: &Output
         .iter()
         .filter_map(|origin| origin.compare(&report))
         .for_each(|text| scenario::print_origin(&text));
-    output.plot.iter().try_for_each(|path| timeline::write(path, &scenario, &[("", &report)]))?;
+    output
+        .plot
+        .iter()
+        .try_for_each(|path| timeline::write(path, &scenario, &[("", &report)]))?;
     if let Some(path) = &output.report {
-        write_file(path, |out| page::write_run(&scenario, &report, cause.as_ref(), &recording, out))?;
+        write_file(path, |out| {
+            page::write_run(&scenario, &report, cause.as_ref(), &recording, out)
+        })?;
         print_progress(&format!("report        {}", path.display()));
     }
     Ok(success_if(report.expectations_hold))
@@ -246,8 +280,11 @@ fn run_and_write(
 ) -> Result<(Report, Recording)> {
     output.history.iter().try_for_each(|path| history::check(path))?;
     let trace = output.trace.requested()?;
-    let mut table =
-        output.operations.as_deref().map(|path| OperationsFile::create(path, scenario, seed)).transpose()?;
+    let mut table = output
+        .operations
+        .as_deref()
+        .map(|path| OperationsFile::create(path, scenario, seed))
+        .transpose()?;
     let mut trace = trace.map(Trace::create).transpose()?;
     let mut last_part = Recording::default();
     let has_table = table.is_some();
@@ -262,7 +299,10 @@ fn run_and_write(
     };
     let mut history_written = Ok(());
     let mut on_transcript = |transcript: &Transcript| {
-        history_written = output.history.iter().try_for_each(|path| history::write(path, transcript));
+        history_written = output
+            .history
+            .iter()
+            .try_for_each(|path| history::write(path, transcript));
     };
     let mut observers = Observers::default();
     observers.on_transcript = output.history.is_some().then_some(&mut on_transcript);
@@ -282,7 +322,10 @@ fn run_and_write(
 pub fn with_progress<T>(scenario: &Scenario, run: impl FnOnce(&AtomicU64) -> T) -> T {
     let now_ns = AtomicU64::new(0);
     let duration_ms = scenario.duration.ns() / 1_000_000;
-    let bar = progress_bar(Some(duration_ms), "{bar:40} {msg} simulated, {elapsed} of {duration}");
+    let bar = progress_bar(
+        Some(duration_ms),
+        "{bar:40} {msg} simulated, {elapsed} of {duration}",
+    );
     let show = || {
         if bar.elapsed() > PROGRESS_DELAY {
             let now_ms = now_ns.load(Ordering::Relaxed) / 1_000_000;

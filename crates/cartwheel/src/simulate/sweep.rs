@@ -110,8 +110,12 @@ fn sweep(args: &SweepArgs) -> Result<()> {
         data_file::check(output, args.force)?;
     }
     args.comparison.check(&plan.columns)?;
-    args.comparison.plot.check(&plan.columns, &plan.dimensions(&args.vary))?;
-    let names = paths.iter().map(|path| path.file_stem().unwrap_or_default().to_string_lossy());
+    args.comparison
+        .plot
+        .check(&plan.columns, &plan.dimensions(&args.vary))?;
+    let names = paths
+        .iter()
+        .map(|path| path.file_stem().unwrap_or_default().to_string_lossy());
     let title = names.collect::<Vec<_>>().join(", ");
     let samples = args.comparison.plot.samples(plan.runs_per_combination());
     watch::catch_signals()?;
@@ -135,7 +139,10 @@ fn sweep(args: &SweepArgs) -> Result<()> {
     if let Some(output) = &args.output {
         let rows = frame.rows.len();
         let columns = frame.columns.len();
-        print_line(&format!("wrote         {rows} rows of {columns} columns to {}", output.display()));
+        print_line(&format!(
+            "wrote         {rows} rows of {columns} columns to {}",
+            output.display()
+        ));
     }
     args.comparison.draw(&frame, &samples, &title)
 }
@@ -153,13 +160,18 @@ fn run_shard(args: &SweepArgs, plan: &Plan, samples: &Samples) -> Vec<Vec<Cell>>
         bar.inc(1);
         if args.json {
             bar.suspend(|| {
-                lines.lock().expect("no thread panics while it prints").add(run, json(&plan.columns, &row));
+                lines
+                    .lock()
+                    .expect("no thread panics while it prints")
+                    .add(run, json(&plan.columns, &row));
             });
         }
         Some(row)
     };
     let runs = runs.take_while(|_| watch::signal().is_none());
-    let rows = watch.during(&bar, || parallel::map(arguments::threads(args.threads), runs, work));
+    let rows = watch.during(&bar, || {
+        parallel::map(arguments::threads(args.threads), runs, work)
+    });
     let rows: Vec<_> = rows.into_iter().flatten().collect();
     bar.finish_and_clear();
     lines.into_inner().into_iter().for_each(OrderedLines::finish);

@@ -35,18 +35,45 @@ pub fn figure(title: &str, duration: Span, runs: &[(&str, &Report)]) -> Figure {
             )
         };
         let series = runs.iter().enumerate().map(line).collect();
-        Panel { title: title.into(), x_label: "simulated time (s)".into(), x: Scale::Linear, y, series }
+        Panel {
+            title: title.into(),
+            x_label: "simulated time (s)".into(),
+            x: Scale::Linear,
+            y,
+            series,
+        }
     };
     let served = panel("successful requests (per second)", Scale::Linear, |entries| {
         entries.iter().map(|entry| entry.requests as f64).sum::<f64>() * ENTRIES_PER_SECOND as f64
             / entries.len() as f64
     });
-    let latencies = || runs.iter().flat_map(|(_, report)| &report.timeline).filter_map(|entry| entry.p99_us);
-    let is_wide = latencies().max().zip(latencies().min()).is_some_and(|(max, min)| max / 30 > min);
-    let scale = if is_wide { Scale::Logarithmic } else { Scale::Linear };
+    let latencies = || {
+        runs.iter()
+            .flat_map(|(_, report)| &report.timeline)
+            .filter_map(|entry| entry.p99_us)
+    };
+    let is_wide = latencies()
+        .max()
+        .zip(latencies().min())
+        .is_some_and(|(max, min)| max / 30 > min);
+    let scale = if is_wide {
+        Scale::Logarithmic
+    } else {
+        Scale::Linear
+    };
     let latency = panel("99th percentile of their latency (ms)", scale, |entries| {
-        entries.iter().filter_map(|entry| entry.p99_us).max().map_or(f64::NAN, |us| us as f64 / 1_000.0)
+        entries
+            .iter()
+            .filter_map(|entry| entry.p99_us)
+            .max()
+            .map_or(f64::NAN, |us| us as f64 / 1_000.0)
     });
-    let seed = runs.first().map(|(_, report)| format!(", seed {}", report.seed)).unwrap_or_default();
-    Figure { title: format!("{title}{seed}"), panels: vec![served, latency] }
+    let seed = runs
+        .first()
+        .map(|(_, report)| format!(", seed {}", report.seed))
+        .unwrap_or_default();
+    Figure {
+        title: format!("{title}{seed}"),
+        panels: vec![served, latency],
+    }
 }

@@ -77,8 +77,11 @@ impl Watch {
             return None;
         }
         let simulated_ns = Arc::new(AtomicU64::new(0));
-        let running =
-            Running { began: Instant::now(), report_after: SLOW, simulated_ns: Arc::clone(&simulated_ns) };
+        let running = Running {
+            began: Instant::now(),
+            report_after: SLOW,
+            simulated_ns: Arc::clone(&simulated_ns),
+        };
         let mut observers = Observers::default();
         observers.now_ns = Some(&*simulated_ns);
         observers.is_stopped = Some(&**IS_STOPPED);
@@ -92,8 +95,10 @@ impl Watch {
     /// Calls `work`, and reports slow runs in the meantime.
     pub fn during<T>(&self, bar: &ProgressBar, work: impl FnOnce() -> T) -> T {
         let report_slow_runs = || {
-            for (name, run) in
-                self.running().iter_mut().filter(|(_, run)| run.began.elapsed() >= run.report_after)
+            for (name, run) in self
+                .running()
+                .iter_mut()
+                .filter(|(_, run)| run.began.elapsed() >= run.report_after)
             {
                 run.report_after *= 2;
                 bar.suspend(|| print_progress(&format!("slow          {}", run.describe(name))));
@@ -104,7 +109,10 @@ impl Watch {
 
     /// Describes the runs that were interrupted by a signal.
     pub fn unfinished(&self) -> Vec<String> {
-        self.running().iter().map(|(name, run)| run.describe(name)).collect()
+        self.running()
+            .iter()
+            .map(|(name, run)| run.describe(name))
+            .collect()
     }
 }
 
@@ -124,7 +132,10 @@ pub struct OrderedLines<I: Iterator<Item = u64>> {
 
 impl<I: Iterator<Item = u64>> OrderedLines<I> {
     pub fn new(numbers: I) -> Self {
-        Self { numbers: numbers.peekable(), early: BTreeMap::new() }
+        Self {
+            numbers: numbers.peekable(),
+            early: BTreeMap::new(),
+        }
     }
 
     pub fn add(&mut self, number: u64, line: String) {

@@ -38,7 +38,11 @@ impl WhyArgs {
             watch::signal().is_none() && (self.why_seeds.is_some() || began.elapsed() < time)
         };
         let seeds = self.why_seeds.or(time.is_zero().then_some(0));
-        let effort = Effort { seeds, threads: threads(None), may_continue: &may_continue };
+        let effort = Effort {
+            seeds,
+            threads: threads(None),
+            may_continue: &may_continue,
+        };
         let cause = scenario.explain(report, &effort);
         bar.finish_and_clear();
         cause

@@ -11,7 +11,11 @@ use cartwheel_riak::pb::message::{RpbErrorResp, RpbPutResp};
 use cartwheel_riak::pb::{code, frame};
 
 fn bench(args: &[&str]) -> Output {
-    Command::new(crate::binary()).arg("bench").args(args).output().unwrap()
+    Command::new(crate::binary())
+        .arg("bench")
+        .args(args)
+        .output()
+        .unwrap()
 }
 
 /// Starts a mock node that accepts all puts and rejects all gets.
@@ -38,7 +42,10 @@ fn serve(mut stream: TcpStream) {
                 code::PUT_REQ => frame::put(&mut out, &RpbPutResp::default()),
                 _ => frame::put(
                     &mut out,
-                    &RpbErrorResp { errmsg: Bytes::from_static(b"overload"), ..Default::default() },
+                    &RpbErrorResp {
+                        errmsg: Bytes::from_static(b"overload"),
+                        ..Default::default()
+                    },
                 ),
             }
         }
@@ -48,7 +55,13 @@ fn serve(mut stream: TcpStream) {
     }
 }
 
-const SHORT: [&str; 5] = ["--operations=40", "--records=10", "--clients=2", "--warmup=0s", "--json"];
+const SHORT: [&str; 5] = [
+    "--operations=40",
+    "--records=10",
+    "--clients=2",
+    "--warmup=0s",
+    "--json",
+];
 
 #[test]
 fn successful_requests_give_exit_status_0() {
@@ -56,9 +69,17 @@ fn successful_requests_give_exit_status_0() {
     let svg = directory.path().join("bench.svg");
     let drawn = format!("--svg={}", svg.display());
     let output = bench(&[&[&start_node()[..], "--workload=insert", &drawn], &SHORT[..]].concat());
-    assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
+    assert_eq!(
+        output.status.code(),
+        Some(0),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
-    assert_eq!((&report["operations"], &report["failed"]), (&40.into(), &0.into()));
+    assert_eq!(
+        (&report["operations"], &report["failed"]),
+        (&40.into(), &0.into())
+    );
     assert!(std::fs::read_to_string(&svg).unwrap().starts_with("<svg"));
 }
 
@@ -80,17 +101,36 @@ fn bad_input_is_refused_before_the_run() {
     let nowhere = Path::new("/no/such/directory/bench.svg").display().to_string();
     for (args, why) in [
         (&["ftp://127.0.0.1:1"][..], "must start with pb:// or http://"),
-        (&["--node", unreachable.trim_start_matches("pb://"), "--type", "t"], "`cartwheel dev`"),
-        (&["--node", &unreachable, "--node", &unreachable, "--bucket-type", "t"], "no node responds"),
+        (
+            &["--node", unreachable.trim_start_matches("pb://"), "--type", "t"],
+            "`cartwheel dev`",
+        ),
+        (
+            &[
+                "--node",
+                &unreachable,
+                "--node",
+                &unreachable,
+                "--bucket-type",
+                "t",
+            ],
+            "no node responds",
+        ),
         (&[&unreachable, "--plot", "x.png"], "writes .svg, not .png"),
         (&[&unreachable], "no node responds"),
-        (&[&unreachable, "--svg", &nowhere], "cannot write a file at this path"),
+        (
+            &[&unreachable, "--svg", &nowhere],
+            "cannot write a file at this path",
+        ),
         (&[&unreachable, "--workload", "g"], "unknown workload \"g\""),
         (&[&unreachable, "--rate", "0"], "expected 0.001 to"),
         (&[&unreachable, "--duration", "0s"], "must be greater than zero"),
         (&[&unreachable, "--bucket", "a/b"], "letters, digits"),
         (&[&unreachable, "--no-load"], "--bucket"),
-        (&[&unreachable, "--compare", &unreachable, &unreachable], "cannot be used with"),
+        (
+            &[&unreachable, "--compare", &unreachable, &unreachable],
+            "cannot be used with",
+        ),
     ] {
         let output = bench(args);
         let error = String::from_utf8_lossy(&output.stderr);

@@ -17,7 +17,14 @@ const NAME: &str = "../../cart: 100% 'sure' <1>";
 const FILE: &str = "my cart #1.toml";
 
 /// Arguments for a campaign whose first seeds fail.
-const RED: [&str; 6] = ["fuzz", "--scenario", FILE, "--flaw", "actor-from-clock", "--keep-going"];
+const RED: [&str; 6] = [
+    "fuzz",
+    "--scenario",
+    FILE,
+    "--flaw",
+    "actor-from-clock",
+    "--keep-going",
+];
 
 fn scenario() -> String {
     include_str!("small.toml").replace("\"small\"", &format!("\"{NAME}\""))
@@ -31,14 +38,25 @@ fn directory() -> tempfile::TempDir {
 
 fn cartwheel(directory: &Path, args: &[&str]) -> Output {
     let mut command = Command::new(crate::binary());
-    command.args(args).current_dir(directory).env_remove("GITHUB_ACTIONS").output().unwrap()
+    command
+        .args(args)
+        .current_dir(directory)
+        .env_remove("GITHUB_ACTIONS")
+        .output()
+        .unwrap()
 }
 
 /// Runs a printed command in a shell, and returns its exit status.
 fn paste(directory: &Path, command: &Value) -> Option<i32> {
     let arguments = command.as_str().unwrap().strip_prefix("cartwheel ").unwrap();
     let command = format!("{} {arguments}", crate::binary());
-    Command::new("sh").args(["-c", &command]).current_dir(directory).output().unwrap().status.code()
+    Command::new("sh")
+        .args(["-c", &command])
+        .current_dir(directory)
+        .output()
+        .unwrap()
+        .status
+        .code()
 }
 
 fn text(bytes: Vec<u8>) -> String {
@@ -55,8 +73,16 @@ fn test_cases(report: &Path) -> Vec<TestCase> {
 fn each_output_of_a_failing_campaign_explains_and_reproduces_the_failure() {
     let directory = directory();
     let dir = directory.path();
-    let options =
-        ["--seeds", "0..2", "--failures", "my failures/a", "--junit", "report.xml", "--github", "--json"];
+    let options = [
+        "--seeds",
+        "0..2",
+        "--failures",
+        "my failures/a",
+        "--junit",
+        "report.xml",
+        "--github",
+        "--json",
+    ];
     let output = cartwheel(dir, &[&RED[..], &options].concat());
     assert_eq!(output.status.code(), Some(1));
 
@@ -64,7 +90,10 @@ fn each_output_of_a_failing_campaign_explains_and_reproduces_the_failure() {
     let failure = &json["failures"][0];
     let cause = failure["cause"].as_str().unwrap();
     let shrunk = &failure["shrunk"];
-    assert!(cause.starts_with("Two writes got the same version number, "), "{cause}");
+    assert!(
+        cause.starts_with("Two writes got the same version number, "),
+        "{cause}"
+    );
     assert_eq!(failure["seed"], 0);
     assert_eq!(shrunk["file"], "my failures/a/cart- 100% 'sure' -1--0.toml");
     let scenario = std::fs::read_to_string(dir.join(shrunk["file"].as_str().unwrap())).unwrap();
@@ -74,32 +103,73 @@ fn each_output_of_a_failing_campaign_explains_and_reproduces_the_failure() {
     }
 
     let case = test_cases(&dir.join("report.xml")).remove(1);
-    let TestCaseStatus::NonSuccess { message, description, .. } = case.status else { panic!("{case:?}") };
+    let TestCaseStatus::NonSuccess {
+        message, description, ..
+    } = case.status
+    else {
+        panic!("{case:?}")
+    };
     assert_eq!((case.name.as_str(), message.unwrap().as_str()), ("seed 0", cause));
     let description = description.unwrap();
-    for part in [&failure["replay"], &shrunk["replay"], &shrunk["file"], &shrunk["scenario"]] {
-        assert!(description.as_str().contains(part.as_str().unwrap()), "{description:?} lacks {part}");
+    for part in [
+        &failure["replay"],
+        &shrunk["replay"],
+        &shrunk["file"],
+        &shrunk["scenario"],
+    ] {
+        assert!(
+            description.as_str().contains(part.as_str().unwrap()),
+            "{description:?} lacks {part}"
+        );
     }
 
     let stderr = crate::messages(&output.stderr);
     let (found, annotations) = stderr.split_at(stderr.find("::error ").unwrap());
     let replay = failure["replay"].as_str().unwrap();
-    assert!(found.contains(&format!("found         seed 0 (DotUnique): {replay}")), "{found}");
-    assert!(found.lines().all(|line| line.starts_with("found ")), "no progress: {found}");
+    assert!(
+        found.contains(&format!("found         seed 0 (DotUnique): {replay}")),
+        "{found}"
+    );
+    assert!(
+        found.lines().all(|line| line.starts_with("found ")),
+        "no progress: {found}"
+    );
     let title = "::error title=seed 0 of ../../cart%3A 100%25 'sure' <1> fails::Two writes got";
     assert!(annotations.starts_with(title), "{annotations}");
-    let replay = format!("%0Areplay: {}", shrunk["replay"].as_str().unwrap().replace('%', "%25"));
-    assert!(annotations.lines().next().unwrap().contains(&replay), "{annotations}");
-    assert!(annotations.lines().all(|line| line.starts_with("::error ")), "no progress: {annotations}");
+    let replay = format!(
+        "%0Areplay: {}",
+        shrunk["replay"].as_str().unwrap().replace('%', "%25")
+    );
+    assert!(
+        annotations.lines().next().unwrap().contains(&replay),
+        "{annotations}"
+    );
+    assert!(
+        annotations.lines().all(|line| line.starts_with("::error ")),
+        "no progress: {annotations}"
+    );
 }
 
 #[test]
 fn each_output_says_how_many_seeds_were_run_before_the_budget_ended() {
     let directory = directory();
     let run = |options: &[&str]| {
-        let seeds =
-            ["--seeds", "1..18446744073709551615", "--shard", "2/2", "--threads", "1", "--budget", "0s"];
-        let args = [&["fuzz", "--scenario", FILE, "--junit", "report.xml"], &seeds[..], options].concat();
+        let seeds = [
+            "--seeds",
+            "1..18446744073709551615",
+            "--shard",
+            "2/2",
+            "--threads",
+            "1",
+            "--budget",
+            "0s",
+        ];
+        let args = [
+            &["fuzz", "--scenario", FILE, "--junit", "report.xml"],
+            &seeds[..],
+            options,
+        ]
+        .concat();
         let output = cartwheel(directory.path(), &args);
         assert_eq!(output.status.code(), Some(0));
         text(output.stdout)
@@ -108,12 +178,18 @@ fn each_output_says_how_many_seeds_were_run_before_the_budget_ended() {
     let printed = run(&["--github"]);
     let result = format!("result no failure in 1 seed of {FILE} stopped {note} ");
     assert!(unwrapped(&printed).starts_with(&result), "{printed}");
-    assert!(printed.ends_with(&format!("::notice title=cartwheel fuzz::{note}\n")), "{printed}");
+    assert!(
+        printed.ends_with(&format!("::notice title=cartwheel fuzz::{note}\n")),
+        "{printed}"
+    );
     let case = test_cases(&directory.path().join("report.xml")).remove(0);
     assert_eq!(case.name.as_str(), "1 of 9223372036854775807 seeds");
     assert_eq!(case.system_out.unwrap().as_str(), note);
     let json: Value = serde_json::from_str(&run(&["--json"])).unwrap();
-    assert_eq!((&json["seeds"], &json["stopped_by"]), (&1.into(), &"budget".into()));
+    assert_eq!(
+        (&json["seeds"], &json["stopped_by"]),
+        (&1.into(), &"budget".into())
+    );
     assert_eq!(json["seeds_planned"], 9_223_372_036_854_775_807_u64);
 }
 
@@ -125,11 +201,16 @@ fn a_campaign_that_checked_nothing_does_not_pass() {
          = { clients = 1, carts = 1, think.fixed.value = '1h' }";
     std::fs::write(dir.join("idle.toml"), idle).unwrap();
     for options in [["--shard", "2/2"], ["--scenario", "idle.toml"]] {
-        let output =
-            cartwheel(dir, &[&["fuzz", "--seeds", "1", "--junit", "report.xml"], &options[..]].concat());
+        let output = cartwheel(
+            dir,
+            &[&["fuzz", "--seeds", "1", "--junit", "report.xml"], &options[..]].concat(),
+        );
         assert_eq!(output.status.code(), Some(1), "{}", text(output.stderr));
         assert!(text(output.stdout).contains("result        nothing was checked: "));
-        assert!(matches!(test_cases(&dir.join("report.xml"))[0].status, TestCaseStatus::NonSuccess { .. }));
+        assert!(matches!(
+            test_cases(&dir.join("report.xml"))[0].status,
+            TestCaseStatus::NonSuccess { .. }
+        ));
     }
 }
 
@@ -139,7 +220,13 @@ fn the_summary_lists_the_build_the_cases_and_the_missed_faults() {
     let scenario = scenario() + "[[fault]]\njoin = { at = '1ms', node = 1 }\n";
     std::fs::write(directory.path().join(FILE), scenario).unwrap();
     let run = |option| {
-        text(cartwheel(directory.path(), &["fuzz", "--scenario", FILE, "--seeds", "2", option]).stdout)
+        text(
+            cartwheel(
+                directory.path(),
+                &["fuzz", "--scenario", FILE, "--seeds", "2", option],
+            )
+            .stdout,
+        )
     };
     let printed = unwrapped(&run("--details"));
     for part in [
@@ -161,11 +248,25 @@ fn scenarios_with_seeds_above_the_integers_of_toml_can_be_used_again() {
     let directory = directory();
     let dir = directory.path();
     let seeds = ["--seeds", "18446744073709551600..18446744073709551602"];
-    let output = cartwheel(dir, &[&RED[..], &seeds, &["--json", "--corpus", "corpus"]].concat());
+    let output = cartwheel(
+        dir,
+        &[&RED[..], &seeds, &["--json", "--corpus", "corpus"]].concat(),
+    );
     let json: Value = serde_json::from_slice(&output.stdout).unwrap();
     let shrunk = &json["failures"][0]["shrunk"];
     assert_eq!(paste(dir, &shrunk["replay"]), Some(1), "{shrunk}");
-    let again = cartwheel(dir, &["fuzz", "--scenario", FILE, "--seeds", "0..1", "--corpus", "corpus"]);
+    let again = cartwheel(
+        dir,
+        &[
+            "fuzz",
+            "--scenario",
+            FILE,
+            "--seeds",
+            "0..1",
+            "--corpus",
+            "corpus",
+        ],
+    );
     assert_eq!(again.status.code(), Some(0), "{}", text(again.stderr));
     let sweep = cartwheel(dir, &["sweep", shrunk["file"].as_str().unwrap(), "--seeds", "1"]);
     assert_eq!(sweep.status.code(), Some(0), "{}", text(sweep.stderr));
@@ -188,10 +289,19 @@ fn an_event_that_did_not_happen_is_given_as_the_cause() {
 #[ignore = "second tier: slow"]
 fn a_seed_of_the_swarm_of_data_types_can_be_shrunk() {
     let directory = directory();
-    let bug = ["--data-types", "--flaw", "retry-new-coordinator", "--budget", "1s"];
+    let bug = [
+        "--data-types",
+        "--flaw",
+        "retry-new-coordinator",
+        "--budget",
+        "1s",
+    ];
     // Which seeds are red changes with the protocol.
     let mut outputs = (0..20).map(|seed| {
-        cartwheel(directory.path(), &[&["shrink", "--seed", &seed.to_string()], &bug[..]].concat())
+        cartwheel(
+            directory.path(),
+            &[&["shrink", "--seed", &seed.to_string()], &bug[..]].concat(),
+        )
     });
     let output = outputs
         .find(|output| !text(output.stdout.clone()).contains("does not fail"))
@@ -207,18 +317,44 @@ fn all_files_of_a_campaign_keep_additional_keys_and_reproduce_their_runs() {
     const KEY: &str = "storage_wait_max = \"123ms\"";
     let directory = directory();
     let dir = directory.path();
-    std::fs::write(dir.join(FILE), scenario().replace("[cluster]", &format!("[cluster]\n{KEY}"))).unwrap();
+    std::fs::write(
+        dir.join(FILE),
+        scenario().replace("[cluster]", &format!("[cluster]\n{KEY}")),
+    )
+    .unwrap();
     // The second campaign mutates the corpus saved by the first.
     for seeds in ["0..1", "1..6"] {
-        let options = ["--seeds", seeds, "--corpus", "corpus", "--shrink", "200ms", "--why-seeds", "0"];
+        let options = [
+            "--seeds",
+            seeds,
+            "--corpus",
+            "corpus",
+            "--shrink",
+            "200ms",
+            "--why-seeds",
+            "0",
+        ];
         let stderr = text(cartwheel(dir, &[&RED[..], &options].concat()).stderr);
         assert!(!stderr.contains("WARNING"), "{stderr}");
     }
     let entries = ["corpus", "fuzz-failures"].map(|name| std::fs::read_dir(dir.join(name)).unwrap());
-    let files: Vec<_> = entries.into_iter().flatten().map(|entry| entry.unwrap().path()).collect();
-    assert!(files.iter().any(|file| file.to_string_lossy().contains("mutant-")), "{files:?}");
+    let files: Vec<_> = entries
+        .into_iter()
+        .flatten()
+        .map(|entry| entry.unwrap().path())
+        .collect();
+    assert!(
+        files
+            .iter()
+            .any(|file| file.to_string_lossy().contains("mutant-")),
+        "{files:?}"
+    );
     for file in files {
-        assert!(std::fs::read_to_string(&file).unwrap().contains(KEY), "{}", file.display());
+        assert!(
+            std::fs::read_to_string(&file).unwrap().contains(KEY),
+            "{}",
+            file.display()
+        );
     }
 }
 
@@ -234,7 +370,18 @@ fn an_additional_key_changes_the_run_in_each_command() {
     let report: Value = serde_json::from_str(&printed(&["sim", "run", FILE, "--json"])).unwrap();
     let digest = report["trace_digest"].as_str().unwrap();
     assert!(printed(&["fuzz", "--scenario", FILE, "--seeds", "1..2", "--digests"]).contains(digest));
-    let rows =
-        printed(&["sweep", FILE, "--seeds", "1..2", "--json", "--vary", "fallbacks_fill_reads=true,false"]);
-    assert_eq!(Vec::from_iter(rows.lines().map(|row| row.contains(digest))), [false, true], "{rows}");
+    let rows = printed(&[
+        "sweep",
+        FILE,
+        "--seeds",
+        "1..2",
+        "--json",
+        "--vary",
+        "fallbacks_fill_reads=true,false",
+    ]);
+    assert_eq!(
+        Vec::from_iter(rows.lines().map(|row| row.contains(digest))),
+        [false, true],
+        "{rows}"
+    );
 }

@@ -18,7 +18,9 @@ fn binary() -> String {
 /// Returns standard error without the unoptimized-build warning.
 fn messages(stderr: &[u8]) -> String {
     let text = String::from_utf8_lossy(stderr);
-    text.split_inclusive('\n').filter(|line| !line.starts_with(unoptimized::WARNING)).collect()
+    text.split_inclusive('\n')
+        .filter(|line| !line.starts_with(unoptimized::WARNING))
+        .collect()
 }
 
 /// Returns `text` on one line, with single spaces, so that a test does not depend on where lines are broken.

@@ -11,7 +11,10 @@ fn printed(scenario: &str, arguments: &str) -> String {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("s.toml"), scenario).unwrap();
     let mut command = Command::new(crate::binary());
-    command.args(arguments.split(' ')).current_dir(&directory).env_remove("GITHUB_ACTIONS");
+    command
+        .args(arguments.split(' '))
+        .current_dir(&directory)
+        .env_remove("GITHUB_ACTIONS");
     let output = command.output().unwrap();
     assert_ne!(output.status.code(), Some(2), "{output:?}");
     String::from_utf8(output.stdout).unwrap()
@@ -19,7 +22,9 @@ fn printed(scenario: &str, arguments: &str) -> String {
 
 fn labels(text: &str) -> Vec<&str> {
     let labels = text.lines().filter(|line| !line.starts_with(' '));
-    labels.map(|line| line.get(..13).unwrap_or(line).trim_end()).collect()
+    labels
+        .map(|line| line.get(..13).unwrap_or(line).trim_end())
+        .collect()
 }
 
 fn assert_fits_80_columns(text: &str) {
@@ -51,9 +56,19 @@ fn a_passing_run_fits_a_small_terminal_however_many_faults_it_has_missed() {
 
 #[test]
 fn a_failing_run_is_explained_once_before_the_command_and_the_counts() {
-    let text = printed(SMALL, "sim run s.toml --seed 0 --flaw actor-from-clock --why-seeds 0");
-    assert_eq!(labels(&text)[..4], ["verdict", "why", "replay", "also broken"], "{text}");
-    assert!(text.contains("  cartwheel sim run s.toml --seed 0 --flaw actor-from-clock\n"), "{text}");
+    let text = printed(
+        SMALL,
+        "sim run s.toml --seed 0 --flaw actor-from-clock --why-seeds 0",
+    );
+    assert_eq!(
+        labels(&text)[..4],
+        ["verdict", "why", "replay", "also broken"],
+        "{text}"
+    );
+    assert!(
+        text.contains("  cartwheel sim run s.toml --seed 0 --flaw actor-from-clock\n"),
+        "{text}"
+    );
     assert_eq!(text.matches("DotUnique").count(), 1, "{text}");
     assert!(!text.contains("FAILS") && !text.contains("held ("), "{text}");
     assert_fits_80_columns(&text);
@@ -63,16 +78,30 @@ fn a_failing_run_is_explained_once_before_the_command_and_the_counts() {
 fn a_missed_expectation_does_not_hide_the_measurements() {
     let scenario = format!("{SMALL}[expect.happened]\ncrashes = 3\n");
     let text = printed(&scenario, "sim run s.toml");
-    assert!(text.starts_with("verdict       green, but NOT as expected: "), "{text}");
-    assert!(text.contains("expectation   FAILS  crashes: 0, at least 3\n"), "{text}");
-    for text in [text, printed(&scenario, "fuzz --scenario s.toml --seeds 1 --triage 0s")] {
+    assert!(
+        text.starts_with("verdict       green, but NOT as expected: "),
+        "{text}"
+    );
+    assert!(
+        text.contains("expectation   FAILS  crashes: 0, at least 3\n"),
+        "{text}"
+    );
+    for text in [
+        text,
+        printed(&scenario, "fuzz --scenario s.toml --seeds 1 --triage 0s"),
+    ] {
         assert!(
-            ["faults", "availability", "latency"].iter().all(|label| labels(&text).contains(label)),
+            ["faults", "availability", "latency"]
+                .iter()
+                .all(|label| labels(&text).contains(label)),
             "{text}"
         );
     }
     let text = printed(&scenario, "shrink --scenario s.toml");
-    assert!(unwrapped(&text).contains("nothing to shrink") && !text.contains("does not fail"), "{text}");
+    assert!(
+        unwrapped(&text).contains("nothing to shrink") && !text.contains("does not fail"),
+        "{text}"
+    );
 }
 
 #[test]
@@ -83,9 +112,15 @@ fn an_injected_kind_of_fault_is_not_reported_as_missed() {
     );
     for command in ["sim run s.toml", "fuzz --scenario s.toml --seeds 1"] {
         let details = unwrapped(&printed(&scenario, &format!("{command} --details")));
-        assert!(details.contains("the nemesis added no `partition` of its own"), "{details}");
+        assert!(
+            details.contains("the nemesis added no `partition` of its own"),
+            "{details}"
+        );
         for text in [unwrapped(&printed(&scenario, command)), details] {
-            assert!(text.contains("faults 1 partition; ") && !text.contains("never struck"), "{text}");
+            assert!(
+                text.contains("faults 1 partition; ") && !text.contains("never struck"),
+                "{text}"
+            );
             assert!(!text.contains(" 1 seeds"), "{text}");
         }
     }
@@ -97,11 +132,17 @@ fn lost_writes_are_not_reported_as_surviving() {
         for options in ["", " --details"] {
             let text = unwrapped(&printed(&with_last_write_wins(), &format!("{command}{options}")));
             if command.starts_with("fuzz") && options.is_empty() {
-                assert!(text.contains("1 seed whose scenario expects a violation"), "{text}");
+                assert!(
+                    text.contains("1 seed whose scenario expects a violation"),
+                    "{text}"
+                );
             } else {
                 assert!(text.contains("red") && text.contains("lost"), "{text}");
             }
-            assert!(!text.contains("survives") && !text.contains("held Kept,"), "{text}");
+            assert!(
+                !text.contains("survives") && !text.contains("held Kept,"),
+                "{text}"
+            );
         }
     }
 }
@@ -109,7 +150,13 @@ fn lost_writes_are_not_reported_as_surviving() {
 #[test]
 fn replicas_are_reported_to_agree_only_if_convergence_was_checked() {
     assert!(printed(SMALL, "sim run s.toml").contains("all replicas agree"));
-    let unchecked = SMALL.replace("[cluster]", "[cluster]\nanti_entropy = false\nread_repair = false");
+    let unchecked = SMALL.replace(
+        "[cluster]",
+        "[cluster]\nanti_entropy = false\nread_repair = false",
+    );
     let text = printed(&unchecked, "sim run s.toml");
-    assert!(text.starts_with("verdict       green: ") && !text.contains("agree"), "{text}");
+    assert!(
+        text.starts_with("verdict       green: ") && !text.contains("agree"),
+        "{text}"
+    );
 }

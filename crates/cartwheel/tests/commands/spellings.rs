@@ -17,8 +17,12 @@ fn run(words: &str, settings: &str, variables: &[(&str, &str)], status: i32) -> 
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("k.toml"), format!("{settings}{NODE}")).unwrap();
     let mut command = Command::new(crate::binary());
-    let output =
-        command.current_dir(&dir).args(words.split(' ')).envs(variables.iter().copied()).output().unwrap();
+    let output = command
+        .current_dir(&dir)
+        .args(words.split(' '))
+        .envs(variables.iter().copied())
+        .output()
+        .unwrap();
     assert_eq!(output.status.code(), Some(status), "{words}: {output:?}");
     String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
 }
@@ -64,11 +68,20 @@ fn settings_take_units_localhost_and_the_home_directory() {
 #[test]
 fn a_wrong_setting_is_refused_with_its_position() {
     for (settings, why) in [
-        ("start_wait_ms = 5\nstart_wait = '5s'", "2: start_wait: start_wait_ms is the same setting"),
+        (
+            "start_wait_ms = 5\nstart_wait = '5s'",
+            "2: start_wait: start_wait_ms is the same setting",
+        ),
         ("start_wait = 5", "1: start_wait: expected a duration with a unit"),
-        ("start_wait_ms = '5s'", "1: start_wait_ms: expected a number of milliseconds"),
+        (
+            "start_wait_ms = '5s'",
+            "1: start_wait_ms: expected a number of milliseconds",
+        ),
         ("reap_after = '5us'", "1: reap_after: must be a whole number"),
-        ("hint_bytes_max = '-1MiB'", "1: hint_bytes_max: \"-1MiB\" is not a size"),
+        (
+            "hint_bytes_max = '-1MiB'",
+            "1: hint_bytes_max: \"-1MiB\" is not a size",
+        ),
         ("\nbody_bytes_max = '5GiB'", "2: body_bytes_max: invalid value"),
     ] {
         let text = run("config check k.toml", settings, &[], 2);

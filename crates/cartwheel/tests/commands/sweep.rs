@@ -20,7 +20,12 @@ fn directory() -> tempfile::TempDir {
 
 fn sweep(directory: &Path, args: &[&str]) -> Output {
     let binary = crate::binary();
-    Command::new(binary).arg("sweep").args(args).current_dir(directory).output().unwrap()
+    Command::new(binary)
+        .arg("sweep")
+        .args(args)
+        .current_dir(directory)
+        .output()
+        .unwrap()
 }
 
 fn run_successfully(directory: &Path, args: &[&str]) -> String {
@@ -50,8 +55,9 @@ fn read_file(directory: &Path, name: &str) -> Vec<u8> {
 /// Lists the directory, omitting the scenario file.
 fn list_files(directory: &Path) -> Vec<String> {
     let entries = std::fs::read_dir(directory).unwrap();
-    let mut names: Vec<String> =
-        entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+    let mut names: Vec<String> = entries
+        .map(|entry| entry.unwrap().file_name().into_string().unwrap())
+        .collect();
     names.retain(|name| name != "small.toml");
     names.sort();
     names

@@ -31,16 +31,28 @@ fn warnings(arguments: &str) -> usize {
     std::fs::write(directory.path().join("calm.toml"), SCENARIO).unwrap();
     std::fs::write(directory.path().join("node.toml"), NODE).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_cartwheel"));
-    let output =
-        command.args(arguments.split(' ')).current_dir(&directory).stdin(Stdio::null()).output().unwrap();
-    assert!(!String::from_utf8_lossy(&output.stdout).contains("not optimized"), "{output:?}");
-    String::from_utf8_lossy(&output.stderr).matches("this build is not optimized").count()
+    let output = command
+        .args(arguments.split(' '))
+        .current_dir(&directory)
+        .stdin(Stdio::null())
+        .output()
+        .unwrap();
+    assert!(
+        !String::from_utf8_lossy(&output.stdout).contains("not optimized"),
+        "{output:?}"
+    );
+    String::from_utf8_lossy(&output.stderr)
+        .matches("this build is not optimized")
+        .count()
 }
 
 #[test]
 fn long_or_measured_work_gets_one_warning() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let bench = format!("bench pb://{} --duration 100ms --timeout 100ms", listener.local_addr().unwrap());
+    let bench = format!(
+        "bench pb://{} --duration 100ms --timeout 100ms",
+        listener.local_addr().unwrap()
+    );
     // The server hangs up immediately, which ends the benchmark.
     std::thread::spawn(move || listener.incoming().for_each(drop));
     for arguments in [
@@ -55,7 +67,11 @@ fn long_or_measured_work_gets_one_warning() {
 
 #[test]
 fn single_runs_and_refusals_get_none() {
-    for arguments in ["sim run calm.toml", "fuzz --scenario missing.toml", "serve --config missing.toml"] {
+    for arguments in [
+        "sim run calm.toml",
+        "fuzz --scenario missing.toml",
+        "serve --config missing.toml",
+    ] {
         assert_eq!(warnings(arguments), 0, "{arguments}");
     }
 }

@@ -94,24 +94,47 @@ fn start() -> (Cluster, Runtime) {
     let cluster = Cluster::of_three();
     for node in &cluster.nodes {
         wait_until("all addresses are known", || {
-            node.get_page::<ClusterReport>("cluster").members.iter().all(|member| member.http.is_some())
+            node.get_page::<ClusterReport>("cluster")
+                .members
+                .iter()
+                .all(|member| member.http.is_some())
         });
     }
     run(&cluster.nodes[0], &["cluster", "transfers", "--watch"], 0);
-    (cluster, Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap())
+    (
+        cluster,
+        Builder::new_multi_thread()
+            .worker_threads(1)
+            .enable_all()
+            .build()
+            .unwrap(),
+    )
 }
 
 /// Makes both kinds of backup, and checks that each member has made its own part.
 fn back_up(cluster: &Cluster, addresses: &str, name: &str) {
     let first = &cluster.nodes[0];
-    run(first, &["backup", "create", &path_in(cluster, name), "--node", addresses], 0);
-    let on_nodes = run_json(first, &["cluster", "backup", name, "--all", "--node", addresses], 0);
+    run(
+        first,
+        &["backup", "create", &path_in(cluster, name), "--node", addresses],
+        0,
+    );
+    let on_nodes = run_json(
+        first,
+        &["cluster", "backup", name, "--all", "--node", addresses],
+        0,
+    );
 
     for (index, node) in cluster.nodes.iter().enumerate() {
-        let owner = Store::owner(&cluster.dir.path().join(name).join(&node.name)).unwrap().unwrap();
+        let owner = Store::owner(&cluster.dir.path().join(name).join(&node.name))
+            .unwrap()
+            .unwrap();
         assert_eq!(owner.node, node.name);
         let path = on_nodes[index]["backup"]["path"].as_str().unwrap();
-        assert!(path.ends_with(&format!("{}/backups/{name}", node.name)), "{on_nodes}");
+        assert!(
+            path.ends_with(&format!("{}/backups/{name}", node.name)),
+            "{on_nodes}"
+        );
     }
 }
 
@@ -124,23 +147,46 @@ fn members_are_reached_through_forwarded_ports() {
     for drops_header in [false, true] {
         let ports = [2, 0, 1].map(|index| {
             let nodes = vec![cluster.http(index)];
-            Proxy { nodes, drops_header, announced: Some(closed), ..Proxy::default() }.start(&runtime)
+            Proxy {
+                nodes,
+                drops_header,
+                announced: Some(closed),
+                ..Proxy::default()
+            }
+            .start(&runtime)
         });
         back_up(&cluster, &ports.join(","), &drops_header.to_string());
-        run(node, &["cluster", "ok-to-stop", "n2", "--wait", "--node", &ports.join(",")], 0);
+        run(
+            node,
+            &[
+                "cluster",
+                "ok-to-stop",
+                "n2",
+                "--wait",
+                "--node",
+                &ports.join(","),
+            ],
+            0,
+        );
 
         let survey = run_json(node, &["cluster", "hints", "--node", &ports[..2].join(",")], 0);
         assert_eq!(survey["nodes"][0]["report"]["node"], "n1");
         assert_eq!(survey["nodes"][0]["http"], closed.to_string());
         let why = survey["nodes"][1]["silent"].as_str().unwrap();
-        assert!(why.ends_with("add its address to --node or CARTWHEEL_NODE"), "{why}");
+        assert!(
+            why.ends_with("add its address to --node or CARTWHEEL_NODE"),
+            "{why}"
+        );
     }
 }
 
 #[test]
 fn a_given_address_comes_before_the_announced_one() {
     let (cluster, runtime) = start();
-    let proxy = Proxy { nodes: vec![cluster.http(1)], ..Proxy::default() };
+    let proxy = Proxy {
+        nodes: vec![cluster.http(1)],
+        ..Proxy::default()
+    };
     let pages = Arc::clone(&proxy.backup_pages);
 
     back_up(&cluster, &proxy.start(&runtime), "monday");
@@ -155,7 +201,13 @@ fn a_load_balancer_never_mixes_up_members() {
     for repeats in [3, 5] {
         for (balances_requests, drops_header) in [(false, false), (true, false), (true, true)] {
             let nodes = cluster.nodes.iter().map(|node| node.http).collect();
-            let proxy = Proxy { nodes, repeats, balances_requests, drops_header, ..Proxy::default() };
+            let proxy = Proxy {
+                nodes,
+                repeats,
+                balances_requests,
+                drops_header,
+                ..Proxy::default()
+            };
             back_up(
                 &cluster,
                 &proxy.start(&runtime),
@@ -169,7 +221,11 @@ fn a_load_balancer_never_mixes_up_members() {
 fn a_scrub_does_not_report_the_result_of_another_node() {
     let (cluster, runtime) = start();
     let nodes = cluster.nodes.iter().map(|node| node.http).collect();
-    let balancer = Proxy { nodes, ..Proxy::default() }.start(&runtime);
+    let balancer = Proxy {
+        nodes,
+        ..Proxy::default()
+    }
+    .start(&runtime);
 
     let (_, error) = run(&cluster.nodes[0], &["cluster", "scrub", "--node", &balancer], 1);
     assert!(error.contains("leads to both n1 and n3"), "{error}");

@@ -23,7 +23,9 @@ fn no_acknowledged_write_is_lost_when_all_nodes_are_killed_under_load() {
                 let workload = &workload;
                 scope.spawn(move || workload.run_client(client));
             }
-            wait_until("enough was written", || workload.acknowledged_count() >= round * ACKED_PER_ROUND);
+            wait_until("enough was written", || {
+                workload.acknowledged_count() >= round * ACKED_PER_ROUND
+            });
             cluster.nodes.iter_mut().for_each(Node::kill);
         });
         cluster.nodes.iter_mut().for_each(Node::spawn);

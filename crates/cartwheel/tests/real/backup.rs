@@ -18,7 +18,9 @@ fn write_all(cluster: &Cluster, value: &str) {
         let http = cluster.http(key % 3);
         let current = get(http, &path(key)).expect("answered");
         assert_eq!(
-            put(http, &format!("{}?w=all", path(key)), current.vclock(), value).expect("answered").status,
+            put(http, &format!("{}?w=all", path(key)), current.vclock(), value)
+                .expect("answered")
+                .status,
             204
         );
     }
@@ -41,7 +43,11 @@ pub fn assert_private(path: &Path) {
 pub fn restore(cluster: &Cluster, node: usize, name: &str) -> std::process::Output {
     let node = &cluster.nodes[node];
     let mut restore = cartwheel();
-    restore.arg("restore").arg(node.backup(name)).arg("--config").arg(node.config());
+    restore
+        .arg("restore")
+        .arg(node.backup(name))
+        .arg("--config")
+        .arg(node.config());
     restore.output().expect("the binary")
 }
 
@@ -51,18 +57,30 @@ fn a_whole_cluster_can_be_restored_from_its_backups() {
     write_all(&cluster, "kept");
     for node in &cluster.nodes {
         let output = node.cluster_command_output(&["backup", "monday"]);
-        assert!(output.contains("keys, ") && output.contains("backups/monday"), "{output}");
+        assert!(
+            output.contains("keys, ") && output.contains("backups/monday"),
+            "{output}"
+        );
         assert_private(&node.backup("monday"));
     }
     let again = cluster.nodes[0].cluster_command(&["backup", "monday"]);
-    assert!(String::from_utf8_lossy(&again.stderr).contains("monday already exists"), "{again:?}");
+    assert!(
+        String::from_utf8_lossy(&again.stderr).contains("monday already exists"),
+        "{again:?}"
+    );
     let odd = cluster.nodes[0].cluster_command(&["backup", "../monday"]);
-    assert!(String::from_utf8_lossy(&odd.stderr).contains("expected 1 to 128"), "{odd:?}");
+    assert!(
+        String::from_utf8_lossy(&odd.stderr).contains("expected 1 to 128"),
+        "{odd:?}"
+    );
     write_all(&cluster, "lost");
 
     let refused = restore(&cluster, 0, "monday");
     assert_eq!(refused.status.code(), Some(2));
-    assert!(String::from_utf8_lossy(&refused.stderr).contains("it already contains data"), "{refused:?}");
+    assert!(
+        String::from_utf8_lossy(&refused.stderr).contains("it already contains data"),
+        "{refused:?}"
+    );
     for node in &mut cluster.nodes {
         node.kill();
         node.lose_disk();
@@ -171,7 +189,11 @@ fn a_backup_can_become_a_new_cluster_that_the_original_rejects() {
         is_one(&original) && is_one(&copies) && original[0] != copies[0]
     });
     assert!(
-        !original.nodes.iter().chain(&copies).any(Node::has_quarantined_data),
+        !original
+            .nodes
+            .iter()
+            .chain(&copies)
+            .any(Node::has_quarantined_data),
         "no node of either cluster has quarantined its data"
     );
 }
@@ -195,19 +217,28 @@ fn a_copy_of_a_running_cluster_does_not_affect_it() {
         let members: Vec<_> = names.into_iter().zip(original.nodes.iter().map(peer)).collect();
         copy.configure("test", &members);
         let mut restore = cartwheel();
-        let restored = restore.arg("restore").arg(node.backup("nightly")).arg("--config").arg(copy.config());
+        let restored = restore
+            .arg("restore")
+            .arg(node.backup("nightly"))
+            .arg("--config")
+            .arg(copy.config());
         assert!(restored.output().expect("the binary").status.success());
     }
     copies.iter_mut().for_each(Node::spawn);
     wait_until("the copies learn that their originals are running", || {
-        copies.iter().all(|copy| copy.log().contains("a copy of its data must not run beside it"))
+        copies
+            .iter()
+            .all(|copy| copy.log().contains("a copy of its data must not run beside it"))
     });
     for key in 0..KEYS {
         let present = get(original.http(key % 3), &format!("{}?r=all", path(key))).expect("answered");
         assert_eq!(present.values(), ["after"], "{}", path(key));
     }
     write_all(&original, "later");
-    assert!(!original.nodes.iter().any(Node::has_quarantined_data), "production keeps its data");
+    assert!(
+        !original.nodes.iter().any(Node::has_quarantined_data),
+        "production keeps its data"
+    );
 }
 
 #[test]
@@ -232,9 +263,15 @@ fn a_corrupted_backup_is_rejected_with_the_damaged_path() {
     let mut cluster = Cluster::of_three();
     write_all(&cluster, "kept");
     let damages: [(&str, Damage); 7] = [
-        ("engine/records/tables/0", |file| change(file, |bytes| bytes[100] ^= 1)),
-        ("engine/records/tables/0", |file| change(file, |bytes| bytes.truncate(100))),
-        ("engine/index/tables/0", |file| fs::remove_file(file).expect("removed")),
+        ("engine/records/tables/0", |file| {
+            change(file, |bytes| bytes[100] ^= 1)
+        }),
+        ("engine/records/tables/0", |file| {
+            change(file, |bytes| bytes.truncate(100))
+        }),
+        ("engine/index/tables/0", |file| {
+            fs::remove_file(file).expect("removed")
+        }),
         ("engine/hints", |dir| fs::remove_dir_all(dir).expect("removed")),
         ("engine", |dir| fs::remove_dir_all(dir).expect("removed")),
         ("boot", |file| fs::remove_file(file).expect("removed")),
@@ -245,19 +282,39 @@ fn a_corrupted_backup_is_rejected_with_the_damaged_path() {
     }
     cluster.nodes[0].kill();
     cluster.nodes[0].lose_disk();
-    let verify =
-        |backup: &Path| cartwheel().args(["backup", "verify"]).arg(backup).output().expect("the binary");
+    let verify = |backup: &Path| {
+        cartwheel()
+            .args(["backup", "verify"])
+            .arg(backup)
+            .output()
+            .expect("the binary")
+    };
     for (name, (part, damage)) in damages.into_iter().enumerate() {
         let backup = cluster.nodes[0].backup(&name.to_string());
         let intact = verify(&backup);
-        assert!(String::from_utf8_lossy(&intact.stdout).contains("contain 60 records"), "{intact:?}");
+        assert!(
+            String::from_utf8_lossy(&intact.stdout).contains("contain 60 records"),
+            "{intact:?}"
+        );
         damage(&backup.join(part));
-        let named = backup.join(part.trim_end_matches("/tables/0")).display().to_string();
+        let named = backup
+            .join(part.trim_end_matches("/tables/0"))
+            .display()
+            .to_string();
         for (refused, status) in [(verify(&backup), 1), (restore(&cluster, 0, &name.to_string()), 2)] {
             assert_eq!(refused.status.code(), Some(status), "{part}: {refused:?}");
-            assert!(String::from_utf8_lossy(&refused.stderr).contains(&named), "{part}: {refused:?}");
+            assert!(
+                String::from_utf8_lossy(&refused.stderr).contains(&named),
+                "{part}: {refused:?}"
+            );
         }
-        assert!(fs::read_dir(cluster.nodes[0].data()).into_iter().flatten().next().is_none());
+        assert!(
+            fs::read_dir(cluster.nodes[0].data())
+                .into_iter()
+                .flatten()
+                .next()
+                .is_none()
+        );
     }
 }
 

@@ -24,10 +24,19 @@ fn filled(size: usize) -> Cluster {
 
 /// Returns once the backup has copied some records, but not all.
 fn start_slow_backup(cluster: &Cluster, dir: &str) -> Child {
-    let mut command = command_at(&cluster.nodes[0], &["backup", "create", dir, "--rate-limit", "30kB"]);
-    let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut command = command_at(
+        &cluster.nodes[0],
+        &["backup", "create", dir, "--rate-limit", "30kB"],
+    );
+    let child = command
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
     let tables = Path::new(dir).join("n2.partial/engine/records/tables");
-    wait_until("the backup is under way", || fs::read_dir(&tables).is_ok_and(|tables| tables.count() > 1));
+    wait_until("the backup is under way", || {
+        fs::read_dir(&tables).is_ok_and(|tables| tables.count() > 1)
+    });
     child
 }
 
@@ -46,19 +55,36 @@ fn edit_manifest(dir: &str, edit: impl FnOnce(&mut Value)) {
 
 fn assert_has(cluster: &Cluster, dir: &str, expected: &[String]) {
     run(&cluster.nodes[0], &["backup", "verify", dir], 0);
-    let (lines, _) = run(&cluster.nodes[0], &["export", "-", "--format", "jsonl", "--from-backup", dir], 0);
+    let (lines, _) = run(
+        &cluster.nodes[0],
+        &["export", "-", "--format", "jsonl", "--from-backup", dir],
+        0,
+    );
     assert_eq!(sorted_lines(&lines), expected);
 }
 
 fn assert_is_incomplete(node: &Node, dir: &str) {
-    assert!(run(node, &["backup", "verify", dir], 1).1.contains("is incomplete"));
-    assert!(run(node, &["export", "-", "--from-backup", dir], 1).1.contains("is incomplete"));
+    assert!(
+        run(node, &["backup", "verify", dir], 1)
+            .1
+            .contains("is incomplete")
+    );
+    assert!(
+        run(node, &["export", "-", "--from-backup", dir], 1)
+            .1
+            .contains("is incomplete")
+    );
     let config = node.config();
     assert!(
-        run(node, &["restore", dir, "--config", config.to_str().unwrap()], 2).1.contains("is incomplete")
+        run(node, &["restore", dir, "--config", config.to_str().unwrap()], 2)
+            .1
+            .contains("is incomplete")
     );
     assert_eq!(run_json(node, &["backup", "list", dir], 0)[0]["complete"], false);
-    assert!(node.cluster_command_output(&["status"]).contains("last backup: none"));
+    assert!(
+        node.cluster_command_output(&["status"])
+            .contains("last backup: none")
+    );
 }
 
 fn restart(cluster: &mut Cluster, nodes: &[usize]) {
@@ -74,26 +100,56 @@ fn a_cluster_is_restored_from_a_backup_that_was_interrupted() {
     let before = contents(&cluster.nodes[0]);
     let dir = path_in(&cluster, "away/monday");
     let mut command = start_slow_backup(&cluster, &dir);
-    assert!(run(&cluster.nodes[0], &["backup", "create", &dir], 1).1.contains("in use"));
+    assert!(
+        run(&cluster.nodes[0], &["backup", "create", &dir], 1)
+            .1
+            .contains("in use")
+    );
     command.kill().unwrap();
     command.wait().unwrap();
     assert_is_incomplete(&cluster.nodes[0], &dir);
 
-    assert!(run(&cluster.nodes[0], &["backup", "create", &dir], 0).1.contains("continuing the backup"));
-    assert!(run(&cluster.nodes[0], &["backup", "create", &dir], 1).1.contains("already a complete backup"));
+    assert!(
+        run(&cluster.nodes[0], &["backup", "create", &dir], 0)
+            .1
+            .contains("continuing the backup")
+    );
+    assert!(
+        run(&cluster.nodes[0], &["backup", "create", &dir], 1)
+            .1
+            .contains("already a complete backup")
+    );
     crate::backup::assert_private(dir.as_ref());
     assert_has(&cluster, &dir, &before);
-    assert!(cluster.nodes[3].cluster_command_output(&["status"]).contains(" ago\n"));
-    assert!(get(cluster.http(2), "/metrics").unwrap().body.contains("cartwheel_backup_timestamp_seconds 1"));
+    assert!(
+        cluster.nodes[3]
+            .cluster_command_output(&["status"])
+            .contains(" ago\n")
+    );
+    assert!(
+        get(cluster.http(2), "/metrics")
+            .unwrap()
+            .body
+            .contains("cartwheel_backup_timestamp_seconds 1")
+    );
 
     cluster.nodes.iter_mut().for_each(Node::kill);
     for node in &cluster.nodes {
         node.lose_disk();
-        run(node, &["restore", &dir, "--config", node.config().to_str().unwrap()], 0);
+        run(
+            node,
+            &["restore", &dir, "--config", node.config().to_str().unwrap()],
+            0,
+        );
     }
     restart(&mut cluster, &[0, 1, 2, 3, 4]);
     assert_eq!(contents(&cluster.nodes[1]), before);
-    assert_eq!(get(cluster.http(0), "/buckets/plain1/index/group_int/7").unwrap().body, r#"{"keys":["k7"]}"#);
+    assert_eq!(
+        get(cluster.http(0), "/buckets/plain1/index/group_int/7")
+            .unwrap()
+            .body,
+        r#"{"keys":["k7"]}"#
+    );
     assert!(!cluster.nodes.iter().any(Node::has_quarantined_data));
 }
 
@@ -117,9 +173,17 @@ fn a_backup_that_lacks_a_member_is_usable_and_never_changes() {
     }
 
     restart(&mut cluster, &[0]);
-    assert!(!cluster.nodes[0].cluster_command_output(&["status"]).contains("none of n1"));
+    assert!(
+        !cluster.nodes[0]
+            .cluster_command_output(&["status"])
+            .contains("none of n1")
+    );
     run(&cluster.nodes[0], &["put", "carts", "bad", "deploy"], 0);
-    assert!(run(&cluster.nodes[0], &["backup", "create", &dir], 1).1.contains("already a usable backup"));
+    assert!(
+        run(&cluster.nodes[0], &["backup", "create", &dir], 1)
+            .1
+            .contains("already a usable backup")
+    );
     assert_has(&cluster, &dir, &before);
 
     cluster.nodes.iter_mut().for_each(Node::kill);
@@ -139,9 +203,10 @@ fn a_backup_that_lacks_a_member_is_usable_and_never_changes() {
 fn a_member_that_restarts_is_copied_late_and_two_restart_the_backup() {
     let mut cluster = filled(3);
     let before = contents(&cluster.nodes[0]);
-    for (restarted, expected) in
-        [(&[1][..], "got n2 only after an outage"), (&[1, 2], "it has missed n2, n3")]
-    {
+    for (restarted, expected) in [
+        (&[1][..], "got n2 only after an outage"),
+        (&[1, 2], "it has missed n2, n3"),
+    ] {
         let dir = path_in(&cluster, &restarted.len().to_string());
         interrupt_backup(&cluster, &dir);
         for index in restarted {
@@ -171,7 +236,10 @@ fn a_ring_change_that_begins_during_a_backup_restarts_it() {
 
     let output = command.wait_with_output().unwrap();
     assert!(output.status.success(), "{output:?}");
-    assert!(String::from_utf8_lossy(&output.stderr).contains("the ring has changed"), "{output:?}");
+    assert!(
+        String::from_utf8_lossy(&output.stderr).contains("the ring has changed"),
+        "{output:?}"
+    );
     assert_has(&cluster, &dir, &before);
 }
 
@@ -182,7 +250,11 @@ fn an_attempt_is_not_resumed_across_a_restore() {
     let [monday, tuesday] = ["monday", "tuesday"].map(|name| path_in(&cluster, name));
     run(&cluster.nodes[0], &["backup", "create", &monday], 0);
     let nested = format!("{monday}/n1/inner");
-    assert!(run(&cluster.nodes[0], &["backup", "create", &nested], 2).1.contains("is inside the backup"));
+    assert!(
+        run(&cluster.nodes[0], &["backup", "create", &nested], 2)
+            .1
+            .contains("is inside the backup")
+    );
 
     cluster.nodes.iter_mut().for_each(Node::kill);
     restart(&mut cluster, &[0, 1, 2]);
@@ -191,7 +263,11 @@ fn an_attempt_is_not_resumed_across_a_restore() {
     for node in &mut cluster.nodes {
         node.kill();
         node.lose_disk();
-        run(node, &["restore", &monday, "--config", node.config().to_str().unwrap()], 0);
+        run(
+            node,
+            &["restore", &monday, "--config", node.config().to_str().unwrap()],
+            0,
+        );
     }
     restart(&mut cluster, &[0, 1, 2]);
     let (_, log) = run(&cluster.nodes[0], &["backup", "create", &tuesday], 0);
@@ -210,20 +286,40 @@ fn a_second_run_destroys_no_value_that_can_be_read() {
     run(node, &["put", "carts", "alice", "BAD", "-w", "all"], 0);
 
     fs::remove_dir_all(format!("{damaged}/n3/engine")).unwrap();
-    assert!(run(node, &["backup", "verify", &damaged], 1).1.contains("files of n3 have been lost"));
-    assert!(run(node, &["backup", "create", &damaged], 1).1.contains("name a new folder"));
+    assert!(
+        run(node, &["backup", "verify", &damaged], 1)
+            .1
+            .contains("files of n3 have been lost")
+    );
+    assert!(
+        run(node, &["backup", "create", &damaged], 1)
+            .1
+            .contains("name a new folder")
+    );
 
     edit_manifest(&insufficient, |manifest| {
         manifest["members"]["n2"]["copied"].take();
         manifest["members"]["n3"]["copied"].take();
     });
-    assert!(!run(node, &["backup", "verify", &insufficient], 1).1.contains("backup create"));
+    assert!(
+        !run(node, &["backup", "verify", &insufficient], 1)
+            .1
+            .contains("backup create")
+    );
     run(node, &["backup", "create", &insufficient], 0);
 
     let listed = run_json(node, &["backup", "list", &parent], 0);
     for (index, value) in ["BAD", "GOOD", "GOOD"].into_iter().enumerate() {
         let n1 = format!("{}/n1", listed[index]["name"].as_str().unwrap());
-        assert!(run(node, &["export", "-", "--format", "jsonl", "--from-backup", &n1], 0).0.contains(value));
+        assert!(
+            run(
+                node,
+                &["export", "-", "--format", "jsonl", "--from-backup", &n1],
+                0
+            )
+            .0
+            .contains(value)
+        );
     }
 }
 
@@ -249,8 +345,16 @@ fn the_nightly_job_resumes_tonights_attempt_and_clears_earlier_ones() {
     assert_eq!(run_json(node, &job, 0)["path"], tonight);
 
     assert_eq!(run_json(node, &job, 0)["deleted"], json!([first["path"]]));
-    assert_eq!(fs::read_dir(&parent).unwrap().count(), 3, "two backups, and the photos");
-    assert!(run(node, &["backup", "create", &tonight, "--keep", "2"], 2).1.contains("is a backup"));
+    assert_eq!(
+        fs::read_dir(&parent).unwrap().count(),
+        3,
+        "two backups, and the photos"
+    );
+    assert!(
+        run(node, &["backup", "create", &tonight, "--keep", "2"], 2)
+            .1
+            .contains("is a backup")
+    );
 }
 
 #[test]
@@ -259,10 +363,16 @@ fn a_backup_of_a_cluster_that_had_no_identity_yet_can_be_completed() {
     let dir = path_in(&cluster, "monday");
     let mut manifest = run_json(&cluster.nodes[0], &["backup", "create", &dir], 0)["backup"].take();
     let identity = manifest["identity"].take();
-    assert!(identity.is_string(), "the command waits for a cluster that has just started");
+    assert!(
+        identity.is_string(),
+        "the command waits for a cluster that has just started"
+    );
     manifest["members"]["n1"]["copied"].take();
     fs::write(format!("{dir}/backup.json"), manifest.to_string()).unwrap();
-    assert_eq!(run_json(&cluster.nodes[0], &["backup", "create", &dir], 0)["backup"]["identity"], identity);
+    assert_eq!(
+        run_json(&cluster.nodes[0], &["backup", "create", &dir], 0)["backup"]["identity"],
+        identity
+    );
 }
 
 /// Two members have the only copies of some writes, miss the first run, and hand them off before the second.
@@ -270,26 +380,47 @@ fn a_backup_of_a_cluster_that_had_no_identity_yet_can_be_completed() {
 #[ignore = "second tier: slow"]
 fn hints_do_not_slip_between_two_runs() {
     let mut cluster = Cluster::of_size(5, |_| String::new());
-    cluster.nodes[..3].iter_mut().for_each(|node| assert!(node.terminate().success()));
+    cluster.nodes[..3]
+        .iter_mut()
+        .for_each(|node| assert!(node.terminate().success()));
     for key in 0..40 {
-        run(&cluster.nodes[3], &["put", "carts", &key.to_string(), "milk", "--blind"], 0);
+        run(
+            &cluster.nodes[3],
+            &["put", "carts", &key.to_string(), "milk", "--blind"],
+            0,
+        );
     }
     cluster.nodes[3..].iter_mut().for_each(Node::kill);
     cluster.nodes[..3].iter_mut().for_each(Node::spawn);
     for node in &cluster.nodes[..3] {
-        wait_until("it serves", || get(node.http, "/ready").is_ok_and(|ready| ready.status == 200));
+        wait_until("it serves", || {
+            get(node.http, "/ready").is_ok_and(|ready| ready.status == 200)
+        });
     }
     let dir = path_in(&cluster, "monday");
-    assert!(run(&cluster.nodes[0], &["backup", "create", &dir], 1).1.contains("missing n4, n5"));
+    assert!(
+        run(&cluster.nodes[0], &["backup", "create", &dir], 1)
+            .1
+            .contains("missing n4, n5")
+    );
     restart(&mut cluster, &[3, 4]);
-    assert!(run(&cluster.nodes[0], &["backup", "create", &dir], 0).1.contains("copying all members again"));
+    assert!(
+        run(&cluster.nodes[0], &["backup", "create", &dir], 0)
+            .1
+            .contains("copying all members again")
+    );
     let file = path_in(&cluster, "all.jsonl");
-    assert_eq!(run_json(&cluster.nodes[0], &["export", &file, "--from-backup", &dir], 0)["keys"], 40);
+    assert_eq!(
+        run_json(&cluster.nodes[0], &["export", &file, "--from-backup", &dir], 0)["keys"],
+        40
+    );
 }
 
 fn names(backups: &Value) -> Vec<&str> {
     let backups = backups.as_array().unwrap().iter();
-    backups.map(|backup| backup["name"].as_str().unwrap().rsplit('/').next().unwrap()).collect()
+    backups
+        .map(|backup| backup["name"].as_str().unwrap().rsplit('/').next().unwrap())
+        .collect()
 }
 
 /// Damages a backup, or undoes that.
@@ -308,7 +439,11 @@ fn pruning_a_folder_keeps_other_files_and_the_last_good_backup() {
     for name in ["d", "c", "b", "a"] {
         run(node, &["backup", "create", &format!("{dir}/{name}")], 0);
     }
-    assert!(run(node, &["backup", "create", dir], 2).1.contains("is not empty"));
+    assert!(
+        run(node, &["backup", "create", dir], 2)
+            .1
+            .contains("is not empty")
+    );
     fs::remove_dir_all(root.join("a/n1/engine")).unwrap();
     fs::create_dir(root.join("photos")).unwrap();
     fs::write(root.join("d/notes"), "mine").unwrap();
@@ -344,5 +479,9 @@ fn pruning_on_the_nodes_keeps_the_last_backup_of_all_members() {
     assert_eq!(left[0]["missing"], json!(["n2", "n3"]));
 
     cluster.nodes[1].kill();
-    assert!(run(&cluster.nodes[0], &prune, 1).1.contains("the backups of n2 are unknown"));
+    assert!(
+        run(&cluster.nodes[0], &prune, 1)
+            .1
+            .contains("the backups of n2 are unknown")
+    );
 }

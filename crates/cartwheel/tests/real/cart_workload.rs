@@ -41,7 +41,10 @@ fn path(cart: u64) -> String {
 
 /// Parses a cart's value: the IDs of the writes that added its items, ending with the ID of the write itself.
 fn items(value: &str) -> Vec<u64> {
-    value.split(',').map(|item| item.parse().expect("an id")).collect()
+    value
+        .split(',')
+        .map(|item| item.parse().expect("an id"))
+        .collect()
 }
 
 impl CartWorkload {
@@ -59,11 +62,18 @@ impl CartWorkload {
     }
 
     pub fn acknowledged_count(&self) -> usize {
-        self.history.lock().expect("the lock is not poisoned").acked().count()
+        self.history
+            .lock()
+            .expect("the lock is not poisoned")
+            .acked()
+            .count()
     }
 
     pub fn failed_requests(&self) -> Vec<Vec<String>> {
-        self.failed_requests.lock().expect("the lock is not poisoned").clone()
+        self.failed_requests
+            .lock()
+            .expect("the lock is not poisoned")
+            .clone()
     }
 
     pub fn start(&self) -> StopGuard<'_> {
@@ -101,7 +111,10 @@ impl CartWorkload {
             let ended = self.began.elapsed();
             results.push(format!("node {node}, from {started:?} to {ended:?}: {result}"));
         }
-        self.failed_requests.lock().expect("the lock is not poisoned").push(results);
+        self.failed_requests
+            .lock()
+            .expect("the lock is not poisoned")
+            .push(results);
         None
     }
 
@@ -115,20 +128,29 @@ impl CartWorkload {
         let body: Vec<String> = union.iter().chain([&id]).map(ToString::to_string).collect();
         let request = format!("{id:032x}");
         let body = body.join(",");
-        let written = self
-            .try_nodes(turn / 2, &[204], |node| put_as(node, &path(cart), &request, current.vclock(), &body));
-        let own = |version: &Vec<u64>| WriteId(*version.last().expect("an id"));
-        self.history.lock().expect("the lock is not poisoned").record(Operation {
-            id: WriteId(id),
-            client,
-            key: path(cart),
-            deletes: false,
-            seen: versions.iter().map(own).collect(),
-            what: format!("adds item {id}"),
-            outcome: if written.is_some() { Outcome::Acked } else { Outcome::Unknown },
-            ended_ns: u64::try_from(self.began.elapsed().as_nanos()).expect("the duration fits into 64 bits"),
-            acked_by: Vec::new(),
+        let written = self.try_nodes(turn / 2, &[204], |node| {
+            put_as(node, &path(cart), &request, current.vclock(), &body)
         });
+        let own = |version: &Vec<u64>| WriteId(*version.last().expect("an id"));
+        self.history
+            .lock()
+            .expect("the lock is not poisoned")
+            .record(Operation {
+                id: WriteId(id),
+                client,
+                key: path(cart),
+                deletes: false,
+                seen: versions.iter().map(own).collect(),
+                what: format!("adds item {id}"),
+                outcome: if written.is_some() {
+                    Outcome::Acked
+                } else {
+                    Outcome::Unknown
+                },
+                ended_ns: u64::try_from(self.began.elapsed().as_nanos())
+                    .expect("the duration fits into 64 bits"),
+                acked_by: Vec::new(),
+            });
     }
 
     /// Asserts that each node has every acknowledged write, or a later write that descends from it. Returns
@@ -138,19 +160,27 @@ impl CartWorkload {
         let verdict = check_history(&history, &copies(nodes), &Explanations::NONE);
         // Old versions that reappear are not checked. They are allowed if a request was executed twice, which
         // a client cannot detect.
-        assert!(verdict.lost.is_empty() && verdict.diverged.is_empty(), "{verdict:#?}");
+        assert!(
+            verdict.lost.is_empty() && verdict.diverged.is_empty(),
+            "{verdict:#?}"
+        );
         assert_items_present(&history, nodes[0]);
         verdict.acked_writes
     }
 }
 
 fn copies(nodes: &[&Node]) -> Copies {
-    (0..CARTS).map(|cart| (path(cart), nodes.iter().map(|node| copy(node, cart)).collect())).collect()
+    (0..CARTS)
+        .map(|cart| (path(cart), nodes.iter().map(|node| copy(node, cart)).collect()))
+        .collect()
 }
 
 fn copy(node: &Node, cart: u64) -> Copy {
     let last = |value: &String| WriteId(*items(value).last().expect("an id"));
-    Copy { node: node.name.clone(), versions: read_versions(node, cart).iter().map(last).collect() }
+    Copy {
+        node: node.name.clone(),
+        versions: read_versions(node, cart).iter().map(last).collect(),
+    }
 }
 
 fn read_versions(node: &Node, cart: u64) -> Vec<String> {
@@ -162,9 +192,14 @@ fn read_versions(node: &Node, cart: u64) -> Vec<String> {
 /// Checks directly that no acknowledged item is missing, without the checker.
 fn assert_items_present(history: &History, node: &Node) {
     for cart in 0..CARTS {
-        let kept: BTreeSet<u64> = read_versions(node, cart).iter().flat_map(|value| items(value)).collect();
-        let missing: Vec<&Operation> =
-            history.acked().filter(|write| write.key == path(cart) && !kept.contains(&write.id.0)).collect();
+        let kept: BTreeSet<u64> = read_versions(node, cart)
+            .iter()
+            .flat_map(|value| items(value))
+            .collect();
+        let missing: Vec<&Operation> = history
+            .acked()
+            .filter(|write| write.key == path(cart) && !kept.contains(&write.id.0))
+            .collect();
         assert!(missing.is_empty(), "{missing:#?}");
     }
 }

@@ -88,7 +88,13 @@ impl Node {
     pub fn new(dir: &TempDir, name: &str) -> Self {
         let dir = dir.path().join(name);
         fs::create_dir_all(&dir).expect("a directory");
-        Self { name: name.to_owned(), http: free_address(), peer: free_address(), dir, child: None }
+        Self {
+            name: name.to_owned(),
+            http: free_address(),
+            peer: free_address(),
+            dir,
+            child: None,
+        }
     }
 
     pub fn config(&self) -> PathBuf {
@@ -140,16 +146,30 @@ impl Node {
     pub fn memory(&self) -> u64 {
         let id = self.child.as_ref().expect("the node is running").id();
         let status = fs::read_to_string(format!("/proc/{id}/status")).expect("Linux");
-        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("a size");
-        line.trim().trim_end_matches(" kB").parse::<u64>().expect("a number") * 1024
+        let line = status
+            .lines()
+            .find_map(|line| line.strip_prefix("VmRSS:"))
+            .expect("a size");
+        line.trim()
+            .trim_end_matches(" kB")
+            .parse::<u64>()
+            .expect("a number")
+            * 1024
     }
 
     /// Returns the resident memory of the process in bytes.
     #[cfg(not(target_os = "linux"))]
     pub fn memory(&self) -> u64 {
         let id = self.pid().as_raw_nonzero().to_string();
-        let output = command("ps").args(["-o", "rss=", "-p", &id]).output().expect("ps");
-        String::from_utf8_lossy(&output.stdout).trim().parse::<u64>().expect("a number") * 1024
+        let output = command("ps")
+            .args(["-o", "rss=", "-p", &id])
+            .output()
+            .expect("ps");
+        String::from_utf8_lossy(&output.stdout)
+            .trim()
+            .parse::<u64>()
+            .expect("a number")
+            * 1024
     }
 
     pub fn data(&self) -> PathBuf {
@@ -172,7 +192,11 @@ impl Node {
     }
 
     pub fn spawn_with(&mut self, mut program: Command) {
-        let log = File::options().append(true).create(true).open(self.dir.join("log")).expect("a log");
+        let log = File::options()
+            .append(true)
+            .create(true)
+            .open(self.dir.join("log"))
+            .expect("a log");
         let child = program
             .args(["serve".as_ref(), "--config".as_ref(), self.config().as_os_str()])
             .stdin(Stdio::null())
@@ -186,7 +210,10 @@ impl Node {
     pub fn limit_files(&self, bytes: Option<u64>) {
         use rustix::process::{Resource, Rlimit, prlimit};
 
-        let limit = Rlimit { current: bytes, maximum: None };
+        let limit = Rlimit {
+            current: bytes,
+            maximum: None,
+        };
         prlimit(Some(self.pid()), Resource::Fsize, limit).expect("a limit");
     }
 
@@ -201,7 +228,12 @@ impl Node {
             let child = self.child.as_mut().expect("started");
             let ended = child.try_wait().expect("a child");
             assert!(ended.is_none(), "{} exited: {ended:?}\n{}", self.name, self.log());
-            assert!(Instant::now() < end, "{} is not responding\n{}", self.name, self.log());
+            assert!(
+                Instant::now() < end,
+                "{} is not responding\n{}",
+                self.name,
+                self.log()
+            );
             std::thread::sleep(Duration::from_millis(20));
         }
     }
@@ -216,7 +248,9 @@ impl Node {
         let status = self.status();
         let peers = status["peers"].as_array().expect("a list");
         status["serves"] == true
-            && peers.iter().all(|peer| peer["connects"].as_u64().is_some_and(|times| times > 0))
+            && peers
+                .iter()
+                .all(|peer| peer["connects"].as_u64().is_some_and(|times| times > 0))
     }
 
     pub fn kill(&mut self) {
@@ -230,7 +264,10 @@ impl Node {
     pub fn hint_count(&self) -> u64 {
         let status = self.status();
         let hints = status["hints"].as_array().expect("a list");
-        hints.iter().map(|hint| hint["keys"].as_u64().expect("a number")).sum()
+        hints
+            .iter()
+            .map(|hint| hint["keys"].as_u64().expect("a number"))
+            .sum()
     }
 
     pub fn backup(&self, name: &str) -> PathBuf {
@@ -287,19 +324,30 @@ impl Node {
 
     pub fn cluster_command(&self, words: &[&str]) -> Output {
         let url = format!("http://{}", self.http);
-        cartwheel().arg("cluster").args(words).args(["--node", &url]).output().expect("the binary")
+        cartwheel()
+            .arg("cluster")
+            .args(words)
+            .args(["--node", &url])
+            .output()
+            .expect("the binary")
     }
 
     /// Panics if the command fails.
     pub fn cluster_command_output(&self, words: &[&str]) -> String {
-        let Output { status, stdout, stderr } = self.cluster_command(words);
+        let Output {
+            status,
+            stdout,
+            stderr,
+        } = self.cluster_command(words);
         let error = String::from_utf8_lossy(&stderr).into_owned();
         assert!(status.success(), "{words:?}: {error}");
         String::from_utf8(stdout).expect("text")
     }
 
     pub fn count(&self, counter: &str) -> u64 {
-        self.status()["counters"][counter].as_u64().unwrap_or_else(|| panic!("no counter {counter}"))
+        self.status()["counters"][counter]
+            .as_u64()
+            .unwrap_or_else(|| panic!("no counter {counter}"))
     }
 }
 
@@ -309,7 +357,11 @@ fn copy(from: &Path, to: &Path) {
         let entry = entry.expect("an entry");
         let from = entry.path();
         let to = to.join(entry.file_name());
-        if from.is_dir() { copy(&from, &to) } else { fs::copy(&from, &to).map(drop).expect("copied") }
+        if from.is_dir() {
+            copy(&from, &to)
+        } else {
+            fs::copy(&from, &to).map(drop).expect("copied")
+        }
     }
 }
 
@@ -352,13 +404,20 @@ impl Cluster {
 
     pub fn of_size(count: usize, lines: impl Fn(usize) -> String) -> Self {
         let dir = tempfile::tempdir().expect("a directory");
-        let mut nodes: Vec<Node> = (1..=count).map(|number| Node::new(&dir, &format!("n{number}"))).collect();
+        let mut nodes: Vec<Node> = (1..=count)
+            .map(|number| Node::new(&dir, &format!("n{number}")))
+            .collect();
         let members: Vec<(String, SocketAddr)> =
             nodes.iter().map(|node| (node.name.clone(), node.peer)).collect();
-        let members: Vec<(&str, SocketAddr)> =
-            members.iter().map(|(name, peer)| (name.as_str(), *peer)).collect();
+        let members: Vec<(&str, SocketAddr)> = members
+            .iter()
+            .map(|(name, peer)| (name.as_str(), *peer))
+            .collect();
         nodes.iter().for_each(|node| node.configure("test", &members));
-        nodes.iter().enumerate().for_each(|(index, node)| node.configure_also(&lines(index), ""));
+        nodes
+            .iter()
+            .enumerate()
+            .for_each(|(index, node)| node.configure_also(&lines(index), ""));
         nodes.iter_mut().for_each(Node::spawn);
         nodes.iter_mut().for_each(Node::wait_until_ready);
         wait_until_all_are_connected(&nodes);

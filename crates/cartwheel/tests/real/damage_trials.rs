@@ -33,14 +33,21 @@ fn path(key: usize) -> String {
 /// Returns an incompressible value, so that it can be found in the files.
 fn value(key: usize) -> String {
     let mut random = ChaCha8Rng::seed_from_u64(key as u64);
-    (0..2_000).map(|_| char::from(b'!' + (random.next_u32() % 90) as u8)).collect()
+    (0..2_000)
+        .map(|_| char::from(b'!' + (random.next_u32() % 90) as u8))
+        .collect()
 }
 
 fn files(dir: &Path) -> Vec<PathBuf> {
-    let mut entries: Vec<PathBuf> =
-        fs::read_dir(dir).expect("listed").map(|entry| entry.expect("listed").path()).collect();
+    let mut entries: Vec<PathBuf> = fs::read_dir(dir)
+        .expect("listed")
+        .map(|entry| entry.expect("listed").path())
+        .collect();
     entries.sort();
-    entries.into_iter().flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
+    entries
+        .into_iter()
+        .flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] })
+        .collect()
 }
 
 fn is_journal(file: &Path) -> bool {
@@ -64,8 +71,12 @@ impl Trial {
 
     fn write(&mut self, keys: Range<usize>, nodes: usize) {
         for key in keys {
-            let response =
-                put(self.cluster.http(key % nodes), &format!("{}?w={nodes}", path(key)), None, &value(key));
+            let response = put(
+                self.cluster.http(key % nodes),
+                &format!("{}?w={nodes}", path(key)),
+                None,
+                &value(key),
+            );
             assert_eq!(response.expect("answered").status, 204);
             self.add(key..key + 1, nodes);
         }
@@ -75,7 +86,13 @@ impl Trial {
     fn add(&self, numbers: Range<usize>, nodes: usize) {
         let node = numbers.start % nodes;
         let body = serde_json::json!({ "add_all": Vec::from_iter(numbers.map(|number| number.to_string())) });
-        let response = update(&self.cluster, node, &format!("{SET}?w={nodes}"), None, &body.to_string());
+        let response = update(
+            &self.cluster,
+            node,
+            &format!("{SET}?w={nodes}"),
+            None,
+            &body.to_string(),
+        );
         assert_eq!(response.expect("answered").status, 204);
     }
 
@@ -103,12 +120,19 @@ impl Trial {
                 0 => ("removed", fs::remove_file(&file).map(|()| 0..usize::MAX)),
                 1 => ("cut", fs::write(&file, &bytes[..at]).map(|()| at..usize::MAX)),
                 _ => {
-                    bytes.iter_mut().skip(at).take(1).for_each(|byte| *byte ^= 1 << (at % 8));
+                    bytes
+                        .iter_mut()
+                        .skip(at)
+                        .take(1)
+                        .for_each(|byte| *byte ^= 1 << (at % 8));
                     ("flipped", fs::write(&file, bytes).map(|()| at..at + 1))
                 }
             };
             self.story.push(format!("{what} at {at}: {}", file.display()));
-            damaged.entry(file).and_modify(|both| *both = 0..usize::MAX).or_insert(lost.expect("damaged"));
+            damaged
+                .entry(file)
+                .and_modify(|both| *both = 0..usize::MAX)
+                .or_insert(lost.expect("damaged"));
         }
         damaged
     }
@@ -116,12 +140,16 @@ impl Trial {
 
 /// Returns the keys whose values are in the files of `node`, away from the `damaged` bytes.
 fn readable_keys(node: &Node, damaged: &BTreeMap<PathBuf, Range<usize>>) -> Vec<usize> {
-    let starts: BTreeMap<Vec<u8>, usize> =
-        (ON_ALL.start..ON_TWO.end).map(|key| (value(key)[..16].into(), key)).collect();
+    let starts: BTreeMap<Vec<u8>, usize> = (ON_ALL.start..ON_TWO.end)
+        .map(|key| (value(key)[..16].into(), key))
+        .collect();
     let mut readable = Vec::new();
     for file in files(&node.data()).into_iter().filter(|file| holds_records(file)) {
         let bytes = fs::read(&file).expect("readable");
-        let set_at = bytes.windows(5).position(|name| name == b"large").filter(|_| !is_journal(&file));
+        let set_at = bytes
+            .windows(5)
+            .position(|name| name == b"large")
+            .filter(|_| !is_journal(&file));
         let is_far = |at: usize| {
             let precedes_set = set_at.is_some_and(|set_at| (at..at + BLOCK_BYTES).contains(&set_at));
             let block_end = at + BLOCK_BYTES + if precedes_set { SET_BYTES } else { 0 };
@@ -162,7 +190,9 @@ fn prepare(seed: u64) -> Trial {
     trial.write(DELETED.start..ON_ALL.end, 3);
     for key in DELETED {
         assert_eq!(
-            delete(trial.cluster.http(0), &format!("{}?w=3", path(key)), None).expect("answered").status,
+            delete(trial.cluster.http(0), &format!("{}?w=3", path(key)), None)
+                .expect("answered")
+                .status,
             204
         );
     }
@@ -191,7 +221,12 @@ fn prepare(seed: u64) -> Trial {
 fn check_set(cluster: &Cluster, damaged: &[BTreeMap<PathBuf, Range<usize>>; 3]) -> Result<usize, String> {
     let set = json(&get(cluster.http(0), &format!("{SET}?r=3")).expect("answered"));
     let number = |element: &serde_json::Value| element.as_str()?.parse().ok();
-    let found: BTreeSet<usize> = set["value"].as_array().into_iter().flatten().filter_map(number).collect();
+    let found: BTreeSet<usize> = set["value"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(number)
+        .collect();
     let count_of = |(files, end): (&BTreeMap<PathBuf, Range<usize>>, usize)| match Vec::from_iter(
         files.iter().filter(|(file, _)| holds_records(file)),
     )[..]
@@ -200,31 +235,55 @@ fn check_set(cluster: &Cluster, damaged: &[BTreeMap<PathBuf, Range<usize>>; 3]) 
         [(file, bytes)] if bytes.len() == 1 && is_journal(file) => FIRST_ELEMENTS.len() + end - 1,
         _ => 0,
     };
-    let count_min = damaged.iter().zip([ON_TWO.end, ON_TWO.end, ON_ALL.end]).map(count_of).max().unwrap_or(0);
-    let expected = FIRST_ELEMENTS.chain(0..ON_TWO.end).take(found.len().max(count_min)).collect();
-    if found == expected { Ok(found.len()) } else { Err(format!("{:?}", Vec::from_iter(&found ^ &expected))) }
+    let count_min = damaged
+        .iter()
+        .zip([ON_TWO.end, ON_TWO.end, ON_ALL.end])
+        .map(count_of)
+        .max()
+        .unwrap_or(0);
+    let expected = FIRST_ELEMENTS
+        .chain(0..ON_TWO.end)
+        .take(found.len().max(count_min))
+        .collect();
+    if found == expected {
+        Ok(found.len())
+    } else {
+        Err(format!("{:?}", Vec::from_iter(&found ^ &expected)))
+    }
 }
 
 /// Returns the counts of writes with a readable copy, resurrected keys, damaged files and set elements.
 fn run_trial(seed: u64) -> [usize; 4] {
     let mut trial = prepare(seed);
     let damaged = [0, 1, 2].map(|node| trial.damage(node));
-    let mut readable: Vec<usize> =
-        (0..3).flat_map(|node| readable_keys(&trial.cluster.nodes[node], &damaged[node])).collect();
+    let mut readable: Vec<usize> = (0..3)
+        .flat_map(|node| readable_keys(&trial.cluster.nodes[node], &damaged[node]))
+        .collect();
     readable.sort_unstable();
     readable.dedup();
 
-    let Trial { mut cluster, story, .. } = trial;
+    let Trial {
+        mut cluster, story, ..
+    } = trial;
     cluster.nodes.iter_mut().for_each(Node::spawn);
     cluster.nodes.iter_mut().for_each(Node::wait_until_ready);
-    cluster.nodes.iter().for_each(|node| drop(node.cluster_command(&["scrub"])));
+    cluster
+        .nodes
+        .iter()
+        .for_each(|node| drop(node.cluster_command(&["scrub"])));
     cluster.nodes.iter().for_each(wait_until_caught_up);
     wait_until_all_are_connected(&cluster.nodes);
     cluster.wait_until_drained();
-    let read =
-        |key: usize| get(cluster.http(key % 3), &format!("{}?r=3", path(key))).expect("answered").values();
+    let read = |key: usize| {
+        get(cluster.http(key % 3), &format!("{}?r=3", path(key)))
+            .expect("answered")
+            .values()
+    };
     for key in &readable {
-        assert!(read(*key) == [value(*key)], "seed {seed} has lost key {key}: {story:#?}");
+        assert!(
+            read(*key) == [value(*key)],
+            "seed {seed} has lost key {key}: {story:#?}"
+        );
     }
     let returned = DELETED.filter(|key| !read(*key).is_empty()).count();
     assert!(
@@ -233,7 +292,9 @@ fn run_trial(seed: u64) -> [usize; 4] {
     );
     for node in &cluster.nodes {
         assert!(
-            node.get_page::<serde_json::Value>("security").to_string().contains("oscar"),
+            node.get_page::<serde_json::Value>("security")
+                .to_string()
+                .contains("oscar"),
             "seed {seed}: {story:#?}"
         );
     }

@@ -20,18 +20,34 @@ fn value(key: usize) -> String {
 
 fn write(cluster: &Cluster, keys: Range<usize>, w: usize) {
     for key in keys {
-        let written = put(cluster.http(key % w), &format!("{}?w={w}", path(key)), None, &value(key));
+        let written = put(
+            cluster.http(key % w),
+            &format!("{}?w={w}", path(key)),
+            None,
+            &value(key),
+        );
         assert_eq!(written.expect("answered").status, 204);
     }
 }
 
 /// Flushes the journal of `node` into a table, and flips a bit at `percent` of the table's length.
 fn flip_bit(node: &Node, percent: usize) {
-    assert!(node.cluster_command_output(&["scrub"]).contains("found no damage"));
-    let tables = fs::read_dir(node.data().join("engine/records/tables")).expect("listed").flatten();
-    let table: PathBuf =
-        tables.max_by_key(|entry| entry.metadata().expect("a file").len()).expect("a table").path();
-    let file = fs::File::options().read(true).write(true).open(&table).expect("opened");
+    assert!(
+        node.cluster_command_output(&["scrub"])
+            .contains("found no damage")
+    );
+    let tables = fs::read_dir(node.data().join("engine/records/tables"))
+        .expect("listed")
+        .flatten();
+    let table: PathBuf = tables
+        .max_by_key(|entry| entry.metadata().expect("a file").len())
+        .expect("a table")
+        .path();
+    let file = fs::File::options()
+        .read(true)
+        .write(true)
+        .open(&table)
+        .expect("opened");
     let bytes = fs::read(&table).expect("readable");
     let at = bytes.len() * percent / 100;
     std::os::unix::fs::FileExt::write_all_at(&file, &[bytes[at] ^ 1], at as u64).expect("written");
@@ -39,10 +55,14 @@ fn flip_bit(node: &Node, percent: usize) {
 
 pub fn wait_until_caught_up(node: &Node) {
     wait_until(&format!("{} holds all its data", node.name), || {
-        let status = get(node.http, "/cartwheel/status").map(|page| page.body).unwrap_or_default();
+        let status = get(node.http, "/cartwheel/status")
+            .map(|page| page.body)
+            .unwrap_or_default();
         let status: serde_json::Value = serde_json::from_str(&status).unwrap_or_default();
         status["serves"] == true
-            && ["recovering", "fetches", "trees_missing"].iter().all(|left| status[left] == 0)
+            && ["recovering", "fetches", "trees_missing"]
+                .iter()
+                .all(|left| status[left] == 0)
     });
 }
 
@@ -56,10 +76,16 @@ fn the_scrub_finds_a_flipped_bit_and_the_node_fetches_only_that_block() {
     node.wait_until_logged("399 records could be read, with 1 gaps");
     wait_until_caught_up(node);
     assert!(
-        get(node.http, "/metrics").expect("answered").body.contains("\ncartwheel_files_damaged_total 1\n")
+        get(node.http, "/metrics")
+            .expect("answered")
+            .body
+            .contains("\ncartwheel_files_damaged_total 1\n")
     );
-    let repaired: u64 =
-        cluster.nodes.iter().map(|node| node.status()["keys_repaired"].as_u64().expect("a number")).sum();
+    let repaired: u64 = cluster
+        .nodes
+        .iter()
+        .map(|node| node.status()["keys_repaired"].as_u64().expect("a number"))
+        .sum();
     assert!(
         !node.has_quarantined_data() && node.status()["keys_repaired"].as_u64() <= Some(4),
         "{repaired} keys"
@@ -81,14 +107,22 @@ fn two_nodes_with_the_only_copies_fill_each_others_gaps_and_serve_their_other_ke
     for (node, percent) in cluster.nodes.iter().zip([20, 70]) {
         flip_bit(node, percent);
         let scrub = node.cluster_command(&["scrub"]);
-        assert!(String::from_utf8_lossy(&scrub.stdout).contains("found 1 damaged file"), "{scrub:?}");
+        assert!(
+            String::from_utf8_lossy(&scrub.stdout).contains("found 1 damaged file"),
+            "{scrub:?}"
+        );
         assert_eq!(scrub.status.code(), Some(1));
         assert!((1..=2).contains(&node.status()["recovering"].as_u64().expect("a number")));
     }
     let backup = cluster.nodes[0].cluster_command(&["backup", "monday"]);
-    assert!(String::from_utf8_lossy(&backup.stderr).contains("cannot back up yet"), "{backup:?}");
+    assert!(
+        String::from_utf8_lossy(&backup.stderr).contains("cannot back up yet"),
+        "{backup:?}"
+    );
     let read = |key: usize| get(cluster.http(0), &path(key)).expect("answered");
-    wait_until("all keys are read without n3", || KEYS.map(read).all(|response| response.status == 200));
+    wait_until("all keys are read without n3", || {
+        KEYS.map(read).all(|response| response.status == 200)
+    });
     cluster.nodes[2].start();
     cluster.nodes.iter().for_each(wait_until_caught_up);
     assert!(
@@ -108,8 +142,11 @@ fn security_stays_on_whichever_files_with_the_clusters_state_are_lost() {
         "grant cartwheel.admin on any to oscar",
         "enable",
     ] {
-        let done =
-            cartwheel().args(["admin", "security"]).args(words.split(' ')).args(["--node", &url]).output();
+        let done = cartwheel()
+            .args(["admin", "security"])
+            .args(words.split(' '))
+            .args(["--node", &url])
+            .output();
         assert!(done.expect("run").status.success(), "{words}");
     }
     let status = |node: &Node| get(node.http, &path(0)).map(|response| response.status).ok();
@@ -121,10 +158,14 @@ fn security_stays_on_whichever_files_with_the_clusters_state_are_lost() {
         .nodes
         .iter()
         .for_each(|node| wait_until("security is on", || status(node) == Some(426) && is_saved(node)));
-    for (lost, has_users) in [(&["cluster", "secured"][..], true), (&["cluster", "cluster.copy"], false)] {
+    for (lost, has_users) in [
+        (&["cluster", "secured"][..], true),
+        (&["cluster", "cluster.copy"], false),
+    ] {
         cluster.nodes.iter_mut().for_each(Node::kill);
         for node in &mut cluster.nodes {
-            lost.iter().for_each(|file| fs::remove_file(node.data().join(file)).expect("removed"));
+            lost.iter()
+                .for_each(|file| fs::remove_file(node.data().join(file)).expect("removed"));
             node.spawn();
         }
         for node in &cluster.nodes {
@@ -148,7 +189,12 @@ fn a_manual_compaction_leaves_no_deleted_value_in_the_engine() {
     write(&cluster, 0..20, 3);
     let node = &cluster.nodes[0];
     node.cluster_command_output(&["scrub"]);
-    assert_eq!(delete(node.http, &format!("{}?w=3", path(7)), None).expect("answered").status, 204);
+    assert_eq!(
+        delete(node.http, &format!("{}?w=3", path(7)), None)
+            .expect("answered")
+            .status,
+        204
+    );
     let is_on_disk = |key: usize| {
         let grep = std::process::Command::new("grep")
             .args(["-rq", &value(key)[..600]])
@@ -157,9 +203,17 @@ fn a_manual_compaction_leaves_no_deleted_value_in_the_engine() {
         grep.expect("grep").success()
     };
     assert!(is_on_disk(7));
-    assert!(node.cluster_command_output(&["compact"]).starts_with("compacted the store of n1 "));
+    assert!(
+        node.cluster_command_output(&["compact"])
+            .starts_with("compacted the store of n1 ")
+    );
     assert!(!is_on_disk(7));
-    assert_eq!(http::get(node.http, &format!("{}?r=3", path(8))).expect("answered").values(), [value(8)]);
+    assert_eq!(
+        http::get(node.http, &format!("{}?r=3", path(8)))
+            .expect("answered")
+            .values(),
+        [value(8)]
+    );
 }
 
 #[test]
@@ -185,15 +239,23 @@ fn writes_are_read_back_from_a_quarantined_directory() {
             .expect("run");
         String::from_utf8([output.stdout, output.stderr].concat()).expect("text")
     };
-    wait_until("n1 has saved the cluster's state", || cluster.nodes[0].data().join("cluster").exists());
+    wait_until("n1 has saved the cluster's state", || {
+        cluster.nodes[0].data().join("cluster").exists()
+    });
     assert!(read_back(&[]).contains("stop the node first"));
     cluster.nodes[0].terminate();
     let unknown = read_back(&["--bucket", "other"]);
-    assert!(unknown.contains("received 0 keys") && unknown.contains("has no bucket other"), "{unknown}");
+    assert!(
+        unknown.contains("received 0 keys") && unknown.contains("has no bucket other"),
+        "{unknown}"
+    );
     assert!(read_back(&["--dry-run", "--bucket", r"c\x61rts"]).contains("has no bucket"));
     assert!(read_back(&["--dry-run", "--bucket", "carts"]).contains("lacks 20 keys"));
     let listed = read_back(&["--dry-run"]);
-    assert!(listed.contains("missing carts/cart-7\n") && listed.contains("lacks 20 keys"), "{listed}");
+    assert!(
+        listed.contains("missing carts/cart-7\n") && listed.contains("lacks 20 keys"),
+        "{listed}"
+    );
     assert!(read_back(&[]).contains("received 20 keys"));
     assert!(read_back(&[]).contains("received 0 keys"));
     cluster.nodes[0].start();

@@ -18,13 +18,19 @@ pub const JSON: (&str, &str) = ("Content-Type", "application/json");
 
 pub fn command_at(node: &Node, words: &[&str]) -> Command {
     let mut command = cartwheel();
-    command.args(words).env("CARTWHEEL_NODE", format!("http://{}", node.http));
+    command
+        .args(words)
+        .env("CARTWHEEL_NODE", format!("http://{}", node.http));
     command
 }
 
 /// Runs a command that must exit with `status`, and returns its standard output and standard error.
 pub fn run(node: &Node, words: &[&str], status: i32) -> (String, String) {
-    let Output { status: ended, stdout, stderr } = command_at(node, words).output().expect("the binary");
+    let Output {
+        status: ended,
+        stdout,
+        stderr,
+    } = command_at(node, words).output().expect("the binary");
     let [out, error] = [stdout, stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
     assert_eq!(ended.code(), Some(status), "{words:?}: {out}{error}");
     (out, error)
@@ -36,20 +42,34 @@ pub fn run_json(node: &Node, words: &[&str], status: i32) -> Value {
 
 pub fn create_type(cluster: &Cluster, name: &str, props: &Value) {
     let props = json!({ "props": props }).to_string();
-    run(&cluster.nodes[0], &["admin", "bucket-type", "create", name, &props], 0);
+    run(
+        &cluster.nodes[0],
+        &["admin", "bucket-type", "create", name, &props],
+        0,
+    );
     run(&cluster.nodes[0], &["admin", "bucket-type", "activate", name], 0);
     wait_for_type(cluster, name);
 }
 
 pub fn wait_for_type(cluster: &Cluster, name: &str) {
-    let knows =
-        |node: &Node| http::get(node.http, &format!("/types/{name}/props")).expect("answered").status == 200;
+    let knows = |node: &Node| {
+        http::get(node.http, &format!("/types/{name}/props"))
+            .expect("answered")
+            .status
+            == 200
+    };
     wait_until("every node knows the type", || cluster.nodes.iter().all(knows));
 }
 
 pub fn set_props(node: &Node, bucket: &str, props: &Value) {
     let body = json!({ "props": props }).to_string();
-    let response = send(node.http, "PUT", &format!("/buckets/{bucket}/props"), &[JSON], &body);
+    let response = send(
+        node.http,
+        "PUT",
+        &format!("/buckets/{bucket}/props"),
+        &[JSON],
+        &body,
+    );
     assert_eq!(response.expect("answered").status, 204);
 }
 
@@ -66,30 +86,70 @@ fn a_key_is_written_read_and_deleted() {
     assert!(run(node, &["get", "carts", key], 3).1.contains("has no value"));
     run(
         node,
-        &["put", "carts", key, "milk", "--index", "owner_bin=alice", "--meta", "shop=7", "-w", "all"],
+        &[
+            "put",
+            "carts",
+            key,
+            "milk",
+            "--index",
+            "owner_bin=alice",
+            "--meta",
+            "shop=7",
+            "-w",
+            "all",
+        ],
         0,
     );
     assert_eq!(run(node, &["get", "carts", key], 0).0, "milk");
     let first = run_json(node, &["get", "carts", key], 0);
     assert_eq!(first["values"][0]["indexes"], json!({ "owner_bin": "alice" }));
     assert_eq!(first["values"][0]["meta"], json!({ "shop": "7" }));
-    run(node, &["put", "carts", key, "eggs\x1b[2J", "--blind", "-w", "all"], 0);
+    run(
+        node,
+        &["put", "carts", key, "eggs\x1b[2J", "--blind", "-w", "all"],
+        0,
+    );
     let shown = run(node, &["get", "carts", key], 4).0;
-    assert!(shown.contains("\nmilk\n") && shown.contains("\neggs\\x1b[2J\n"), "{shown}");
+    assert!(
+        shown.contains("\nmilk\n") && shown.contains("\neggs\\x1b[2J\n"),
+        "{shown}"
+    );
     let size = run_json(node, &["bucket", "size", "carts"], 0);
-    assert_eq!([&size["keys"], &size["keys_with_siblings"], &size["bytes"]], [1, 1, 12]);
+    assert_eq!(
+        [&size["keys"], &size["keys_with_siblings"], &size["bytes"]],
+        [1, 1, 12]
+    );
     let vtag = first["values"][0]["vtag"].as_str().expect("a tag");
     assert_eq!(run(node, &["get", "carts", key, "--vtag", vtag], 0).0, "milk");
-    run(node, &["delete", "carts", key, "--vclock", first["vclock"].as_str().expect("a vclock")], 0);
-    assert!(run(node, &["get", "carts", key], 4).0.contains("eggs"), "the delete has not seen it");
+    run(
+        node,
+        &[
+            "delete",
+            "carts",
+            key,
+            "--vclock",
+            first["vclock"].as_str().expect("a vclock"),
+        ],
+        0,
+    );
+    assert!(
+        run(node, &["get", "carts", key], 4).0.contains("eggs"),
+        "the delete has not seen it"
+    );
     assert_eq!(run_json(node, &["put", "carts", key, "rice"], 0)["replaced"], 2);
     assert_eq!(run(node, &["get", "carts", key], 0).0, "rice");
     let fields: Vec<String> = (0..200).map(|number| format!("--meta=m{number}=x")).collect();
-    let words = ["put", "carts", key, "wide"].into_iter().chain(fields.iter().map(String::as_str));
+    let words = ["put", "carts", key, "wide"]
+        .into_iter()
+        .chain(fields.iter().map(String::as_str));
     run(node, &Vec::from_iter(words), 0);
     run(node, &["delete", "carts", key], 0);
     run(node, &["delete", "carts", key], 3);
-    assert!(run(node, &["get", "carts", key, "--type", "none"], 1).1.contains("none"));
+    assert!(
+        run(node, &["get", "carts", key, "--type", "none"], 1)
+            .1
+            .contains("none")
+    );
     run(node, &["delete", "carts", ""], 2);
 }
 
@@ -100,31 +160,79 @@ fn bytes_and_data_types_come_back_as_they_are() {
     let file = cluster.dir.path().join("value");
     let key = OsStr::from_bytes(b"\xff\n");
     std::fs::write(&file, b"\x00\xfe").expect("written");
-    let put = command_at(node, &["put", "-w", "all", "files"]).arg(key).arg("--file").arg(&file).output();
+    let put = command_at(node, &["put", "-w", "all", "files"])
+        .arg(key)
+        .arg("--file")
+        .arg(&file)
+        .output();
     assert!(put.expect("the binary").status.success());
     assert_eq!(
-        command_at(node, &["get", "files"]).arg(key).output().expect("the binary").stdout,
+        command_at(node, &["get", "files"])
+            .arg(key)
+            .output()
+            .expect("the binary")
+            .stdout,
         b"\x00\xfe"
     );
     assert_eq!(run(node, &["keys", "files"], 0).0, "\\xff\\n\n");
-    assert_eq!(run_json(node, &["keys", "files"], 0), json!([{ "base64": "/wo=" }]));
-    assert_eq!(command_at(node, &["keys", "files", "-0"]).output().expect("the binary").stdout, b"\xff\n\0");
+    assert_eq!(
+        run_json(node, &["keys", "files"], 0),
+        json!([{ "base64": "/wo=" }])
+    );
+    assert_eq!(
+        command_at(node, &["keys", "files", "-0"])
+            .output()
+            .expect("the binary")
+            .stdout,
+        b"\xff\n\0"
+    );
     create_type(&cluster, "sets", &json!({ "datatype": "set" }));
-    send(node.http, "POST", "/types/sets/buckets/b/datatypes/k", &[JSON], r#"{"add":"milk"}"#)
-        .expect("answered");
-    assert_eq!(run_json(node, &["get", "b", "k", "-t", "sets"], 0)["value"], json!(["milk"]));
-    assert!(run(node, &["put", "b", "new", "x", "-t", "sets"], 1).1.contains("is a set"));
+    send(
+        node.http,
+        "POST",
+        "/types/sets/buckets/b/datatypes/k",
+        &[JSON],
+        r#"{"add":"milk"}"#,
+    )
+    .expect("answered");
+    assert_eq!(
+        run_json(node, &["get", "b", "k", "-t", "sets"], 0)["value"],
+        json!(["milk"])
+    );
+    assert!(
+        run(node, &["put", "b", "new", "x", "-t", "sets"], 1)
+            .1
+            .contains("is a set")
+    );
     create_type(&cluster, "plain", &json!({}));
-    for (bucket_type, value) in [("default", "one"), ("default", "two"), ("plain", "one"), ("plain", "two")] {
+    for (bucket_type, value) in [
+        ("default", "one"),
+        ("default", "two"),
+        ("plain", "one"),
+        ("plain", "two"),
+    ] {
         run(
             node,
-            &["put", "b", "k", value, "-t", bucket_type, "--content-type", "application/riak_counter"],
+            &[
+                "put",
+                "b",
+                "k",
+                value,
+                "-t",
+                bucket_type,
+                "--content-type",
+                "application/riak_counter",
+            ],
             0,
         );
         assert_eq!(run(node, &["get", "b", "k", "-t", bucket_type], 0).0, value);
     }
     send(node.http, "POST", "/buckets/b/counters/count", &[], "1").expect("answered");
-    assert!(run(node, &["put", "b", "count", "x"], 1).1.contains("is a counter"));
+    assert!(
+        run(node, &["put", "b", "count", "x"], 1)
+            .1
+            .contains("is a counter")
+    );
 }
 
 #[test]
@@ -137,17 +245,25 @@ fn a_bucket_of_several_pages_is_listed_counted_and_deleted() {
     let keys: Vec<String> = (0..600).map(|number| format!("k{number:03}")).collect();
     for key in &keys {
         assert_eq!(
-            http::put(node.http, &format!("/buckets/old/keys/{key}"), None, "abc").expect("answered").status,
+            http::put(node.http, &format!("/buckets/old/keys/{key}"), None, "abc")
+                .expect("answered")
+                .status,
             204
         );
     }
     run(node, &["put", "other", "k", "stays", "-w", "all"], 0);
     assert_eq!(run_json(node, &["keys", "old"], 0), json!(keys));
-    assert_eq!(run_json(node, &["keys", "old", "--prefix", "k05"], 0), json!(keys[50..60]));
+    assert_eq!(
+        run_json(node, &["keys", "old", "--prefix", "k05"], 0),
+        json!(keys[50..60])
+    );
     assert_eq!(run(node, &["bucket", "list"], 0).0, "old\nother\n");
     assert_eq!(run_json(node, &["bucket", "size", "old"], 0)["bytes"], 1_800);
     assert!(run(node, &["bucket", "delete", "old"], 2).1.contains("--yes"));
-    assert_eq!(run_json(node, &["bucket", "delete", "old", "--yes"], 0)["keys"], 600);
+    assert_eq!(
+        run_json(node, &["bucket", "delete", "old", "--yes"], 0)["keys"],
+        600
+    );
     assert_eq!(run_json(node, &["bucket", "size", "old"], 0)["keys"], 0);
     assert_eq!(props(node, "old")["alow_mult"], Value::Null);
     assert_eq!(run(node, &["get", "other", "k"], 0).0, "stays");
@@ -157,7 +273,11 @@ fn a_bucket_of_several_pages_is_listed_counted_and_deleted() {
 #[ignore = "second tier: slow"]
 fn one_command_backs_up_all_members_and_names_the_one_that_is_missing() {
     let mut cluster = Cluster::of_three();
-    run(&cluster.nodes[0], &["put", "carts", "alice", "milk", "-w", "all"], 0);
+    run(
+        &cluster.nodes[0],
+        &["put", "carts", "alice", "milk", "-w", "all"],
+        0,
+    );
     for node in &cluster.nodes {
         wait_until("the node has its data", || {
             node.status()["fetches"] == 0 && node.status()["recovering"] == 0
@@ -169,11 +289,20 @@ fn one_command_backs_up_all_members_and_names_the_one_that_is_missing() {
             .contains("deleted keys count too")
     );
     for node in &cluster.nodes {
-        let verified = run(node, &["backup", "verify", node.backup("monday").to_str().expect("text")], 0).0;
+        let verified = run(
+            node,
+            &["backup", "verify", node.backup("monday").to_str().expect("text")],
+            0,
+        )
+        .0;
         assert!(verified.contains("1 record"), "{verified}");
     }
     cluster.nodes[2].kill();
-    assert!(run(&cluster.nodes[0], &["cluster", "backup", "tuesday", "--all"], 1).1.contains("missing n3"));
+    assert!(
+        run(&cluster.nodes[0], &["cluster", "backup", "tuesday", "--all"], 1)
+            .1
+            .contains("missing n3")
+    );
     assert!(cluster.nodes[1].backup("tuesday").is_dir());
 
     let other_dir = tempfile::tempdir().expect("a directory");
@@ -182,12 +311,20 @@ fn one_command_backs_up_all_members_and_names_the_one_that_is_missing() {
     stranger.configure("other", &[("n3", stranger.peer)]);
     stranger.start();
     let again = ["cluster", "backup", "tuesday", "--all"];
-    assert!(run(&cluster.nodes[0], &again, 1).0.contains("points to another cluster"));
+    assert!(
+        run(&cluster.nodes[0], &again, 1)
+            .0
+            .contains("points to another cluster")
+    );
     stranger.kill();
 
     cluster.nodes[2].start();
     wait_until("a rerun completes the backup", || {
-        command_at(&cluster.nodes[0], &again).output().expect("the binary").status.success()
+        command_at(&cluster.nodes[0], &again)
+            .output()
+            .expect("the binary")
+            .status
+            .success()
     });
     assert!(cluster.nodes[2].backup("tuesday").is_dir());
     assert!(run(&cluster.nodes[0], &again, 1).1.contains("already exists"));
@@ -202,13 +339,28 @@ fn a_bucket_is_found_by_its_printed_name_and_an_unknown_one_replaces_no_export()
     let link = link.to_str().expect("text");
     create_type(&cluster, "app", &json!({}));
     run(node, &["put", "-t", "app", "orders", "o1", "v"], 0);
-    assert_eq!(run_json(node, &["export", link, "--bucket", "app/orders"], 0)["keys"], 1);
-    assert!(run(node, &["export", link, "--bucket", "orders"], 1).1.contains("no bucket orders"));
-    assert!(std::fs::read_to_string(file).expect("exported").contains("\"o1\""));
+    assert_eq!(
+        run_json(node, &["export", link, "--bucket", "app/orders"], 0)["keys"],
+        1
+    );
+    assert!(
+        run(node, &["export", link, "--bucket", "orders"], 1)
+            .1
+            .contains("no bucket orders")
+    );
+    assert!(
+        std::fs::read_to_string(file)
+            .expect("exported")
+            .contains("\"o1\"")
+    );
     assert!(run(node, &["keys", "orders"], 0).1.contains("no bucket orders"));
     run(node, &["bucket", "delete", "app/orders", "--yes"], 1);
     assert_eq!(run(node, &["keys", "app/orders"], 0).0, "o1\n");
-    run(node, &["put", "app/orders", "untyped", "v", "--type", "default"], 0);
+    run(
+        node,
+        &["put", "app/orders", "untyped", "v", "--type", "default"],
+        0,
+    );
     assert_eq!(run(node, &["keys", "app/orders"], 0).0, "untyped\n");
     assert!(!run(node, &["import", "\x1b[31m"], 2).1.contains('\x1b'));
 }
@@ -223,7 +375,11 @@ fn a_printed_name_is_accepted_unless_the_literal_one_exists() {
     assert_eq!(run(r"put app/b\xff k\\n\x00 one --names printed", 0).1, "");
     assert_eq!(run("bucket list -t app", 0).0.trim(), r"b\xff");
     assert_eq!(run(r"keys app/b\xff --prefix k\\n", 0).0.trim(), r"k\\n\x00");
-    assert!(run(r"put app/b\xff k\\n\x00 two", 0).1.contains("read as printed"));
+    assert!(
+        run(r"put app/b\xff k\\n\x00 two", 0)
+            .1
+            .contains("read as printed")
+    );
     assert_eq!(run(r"get -t app b\xff k\\n\x00", 0).0, "two");
     assert!(run(r"object app/b\xff k\\n\x00", 0).0.contains("two"));
     run(r"delete app/b\xff k\\n\x00", 0);
@@ -240,8 +396,16 @@ fn a_printed_name_is_accepted_unless_the_literal_one_exists() {
     set_props(node, "app%2Fb", &json!({ "w": 1 }));
     assert_eq!(run("keys app/b --must-exist", 0).0, "");
     run("bucket delete app/b --yes", 0);
-    assert!(run("bucket delete app/b --yes", 1).1.contains("nothing was deleted"));
-    assert!(run("bucket delete app/b --yes --names printed", 0).0.contains("1 key"));
+    assert!(
+        run("bucket delete app/b --yes", 1)
+            .1
+            .contains("nothing was deleted")
+    );
+    assert!(
+        run("bucket delete app/b --yes --names printed", 0)
+            .0
+            .contains("1 key")
+    );
 
     for command in ["keys", "keys --prefix k", "bucket size", "bucket delete --yes"] {
         assert!(run(&format!("{command} app/b"), 0).1.contains("no bucket app/b"));
@@ -257,14 +421,24 @@ fn a_printed_name_is_accepted_unless_the_literal_one_exists() {
 fn metadata_that_does_not_fit_into_http_is_refused_or_counted() {
     let dir = tempfile::tempdir().expect("a directory");
     let (node, address) = pb::single_node(&dir, "");
-    run(&node, &["put", "b", "k", "v", "--index", "city_bin=Paris, Texas"], 2);
+    run(
+        &node,
+        &["put", "b", "k", "v", "--index", "city_bin=Paris, Texas"],
+        2,
+    );
     let mut put = pb::put("b", "k", "milk");
-    put.content.usermeta =
-        (0..25_000).map(|number| Pair::new(format!("m{number}").as_bytes(), b"v")).collect();
+    put.content.usermeta = (0..25_000)
+        .map(|number| Pair::new(format!("m{number}").as_bytes(), b"v"))
+        .collect();
     put.content.usermeta[0] = Pair::new(b"long", &vec![b'v'; 1 << 20]);
-    pb::Client::connect(address).ask::<RpbPutResp>(&put).expect("stored");
+    pb::Client::connect(address)
+        .ask::<RpbPutResp>(&put)
+        .expect("stored");
     let read = run_json(&node, &["get", "b", "k"], 0)["values"][0].take();
-    assert_eq!((&read["value"], &read["omitted"]), (&json!("milk"), &json!(24_000)));
+    assert_eq!(
+        (&read["value"], &read["omitted"]),
+        (&json!("milk"), &json!(24_000))
+    );
 }
 
 /// Without a context, a delete that reaches its node late would remove later writes.
@@ -275,8 +449,10 @@ fn a_delete_sends_the_context_of_its_own_read() {
     let (sender, heads) = std::sync::mpsc::channel::<String>();
     std::thread::spawn(move || {
         for mut stream in listener.incoming().take(2).flatten() {
-            let head =
-                BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty());
+            let head = BufReader::new(&stream)
+                .lines()
+                .map_while(Result::ok)
+                .take_while(|line| !line.is_empty());
             sender.send(head.collect()).expect("the test waits");
             stream
                 .write_all(b"HTTP/1.1 200 OK\r\nx-riak-vclock: seen\r\ncontent-length: 0\r\n\r\n")
@@ -292,7 +468,10 @@ fn a_delete_sends_the_context_of_its_own_read() {
             .success()
     );
     let last = heads.try_iter().last().expect("a request");
-    assert!(last.starts_with("DELETE") && last.contains("x-riak-vclock: seen"), "{last}");
+    assert!(
+        last.starts_with("DELETE") && last.contains("x-riak-vclock: seen"),
+        "{last}"
+    );
 }
 
 #[test]
@@ -301,13 +480,24 @@ fn a_command_skips_a_dead_node_unless_it_is_about_one_node() {
     let both = format!("--node={},{}", cluster.http(0), cluster.http(1));
     cluster.nodes[0].kill();
     let dead = &cluster.nodes[0];
-    assert!(run(dead, &["get", "carts", "alice"], 1).1.contains("`cartwheel dev`"));
+    assert!(
+        run(dead, &["get", "carts", "alice"], 1)
+            .1
+            .contains("`cartwheel dev`")
+    );
     let (_, note) = run(dead, &["put", "carts", "alice", "milk", "--ttl=1h", &both], 0);
-    assert!(note.contains(&format!("trying http://{}", cluster.http(1))), "{note}");
+    assert!(
+        note.contains(&format!("trying http://{}", cluster.http(1))),
+        "{note}"
+    );
     assert_eq!(run(dead, &["get", "carts", "alice", &both], 0).0, "milk");
-    for words in
-        ["cluster ready", "cluster scrub", "cluster backup b", "cluster ok-to-stop", "admin cluster leave"]
-    {
+    for words in [
+        "cluster ready",
+        "cluster scrub",
+        "cluster backup b",
+        "cluster ok-to-stop",
+        "admin cluster leave",
+    ] {
         let words: Vec<_> = words.split(' ').chain([&both[..]]).collect();
         assert!(run(dead, &words, 2).1.contains("about one node"));
     }
@@ -325,13 +515,21 @@ fn an_unanswered_write_is_not_sent_to_the_next_node() {
                 .take_while(|line| !line.is_empty())
                 .collect();
             if !head[0].starts_with("PUT") {
-                stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").expect("sent");
+                stream
+                    .write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n")
+                    .expect("sent");
             }
         }
     });
-    let output =
-        cartwheel().args(["put", "b", "k", "v", "--blind"]).args(nodes).output().expect("the binary");
-    assert!(String::from_utf8_lossy(&output.stderr).contains("may still take effect"), "{output:?}");
+    let output = cartwheel()
+        .args(["put", "b", "k", "v", "--blind"])
+        .args(nodes)
+        .output()
+        .expect("the binary");
+    assert!(
+        String::from_utf8_lossy(&output.stderr).contains("may still take effect"),
+        "{output:?}"
+    );
     second.set_nonblocking(true).expect("set");
     assert!(second.accept().is_err());
 }
@@ -339,19 +537,48 @@ fn an_unanswered_write_is_not_sent_to_the_next_node() {
 #[test]
 fn commands_say_what_they_replace_refuse_or_leave_out() {
     let pb = free_address().to_string();
-    let cluster =
-        Cluster::of_three_each(|index| if index == 0 { format!("pb = {pb:?}") } else { String::new() });
+    let cluster = Cluster::of_three_each(|index| {
+        if index == 0 {
+            format!("pb = {pb:?}")
+        } else {
+            String::new()
+        }
+    });
     let node = &cluster.nodes[0];
-    assert!(run(node, &["get", "b", "k", "--node", &pb], 1).1.contains("protocol buffers port"));
+    assert!(
+        run(node, &["get", "b", "k", "--node", &pb], 1)
+            .1
+            .contains("protocol buffers port")
+    );
     create_type(&cluster, "carts", &json!({}));
-    assert!(run(node, &["bucket", "list"], 0).1.contains("(carts) are left out"));
-    assert!(run(node, &["cluster", "leave", "n3"], 0).0.contains("`cartwheel cluster clear`"));
+    assert!(
+        run(node, &["bucket", "list"], 0)
+            .1
+            .contains("(carts) are left out")
+    );
+    assert!(
+        run(node, &["cluster", "leave", "n3"], 0)
+            .0
+            .contains("`cartwheel cluster clear`")
+    );
 
     let path = |name: &str| node.dir().join(name).display().to_string();
     assert!(!run(node, &["export", &path("x.jsonl")], 0).1.contains("replaced"));
-    assert!(run(node, &["export", &path("x.jsonl"), "--force"], 0).1.contains("replaced the existing"));
-    assert!(run(node, &["export", &path("x.jsonl.gz")], 2).1.contains("| gzip"));
+    assert!(
+        run(node, &["export", &path("x.jsonl"), "--force"], 0)
+            .1
+            .contains("replaced the existing")
+    );
+    assert!(
+        run(node, &["export", &path("x.jsonl.gz")], 2)
+            .1
+            .contains("| gzip")
+    );
     run(node, &["cert", "authority", &path("ca")], 0);
     let ca = path("ca/ca.pem");
-    assert!(run(node, &["export", &ca, "--ca", &ca], 2).1.contains("that this command reads"));
+    assert!(
+        run(node, &["export", &ca, "--ca", &ca], 2)
+            .1
+            .contains("that this command reads")
+    );
 }

@@ -32,13 +32,21 @@ pub fn create_type(cluster: &Cluster, name: &str, datatype: &str) {
         // A type can be activated only when all nodes know it.
         wait_until_ok("the bucket type is there", || {
             let response = send(cluster.http(0), "POST", &path, &[JSON], &body).map_err(|e| e.to_string())?;
-            if response.status < 300 { Ok(()) } else { Err(format!("{response:?}")) }
+            if response.status < 300 {
+                Ok(())
+            } else {
+                Err(format!("{response:?}"))
+            }
         });
     }
     for node in 0..cluster.nodes.len() {
         wait_until_ok("every node knows the type", || {
             let response = get(cluster.http(node), &format!("/types/{name}/props")).expect("answered");
-            if response.status == 200 { Ok(()) } else { Err(format!("{response:?}")) }
+            if response.status == 200 {
+                Ok(())
+            } else {
+                Err(format!("{response:?}"))
+            }
         });
     }
 }
@@ -78,7 +86,11 @@ fn retried_increments_count_once_even_if_nodes_die() {
             let node = (number as usize + offset) % 3;
             update(&cluster, node, path, Some(&id), "1").is_ok_and(|response| response.status == 204)
         });
-        if results.contains(&true) { acknowledged += 1 } else { unknown += 1 }
+        if results.contains(&true) {
+            acknowledged += 1
+        } else {
+            unknown += 1
+        }
     }
     assert_eq!(unknown, 0, "a node was available for every request");
     cluster.wait_until_drained();
@@ -99,7 +111,10 @@ fn a_change_returns_the_value_of_all_homes_even_at_one_that_was_down() {
     let mut cluster = cluster();
     let path = "/types/counters/buckets/b/datatypes/visits";
     cluster.nodes[0].kill();
-    assert_eq!(update(&cluster, 1, path, None, "100").expect("answered").status, 204);
+    assert_eq!(
+        update(&cluster, 1, path, None, "100").expect("answered").status,
+        204
+    );
     cluster.nodes[0].start();
     let path = format!("{path}?returnbody=true");
     let mut value = Value::Null;
@@ -119,29 +134,60 @@ fn a_change_returns_the_value_of_all_homes_even_at_one_that_was_down() {
 fn a_concurrently_added_element_survives_a_remove() {
     let cluster = cluster();
     let path = "/types/sets/buckets/b/datatypes/cart";
-    let added = update(&cluster, 0, &format!("{path}?returnbody=true"), None, "{\"add_all\":[\"a\",\"b\"]}");
+    let added = update(
+        &cluster,
+        0,
+        &format!("{path}?returnbody=true"),
+        None,
+        "{\"add_all\":[\"a\",\"b\"]}",
+    );
     let current = json(&added.expect("answered"));
     assert_eq!(current["value"], serde_json::json!(["a", "b"]));
     let again = update(&cluster, 1, path, None, "{\"add\":\"a\"}").expect("answered");
     assert_eq!(again.status, 204);
-    let body = format!("{{\"remove_all\":[\"a\",\"b\"],\"context\":{}}}", current["context"]);
-    assert_eq!(update(&cluster, 2, path, None, &body).expect("answered").status, 204);
+    let body = format!(
+        "{{\"remove_all\":[\"a\",\"b\"],\"context\":{}}}",
+        current["context"]
+    );
+    assert_eq!(
+        update(&cluster, 2, path, None, &body).expect("answered").status,
+        204
+    );
     let fetched = get(cluster.http(0), &format!("{path}?r=3")).expect("answered");
     assert_eq!(json(&fetched)["value"], serde_json::json!(["a"]));
     let refused = update(&cluster, 0, path, None, "{\"remove\":\"zz\"}").expect("answered");
     assert_eq!(refused.status, 500);
     assert!(refused.body.contains("{precondition,{not_present,<<\"zz\">>}}"));
     // This covers a key that the server generates, and a delete through the path for objects.
-    let made =
-        update(&cluster, 0, "/types/sets/buckets/b/datatypes", None, "{\"add\":\"x\"}").expect("answered");
+    let made = update(
+        &cluster,
+        0,
+        "/types/sets/buckets/b/datatypes",
+        None,
+        "{\"add\":\"x\"}",
+    )
+    .expect("answered");
     assert_eq!(made.status, 201);
-    let location =
-        made.header("location").expect("the response has a Location header").replace("/keys/", "/datatypes/");
-    assert_eq!(json(&get(cluster.http(1), &location).expect("answered"))["value"], serde_json::json!(["x"]));
+    let location = made
+        .header("location")
+        .expect("the response has a Location header")
+        .replace("/keys/", "/datatypes/");
+    assert_eq!(
+        json(&get(cluster.http(1), &location).expect("answered"))["value"],
+        serde_json::json!(["x"])
+    );
     let keys = location.replace("/datatypes/", "/keys/");
-    assert_eq!(crate::http::delete(cluster.http(2), &keys, None).expect("answered").status, 204);
+    assert_eq!(
+        crate::http::delete(cluster.http(2), &keys, None)
+            .expect("answered")
+            .status,
+        204
+    );
     let gone = get(cluster.http(1), &format!("{location}?r=3")).expect("answered");
-    assert_eq!((gone.status, &gone.body[..]), (404, "{\"type\":\"set\",\"error\":\"notfound\"}"));
+    assert_eq!(
+        (gone.status, &gone.body[..]),
+        (404, "{\"type\":\"set\",\"error\":\"notfound\"}")
+    );
 }
 
 /// All nodes coordinate updates concurrently, so the delta bases of their connections and journals differ.
@@ -154,7 +200,10 @@ fn large_sets_and_maps_keep_concurrent_changes_through_kills() {
     let mut cluster = cluster();
     let [set, map] = ["sets", "maps"].map(|name| format!("/types/{name}/buckets/b/datatypes/large"));
     let change = |cluster: &Cluster, node, change: Value| {
-        for (path, body) in [(&set, change.clone()), (&map, json!({ "update": { "inner_set": change } }))] {
+        for (path, body) in [
+            (&set, change.clone()),
+            (&map, json!({ "update": { "inner_set": change } })),
+        ] {
             wait_until_ok("the node accepts the update", || {
                 match update(cluster, node, path, None, &body.to_string()) {
                     Ok(response) if response.status == 204 => Ok(()),
@@ -182,7 +231,11 @@ fn large_sets_and_maps_keep_concurrent_changes_through_kills() {
         change(&cluster, round % 3, json!({ "remove": gone }));
         cluster.nodes.iter_mut().take(round).for_each(Node::kill);
         cluster.nodes.iter_mut().take(round).for_each(Node::spawn);
-        cluster.nodes.iter_mut().take(round).for_each(Node::wait_until_ready);
+        cluster
+            .nodes
+            .iter_mut()
+            .take(round)
+            .for_each(Node::wait_until_ready);
     }
     for node in 0..3 {
         wait_until_ok("each node returns all elements", || {
@@ -191,7 +244,11 @@ fn large_sets_and_maps_keep_concurrent_changes_through_kills() {
                 serde_json::from_str(&response.expect("answered").body).unwrap_or(Value::Null)
             });
             let is_whole = set["value"] == json!(expected) && map["value"]["inner_set"] == json!(expected);
-            if is_whole { Ok(()) } else { Err(format!("{:?}", set["value"].as_array().map(Vec::len))) }
+            if is_whole {
+                Ok(())
+            } else {
+                Err(format!("{:?}", set["value"].as_array().map(Vec::len)))
+            }
         });
     }
 }

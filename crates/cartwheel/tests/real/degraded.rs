@@ -40,11 +40,18 @@ fn a_node_whose_store_fails_reports_it_and_recovers_by_itself() {
         get(cluster.http(1), "/health").is_ok_and(|response| response.status == 200)
     });
     let failures = || {
-        let page = get(cluster.http(1), "/metrics").ok().filter(|page| page.status == 200)?;
-        let value = page.body.lines().find_map(|line| line.strip_prefix("cartwheel_storage_failures_total "));
+        let page = get(cluster.http(1), "/metrics")
+            .ok()
+            .filter(|page| page.status == 200)?;
+        let value = page
+            .body
+            .lines()
+            .find_map(|line| line.strip_prefix("cartwheel_storage_failures_total "));
         value.and_then(|value| value.parse::<u64>().ok())
     };
-    wait_until("the alert for failing disks sees it", || failures().is_some_and(|failures| failures > 1));
+    wait_until("the alert for failing disks sees it", || {
+        failures().is_some_and(|failures| failures > 1)
+    });
     write_all(&cluster, &[0, 2], "and again");
 
     cluster.nodes[1].limit_files(None);
@@ -52,7 +59,10 @@ fn a_node_whose_store_fails_reports_it_and_recovers_by_itself() {
         get(cluster.http(1), "/ping").is_ok_and(|response| response.status == 200)
     });
     wait_until("n2 serves", || cluster.nodes[1].status()["serves"] == true);
-    assert!(failures().is_some_and(|failures| failures > 1), "a restart would hide it from the alert");
+    assert!(
+        failures().is_some_and(|failures| failures > 1),
+        "a restart would hide it from the alert"
+    );
     cluster.wait_until_drained();
     cluster.nodes[0].kill();
     cluster.nodes[2].kill();
@@ -77,7 +87,9 @@ fn a_node_that_finds_its_disk_full_starts_when_there_is_free_space() {
         get(node.http, "/ready")
             .is_ok_and(|response| response.status == 503 && response.body.contains("No space left"))
     });
-    wait_until("it is alive", || get(node.http, "/health").is_ok_and(|response| response.status == 200));
+    wait_until("it is alive", || {
+        get(node.http, "/health").is_ok_and(|response| response.status == 200)
+    });
     fs::remove_file(&identity).expect("removed");
     node.wait_until_ready();
     wait_until("it serves", || node.status()["serves"] == true);

@@ -8,7 +8,9 @@ use crate::cluster::{Cluster, Node, cartwheel, wait_until};
 use crate::http::get;
 
 fn deploy(file: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy").join(file)
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../../deploy")
+        .join(file)
 }
 
 fn read(path: &Path) -> String {
@@ -19,14 +21,19 @@ fn read(path: &Path) -> String {
 fn kubernetes_configuration() -> String {
     let manifest = read(&deploy("kubernetes/cartwheel.yaml"));
     let (_, rest) = manifest.split_once("  node.toml: |\n").expect("a configuration");
-    let lines = rest.lines().take_while(|line| line.is_empty() || line.starts_with("    "));
+    let lines = rest
+        .lines()
+        .take_while(|line| line.is_empty() || line.starts_with("    "));
     lines.map(|line| format!("{}\n", line.trim_start())).collect()
 }
 
 /// Runs `cartwheel config check` with the environment of the node `node`, and returns its output.
 fn check(file: &Path, node: &str, advertise: Option<&str>) -> String {
     let mut check = cartwheel();
-    check.args(["config", "check"]).arg(file).env("CARTWHEEL_SET_NODE", node);
+    check
+        .args(["config", "check"])
+        .arg(file)
+        .env("CARTWHEEL_SET_NODE", node);
     if let Some(advertise) = advertise {
         check.env("CARTWHEEL_SET_ADVERTISE", advertise);
     }
@@ -56,7 +63,10 @@ fn the_configurations_for_containers_are_valid() {
     ];
     for (node, role) in nodes {
         let output = check(&file, node, Some(&format!("{node}.cartwheel-peers:8099")));
-        assert!(output.contains(&format!("node {node}, {role} of cluster cartwheel")), "{output}");
+        assert!(
+            output.contains(&format!("node {node}, {role} of cluster cartwheel")),
+            "{output}"
+        );
     }
 }
 
@@ -71,7 +81,10 @@ fn nodes_write_only_to_the_folder_of_their_service() {
         let file: toml::Table = text.parse().expect("valid");
         for key in ["data", "backups"] {
             let path = file.get(key).and_then(toml::Value::as_str).unwrap_or_default();
-            assert!(path.starts_with(writable), "{key} = {path:?} is not below {writable}");
+            assert!(
+                path.starts_with(writable),
+                "{key} = {path:?} is not below {writable}"
+            );
         }
     }
 }
@@ -83,11 +96,24 @@ fn the_configuration_for_systemd_is_valid_and_turns_security_on() {
     let path = |name: &str| dir.path().join(name).display().to_string();
     for arguments in [
         vec!["authority".to_owned(), path("ca")],
-        ["node", "n1", "--host", "n1.example", "--ca", &path("ca"), "-o", &path("")]
-            .map(str::to_owned)
-            .into(),
+        [
+            "node",
+            "n1",
+            "--host",
+            "n1.example",
+            "--ca",
+            &path("ca"),
+            "-o",
+            &path(""),
+        ]
+        .map(str::to_owned)
+        .into(),
     ] {
-        let made = cartwheel().arg("cert").args(arguments).output().expect("the binary");
+        let made = cartwheel()
+            .arg("cert")
+            .args(arguments)
+            .output()
+            .expect("the binary");
         assert!(made.status.success(), "{made:?}");
     }
     fs::copy(path("ca/ca.pem"), path("ca.pem")).expect("copied");
@@ -95,8 +121,15 @@ fn the_configuration_for_systemd_is_valid_and_turns_security_on() {
         fs::copy(deploy("systemd").join(file), path(file)).expect("copied");
     }
     let output = check(&dir.path().join("node.toml"), "n1", None);
-    assert!(output.contains("good; node n1, a founding member of cluster carts"), "{output}");
-    assert!(read(&dir.path().join("security.toml")).lines().any(|line| line == "enabled = true"));
+    assert!(
+        output.contains("good; node n1, a founding member of cluster carts"),
+        "{output}"
+    );
+    assert!(
+        read(&dir.path().join("security.toml"))
+            .lines()
+            .any(|line| line == "enabled = true")
+    );
 }
 
 /// systemd restarts a service forever if its ExecStartPre fails, because RestartPreventExitStatus applies
@@ -104,34 +137,54 @@ fn the_configuration_for_systemd_is_valid_and_turns_security_on() {
 #[test]
 fn systemd_does_not_restart_a_node_with_a_bad_configuration() {
     let unit = read(&deploy("systemd/cartwheel.service"));
-    assert!(unit.lines().any(|line| line == "RestartPreventExitStatus=2"), "{unit}");
-    assert!(!unit.lines().any(|line| line.starts_with("ExecStartPre=")), "{unit}");
+    assert!(
+        unit.lines().any(|line| line == "RestartPreventExitStatus=2"),
+        "{unit}"
+    );
+    assert!(
+        !unit.lines().any(|line| line.starts_with("ExecStartPre=")),
+        "{unit}"
+    );
 }
 
 /// With a dynamic user, systemd moves the service's directory, which fails if that is a mount point.
 #[test]
 fn systemd_can_start_a_node_with_a_dedicated_disk() {
     let unit = read(&deploy("systemd/cartwheel.service"));
-    assert!(!unit.lines().any(|line| line.starts_with("DynamicUser=")), "{unit}");
+    assert!(
+        !unit.lines().any(|line| line.starts_with("DynamicUser=")),
+        "{unit}"
+    );
 }
 
 #[test]
 fn a_pod_does_not_wait_long_for_pods_that_are_deleted_with_it() {
     let manifest = read(&deploy("kubernetes/cartwheel.yaml"));
-    assert!(manifest.contains(r#""ok-to-stop", "--wait", "--give-up-after""#), "{manifest}");
+    assert!(
+        manifest.contains(r#""ok-to-stop", "--wait", "--give-up-after""#),
+        "{manifest}"
+    );
 }
 
 /// When a node is ready, other nodes may still have hints for it. Kubernetes cannot see them.
 #[test]
 fn kubernetes_leaves_time_for_hints_before_it_restarts_the_next_node() {
     let manifest = read(&deploy("kubernetes/cartwheel.yaml"));
-    assert!(manifest.lines().any(|line| line.starts_with("  minReadySeconds: ")), "{manifest}");
+    assert!(
+        manifest
+            .lines()
+            .any(|line| line.starts_with("  minReadySeconds: ")),
+        "{manifest}"
+    );
 }
 
 #[test]
 fn the_health_check_of_the_image_works_with_users() {
     let dockerfile = read(&deploy("docker/Dockerfile"));
-    let check = dockerfile.lines().find(|line| line.starts_with("HEALTHCHECK ")).expect("a health check");
+    let check = dockerfile
+        .lines()
+        .find(|line| line.starts_with("HEALTHCHECK "))
+        .expect("a health check");
     let (_, command) = check.split_once(" CMD ").expect("a command");
     let command: Vec<String> = serde_json::from_str(command).expect("a list");
 
@@ -140,13 +193,26 @@ fn the_health_check_of_the_image_works_with_users() {
     node.configure("shop", &[("n1", node.peer)]);
     node.configure_also("security = \"security.toml\"", "");
     fs::write(node.dir().join("security.toml"), "enabled = true\n").expect("written");
-    let arguments = command.iter().skip(1).map(|word| word.replace("127.0.0.1:8098", &node.http.to_string()));
+    let arguments = command
+        .iter()
+        .skip(1)
+        .map(|word| word.replace("127.0.0.1:8098", &node.http.to_string()));
     let arguments: Vec<String> = arguments.collect();
     let exit_status = || {
         let mut check = cartwheel();
-        check.args(&arguments).env("CARTWHEEL_USER", "oscar").output().expect("the binary").status.code()
+        check
+            .args(&arguments)
+            .env("CARTWHEEL_USER", "oscar")
+            .output()
+            .expect("the binary")
+            .status
+            .code()
     };
-    assert_eq!(exit_status(), Some(1), "the health check fails while the node is stopped");
+    assert_eq!(
+        exit_status(),
+        Some(1),
+        "the health check fails while the node is stopped"
+    );
     node.spawn();
     wait_until("it is healthy", || exit_status() == Some(0));
 }
@@ -155,9 +221,14 @@ fn the_health_check_of_the_image_works_with_users() {
 fn alerts_use_existing_metrics_and_are_documented() {
     let alerts = read(&deploy("prometheus/alerts.yaml"));
     let operations = read(&deploy("../docs/operate/monitoring.md"));
-    let names = alerts.lines().filter_map(|line| line.trim().strip_prefix("- alert: "));
+    let names = alerts
+        .lines()
+        .filter_map(|line| line.trim().strip_prefix("- alert: "));
     for name in names {
-        assert!(operations.contains(&format!("| `{name}` |")), "{name} is not explained");
+        assert!(
+            operations.contains(&format!("| `{name}` |")),
+            "{name} is not explained"
+        );
     }
     let cluster = Cluster::of_three();
     // Histograms have samples only after a request. The metrics for hints have samples only while there are
@@ -165,14 +236,19 @@ fn alerts_use_existing_metrics_and_are_documented() {
     get(cluster.http(0), "/buckets/b/keys/k").expect("answered");
     let page = get(cluster.http(0), "/metrics").expect("answered").body;
     let is_name = |c: char| c.is_ascii_lowercase() || c == '_';
-    let used: BTreeSet<&str> =
-        alerts.split(|c: char| !is_name(c)).filter(|word| word.starts_with("cartwheel_")).collect();
+    let used: BTreeSet<&str> = alerts
+        .split(|c: char| !is_name(c))
+        .filter(|word| word.starts_with("cartwheel_"))
+        .collect();
     assert!(used.len() >= 8, "{used:?}");
     for name in used {
         if name.starts_with("cartwheel_memory_") && !cfg!(target_os = "linux") {
             continue;
         }
         let family = name.trim_end_matches("_bucket").trim_end_matches("_total");
-        assert!(page.contains(&format!("# TYPE {family} ")), "{name} is not measured");
+        assert!(
+            page.contains(&format!("# TYPE {family} ")),
+            "{name} is not measured"
+        );
     }
 }

@@ -34,7 +34,11 @@ impl DevCluster {
             .spawn()
             .expect("the binary");
         let lines = BufReader::new(process.stdout.take().expect("piped")).lines();
-        let mut dev = Self { process, lines, nodes: Vec::new() };
+        let mut dev = Self {
+            process,
+            lines,
+            nodes: Vec::new(),
+        };
         assert_eq!(dev.line(), format!("status page: http://127.0.0.1:{port}/status"));
         loop {
             let line = dev.line();
@@ -89,8 +93,14 @@ fn parse_node(line: &str) -> (SocketAddr, Pid) {
     let ["n1" | "n2" | "n3" | "n4", url, "pid", pid] = words.as_slice() else {
         panic!("{line:?} names no node")
     };
-    let http = url.strip_prefix("http://").and_then(|http| http.parse().ok()).expect("an address");
-    (http, Pid::from_raw(pid.parse().expect("a number")).expect("a pid"))
+    let http = url
+        .strip_prefix("http://")
+        .and_then(|http| http.parse().ok())
+        .expect("an address");
+    (
+        http,
+        Pid::from_raw(pid.parse().expect("a number")).expect("a pid"),
+    )
 }
 
 /// The number of consecutive ports that four nodes need. HTTP ports are 10 apart, each followed by the peer
@@ -117,20 +127,36 @@ fn a_cluster_keeps_its_data_when_a_node_is_killed_and_when_it_is_restarted() {
     };
     let mut dev = start();
     let http: Vec<SocketAddr> = dev.nodes.iter().map(|(http, _)| *http).collect();
-    assert_eq!(http.iter().map(SocketAddr::port).collect::<Vec<_>>(), [port, port + 10, port + 20]);
+    assert_eq!(
+        http.iter().map(SocketAddr::port).collect::<Vec<_>>(),
+        [port, port + 10, port + 20]
+    );
     let path = "/buckets/b/keys/k";
     assert_eq!(put(http[0], path, None, "milk").expect("answered").status, 204);
     let mut binary = Client::connect(([127, 0, 0, 1], port + 10 - PB_OFFSET).into());
-    assert_eq!(binary.get("b", "k").content[0].value, "milk", "protocol buffers at 11 below HTTP");
+    assert_eq!(
+        binary.get("b", "k").content[0].value,
+        "milk",
+        "protocol buffers at 11 below HTTP"
+    );
 
     kill_process(dev.nodes[1].1, Signal::KILL).expect("killed");
-    assert!(dev.line().starts_with("n2 (pid "), "the output names the node that died");
+    assert!(
+        dev.line().starts_with("n2 (pid "),
+        "the output names the node that died"
+    );
     let hint = dev.line();
-    let (_, command) = hint.split_once("start it again with: ").expect("says how to start it again");
+    let (_, command) = hint
+        .split_once("start it again with: ")
+        .expect("says how to start it again");
     assert_eq!(get(http[2], path).expect("answered").values(), ["milk"]);
 
     let mut words = command.split_whitespace().skip(1);
-    let mut again = cartwheel().args(words.by_ref()).stderr(Stdio::null()).spawn().expect("the binary");
+    let mut again = cartwheel()
+        .args(words.by_ref())
+        .stderr(Stdio::null())
+        .spawn()
+        .expect("the binary");
     wait_until("n2 answers again", || get(http[1], "/ping").is_ok());
     assert_eq!(get(http[1], path).expect("answered").values(), ["milk"]);
     signal(&again, Signal::TERM);
@@ -138,7 +164,11 @@ fn a_cluster_keeps_its_data_when_a_node_is_killed_and_when_it_is_restarted() {
     dev.stop();
 
     let dev = start();
-    assert_eq!(get(http[1], path).expect("answered").values(), ["milk"], "the same cluster again");
+    assert_eq!(
+        get(http[1], path).expect("answered").values(),
+        ["milk"],
+        "the same cluster again"
+    );
     dev.stop();
 }
 
@@ -164,7 +194,9 @@ fn all_nodes_stop_when_the_terminal_closes_or_dev_is_killed() {
     assert!(!all_stopped_cleanly(&data), "the nodes are still running");
     signal(&dev.process, Signal::KILL);
     dev.process.wait().expect("the process has exited");
-    wait_until("the nodes have stopped by themselves", || all_stopped_cleanly(&data));
+    wait_until("the nodes have stopped by themselves", || {
+        all_stopped_cleanly(&data)
+    });
 }
 
 #[test]
@@ -176,8 +208,15 @@ fn a_cluster_started_with_nohup_continues_after_the_terminal_has_closed() {
     nohup.arg(cartwheel().get_program());
     let dev = DevCluster::start_command(nohup, &data, free_ports(PORTS), &[]);
     signal(&dev.process, Signal::HUP);
-    dev.nodes.iter().for_each(|(_, pid)| kill_process(*pid, Signal::HUP).expect("signalled"));
-    assert_eq!(put(dev.nodes[0].0, "/buckets/b/keys/k?w=all", None, "milk").expect("answered").status, 204);
+    dev.nodes
+        .iter()
+        .for_each(|(_, pid)| kill_process(*pid, Signal::HUP).expect("signalled"));
+    assert_eq!(
+        put(dev.nodes[0].0, "/buckets/b/keys/k?w=all", None, "milk")
+            .expect("answered")
+            .status,
+        204
+    );
     dev.stop();
 }
 
@@ -195,7 +234,9 @@ fn a_cluster_created_with_tls_keeps_using_it_also_on_new_nodes() {
     let ca = format!("{data}/tls/ca.pem");
     let status = |port: u16| {
         let node = format!("https://localhost:{port}");
-        let result = cartwheel().args(["cluster", "status", "--node", &node, "--ca", &ca]).output();
+        let result = cartwheel()
+            .args(["cluster", "status", "--node", &node, "--ca", &ca])
+            .output();
         let result = result.expect("the binary");
         let output = String::from_utf8_lossy(&[result.stdout, result.stderr].concat()).into_owned();
         assert!(result.status.success(), "{output}");
@@ -207,11 +248,17 @@ fn a_cluster_created_with_tls_keeps_using_it_also_on_new_nodes() {
         put(dev.nodes[0].0, path, None, "milk").is_ok_and(|response| response.status == 204)
     });
 
-    let added = cartwheel().args(["dev", "add", "--data", &data]).output().expect("the binary");
+    let added = cartwheel()
+        .args(["dev", "add", "--data", &data])
+        .output()
+        .expect("the binary");
     assert!(added.status.success(), "{added:?}");
     let config = format!("{data}/n4/node.toml");
-    let mut n4 =
-        cartwheel().args(["serve", "--config", &config]).stderr(Stdio::null()).spawn().expect("the binary");
+    let mut n4 = cartwheel()
+        .args(["serve", "--config", &config])
+        .stderr(Stdio::null())
+        .spawn()
+        .expect("the binary");
     wait_until("n4 has contacted the cluster", || status(port + 2).contains("n4"));
     signal(&n4, Signal::TERM);
     assert!(n4.wait().expect("the process has exited").success());
@@ -224,7 +271,10 @@ fn the_number_of_nodes_cannot_be_changed_by_a_restart() {
     let data = dir.path().display().to_string();
     let port = free_ports(PORTS);
     DevCluster::start(&data, port).stop();
-    let refused = cartwheel().args(["dev", "--nodes", "4", "--data", &data]).output().expect("the binary");
+    let refused = cartwheel()
+        .args(["dev", "--nodes", "4", "--data", &data])
+        .output()
+        .expect("the binary");
     assert_eq!(refused.status.code(), Some(2));
     let why = String::from_utf8(refused.stderr).expect("text");
     assert!(why.contains("holds 3 nodes, not 4; omit --nodes"), "{why}");
@@ -238,8 +288,10 @@ fn a_second_start_does_not_change_a_running_cluster() {
     let config = || std::fs::read_to_string(format!("{data}/n1/node.toml")).expect("readable");
     let before = config();
     let elsewhere = free_ports(PORTS).to_string();
-    let second =
-        cartwheel().args(["dev", "--data", &data, "--http-port", &elsewhere]).output().expect("the binary");
+    let second = cartwheel()
+        .args(["dev", "--data", &data, "--http-port", &elsewhere])
+        .output()
+        .expect("the binary");
     assert_eq!(second.status.code(), Some(2));
     let why = String::from_utf8_lossy(&second.stderr).into_owned();
     assert!(why.contains("n1 is running"), "{why}");
@@ -259,7 +311,10 @@ fn a_second_cluster_needs_its_own_ports() {
         .expect("the binary");
     assert_eq!(second.status.code(), Some(2));
     let why = String::from_utf8_lossy(&second.stderr).into_owned();
-    assert!(why.contains("is in use, perhaps by another `cartwheel dev`"), "{why}");
+    assert!(
+        why.contains("is in use, perhaps by another `cartwheel dev`"),
+        "{why}"
+    );
     dev.stop();
 }
 
@@ -276,27 +331,43 @@ fn a_node_can_be_added_with_the_printed_commands_and_stays_a_member() {
     let config = std::fs::read_to_string(&first).expect("a configuration");
     std::fs::write(&first, format!("security = \"security.toml\"\n{config}")).expect("a disk");
     std::fs::write(first.with_file_name("security.toml"), "enabled = false\n").expect("a disk");
-    let output = cartwheel().args(["dev", "add", "--data", &data]).output().expect("the binary");
+    let output = cartwheel()
+        .args(["dev", "add", "--data", &data])
+        .output()
+        .expect("the binary");
     let output = String::from_utf8(output.stdout).expect("text");
     let after = |label: &str| {
         let line = output
             .lines()
             .find_map(|line| line.trim().strip_prefix(label))
             .expect("the output has a line with this label");
-        line.split_whitespace().skip(1).map(str::to_owned).collect::<Vec<_>>()
+        line.split_whitespace()
+            .skip(1)
+            .map(str::to_owned)
+            .collect::<Vec<_>>()
     };
-    let mut added =
-        cartwheel().args(after("start it with:")).stderr(Stdio::null()).spawn().expect("the binary");
+    let mut added = cartwheel()
+        .args(after("start it with:"))
+        .stderr(Stdio::null())
+        .spawn()
+        .expect("the binary");
     let http = SocketAddr::from(([127, 0, 0, 1], port + 30));
     wait_until("n4 can be staged to join", || {
-        cartwheel().args(after("then stage its join:")).output().expect("the binary").status.success()
+        cartwheel()
+            .args(after("then stage its join:"))
+            .output()
+            .expect("the binary")
+            .status
+            .success()
     });
     for step in ["see what would move:", "and commit the plan:"] {
         let done = cartwheel().args(after(step)).output().expect("the binary");
         assert!(done.status.success(), "{step} {done:?}");
     }
-    let watched =
-        cartwheel().args(["cluster", "transfers", "--watch", "--node", &node]).output().expect("the binary");
+    let watched = cartwheel()
+        .args(["cluster", "transfers", "--watch", "--node", &node])
+        .output()
+        .expect("the binary");
     assert!(watched.status.success(), "{watched:?}");
     let path = "/buckets/b/keys/k";
     assert_eq!(put(http, path, None, "milk").expect("answered").status, 204);

@@ -8,14 +8,21 @@ use crate::http::{get, put};
 const REASON: &str = "was deleted, moved, replaced or unmounted while the node was running; stop the node";
 
 fn is_stored(node: &Node, key_and_query: &str) -> bool {
-    let response = put(node.http, &format!("/buckets/b/keys/{key_and_query}"), None, "milk");
+    let response = put(
+        node.http,
+        &format!("/buckets/b/keys/{key_and_query}"),
+        None,
+        "milk",
+    );
     response.is_ok_and(|response| response.status == 204)
 }
 
 fn wait_until_reported(node: &Node) {
     node.wait_until_logged(REASON);
     wait_until("the health says what has happened", || {
-        let health = get(node.http, "/health").map(|response| response.body).unwrap_or_default();
+        let health = get(node.http, "/health")
+            .map(|response| response.body)
+            .unwrap_or_default();
         assert!(!health.contains("disk_full"), "{health}");
         health.contains("disk_failing") && health.contains(REASON)
     });
@@ -26,14 +33,21 @@ fn an_idle_node_reports_its_deleted_directory_and_recovers_after_a_restart() {
     let mut cluster = Cluster::of_three();
     assert!(is_stored(&cluster.nodes[0], "before?w=all"));
     // This fails if the node creates a file meanwhile.
-    wait_until("the directory is deleted", || fs::remove_dir_all(cluster.nodes[2].data()).is_ok());
+    wait_until("the directory is deleted", || {
+        fs::remove_dir_all(cluster.nodes[2].data()).is_ok()
+    });
     wait_until_reported(&cluster.nodes[2]);
     assert!(is_stored(&cluster.nodes[0], "meanwhile"));
-    assert!(!cluster.nodes[2].data().exists(), "the node must wait for the operator");
+    assert!(
+        !cluster.nodes[2].data().exists(),
+        "the node must wait for the operator"
+    );
 
     assert_eq!(cluster.nodes[2].terminate().code(), Some(1));
     cluster.nodes[2].start();
-    wait_until("n3 has both keys", || cluster.nodes[2].status()["disk"]["keys"] == 2);
+    wait_until("n3 has both keys", || {
+        cluster.nodes[2].status()["disk"]["keys"] == 2
+    });
 }
 
 #[test]
@@ -45,14 +59,23 @@ fn no_write_is_acknowledged_after_the_mount_has_changed() {
         node.configure("shop", &[("n1", node.peer)]);
         fs::create_dir(node.data()).expect("a directory");
         let mut program = command("unshare");
-        program.args(["--map-root-user", "--mount", "sh", "-c", r#"mount -t tmpfs tmpfs "$0" && exec "$@""#]);
+        program.args([
+            "--map-root-user",
+            "--mount",
+            "sh",
+            "-c",
+            r#"mount -t tmpfs tmpfs "$0" && exec "$@""#,
+        ]);
         program.arg(node.data()).arg(cartwheel().get_program());
         node.spawn_with(program);
         wait_until("the node stores a value", || is_stored(&node, "before"));
 
         let mut enter = command("nsenter");
         enter.args(["--user", "--mount", "--preserve-credentials", "--target"]);
-        enter.arg(node.pid().as_raw_nonzero().to_string()).args(change.split(' ')).arg(node.data());
+        enter
+            .arg(node.pid().as_raw_nonzero().to_string())
+            .args(change.split(' '))
+            .arg(node.data());
         assert!(enter.status().expect("nsenter").success(), "{change}");
         assert!(!is_stored(&node, "after"), "{change}");
         wait_until_reported(&node);

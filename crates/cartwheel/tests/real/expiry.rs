@@ -18,8 +18,15 @@ fn expired_values_leave_gets_listings_indexes_and_disks_and_all_others_stay() {
         let path = format!("/buckets/b/keys/{key}?w=all&returnbody=true{query}");
         send(first, "PUT", &path, &headers, value).expect("answered")
     };
-    assert_eq!(write("kept", "&ttl=0", "long").header("x-cartwheel-expires"), None);
-    assert!(write("both", "&ttl=86400", "long").header("x-cartwheel-expires").is_some());
+    assert_eq!(
+        write("kept", "&ttl=0", "long").header("x-cartwheel-expires"),
+        None
+    );
+    assert!(
+        write("both", "&ttl=86400", "long")
+            .header("x-cartwheel-expires")
+            .is_some()
+    );
     // The same coordinator writes this sibling, so a tombstone with a new dot would supersede the other
     // sibling too.
     assert!([200, 300].contains(&write("both", "", "short").status));
@@ -41,7 +48,10 @@ fn expired_values_leave_gets_listings_indexes_and_disks_and_all_others_stay() {
     assert_eq!(keys("/buckets/b/index/v_bin/long"), ["both", "kept"]);
     assert_eq!(keys("/buckets/b/index/v_bin/short"), [""; 0]);
     wait_until("all homes have reaped the key", || {
-        cluster.nodes.iter().all(|node| node.count("tombstones_reaped") == 1)
+        cluster
+            .nodes
+            .iter()
+            .all(|node| node.count("tombstones_reaped") == 1)
     });
     for key in ["both", "kept"] {
         let found = get(last, &format!("/buckets/b/keys/{key}?r=all")).expect("answered");
@@ -56,7 +66,10 @@ fn a_ttl_that_is_not_a_number_of_seconds_is_refused() {
     for ttl in ["-1", "1.5", "4294967296", "true"] {
         let write = put(http, &format!("/buckets/b/keys/k?ttl={ttl}"), None, "v").expect("answered");
         let props = format!(r#"{{"props":{{"ttl":{ttl}}}}}"#);
-        for response in [write, send(http, "PUT", "/buckets/b/props", JSON, &props).expect("answered")] {
+        for response in [
+            write,
+            send(http, "PUT", "/buckets/b/props", JSON, &props).expect("answered"),
+        ] {
             assert!(
                 response.status == 400 && response.body.contains("whole number of seconds"),
                 "{response:?}"

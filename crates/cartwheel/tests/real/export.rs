@@ -34,18 +34,36 @@ pub fn write_key(cluster: &Cluster, number: usize) {
             send(cluster.http((number + node) % 3), method, &path, headers, body).expect("answered");
         assert_eq!(response.status, 204, "{path}: {response:?}");
     };
-    let plain =
-        [("Content-Type", "text/plain"), ("X-Riak-Index-group_int", &group), ("X-Riak-Meta-by", "ada")];
+    let plain = [
+        ("Content-Type", "text/plain"),
+        ("X-Riak-Index-group_int", &group),
+        ("X-Riak-Meta-by", "ada"),
+    ];
     match number % 10 {
         0 => (0..2).for_each(|node| write(node, "POST", &[JSON], &number.to_string())),
-        2 => write(0, "POST", &[JSON], r#"{"update":{"name_register":"Jan","cart_set":{"add":"milk"}}}"#),
-        1 | 3 | 4 => write(0, "POST", &[JSON], &json!({ "add_all": ["milk", group] }).to_string()),
+        2 => write(
+            0,
+            "POST",
+            &[JSON],
+            r#"{"update":{"name_register":"Jan","cart_set":{"add":"milk"}}}"#,
+        ),
+        1 | 3 | 4 => write(
+            0,
+            "POST",
+            &[JSON],
+            &json!({ "add_all": ["milk", group] }).to_string(),
+        ),
         5 => (0..2).for_each(|node| write(node, "PUT", &plain, &format!("sibling {node} of {number}"))),
         6 => {
             write(0, "PUT", &plain, "deleted");
             let seen = http::get(cluster.http(0), &path_of(number)).expect("answered");
             write(1, "PUT", &plain, "concurrent");
-            write(2, "DELETE", &[("X-Riak-Vclock", seen.vclock().expect("a vclock"))], "");
+            write(
+                2,
+                "DELETE",
+                &[("X-Riak-Vclock", seen.vclock().expect("a vclock"))],
+                "",
+            );
         }
         _ => write(0, "PUT", &plain, &format!("{number:0100}")),
     }
@@ -61,16 +79,25 @@ pub fn in_parallel(count: usize, work: impl Fn(usize) + Sync) {
 }
 
 /// Runs a command, and returns its JSON output and its peak resident memory in KiB.
-#[expect(clippy::print_stderr, reason = "the measurements are the result of a run with many keys")]
+#[expect(
+    clippy::print_stderr,
+    reason = "the measurements are the result of a run with many keys"
+)]
 fn measured(node: &Node, words: &[&str]) -> (Value, u64) {
     let began = Instant::now();
     let node_before = node.memory();
-    let mut child = command_at(node, words).arg("--json").stdout(Stdio::piped()).spawn().expect("the binary");
+    let mut child = command_at(node, words)
+        .arg("--json")
+        .stdout(Stdio::piped())
+        .spawn()
+        .expect("the binary");
     let mut peak = 0;
     let mut node_peak = node_before;
     while child.try_wait().expect("a child").is_none() {
         let status = fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap_or_default();
-        let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB"));
+        let line = status
+            .lines()
+            .find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB"));
         peak = line.map_or(peak, |kib| kib.parse().expect("a number"));
         node_peak = node_peak.max(node.memory());
         std::thread::sleep(Duration::from_millis(2));
@@ -106,7 +133,10 @@ fn assert_clients_see_the_same(source: &Cluster, target: &Cluster, count: usize)
 /// A listing queries only one replica of each key, and an import does not wait for the last replica.
 fn wait_until_homes_agree(cluster: &Cluster) {
     let roots = |node: &Node| -> Vec<Value> {
-        node.get_page::<Vec<Value>>("partitions").iter().map(|partition| partition["root"].clone()).collect()
+        node.get_page::<Vec<Value>>("partitions")
+            .iter()
+            .map(|partition| partition["root"].clone())
+            .collect()
     };
     wait_until("all homes have the same keys", || {
         let first = roots(&cluster.nodes[0]);
@@ -124,29 +154,48 @@ fn an_exported_cluster_is_imported_into_another_and_equal() {
     for kind in TYPES {
         create_type(&source, kind, &json!({ "datatype": kind, "hll_precision": 6 }));
     }
-    set_props(&source.nodes[0], "plain1", &json!({ "pw": 2, "allow_mult": true, "team": "shop" }));
+    set_props(
+        &source.nodes[0],
+        "plain1",
+        &json!({ "pw": 2, "allow_mult": true, "team": "shop" }),
+    );
     let [few, all, again] = ["few", "all", "again"].map(|name| path_in(&source, name));
     in_parallel(100, |number| write_key(&source, number));
     let (_, small_export) = measured(&source.nodes[0], &["export", &few]);
     in_parallel(count - 100, |number| write_key(&source, number + 100));
     let (exported, large_export) = measured(&source.nodes[0], &["export", &all]);
-    assert_eq!([&exported["keys"], &exported["buckets"], &exported["types"]], [count, 7, 5]);
-    assert_eq!(fs::metadata(&all).expect("written").permissions().mode() & 0o777, 0o600);
+    assert_eq!(
+        [&exported["keys"], &exported["buckets"], &exported["types"]],
+        [count, 7, 5]
+    );
+    assert_eq!(
+        fs::metadata(&all).expect("written").permissions().mode() & 0o777,
+        0o600
+    );
 
     let target = Cluster::of_three();
     let (_, small_import) = measured(&target.nodes[0], &["import", &few]);
     let (imported, large_import) = measured(&target.nodes[0], &["import", &all]);
-    assert_eq!([&imported["imported"], &imported["unchanged"]], [count - 100, 100]);
+    assert_eq!(
+        [&imported["imported"], &imported["unchanged"]],
+        [count - 100, 100]
+    );
     assert!(large_export < small_export + GROWTH_KIB_MAX && large_import < small_import + GROWTH_KIB_MAX);
     TYPES.iter().for_each(|kind| wait_for_type(&target, kind));
     wait_until("the properties have spread", || {
         target.nodes.iter().all(|node| props(node, "plain1")["pw"] == 2)
     });
-    assert_eq!(measured(&target.nodes[1], &["import", &all]).0["unchanged"], count);
+    assert_eq!(
+        measured(&target.nodes[1], &["import", &all]).0["unchanged"],
+        count
+    );
     wait_until_homes_agree(&target);
     measured(&target.nodes[2], &["export", &again]);
     let [ours, theirs] = [all, again].map(|path| fs::read_to_string(path).expect("text"));
-    assert!(ours.lines().skip(1).eq(theirs.lines().skip(1)), "the second cluster exports the same");
+    assert!(
+        ours.lines().skip(1).eq(theirs.lines().skip(1)),
+        "the second cluster exports the same"
+    );
     assert_clients_see_the_same(&source, &target, count);
 }
 
@@ -156,7 +205,11 @@ fn an_imported_value_keeps_its_time_to_live() {
     let source = Cluster::of_three();
     let target = Cluster::of_three();
     let file = path_in(&source, "sessions.jsonl");
-    run(&source.nodes[0], &["put", "sessions", "alice", "here", "--ttl", "3600", "-w", "all"], 0);
+    run(
+        &source.nodes[0],
+        &["put", "sessions", "alice", "here", "--ttl", "3600", "-w", "all"],
+        0,
+    );
     run(&source.nodes[0], &["export", &file], 0);
     run(&target.nodes[0], &["import", &file], 0);
     let [exported, imported] = [source, target].map(|cluster| {
@@ -175,30 +228,61 @@ fn an_import_names_a_bad_line_and_can_be_repeated() {
     let node = &target.nodes[0];
     for key in ["a", "b", "c"] {
         let path = format!("/buckets/shop/counters/{key}?w=all");
-        assert_eq!(send(source.http(0), "POST", &path, &[], "5").expect("answered").status, 204);
+        assert_eq!(
+            send(source.http(0), "POST", &path, &[], "5")
+                .expect("answered")
+                .status,
+            204
+        );
     }
     run(&source.nodes[0], &["export", &file, "--bucket", "shop"], 0);
     let good = fs::read_to_string(&file).expect("text");
     let lines: Vec<&str> = good.lines().collect();
     let with_third = |line: &str| good.replace(lines[2], line).into_bytes();
     let mut changed: Value = serde_json::from_str(lines[2]).expect("JSON");
-    changed["versions"] = changed["versions"].as_str().expect("text").replacen('A', "B", 1).into();
-    let utf_16 = format!("\u{feff}{good}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    changed["versions"] = changed["versions"]
+        .as_str()
+        .expect("text")
+        .replacen('A', "B", 1)
+        .into();
+    let utf_16 = format!("\u{feff}{good}")
+        .encode_utf16()
+        .flat_map(u16::to_le_bytes)
+        .collect();
     for (bytes, why) in [
         (with_third("oops"), "line 3: invalid JSON"),
-        (with_third(&changed.to_string()), "line 3: the versions of shop/b do not match their checksum"),
+        (
+            with_third(&changed.to_string()),
+            "line 3: the versions of shop/b do not match their checksum",
+        ),
         (with_third(&lines[2][..20]), "line 3: incomplete JSON"),
-        (with_third(&lines[2].replace("default", "none")), "line 3: there is no active bucket type none"),
-        (with_third(&lines[2].replace("\"key\"", "\"kye\"")), "line 3: unknown field `kye`"),
-        (lines[..2].join("\n").into_bytes(), "line 2: the file is truncated"),
-        (lines[1..].join("\n").into_bytes(), "line 1: expected an export header"),
+        (
+            with_third(&lines[2].replace("default", "none")),
+            "line 3: there is no active bucket type none",
+        ),
+        (
+            with_third(&lines[2].replace("\"key\"", "\"kye\"")),
+            "line 3: unknown field `kye`",
+        ),
+        (
+            lines[..2].join("\n").into_bytes(),
+            "line 2: the file is truncated",
+        ),
+        (
+            lines[1..].join("\n").into_bytes(),
+            "line 1: expected an export header",
+        ),
         (utf_16, "line 1: the file is in UTF-16"),
         (Vec::new(), "is empty"),
     ] {
         fs::write(&file, bytes).expect("written");
         let error = run(node, &["import", &file], 2).1;
         assert!(error.contains(why), "{why}: {error}");
-        assert_eq!(run(node, &["get", "shop", "a"], 0).0, "5\n", "the lines before it are imported");
+        assert_eq!(
+            run(node, &["get", "shop", "a"], 0).0,
+            "5\n",
+            "the lines before it are imported"
+        );
         run(node, &["get", "shop", "c"], 3);
     }
     fs::write(&file, format!("\u{feff}{}", lines.join("\r\n"))).expect("written");
@@ -229,18 +313,36 @@ fn an_import_keeps_later_writes_and_deletes_unless_it_is_told_to_undelete() {
     run(node, &["delete", "b", "deleted"], 0);
     run(node, &["delete", "b", "set", "-t", "sets"], 0);
     let kept = run_json(node, &["import", &file], 0);
-    assert_eq!([&kept["imported"], &kept["outdated"], &kept["deleted"]], [0, 1, 2]);
+    assert_eq!(
+        [&kept["imported"], &kept["outdated"], &kept["deleted"]],
+        [0, 1, 2]
+    );
     run(node, &["get", "b", "deleted"], 3);
     for undeleted in [2, 0] {
-        assert_eq!(run_json(node, &["import", &file, "--undelete"], 0)["undeleted"], undeleted);
-        assert_eq!(run_json(node, &["get", "b", "deleted"], 4)["values"].as_array().map(Vec::len), Some(2));
+        assert_eq!(
+            run_json(node, &["import", &file, "--undelete"], 0)["undeleted"],
+            undeleted
+        );
+        assert_eq!(
+            run_json(node, &["get", "b", "deleted"], 4)["values"]
+                .as_array()
+                .map(Vec::len),
+            Some(2)
+        );
         assert_eq!(run(node, &["get", "b", "changed"], 0).0, "new");
     }
     let context = change(json!({ "add": "rice" }))["context"].take();
-    assert_eq!(change(json!({ "remove": "eggs", "context": context }))["value"], json!(["milk", "rice"]));
+    assert_eq!(
+        change(json!({ "remove": "eggs", "context": context }))["value"],
+        json!(["milk", "rice"])
+    );
 
     set_props(node, "b", &json!({ "last_write_wins": true }));
-    assert!(run(node, &["import", &file], 2).1.contains("b/deleted has 2 siblings"));
+    assert!(
+        run(node, &["import", &file], 2)
+            .1
+            .contains("b/deleted has 2 siblings")
+    );
 }
 
 #[test]
@@ -253,7 +355,9 @@ fn an_import_gives_new_dots_while_an_absent_home_may_have_a_tombstone() {
     run(&source.nodes[0], &["export", &file], 0);
     run(&target.nodes[0], &["put", "b", "other", "v"], 0);
     run(&target.nodes[0], &["delete", "b", "other"], 0);
-    wait_until("the tombstone is reaped", || target.nodes[0].status()["reaped"] != 0);
+    wait_until("the tombstone is reaped", || {
+        target.nodes[0].status()["reaped"] != 0
+    });
     target.nodes[2].kill();
     for outcome in ["imported", "unchanged"] {
         assert_eq!(run_json(&target.nodes[0], &["import", &file], 0)[outcome], 1);

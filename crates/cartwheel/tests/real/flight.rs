@@ -24,7 +24,12 @@ fn data(cluster: &Cluster) -> Vec<PathBuf> {
 }
 
 fn replay(dirs: &[PathBuf], words: &[&str]) -> Output {
-    cartwheel().args(["replay", "--flight"]).args(dirs).args(words).output().expect("the binary")
+    cartwheel()
+        .args(["replay", "--flight"])
+        .args(dirs)
+        .args(words)
+        .output()
+        .expect("the binary")
 }
 
 fn successful_output(output: &Output) -> String {
@@ -43,7 +48,11 @@ fn assert_all_equal(flight: &Value) -> u64 {
     let number = |boot: &Value, what: &str| boot[what].as_u64().expect("a number");
     for boot in boots {
         assert_eq!(boot["outputs_equal"], true, "{boot}");
-        assert_eq!(number(boot, "inputs_executed"), number(boot, "inputs_read"), "{boot}");
+        assert_eq!(
+            number(boot, "inputs_executed"),
+            number(boot, "inputs_read"),
+            "{boot}"
+        );
     }
     boots.iter().map(|boot| number(boot, "inputs_executed")).sum()
 }
@@ -52,7 +61,9 @@ fn assert_all_equal(flight: &Value) -> u64 {
 fn run_incident(cluster: &mut Cluster) {
     for key in 0..KEYS {
         assert_eq!(
-            put(cluster.http(key % 3), &path(key), None, "secret milk").expect("answered").status,
+            put(cluster.http(key % 3), &path(key), None, "secret milk")
+                .expect("answered")
+                .status,
             204
         );
     }
@@ -63,7 +74,9 @@ fn run_incident(cluster: &mut Cluster) {
         assert_eq!(written.status, 204);
     }
     let hints_for_n2 = |cluster: &Cluster| cluster.nodes[0].hint_count() + cluster.nodes[2].hint_count();
-    wait_until("each missed write has a hint for n2", || hints_for_n2(cluster) >= KEYS as u64);
+    wait_until("each missed write has a hint for n2", || {
+        hints_for_n2(cluster) >= KEYS as u64
+    });
     cluster.nodes[1].start();
     wait_until("n2 has caught up", || hints_for_n2(cluster) == 0);
     cluster.wait_until_drained();
@@ -80,11 +93,17 @@ fn replayed_recordings_of_killed_nodes_give_the_same_outputs() {
     run_incident(&mut cluster);
     let dirs = data(&cluster);
     let flight = json(&dirs, &["--key", "carts/cart-1"]);
-    assert_eq!(flight["boots"].as_array().map(Vec::len), Some(4), "n2 has two boots");
+    assert_eq!(
+        flight["boots"].as_array().map(Vec::len),
+        Some(4),
+        "n2 has two boots"
+    );
     assert!(assert_all_equal(&flight) > 500, "{flight}");
     assert_eq!(flight["key"]["homes"].as_array().map(Vec::len), Some(3));
     for node in flight["nodes"].as_array().expect("a list") {
-        let versions = node["record"]["siblings"].as_array().expect("the record has a list of siblings");
+        let versions = node["record"]["siblings"]
+            .as_array()
+            .expect("the record has a list of siblings");
         let value = versions[0]["value"].as_str().expect("text");
         assert!(versions.len() == 1 && value.contains("secret butter"), "{node}");
     }
@@ -97,12 +116,18 @@ fn replayed_recordings_of_killed_nodes_give_the_same_outputs() {
 
     // In the middle of the recording, n2 is down, and another node stores hints for it.
     let boots = flight["boots"].as_array().expect("a list");
-    let second = boots.iter().find(|boot| boot["node"] == "n2" && boot["boot"] == 2).expect("a boot");
+    let second = boots
+        .iter()
+        .find(|boot| boot["node"] == "n2" && boot["boot"] == 2)
+        .expect("a boot");
     let before = second["begins_ns"].as_u64().expect("a time") - 1_000_000;
     let until_time = format!("{}.{:09}s", before / 1_000_000_000, before % 1_000_000_000);
     let beyond = replay(&dirs, &["--until", "100000s"]);
     let why = String::from_utf8_lossy(&beyond.stderr).into_owned();
-    assert!(beyond.status.code() == Some(2) && why.contains("--until: the recordings end at "), "{beyond:?}");
+    assert!(
+        beyond.status.code() == Some(2) && why.contains("--until: the recordings end at "),
+        "{beyond:?}"
+    );
     let text = successful_output(&replay(&dirs, &["--until", &until_time, "--key", "carts/cart-1"]));
     assert!(
         text.contains("outputs equal") && text.contains("hint      the key is still to be delivered to n2"),
@@ -128,13 +153,21 @@ fn a_rotated_recording_keeps_summaries_and_claims_no_equal_outputs() {
     };
     (100..140).for_each(&mut put_large);
     wait_until("all have rotated", || {
-        cluster.nodes.iter().all(|node| node.status()["flight"]["replayable"] == false)
+        cluster
+            .nodes
+            .iter()
+            .all(|node| node.status()["flight"]["replayable"] == false)
     });
     // If these values were recorded, they would displace all of the earlier ones.
     (140..200).for_each(put_large);
     cluster.nodes[1].kill();
     assert_eq!(put(http, &path(1), None, "secret").expect("answered").status, 204);
-    assert_eq!(get(http, &format!("{}?pr=3&timeout=500", path(1))).expect("answered").status, 503);
+    assert_eq!(
+        get(http, &format!("{}?pr=3&timeout=500", path(1)))
+            .expect("answered")
+            .status,
+        503
+    );
     cluster.nodes[0].wait_until_logged("suspected to be down");
     cluster.nodes[1].start();
     cluster.wait_until_drained();
@@ -145,8 +178,17 @@ fn a_rotated_recording_keeps_summaries_and_claims_no_equal_outputs() {
     let n1 = &dirs[..1];
     assert_eq!(json(n1, &[])["boots"][0]["outputs_equal"], Value::Null);
     let text = successful_output(&replay(n1, &["--key", "carts/cart-1"]));
-    for expected in ["nothing re-executed", "put in", "store in", "get FAILED", "suspects n2"] {
-        assert!(text.contains(expected) && !text.contains("outputs equal"), "{expected}: {text}");
+    for expected in [
+        "nothing re-executed",
+        "put in",
+        "store in",
+        "get FAILED",
+        "suspects n2",
+    ] {
+        assert!(
+            text.contains(expected) && !text.contains("outputs equal"),
+            "{expected}: {text}"
+        );
     }
     let text = successful_output(&replay(n1, &["--key", "carts/cart-120"]));
     assert!(text.contains("put in"), "a put before the rotation: {text}");
@@ -181,22 +223,41 @@ fn recordings_with_hashes_can_be_replayed_and_contain_no_values() {
     let flight = json(&dirs, &["--key", "carts/cart-1"]);
     assert!(assert_all_equal(&flight) > 500, "{flight}");
     let homes = flight["nodes"].as_array().expect("a list");
-    assert!(homes.iter().all(|node| node["record"]["siblings"].as_array().map(Vec::len) == Some(1)));
+    assert!(
+        homes
+            .iter()
+            .all(|node| node["record"]["siblings"].as_array().map(Vec::len) == Some(1))
+    );
     let trace = cluster.dir.path().join("flight.jsonl");
-    successful_output(&replay(&dirs, &["--since", "0s", "--trace", trace.to_str().expect("a path")]));
+    successful_output(&replay(
+        &dirs,
+        &["--since", "0s", "--trace", trace.to_str().expect("a path")],
+    ));
     let trace = fs::read_to_string(trace).expect("a trace");
-    assert!(trace.contains("cart-1") && !trace.contains("secret"), "a value was kept");
+    assert!(
+        trace.contains("cart-1") && !trace.contains("secret"),
+        "a value was kept"
+    );
 }
 
 #[test]
 fn a_node_without_a_flight_recorder_records_nothing() {
     let mut cluster = Cluster::of_three_with(&["flight_bytes_max = 0"]);
-    assert_eq!(put(cluster.http(0), &path(0), None, "milk").expect("answered").status, 204);
+    assert_eq!(
+        put(cluster.http(0), &path(0), None, "milk")
+            .expect("answered")
+            .status,
+        204
+    );
     assert_eq!(cluster.nodes[0].status()["flight"], Value::Null);
     cluster.nodes.iter_mut().for_each(crate::cluster::Node::kill);
     let output = replay(&data(&cluster)[..1], &[]);
     let complaint = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert_eq!((output.status.code(), complaint.lines().count()), (Some(2), 1), "{complaint}");
+    assert_eq!(
+        (output.status.code(), complaint.lines().count()),
+        (Some(2), 1),
+        "{complaint}"
+    );
     assert!(complaint.contains("no flight recording is here"), "{complaint}");
 }
 
@@ -221,8 +282,14 @@ fn a_directory_without_any_readable_recording_is_an_error() {
     let output = replay(&[dir.path().to_owned()], &[]);
     let complaint = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(2), "{complaint}");
-    assert!(complaint.contains("000000.rec: no flight recording of format"), "{complaint}");
-    assert!(complaint.contains("none of the recordings can be read"), "{complaint}");
+    assert!(
+        complaint.contains("000000.rec: no flight recording of format"),
+        "{complaint}"
+    );
+    assert!(
+        complaint.contains("none of the recordings can be read"),
+        "{complaint}"
+    );
 }
 
 #[test]
@@ -239,12 +306,22 @@ fn an_unreadable_subdirectory_does_not_stop_the_replay() {
             fs::set_permissions(dir.path(), Permissions::from_mode(0o755)).expect("opened");
             replay.uid(65_534).gid(65_534);
         }
-        let output = replay.args(["replay", "--flight"]).arg(path).output().expect("the binary");
+        let output = replay
+            .args(["replay", "--flight"])
+            .arg(path)
+            .output()
+            .expect("the binary");
         [output.stdout, output.stderr].map(|text| String::from_utf8_lossy(&text).into_owned())
     };
     let [shown, notes] = replay(dir.path().join("data"));
-    assert!(shown.contains("n1 boot 1") && notes.contains("lost+found: cannot be read"), "{shown}{notes}");
+    assert!(
+        shown.contains("n1 boot 1") && notes.contains("lost+found: cannot be read"),
+        "{shown}{notes}"
+    );
     let [shown, notes] = replay(unreadable.clone());
-    assert!(shown.is_empty() && notes.contains("lost+found: cannot be read"), "{shown}{notes}");
+    assert!(
+        shown.is_empty() && notes.contains("lost+found: cannot be read"),
+        "{shown}{notes}"
+    );
     fs::set_permissions(&unreadable, Permissions::from_mode(0o700)).expect("opened");
 }

@@ -24,13 +24,27 @@ fn node(dir: &tempfile::TempDir) -> Node {
 }
 
 pub fn unpack(archive: &str, to: &Path) {
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/real/formats").join(archive);
-    let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(to).status().expect("tar");
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("tests/real/formats")
+        .join(archive);
+    let unpacked = Command::new("tar")
+        .arg("-xzf")
+        .arg(archive)
+        .arg("-C")
+        .arg(to)
+        .status()
+        .expect("tar");
     assert!(unpacked.success());
 }
 
 fn assert_is_complete(node: &Node) {
-    wait_until_ok("it serves", || if node.status()["serves"] == true { Ok(()) } else { Err(node.log()) });
+    wait_until_ok("it serves", || {
+        if node.status()["serves"] == true {
+            Ok(())
+        } else {
+            Err(node.log())
+        }
+    });
     let read = |path: &str| get(node.http, path).expect("answered");
     let keys = "/buckets/carts/keys";
     let mut siblings = read(&format!("{keys}/siblings?r=1")).values();
@@ -38,12 +52,19 @@ fn assert_is_complete(node: &Node) {
     assert_eq!(siblings, ["one", "two"]);
     assert_eq!(read(&format!("{keys}/owed?r=1")).values(), ["owed"]);
     let deleted = read(&format!("{keys}/deleted?r=1"));
-    assert!(deleted.status == 404 && deleted.vclock().is_some(), "a tombstone: {deleted:?}");
+    assert!(
+        deleted.status == 404 && deleted.vclock().is_some(),
+        "a tombstone: {deleted:?}"
+    );
     let counter = read("/types/counters/buckets/b/datatypes/visits?r=1");
     assert!(counter.body.contains("\"value\":5"), "{counter:?}");
     wait_until_ok("the index can be queried", || {
         let found = read("/buckets/carts/index/town_bin/Ulm");
-        if found.body == r#"{"keys":["indexed"]}"# { Ok(()) } else { Err(format!("{found:?}")) }
+        if found.body == r#"{"keys":["indexed"]}"# {
+            Ok(())
+        } else {
+            Err(format!("{found:?}"))
+        }
     });
     assert!(node.hint_count() >= 1, "the hint for n2 is kept");
     assert!(!node.has_quarantined_data());
@@ -110,18 +131,33 @@ fn assert_has_all_request_ids(node: &Node) {
     assert_keeps_the_stamp(node);
     assert_remembers_the_retry(node);
     assert_has_retried_and_renewed_counters(node);
-    assert_eq!(increment(node, "busy", 1_001), 520, "the oldest of its request IDs is kept");
+    assert_eq!(
+        increment(node, "busy", 1_001),
+        520,
+        "the oldest of its request IDs is kept"
+    );
 }
 
 fn assert_has_retried_and_renewed_counters(node: &Node) {
-    assert_eq!(increment(node, "retried", 8), 1, "the first attempt does not count after its retry");
-    assert_eq!(increment(node, "renewed", 9), 5, "only the expired generation is gone");
+    assert_eq!(
+        increment(node, "retried", 8),
+        1,
+        "the first attempt does not count after its retry"
+    );
+    assert_eq!(
+        increment(node, "renewed", 9),
+        5,
+        "only the expired generation is gone"
+    );
 }
 
 /// Adds 1 to a counter with the ID `request`, and returns the counter's value.
 fn increment(node: &Node, key: &str, request: u32) -> serde_json::Value {
     let id = format!("{request:032}");
-    let headers = [("Content-Type", "application/json"), ("X-Cartwheel-Request-Id", id.as_str())];
+    let headers = [
+        ("Content-Type", "application/json"),
+        ("X-Cartwheel-Request-Id", id.as_str()),
+    ];
     let path = format!("/types/counters/buckets/b/datatypes/{key}?w=1");
     let response = send(node.http, "POST", &path, &headers, "1").expect("answered");
     assert_eq!(response.status, 204, "{response:?}");
@@ -144,7 +180,11 @@ fn assert_keeps_the_stamp(node: &Node) {
         assert_eq!(stored.status, 204, "{stored:?}");
         let replicas = get(node.http, &format!("/replicas?bucket=carts&key={key}")).expect("answered");
         let replicas: serde_json::Value = serde_json::from_str(&replicas.body).expect("JSON");
-        assert_eq!(replicas["versions"].as_array().map(Vec::len), Some(versions), "{replicas}");
+        assert_eq!(
+            replicas["versions"].as_array().map(Vec::len),
+            Some(versions),
+            "{replicas}"
+        );
     }
 }
 
@@ -154,7 +194,10 @@ fn assert_remembers_the_retry(node: &Node) {
     let name = format!("{:032}", 7);
     let late = put_as(node.http, &format!("{path}?w=1"), &name, None, "first").expect("answered");
     assert_eq!(late.status, 204, "{late:?}");
-    assert_eq!(get(node.http, &format!("{path}?r=1")).expect("answered").values(), ["second"]);
+    assert_eq!(
+        get(node.http, &format!("{path}?r=1")).expect("answered").values(),
+        ["second"]
+    );
 }
 
 #[test]
@@ -178,7 +221,13 @@ fn a_bad_deploy_is_rolled_back_from_the_backups_of_all_releases() {
         let file = crate::export::path_in(&cluster, "good.jsonl");
         let backup = crate::export::path_in(&cluster, "old");
         let exported = run_json(node, &["export", &file, "--from-backup", &backup], 0);
-        assert!(exported["warnings"][0].as_str().unwrap().contains("lacks 1 member"), "{exported}");
+        assert!(
+            exported["warnings"][0]
+                .as_str()
+                .unwrap()
+                .contains("lacks 1 member"),
+            "{exported}"
+        );
         run_json(node, &["import", &file], 0);
         let good = crate::plain_data::contents(node);
         assert!(good.iter().any(|line| line.contains("owed")), "{good:?}");
@@ -187,8 +236,16 @@ fn a_bad_deploy_is_rolled_back_from_the_backups_of_all_releases() {
         run_json(node, &["put", "carts", "siblings", "bad"], 0);
         run_json(node, &["delete", "carts", "indexed"], 0);
         assert_eq!(increment(node, "visits", 99), 6);
-        let counts = run_json(node, &["import", &file, "--rollback", "--since", "1h", "--until", "now"], 0);
-        assert_eq!([&counts["replaced"], &counts["undeleted"]], [2, 1], "{release}: {counts}");
+        let counts = run_json(
+            node,
+            &["import", &file, "--rollback", "--since", "1h", "--until", "now"],
+            0,
+        );
+        assert_eq!(
+            [&counts["replaced"], &counts["undeleted"]],
+            [2, 1],
+            "{release}: {counts}"
+        );
         assert_eq!(crate::plain_data::contents(node), good, "{release}");
         assert_eq!(
             get(node.http, "/buckets/carts/index/town_bin/Ulm").unwrap().body,
@@ -200,15 +257,25 @@ fn a_bad_deploy_is_rolled_back_from_the_backups_of_all_releases() {
 fn import(release: &str, keys: u64) -> Cluster {
     let cluster = Cluster::of_size(1, |_| String::new());
     let node = &cluster.nodes[0];
-    let file = format!("{}/tests/real/formats/{release}/export.jsonl", env!("CARGO_MANIFEST_DIR"));
+    let file = format!(
+        "{}/tests/real/formats/{release}/export.jsonl",
+        env!("CARGO_MANIFEST_DIR")
+    );
     let counts = run_json(node, &["import", &file], 0);
-    assert_eq!([&counts["imported"], &counts["expired"], &counts["props_set"]], [keys, 2, 6], "{counts}");
+    assert_eq!(
+        [&counts["imported"], &counts["expired"], &counts["props_set"]],
+        [keys, 2, 6],
+        "{counts}"
+    );
     assert_has_data_types_and_expiry(node);
     let read = |path| get(node.http, path).expect("answered");
     let mut siblings = read("/buckets/carts/keys/siblings").values();
     siblings.sort();
     assert_eq!(siblings, ["one", "two"]);
-    assert_eq!(read("/buckets/carts/index/town_bin/Ulm").body, r#"{"keys":["indexed"]}"#);
+    assert_eq!(
+        read("/buckets/carts/index/town_bin/Ulm").body,
+        r#"{"keys":["indexed"]}"#
+    );
     cluster
 }
 
@@ -227,7 +294,12 @@ fn assert_has_data_types_and_expiry(node: &Node) {
     }
     let lasting = read("default", "sessions", "lasting", 0)["values"][0].take();
     assert_eq!([&lasting["value"], &lasting["meta"]["shop"]], ["lasting", "7"]);
-    assert!(lasting["expires"].as_str().is_some_and(|date| date.contains(" 212")), "{lasting}");
+    assert!(
+        lasting["expires"]
+            .as_str()
+            .is_some_and(|date| date.contains(" 212")),
+        "{lasting}"
+    );
     assert_eq!(props(node, "sessions")["ttl"], 3_155_760_000_u32);
     read("default", "carts", "expired-before", 3);
     read("default", "carts", "expired-since", 3);
@@ -248,7 +320,12 @@ fn restore_backup(format: &str, check: fn(&Node)) {
     unpack(&format!("{format}/backup.tar.gz"), dir.path());
     let backup = dir.path().join("old");
     run(&node, &["backup", "verify", backup.to_str().expect("text")], 0);
-    let restored = cartwheel().arg("restore").arg(backup).arg("--config").arg(node.config()).output();
+    let restored = cartwheel()
+        .arg("restore")
+        .arg(backup)
+        .arg("--config")
+        .arg(node.config())
+        .output();
     let restored = restored.expect("the binary");
     assert!(restored.status.success(), "{restored:?}");
     node.start();
@@ -260,11 +337,22 @@ fn show_recording(format: &str, inputs: u64) {
     unpack(&format!("{format}/data.tar.gz"), dir.path());
     let [page, trace] = ["page.html", "trace.jsonl"].map(|name| dir.path().join(name));
     let mut replay = cartwheel();
-    replay.args(["replay", "--json", "--since", "0s", "--flight"]).arg(dir.path().join("data/flight"));
-    let replayed = replay.arg("--report").arg(&page).arg("--trace").arg(&trace).output().expect("the binary");
+    replay
+        .args(["replay", "--json", "--since", "0s", "--flight"])
+        .arg(dir.path().join("data/flight"));
+    let replayed = replay
+        .arg("--report")
+        .arg(&page)
+        .arg("--trace")
+        .arg(&trace)
+        .output()
+        .expect("the binary");
     let flight: serde_json::Value = serde_json::from_slice(&replayed.stdout).expect("JSON");
-    let differs =
-        flight["boots"].as_array().expect("boots").iter().any(|boot| boot["outputs_equal"] == false);
+    let differs = flight["boots"]
+        .as_array()
+        .expect("boots")
+        .iter()
+        .any(|boot| boot["outputs_equal"] == false);
     assert_eq!(replayed.status.code(), Some(differs.into()), "{replayed:?}");
     assert_eq!(flight["boots"][0]["inputs_read"], inputs, "{flight}");
     let [page, trace] = [page, trace].map(|path| std::fs::read_to_string(path).expect("written"));

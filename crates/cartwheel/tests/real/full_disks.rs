@@ -19,7 +19,10 @@ const KEYS: usize = 1_000;
 const DISK_BYTES: u64 = 78 * MIB;
 
 fn start_on_small_disk(node: &mut Node, disk_bytes: u64, reserve_bytes: u64) {
-    node.configure_also(&format!("disk_reserve_bytes = {reserve_bytes}\nflight_bytes_max = 0"), "");
+    node.configure_also(
+        &format!("disk_reserve_bytes = {reserve_bytes}\nflight_bytes_max = 0"),
+        "",
+    );
     fs::create_dir(node.data()).expect("a directory");
     let script = format!(r#"mount -t tmpfs -o size={disk_bytes} tmpfs "$0" && exec "$@""#);
     let mut program = command("unshare");
@@ -62,23 +65,39 @@ fn is_stored(node: &Node, path: &str, value: &str) -> bool {
 fn stuck_cluster() -> Cluster {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = Vec::from(["n1", "n2", "n3", "n4", "n5", "n6"].map(|name| Node::new(&dir, name)));
-    let founders: Vec<_> = nodes[..5].iter().map(|node| (node.name.as_str(), node.peer)).collect();
+    let founders: Vec<_> = nodes[..5]
+        .iter()
+        .map(|node| (node.name.as_str(), node.peer))
+        .collect();
     nodes.iter().for_each(|node| node.configure("test", &founders));
-    nodes.iter_mut().for_each(|node| start_on_small_disk(node, DISK_BYTES, 8 * MIB));
+    nodes
+        .iter_mut()
+        .for_each(|node| start_on_small_disk(node, DISK_BYTES, 8 * MIB));
     wait_until_all_are_connected(&nodes[..5]);
     for key in 0..KEYS {
         let value = noise(key, VALUE_BYTES);
         let path = format!("/buckets/b/keys/{key}?w=all");
-        wait_until("the value is stored", || is_stored(&nodes[key % 5], &path, &value));
+        wait_until("the value is stored", || {
+            is_stored(&nodes[key % 5], &path, &value)
+        });
     }
     let operator = &nodes[0];
     operator.cluster_command_output(&["leave", "n4"]);
     let shown = operator.cluster_command_output(&["leave", "n5"]);
-    assert!(shown.contains("warning: the data will not fit on the disk of n2"), "{shown}");
-    let plan = operator.get_page::<AdminAnswer>("cluster/plan").plan.expect("a plan");
+    assert!(
+        shown.contains("warning: the data will not fit on the disk of n2"),
+        "{shown}"
+    );
+    let plan = operator
+        .get_page::<AdminAnswer>("cluster/plan")
+        .plan
+        .expect("a plan");
     let expected = plan.space[0].estimate.expect("an estimate").after_bytes;
     let stored = (KEYS * VALUE_BYTES) as u64;
-    assert!(expected.abs_diff(stored) < stored / 6, "{expected} bytes are expected, and {stored} stored");
+    assert!(
+        expected.abs_diff(stored) < stored / 6,
+        "{expected} bytes are expected, and {stored} stored"
+    );
 
     let refused = operator.cluster_command(&["commit"]);
     assert_eq!(refused.status.code(), Some(1), "{refused:?}");
@@ -87,7 +106,11 @@ fn stuck_cluster() -> Cluster {
     wait_until_ok("`transfers` names the full disks", || {
         let shown = operator.cluster_command_output(&["transfers"]);
         let is_full = |node: &Node| shown.contains(&format!("the disk of {} is full", node.name));
-        if nodes[..3].iter().all(is_full) { Ok(()) } else { Err(shown) }
+        if nodes[..3].iter().all(is_full) {
+            Ok(())
+        } else {
+            Err(shown)
+        }
     });
     Cluster { nodes, dir }
 }
@@ -96,7 +119,9 @@ fn assert_recovers(cluster: &Cluster, statuses: [&str; 6]) {
     let operator = &cluster.nodes[0];
     // A node may have to wait for another node to free space.
     for (node, status) in cluster.nodes.iter().zip(statuses) {
-        wait_until(&format!("{} has fetched its data", node.name), || node.status()["fetches"] == 0);
+        wait_until(&format!("{} has fetched its data", node.name), || {
+            node.status()["fetches"] == 0
+        });
         wait_until(&format!("{} is {status}", node.name), || {
             member_status(&cluster_report(operator), &node.name) == status
         });
@@ -104,7 +129,11 @@ fn assert_recovers(cluster: &Cluster, statuses: [&str; 6]) {
     wait_until_ok("only the homes hold the keys", || check_placement(cluster, KEYS));
     for key in 0..KEYS {
         let response = get(operator.http, &format!("/buckets/b/keys/{key}")).expect("answered");
-        assert!(response.values().contains(&noise(key, VALUE_BYTES)), "key {key}: {}", response.status);
+        assert!(
+            response.values().contains(&noise(key, VALUE_BYTES)),
+            "key {key}: {}",
+            response.status
+        );
     }
 }
 
@@ -112,7 +141,9 @@ fn assert_accepts_writes(cluster: &Cluster) {
     let operator = &cluster.nodes[0];
     for key in KEYS..KEYS + 10 {
         let path = format!("/buckets/b/keys/{key}?w=all&pw=all");
-        wait_until("all homes accept writes", || is_stored(operator, &path, &noise(key, VALUE_BYTES)));
+        wait_until("all homes accept writes", || {
+            is_stored(operator, &path, &noise(key, VALUE_BYTES))
+        });
     }
 }
 
@@ -121,7 +152,10 @@ fn assert_accepts_writes(cluster: &Cluster) {
 fn a_leave_that_does_not_fit_is_refused_and_can_be_cancelled_if_it_was_forced() {
     let cluster = stuck_cluster();
     cluster.nodes[0].cluster_command_output(&["cancel"]);
-    assert_recovers(&cluster, ["member", "member", "member", "member", "member", "joining"]);
+    assert_recovers(
+        &cluster,
+        ["member", "member", "member", "member", "member", "joining"],
+    );
     assert_accepts_writes(&cluster);
 }
 
@@ -146,7 +180,9 @@ fn compact_fails_until_there_is_space_for_it() {
     start_on_small_disk(&mut node, DISK_BYTES, 8 * MIB);
     for key in 0..8 {
         let path = format!("/buckets/b/keys/{key}");
-        wait_until("the value is stored", || is_stored(&node, &path, &noise(key, VALUE_BYTES)));
+        wait_until("the value is stored", || {
+            is_stored(&node, &path, &noise(key, VALUE_BYTES))
+        });
     }
     let data = node.path_in_its_namespace(&node.data());
     let ballast = data.join("ballast");
@@ -154,10 +190,15 @@ fn compact_fails_until_there_is_space_for_it() {
 
     let output = node.cluster_command(&["compact"]);
     assert!(!output.status.success(), "{output:?}");
-    assert!(String::from_utf8_lossy(&output.stderr).contains("could not compact its store"), "{output:?}");
+    assert!(
+        String::from_utf8_lossy(&output.stderr).contains("could not compact its store"),
+        "{output:?}"
+    );
 
     fs::remove_file(ballast).expect("removed");
-    wait_until("the store is compacted", || node.cluster_command(&["compact"]).status.success());
+    wait_until("the store is compacted", || {
+        node.cluster_command(&["compact"]).status.success()
+    });
 }
 
 /// Fills a disk by calling `write` with successive numbers, then frees it. `write` returns the key's path on
@@ -173,7 +214,10 @@ fn assert_reserve_holds(write: impl Fn(&Node, usize) -> Option<String>) {
     wait_until("it serves", || node.status()["serves"] == true);
     let check_reserve = || {
         let free_bytes = free_bytes(&node.path_in_its_namespace(&node.data()));
-        assert!(free_bytes >= RESERVE_BYTES / 2, "only {free_bytes} bytes are free");
+        assert!(
+            free_bytes >= RESERVE_BYTES / 2,
+            "only {free_bytes} bytes are free"
+        );
     };
     let mut paths = Vec::new();
     let mut refusals = 0;
@@ -238,7 +282,9 @@ fn keys_near_the_limit_that_compress_well_leave_the_reserve_free() {
 #[test]
 #[ignore = "second tier: slow, needs unshare"]
 fn index_entries_of_long_keys_leave_the_reserve_free() {
-    let names: Vec<String> = (0..40).map(|number| format!("x-riak-index-field{number}_bin")).collect();
+    let names: Vec<String> = (0..40)
+        .map(|number| format!("x-riak-index-field{number}_bin"))
+        .collect();
     let mut headers: Vec<(&str, &str)> = names.iter().map(|name| (name.as_str(), "term")).collect();
     headers.push(("Content-Type", "text/plain"));
     assert_reserve_holds(|node, number| {

@@ -12,7 +12,9 @@ const KEYS: usize = 100;
 fn write_keys(node: &Node) {
     for key in 0..KEYS {
         assert_eq!(
-            put(node.http, &format!("/buckets/b/keys/{key}"), None, "milk").expect("answered").status,
+            put(node.http, &format!("/buckets/b/keys/{key}"), None, "milk")
+                .expect("answered")
+                .status,
             204
         );
     }
@@ -42,23 +44,36 @@ fn one_node_becomes_three_with_three_copies_and_then_five_under_load() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = Vec::from(["n1", "n2", "n3", "n4", "n5"].map(|name| Node::new(&dir, name)));
     let founder = nodes[0].peer;
-    nodes.iter().for_each(|node| node.configure("test", &[("n1", founder)]));
+    nodes
+        .iter()
+        .for_each(|node| node.configure("test", &[("n1", founder)]));
     nodes.iter_mut().for_each(Node::start);
     let mut cluster = Cluster { nodes, dir };
     write_keys(&cluster.nodes[0]);
-    ["n2", "n3", "n4", "n5"].iter().for_each(|name| wait_for_status(&cluster, name, "joining"));
-    let workload =
-        CartWorkload::new(cluster.nodes.iter().map(|node| node.http).collect(), 10, Duration::from_millis(5));
+    ["n2", "n3", "n4", "n5"]
+        .iter()
+        .for_each(|name| wait_for_status(&cluster, name, "joining"));
+    let workload = CartWorkload::new(
+        cluster.nodes.iter().map(|node| node.http).collect(),
+        10,
+        Duration::from_millis(5),
+    );
     std::thread::scope(|scope| {
         let _guard = workload.start();
         let workload = &workload;
         (0..2).for_each(|client| drop(scope.spawn(move || workload.run_client(client))));
         let wait_for_progress = || {
             let before = workload.acknowledged_count();
-            wait_until("clients are served", || workload.acknowledged_count() >= before + 30);
+            wait_until("clients are served", || {
+                workload.acknowledged_count() >= before + 30
+            });
         };
         wait_for_progress();
-        assert!(cluster.nodes[0].cluster_command_output(&["raise-n", "3"]).contains("cannot be committed"));
+        assert!(
+            cluster.nodes[0]
+                .cluster_command_output(&["raise-n", "3"])
+                .contains("cannot be committed")
+        );
         cluster.commit_changes(0, &[&["join", "n2"], &["join", "n3"]]);
         wait_for_progress();
         cluster.commit_changes(1, &[&["join", "n4"], &["join", "n5"]]);
@@ -66,7 +81,9 @@ fn one_node_becomes_three_with_three_copies_and_then_five_under_load() {
     });
     assert_eq!(cluster_report(&cluster.nodes[0]).ring.n, 3);
     cluster.wait_until_quiet();
-    wait_until_ok("each key has three copies", || check_placement(&cluster, KEYS + 4));
+    wait_until_ok("each key has three copies", || {
+        check_placement(&cluster, KEYS + 4)
+    });
     assert!(refusal(&cluster.nodes[0], &["raise-n", "2"]).contains('3'));
     cluster.nodes[0].wait_until_logged("would bootstrap a new cluster");
     cluster.nodes[0].kill();
@@ -90,7 +107,9 @@ fn a_join_that_cannot_finish_is_refused_or_cancelled_and_the_name_joins_again() 
     let operator = |cluster: &Cluster, words: &[&str]| cluster.nodes[0].cluster_command_output(words);
     operator(&cluster, &["join", "n4"]);
     wait_until("n4 is unreachable", || {
-        cluster.nodes[0].log().contains("no connection; trying again peer=\"n4\"")
+        cluster.nodes[0]
+            .log()
+            .contains("no connection; trying again peer=\"n4\"")
     });
     assert!(refusal(&cluster.nodes[0], &["commit"]).contains("cannot finish without n4"));
     operator(&cluster, &["commit", "--force"]);
@@ -107,7 +126,9 @@ fn a_join_that_cannot_finish_is_refused_or_cancelled_and_the_name_joins_again() 
     wait_for_status(&cluster, "n4~2", "joining");
     cluster.commit_changes(0, &[&["join", "n4"]]);
     cluster.commit_changes(0, &[&["leave", "n4"]]);
-    wait_until("n4 knows that it has left", || cluster.nodes[3].status()["member"] == "left");
+    wait_until("n4 knows that it has left", || {
+        cluster.nodes[3].status()["member"] == "left"
+    });
     cluster.nodes[3].terminate();
     cluster.nodes[3].spawn();
     wait_for_status(&cluster, "n4~3", "joining");
@@ -115,7 +136,9 @@ fn a_join_that_cannot_finish_is_refused_or_cancelled_and_the_name_joins_again() 
     cluster.wait_until_quiet();
     for key in 0..KEYS {
         assert_eq!(
-            get(cluster.http(3), &format!("/buckets/b/keys/{key}?r=3")).expect("answered").body,
+            get(cluster.http(3), &format!("/buckets/b/keys/{key}?r=3"))
+                .expect("answered")
+                .body,
             "milk"
         );
     }
@@ -127,16 +150,27 @@ fn the_only_home_is_not_removed_by_mistake_while_n_is_raised() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = Vec::from(["n1", "n2", "n3"].map(|name| Node::new(&dir, name)));
     let founder = nodes[0].peer;
-    nodes.iter().for_each(|node| node.configure("test", &[("n1", founder)]));
+    nodes
+        .iter()
+        .for_each(|node| node.configure("test", &[("n1", founder)]));
     nodes.iter_mut().for_each(Node::start);
     let mut cluster = Cluster { nodes, dir };
-    ["n2", "n3"].iter().for_each(|name| wait_for_status(&cluster, name, "joining"));
+    ["n2", "n3"]
+        .iter()
+        .for_each(|name| wait_for_status(&cluster, name, "joining"));
     // Without n3, the change cannot get past its first step.
     cluster.nodes[2].kill();
-    for words in [["join", "n2"], ["join", "n3"], ["raise-n", "3"], ["commit", "--force"]] {
+    for words in [
+        ["join", "n2"],
+        ["join", "n3"],
+        ["raise-n", "3"],
+        ["commit", "--force"],
+    ] {
         cluster.nodes[0].cluster_command_output(&words);
     }
-    wait_until("n2 knows of the commit", || cluster.nodes[1].status()["member"] == "member");
+    wait_until("n2 knows of the commit", || {
+        cluster.nodes[1].status()["member"] == "member"
+    });
     cluster.nodes[0].kill();
     let plan = cluster.nodes[1].cluster_command_output(&["remove", "n1"]);
     assert!(plan.contains("warning: every home of"), "{plan}");
@@ -156,7 +190,12 @@ fn a_founding_member_that_has_left_joins_again() {
     cluster.nodes[2].spawn();
     wait_for_status(&cluster, "n3~2", "joining");
     cluster.commit_changes(0, &[&["join", "n3"]]);
-    assert_eq!(get(cluster.http(2), "/buckets/b/keys/1?r=3").expect("answered").body, "milk");
+    assert_eq!(
+        get(cluster.http(2), "/buckets/b/keys/1?r=3")
+            .expect("answered")
+            .body,
+        "milk"
+    );
 }
 
 #[test]
@@ -165,12 +204,19 @@ fn configurations_and_commands_keep_the_name_of_a_sole_founding_member_that_has_
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = Vec::from(["n2", "n1", "n3"].map(|name| Node::new(&dir, name)));
     let founder = nodes[1].peer;
-    nodes.iter().for_each(|node| node.configure("test", &[("n1", founder)]));
+    nodes
+        .iter()
+        .for_each(|node| node.configure("test", &[("n1", founder)]));
     nodes[..2].iter_mut().for_each(Node::start);
     let mut cluster = Cluster { nodes, dir };
     let path = "/buckets/b/keys/k";
-    assert_eq!(put(cluster.http(1), path, None, "milk").expect("answered").status, 204);
-    wait_until("n2 is known", || member_status(&cluster_report(&cluster.nodes[1]), "n2") == "joining");
+    assert_eq!(
+        put(cluster.http(1), path, None, "milk").expect("answered").status,
+        204
+    );
+    wait_until("n2 is known", || {
+        member_status(&cluster_report(&cluster.nodes[1]), "n2") == "joining"
+    });
     cluster.nodes[1].cluster_command_output(&["replace", "n1", "n2"]);
     cluster.nodes[1].cluster_command_output(&["commit", "--force"]);
     wait_for_status(&cluster, "n1", "left");
@@ -186,11 +232,16 @@ fn configurations_and_commands_keep_the_name_of_a_sole_founding_member_that_has_
     cluster.nodes[1].start();
     assert!(refusal(&cluster.nodes[1], &["ready"]).contains("listening for former peers"));
     cluster.nodes[0].start();
-    wait_until("n1 is back", || get(cluster.http(1), path).is_ok_and(|response| response.body == "milk"));
+    wait_until("n1 is back", || {
+        get(cluster.http(1), path).is_ok_and(|response| response.body == "milk")
+    });
 
     cluster.nodes[2].start();
     wait_for_status(&cluster, "n3", "joining");
     cluster.nodes[0].kill();
     let verdict = cluster.nodes[1].cluster_command(&["ok-to-stop", "n1", "--allow-few-homes"]);
-    assert!(String::from_utf8_lossy(&verdict.stdout).contains("n2 does not answer"), "{verdict:?}");
+    assert!(
+        String::from_utf8_lossy(&verdict.stdout).contains("n2 does not answer"),
+        "{verdict:?}"
+    );
 }

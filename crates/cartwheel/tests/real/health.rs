@@ -12,7 +12,9 @@ use crate::http::{get, put};
 use crate::https::{Authority, client_tls_config};
 
 fn page(node: &Node, path: &str) -> String {
-    get(node.http, path).map(|response| response.body).unwrap_or_default()
+    get(node.http, path)
+        .map(|response| response.body)
+        .unwrap_or_default()
 }
 
 fn json(text: &str) -> Value {
@@ -21,14 +23,21 @@ fn json(text: &str) -> Value {
 
 /// Returns whether `check` has failed according to `health`, or `None` if its state is unknown.
 fn has_failed(health: &Value, check: &str) -> Option<bool> {
-    let found = health["checks"].as_array()?.iter().find(|found| found["name"] == check)?;
+    let found = health["checks"]
+        .as_array()?
+        .iter()
+        .find(|found| found["name"] == check)?;
     (found["state"] != "unknown").then(|| found["state"] == "failed")
 }
 
 /// Returns the lines in which the log of `node` reports a change of `check`.
 fn log_lines(node: &Node, check: &str) -> Vec<String> {
     let field = format!("check=\"{check}\"");
-    node.log().lines().filter(|line| line.contains(&field)).map(str::to_owned).collect()
+    node.log()
+        .lines()
+        .filter(|line| line.contains(&field))
+        .map(str::to_owned)
+        .collect()
 }
 
 /// Returns, for each place where a node reports its own health, whether `check` is shown as failing.
@@ -36,10 +45,15 @@ fn own_places(node: &Node, check: &str) -> Vec<(&'static str, Option<bool>)> {
     let series = format!("cartwheel_health_check_failed{{check=\"{check}\"}} ");
     let metrics = page(node, "/metrics");
     let sample = metrics.lines().find_map(|line| line.strip_prefix(&series));
-    let is_logged = log_lines(node, check).last().is_some_and(|line| line.contains("health check fails"));
+    let is_logged = log_lines(node, check)
+        .last()
+        .is_some_and(|line| line.contains("health check fails"));
     vec![
         ("/health", Some(page(node, "/health").contains(check))),
-        ("/health/checks", has_failed(&json(&page(node, "/health/checks")), check)),
+        (
+            "/health/checks",
+            has_failed(&json(&page(node, "/health/checks")), check),
+        ),
         ("/metrics", sample.map(|value| value == "1")),
         ("the log", Some(is_logged)),
     ]
@@ -53,20 +67,33 @@ fn cluster_places(asked: &Node, node: &Node, check: &str) -> Vec<(&'static str, 
     let overview = json(&page(asked, "/status.json"));
     vec![
         ("cluster status", row.map(|row| row.contains(check))),
-        ("cluster status --json", has_failed(&status["health"][&node.name], check)),
-        ("the status page", has_failed(&overview["nodes"][&node.name]["status"]["health"], check)),
+        (
+            "cluster status --json",
+            has_failed(&status["health"][&node.name], check),
+        ),
+        (
+            "the status page",
+            has_failed(&overview["nodes"][&node.name]["status"]["health"], check),
+        ),
     ]
 }
 
 fn wait_until_all_show(is_failed: bool, places: impl Fn() -> Vec<(&'static str, Option<bool>)>) {
-    wait_until_ok(if is_failed { "all places show the fault" } else { "no place shows the fault" }, || {
-        let places = places();
-        if places.iter().all(|(_, shown)| *shown == Some(is_failed)) {
-            Ok(())
+    wait_until_ok(
+        if is_failed {
+            "all places show the fault"
         } else {
-            Err(format!("{places:?}"))
-        }
-    });
+            "no place shows the fault"
+        },
+        || {
+            let places = places();
+            if places.iter().all(|(_, shown)| *shown == Some(is_failed)) {
+                Ok(())
+            } else {
+                Err(format!("{places:?}"))
+            }
+        },
+    );
 }
 
 /// One check on one node, observed both there and through `asked`, which may be the same node.
@@ -78,7 +105,11 @@ struct Watched<'a> {
 
 impl Watched<'_> {
     fn places(&self) -> Vec<(&'static str, Option<bool>)> {
-        [own_places(self.node, self.check), cluster_places(self.asked, self.node, self.check)].concat()
+        [
+            own_places(self.node, self.check),
+            cluster_places(self.asked, self.node, self.check),
+        ]
+        .concat()
     }
 
     /// Asserts that the fault from `inject` is shown until `remove` has run, with one log line per change.
@@ -101,9 +132,14 @@ fn status_of(node: &Node, path: &str) -> u16 {
 }
 
 fn assert_serves_clients(node: &Node) {
-    assert_eq!(["/health", "/health/checks", "/ready"].map(|path| status_of(node, path)), [200; 3]);
+    assert_eq!(
+        ["/health", "/health/checks", "/ready"].map(|path| status_of(node, path)),
+        [200; 3]
+    );
     let path = "/buckets/carts/keys/alice";
-    wait_until("a put succeeds", || put(node.http, path, None, "milk").expect("answered").status == 204);
+    wait_until("a put succeeds", || {
+        put(node.http, path, None, "milk").expect("answered").status == 204
+    });
     assert!(get(node.http, path).expect("answered").body.contains("milk"));
 }
 
@@ -113,8 +149,20 @@ struct HeldSyncs(Child);
 impl HeldSyncs {
     fn of(node: &Node) -> Self {
         let strace = command("strace")
-            .args(["-f", "-qq", "-o", "/dev/null", "-p", &node.pid().as_raw_nonzero().to_string()])
-            .args(["-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:delay_enter=300s"])
+            .args([
+                "-f",
+                "-qq",
+                "-o",
+                "/dev/null",
+                "-p",
+                &node.pid().as_raw_nonzero().to_string(),
+            ])
+            .args([
+                "-e",
+                "trace=fsync,fdatasync",
+                "-e",
+                "inject=fsync,fdatasync:delay_enter=300s",
+            ])
             .spawn();
         Self(strace.expect("this test needs strace; install it"))
     }
@@ -132,7 +180,12 @@ impl Drop for HeldSyncs {
 fn a_hung_disk_shows_without_any_client() {
     let cluster = Cluster::of_three();
     let node = &cluster.nodes[2];
-    Watched { node, asked: &cluster.nodes[0], check: "disk_hung" }.shows_and_clears(
+    Watched {
+        node,
+        asked: &cluster.nodes[0],
+        check: "disk_hung",
+    }
+    .shows_and_clears(
         || HeldSyncs::of(node),
         |held| {
             assert_serves_clients(node);
@@ -149,7 +202,12 @@ fn a_full_disk_shows_without_any_client() {
     node.kill();
     node.configure_also("disk_reserve_bytes = 8000000", "");
     let mut on_small_disk = command("unshare");
-    on_small_disk.args(["-rm", "sh", "-c", r#"mount -t tmpfs -o size=64m tmpfs "$0" && exec "$@""#]);
+    on_small_disk.args([
+        "-rm",
+        "sh",
+        "-c",
+        r#"mount -t tmpfs -o size=64m tmpfs "$0" && exec "$@""#,
+    ]);
     on_small_disk.arg(node.data()).arg(cartwheel().get_program());
     node.spawn_with(on_small_disk);
     node.wait_until_ready();
@@ -157,8 +215,17 @@ fn a_full_disk_shows_without_any_client() {
 
     let node = &cluster.nodes[2];
     // Only the node's own namespace has the mount.
-    let ballast = format!("/proc/{}/root{}/ballast", node.pid().as_raw_nonzero(), node.data().display());
-    Watched { node, asked: &cluster.nodes[0], check: "disk_full" }.shows_and_clears(
+    let ballast = format!(
+        "/proc/{}/root{}/ballast",
+        node.pid().as_raw_nonzero(),
+        node.data().display()
+    );
+    Watched {
+        node,
+        asked: &cluster.nodes[0],
+        check: "disk_full",
+    }
+    .shows_and_clears(
         || fs::write(&ballast, vec![1; 64 << 20]).expect_err("the ballast fills the disk"),
         |_| {
             assert!(page(node, "/health").contains("disk_nearly_full"));
@@ -174,14 +241,22 @@ fn a_full_disk_shows_without_any_client() {
 fn a_node_that_reaches_no_quorum_turns_load_balancers_away_and_stays_ready() {
     let cluster = Cluster::of_three();
     let (node, peers) = cluster.nodes.split_first().expect("three nodes");
-    Watched { node, asked: node, check: "no_quorum" }.shows_and_clears(
+    Watched {
+        node,
+        asked: node,
+        check: "no_quorum",
+    }
+    .shows_and_clears(
         || peers.iter().for_each(|peer| peer.signal(Signal::STOP)),
         |()| {
             assert_eq!(
                 ["/health", "/health/checks", "/ready"].map(|path| status_of(node, path)),
                 [200, 503, 200]
             );
-            assert!(node.cluster_command_output(&["status"]).contains("health of n2 is unknown"));
+            assert!(
+                node.cluster_command_output(&["status"])
+                    .contains("health of n2 is unknown")
+            );
             peers.iter().for_each(|peer| peer.signal(Signal::CONT));
         },
     );
@@ -199,7 +274,12 @@ fn a_wrong_clock_shows_only_on_its_own_node() {
 
     let asked = &cluster.nodes[0];
     let node = &cluster.nodes[2];
-    Watched { node, asked, check: "clock_off" }.shows_and_clears(
+    Watched {
+        node,
+        asked,
+        check: "clock_off",
+    }
+    .shows_and_clears(
         || set_clock(node, "+60"),
         |()| {
             wait_until("n1 has measured the wrong clock too", || {
@@ -222,10 +302,19 @@ fn a_node_whose_store_fails_shows_it_while_it_is_degraded() {
     let cluster = Cluster::of_three();
     let node = &cluster.nodes[2];
     node.limit_files(Some(0));
-    assert_eq!(put(cluster.http(0), "/buckets/carts/keys/bob", None, "eggs").expect("answered").status, 204);
+    assert_eq!(
+        put(cluster.http(0), "/buckets/carts/keys/bob", None, "eggs")
+            .expect("answered")
+            .status,
+        204
+    );
     // The limit keeps the log from growing too.
-    let without_log =
-        |check| own_places(node, check).into_iter().filter(|(place, _)| *place != "the log").collect();
+    let without_log = |check| {
+        own_places(node, check)
+            .into_iter()
+            .filter(|(place, _)| *place != "the log")
+            .collect()
+    };
     wait_until_all_show(true, || without_log("disk_failing"));
     wait_until("load balancers avoid it", || {
         get(node.http, "/health/checks").is_ok_and(|response| response.status == 503)
@@ -242,11 +331,18 @@ fn a_node_that_does_not_serve_yet_turns_load_balancers_away() {
     let members = [("n1", nodes[0].peer), ("n2", nodes[1].peer)];
     nodes.iter().for_each(|node| node.configure("shop", &members));
     nodes[0].start();
-    assert_eq!(["/health", "/health/checks"].map(|path| status_of(&nodes[0], path)), [200, 503]);
+    assert_eq!(
+        ["/health", "/health/checks"].map(|path| status_of(&nodes[0], path)),
+        [200, 503]
+    );
     wait_until_all_show(true, || own_places(&nodes[0], "not_serving"));
     nodes[1].start();
     wait_until_all_show(false, || {
-        [own_places(&nodes[0], "not_serving"), cluster_places(&nodes[1], &nodes[0], "not_serving")].concat()
+        [
+            own_places(&nodes[0], "not_serving"),
+            cluster_places(&nodes[1], &nodes[0], "not_serving"),
+        ]
+        .concat()
     });
     assert_eq!(status_of(&nodes[0], "/health/checks"), 200);
 }
@@ -257,7 +353,11 @@ fn wait_until_stop_is_refused(asked: &Node, name: &str, reason: &str) {
         let output = asked.cluster_command(&["ok-to-stop", name]);
         let is_refused =
             output.status.code() == Some(1) && String::from_utf8_lossy(&output.stdout).contains(reason);
-        if is_refused { Ok(()) } else { Err(format!("{output:?}")) }
+        if is_refused {
+            Ok(())
+        } else {
+            Err(format!("{output:?}"))
+        }
     });
 }
 
@@ -269,7 +369,9 @@ fn only_the_member_with_a_full_disk_may_stop() {
     cluster.nodes[2].start();
     let asked = &cluster.nodes[0];
     wait_until_stop_is_refused(asked, "n2", "disk_full on n3");
-    wait_until("n3 may stop", || asked.cluster_command(&["ok-to-stop", "n3"]).status.success());
+    wait_until("n3 may stop", || {
+        asked.cluster_command(&["ok-to-stop", "n3"]).status.success()
+    });
 }
 
 #[test]
@@ -279,10 +381,17 @@ fn an_expired_certificate_and_a_broken_renewal_show() {
     let authority = Authority::new(&dir.path().join("ca"));
     let mut node = Node::new(&dir, "n1");
     node.configure("test", &[("n1", node.peer)]);
-    node.configure_also(&format!("https = \"{}\"", free_address()), &client_tls_config(&authority, &node));
+    node.configure_also(
+        &format!("https = \"{}\"", free_address()),
+        &client_tls_config(&authority, &node),
+    );
     authority.certify_expired("n1", node.dir());
     node.start();
-    let watched = |check| Watched { node: &node, asked: &node, check };
+    let watched = |check| Watched {
+        node: &node,
+        asked: &node,
+        check,
+    };
     wait_until_all_show(true, || watched("certificate_invalid").places());
     authority.certify("n1", dir.path());
     let install = |file| _ = fs::copy(dir.path().join(file), node.dir().join(file)).expect("copied");
@@ -307,7 +416,12 @@ fn members_that_differ_in_security_show_it() {
     cluster.nodes[0].configure_also("security = \"security.toml\"", "");
     cluster.nodes[0].start();
     let open = &cluster.nodes[2];
-    Watched { node: open, asked: open, check: "settings_differ" }.shows_and_clears(
+    Watched {
+        node: open,
+        asked: open,
+        check: "settings_differ",
+    }
+    .shows_and_clears(
         || write("enabled = true"),
         |()| {
             assert!(page(open, "/health").contains(r#"security is "off" here, but "on" on n1"#));

@@ -21,7 +21,9 @@ pub struct Response {
 
 impl Response {
     pub fn header(&self, name: &str) -> Option<&str> {
-        self.headers.get(name).map(|value| str::from_utf8(value.as_bytes()).expect("the field is UTF-8"))
+        self.headers
+            .get(name)
+            .map(|value| str::from_utf8(value.as_bytes()).expect("the field is UTF-8"))
     }
 
     /// Returns the context for a later write.
@@ -31,9 +33,15 @@ impl Response {
 
     /// Returns the values of the key: none, one, or all parts of a multipart body.
     pub fn values(&self) -> Vec<String> {
-        assert!(matches!(self.status, 200 | 300 | 404), "the response has no object: {self:?}");
+        assert!(
+            matches!(self.status, 200 | 300 | 404),
+            "the response has no object: {self:?}"
+        );
         let versions = versions(&self.to_http()).expect("the body is well formed");
-        versions.iter().map(|version| String::from_utf8_lossy(&version.value).into()).collect()
+        versions
+            .iter()
+            .map(|version| String::from_utf8_lossy(&version.value).into())
+            .collect()
     }
 
     pub fn to_http(&self) -> http::Response<Bytes> {
@@ -69,9 +77,16 @@ pub fn exchange(
     headers: &[(&str, &str)],
     body: &str,
 ) -> io::Result<Response> {
-    let head = Request::builder().method(method).uri(path).header(HOST, to.to_string());
-    let head = head.header(CONNECTION, "close").header(CONTENT_LENGTH, body.len());
-    let head = headers.iter().fold(head, |head, (name, value)| head.header(*name, *value));
+    let head = Request::builder()
+        .method(method)
+        .uri(path)
+        .header(HOST, to.to_string());
+    let head = head
+        .header(CONNECTION, "close")
+        .header(CONTENT_LENGTH, body.len());
+    let head = headers
+        .iter()
+        .fold(head, |head, (name, value)| head.header(*name, *value));
     let request = head.body(body.to_owned().into()).expect("the request is valid");
     let response = async {
         let stream = tokio::net::TcpStream::connect(to).await?;
@@ -79,13 +94,24 @@ pub fn exchange(
             Some(tls) => Connection::new(tls.connect(to.ip().into(), stream).await?).await,
             None => Connection::new(stream).await,
         };
-        connection.map_err(io::Error::other)?.send(request, usize::MAX).await.map_err(io::Error::other)
+        connection
+            .map_err(io::Error::other)?
+            .send(request, usize::MAX)
+            .await
+            .map_err(io::Error::other)
     };
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let (head, body) =
-        runtime.block_on(async { tokio::time::timeout(TIMEOUT, response).await })??.into_parts();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    let (head, body) = runtime
+        .block_on(async { tokio::time::timeout(TIMEOUT, response).await })??
+        .into_parts();
     let body = String::from_utf8(body.into()).map_err(io::Error::other)?;
-    Ok(Response { status: head.status.as_u16(), headers: head.headers, body })
+    Ok(Response {
+        status: head.status.as_u16(),
+        headers: head.headers,
+        body,
+    })
 }
 
 pub fn get(to: SocketAddr, path: &str) -> io::Result<Response> {
@@ -106,7 +132,10 @@ pub fn put_as(
 }
 
 pub fn delete(to: SocketAddr, path: &str, vclock: Option<&str>) -> io::Result<Response> {
-    let headers: Vec<(&str, &str)> = vclock.map(|vclock| ("X-Riak-Vclock", vclock)).into_iter().collect();
+    let headers: Vec<(&str, &str)> = vclock
+        .map(|vclock| ("X-Riak-Vclock", vclock))
+        .into_iter()
+        .collect();
     send(to, "DELETE", path, &headers, "")
 }
 

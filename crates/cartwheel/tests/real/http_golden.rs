@@ -24,12 +24,15 @@ const LISTINGS: [&str; 3] = ["/index/", "keys=", "buckets="];
 /// Sends a request, and strips the ignored header fields from the response.
 fn send_request(to: SocketAddr, request: &Parts, body: &str) -> Response {
     let headers = request.headers.iter();
-    let headers: Vec<(&str, &str)> =
-        headers.map(|(name, value)| (name.as_str(), value.to_str().expect("text"))).collect();
+    let headers: Vec<(&str, &str)> = headers
+        .map(|(name, value)| (name.as_str(), value.to_str().expect("text")))
+        .collect();
     let path = request.uri.to_string();
     let received = send(to, request.method.as_str(), &path, &headers, body).expect("answered");
     let mut response = received.to_http();
-    IGNORED_HEADERS.iter().for_each(|name| _ = response.headers_mut().remove(*name));
+    IGNORED_HEADERS
+        .iter()
+        .for_each(|name| _ = response.headers_mut().remove(*name));
     response
 }
 
@@ -40,7 +43,11 @@ fn replay(recording: &Recording) {
     let to = cluster.http(0);
     let mut names = ReplacedValues::default();
     for (path, headers, body) in recording.before {
-        assert_eq!(send_request(to, &exchange::request("PUT", path, headers), body).status(), 204, "{path}");
+        assert_eq!(
+            send_request(to, &exchange::request("PUT", path, headers), body).status(),
+            204,
+            "{path}"
+        );
     }
     for exchange in &exchanges {
         let request = exchange.request(&names);
@@ -87,7 +94,9 @@ fn properties_are_set_returned_and_reset_as_in_riak() {
 #[test]
 fn ignored_differences_are_documented() {
     let documented = include_str!("../../../../docs/use/riak-api.md");
-    let (_, documented) = documented.split_once("## What differs over HTTP").expect("a heading");
+    let (_, documented) = documented
+        .split_once("## What differs over HTTP")
+        .expect("a heading");
     for row in ["`dw` of a bucket", "`claimant` of a bucket type"] {
         assert!(documented.contains(&format!("\n| {row} |")), "{row}");
     }

@@ -32,15 +32,32 @@ impl Authority {
         let hosts = ["--host".as_ref(), "127.0.0.1".as_ref()];
         let [ca, dir] = [self.0.as_os_str(), dir.as_os_str()];
         cert(
-            &[&["node".as_ref(), name.as_ref(), "--ca".as_ref(), ca, "-o".as_ref(), dir], &hosts[..]]
-                .concat(),
+            &[
+                &[
+                    "node".as_ref(),
+                    name.as_ref(),
+                    "--ca".as_ref(),
+                    ca,
+                    "-o".as_ref(),
+                    dir,
+                ],
+                &hosts[..],
+            ]
+            .concat(),
         );
     }
 
     /// Issues a client certificate into the authority's directory.
     pub fn certify_user(&self, name: &str) -> Identity {
         let ca = self.0.as_os_str();
-        cert(&["client".as_ref(), name.as_ref(), "--ca".as_ref(), ca, "-o".as_ref(), ca]);
+        cert(&[
+            "client".as_ref(),
+            name.as_ref(),
+            "--ca".as_ref(),
+            ca,
+            "-o".as_ref(),
+            ca,
+        ]);
         Identity(self.0.join(name))
     }
 
@@ -69,7 +86,10 @@ fn cert(words: &[&std::ffi::OsStr]) {
 /// `name` is the name of the node's certificate.
 pub fn peer_tls_config(authority: &Authority, name: &str) -> String {
     let ca = authority.ca();
-    format!("[tls]\nca = \"{}\"\ncertificate = \"{name}.pem\"\nkey = \"{name}.key\"\n", ca.display())
+    format!(
+        "[tls]\nca = \"{}\"\ncertificate = \"{name}.pem\"\nkey = \"{name}.key\"\n",
+        ca.display()
+    )
 }
 
 pub fn client_tls_config(authority: &Authority, node: &Node) -> String {
@@ -90,7 +110,9 @@ pub struct Client(Arc<ClientConfig>);
 impl Client {
     pub fn new(authority: &Authority, identity: Option<&Identity>) -> Self {
         let mut roots = RootCertStore::empty();
-        roots.add(CertificateDer::from_pem_file(authority.ca()).expect("PEM")).expect("an authority");
+        roots
+            .add(CertificateDer::from_pem_file(authority.ca()).expect("PEM"))
+            .expect("an authority");
         let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()
             .expect("versions")
@@ -118,7 +140,10 @@ impl Client {
     ) -> io::Result<Response> {
         let authorization = credentials.map(|credentials| {
             use base64::Engine;
-            format!("Basic {}", base64::engine::general_purpose::STANDARD.encode(credentials))
+            format!(
+                "Basic {}",
+                base64::engine::general_purpose::STANDARD.encode(credentials)
+            )
         });
         let mut headers = vec![("Content-Type", "text/plain")];
         headers.extend(authorization.as_deref().map(|value| ("Authorization", value)));

@@ -32,7 +32,11 @@ impl Gate {
 
     fn wait_until_open(&self) {
         let is_closed = self.is_closed.lock().expect("no panic");
-        drop(self.opened.wait_while(is_closed, |is_closed| *is_closed).expect("no panic"));
+        drop(
+            self.opened
+                .wait_while(is_closed, |is_closed| *is_closed)
+                .expect("no panic"),
+        );
     }
 
     /// Listens on a new address, which it returns, and forwards all connections to `to`. Data from n4 is held
@@ -42,7 +46,9 @@ impl Gate {
         let address = listener.local_addr().expect("an address");
         thread::spawn(move || {
             for client in listener.incoming().flatten() {
-                let Ok(server) = TcpStream::connect(to) else { continue };
+                let Ok(server) = TcpStream::connect(to) else {
+                    continue;
+                };
                 let mut from = server.try_clone().expect("a socket");
                 let mut back = client.try_clone().expect("a socket");
                 thread::spawn(move || std::io::copy(&mut from, &mut back));
@@ -75,8 +81,10 @@ fn cluster_behind(gate: &Arc<Gate>) -> Cluster {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes: Vec<Node> = ["n1", "n2", "n3", "n4"].map(|name| Node::new(&dir, name)).into();
     let proxy_of_n3 = Arc::clone(gate).forward_to(nodes[2].peer);
-    let mut members: Vec<(&str, SocketAddr)> =
-        ["n1", "n2", "n3", "n4"].into_iter().zip(nodes.iter().map(|node| node.peer)).collect();
+    let mut members: Vec<(&str, SocketAddr)> = ["n1", "n2", "n3", "n4"]
+        .into_iter()
+        .zip(nodes.iter().map(|node| node.peer))
+        .collect();
     members[2].1 = proxy_of_n3;
     nodes.iter().for_each(|node| node.configure("test", &members));
     nodes[2].configure_also(&format!("advertise = \"{proxy_of_n3}\""), "");
@@ -94,11 +102,17 @@ fn a_put_that_arrives_late_does_not_undo_a_later_one() {
     let json = [("Content-Type", "application/json")];
     let one_value = r#"{"props":{"allow_mult":false}}"#;
     assert_eq!(
-        send(cluster.http(0), "PUT", "/buckets/carts/props", &json, one_value).expect("answered").status,
+        send(cluster.http(0), "PUT", "/buckets/carts/props", &json, one_value)
+            .expect("answered")
+            .status,
         204
     );
     wait_until("all nodes have allow_mult = false", || {
-        let props = |node| get(cluster.http(node), "/buckets/carts/props").expect("answered").body;
+        let props = |node| {
+            get(cluster.http(node), "/buckets/carts/props")
+                .expect("answered")
+                .body
+        };
         (0..4).all(|node| props(node).contains(r#""allow_mult":false"#))
     });
     let path = |key: usize| format!("/buckets/carts/keys/cart-{key}");
@@ -107,18 +121,29 @@ fn a_put_that_arrives_late_does_not_undo_a_later_one() {
 
     gate.close();
     for key in 0..KEYS {
-        assert_eq!(put(cluster.http(3), &path(key), None, "first").expect("answered").status, 204);
+        assert_eq!(
+            put(cluster.http(3), &path(key), None, "first")
+                .expect("answered")
+                .status,
+            204
+        );
     }
     for key in 0..KEYS {
         let current = read(key);
         assert_eq!(current.values(), ["first"]);
         assert_eq!(
-            put(cluster.http(1), &path(key), current.vclock(), "second").expect("answered").status,
+            put(cluster.http(1), &path(key), current.vclock(), "second")
+                .expect("answered")
+                .status,
             204
         );
     }
-    wait_until("all homes hold the second values", || cluster.nodes[1].status()["requests_running"] == 0);
-    let contexts: Vec<_> = (0..KEYS).map(|key| read(key).vclock().map(str::to_owned)).collect();
+    wait_until("all homes hold the second values", || {
+        cluster.nodes[1].status()["requests_running"] == 0
+    });
+    let contexts: Vec<_> = (0..KEYS)
+        .map(|key| read(key).vclock().map(str::to_owned))
+        .collect();
 
     gate.open();
     // The messages of n4 arrive in order, so n3 has the old ones when it has acknowledged these.
@@ -128,11 +153,18 @@ fn a_put_that_arrives_late_does_not_undo_a_later_one() {
             put(cluster.http(3), &path, None, "v").expect("answered").status == 204
         });
     }
-    wait_until("n3 has forgotten the old offers", || cluster.nodes[2].status()["requests_running"] == 0);
+    wait_until("n3 has forgotten the old offers", || {
+        cluster.nodes[2].status()["requests_running"] == 0
+    });
     cluster.wait_until_drained();
     for (key, context) in contexts.iter().enumerate() {
         let now = read(key);
         assert_eq!(now.values(), ["second"], "{}", path(key));
-        assert_eq!(now.vclock(), context.as_deref(), "{} has a second version of a put", path(key));
+        assert_eq!(
+            now.vclock(),
+            context.as_deref(),
+            "{} has a second version of a put",
+            path(key)
+        );
     }
 }

@@ -73,12 +73,25 @@ fn thousands_of_half_open_connections_do_not_stop_clients_and_need_little_memory
             get(node.http, "/ping").is_ok_and(|response| response.status == 200)
         });
     });
-    assert!(node.memory() < before + (100 << 20), "{} bytes, {before} before", node.memory());
-    let refused = node.status()["strangers"]["clients_refused"].as_u64().expect("a number");
+    assert!(
+        node.memory() < before + (100 << 20),
+        "{} bytes, {before} before",
+        node.memory()
+    );
+    let refused = node.status()["strangers"]["clients_refused"]
+        .as_u64()
+        .expect("a number");
     assert!(refused >= 3_700, "only {refused} were evicted");
     node.wait_until_logged("closed to make room for others");
-    let lines = node.log().lines().filter(|line| line.contains("closed to make room for others")).count();
-    assert!((1..=500).contains(&lines), "{lines} log lines for {refused} evicted connections");
+    let lines = node
+        .log()
+        .lines()
+        .filter(|line| line.contains("closed to make room for others"))
+        .count();
+    assert!(
+        (1..=500).contains(&lines),
+        "{lines} log lines for {refused} evicted connections"
+    );
 }
 
 #[test]
@@ -88,21 +101,42 @@ fn slow_oversized_and_invalid_requests_are_refused() {
     let node = single_node(&dir, CONFIG);
     let put = "PUT /buckets/b/keys/k HTTP/1.1\r\nHost: n1\r\nContent-Type: text/plain\r\n";
 
-    assert_eq!(send_bytes(&node, b"GET /ping HTTP/1.1\r\nX-Slow: "), "", "a head that never ends");
+    assert_eq!(
+        send_bytes(&node, b"GET /ping HTTP/1.1\r\nX-Slow: "),
+        "",
+        "a head that never ends"
+    );
     node.wait_until_logged("no complete request arrived in time");
     let slow = send_bytes(&node, format!("{put}Content-Length: 10\r\n\r\nmilk").as_bytes());
     assert!(slow.starts_with("HTTP/1.1 408"), "a body that never ends: {slow}");
-    let long = send_bytes(&node, format!("{put}X-Riak-Meta-A: {}\r\n\r\n", "a".repeat(20_000)).as_bytes());
-    assert!(long.starts_with("HTTP/1.1 431"), "a head that is too long: {long}");
-    let large = send_bytes(&node, format!("{put}Content-Length: 1073741824\r\n\r\n").as_bytes());
-    assert!(large.starts_with("HTTP/1.1 413"), "a body that is too long: {large}");
-    let chunk = format!("{put}Transfer-Encoding: chunked\r\n\r\n200000\r\n{}", "a".repeat(0x20_0000));
+    let long = send_bytes(
+        &node,
+        format!("{put}X-Riak-Meta-A: {}\r\n\r\n", "a".repeat(20_000)).as_bytes(),
+    );
+    assert!(
+        long.starts_with("HTTP/1.1 431"),
+        "a head that is too long: {long}"
+    );
+    let large = send_bytes(
+        &node,
+        format!("{put}Content-Length: 1073741824\r\n\r\n").as_bytes(),
+    );
+    assert!(
+        large.starts_with("HTTP/1.1 413"),
+        "a body that is too long: {large}"
+    );
+    let chunk = format!(
+        "{put}Transfer-Encoding: chunked\r\n\r\n200000\r\n{}",
+        "a".repeat(0x20_0000)
+    );
     let chunked = send_bytes(&node, chunk.as_bytes());
     assert!(
         chunked.is_empty() || chunked.starts_with("HTTP/1.1 413"),
         "a body that is too long, without its length in the head: {chunked}"
     );
-    let random: Vec<u8> = (0..200_u32).map(|i| (i.wrapping_mul(2_654_435_761) >> 13) as u8 | 0x80).collect();
+    let random: Vec<u8> = (0..200_u32)
+        .map(|i| (i.wrapping_mul(2_654_435_761) >> 13) as u8 | 0x80)
+        .collect();
     send_bytes(&node, &random);
     node.wait_until_logged("the request is not valid HTTP");
     assert_eq!(get(node.http, "/ping").expect("answered").status, 200);
@@ -114,20 +148,29 @@ fn clients_that_close_their_sending_side_get_their_responses() {
     let node = single_node(&dir, "");
     let put = "PUT /buckets/b/keys/k HTTP/1.1\r\nHost: n1\r\nContent-Type: text/plain\r\nContent-Length: \
          4\r\n\r\nmilk";
-    for (request, status) in [(put, 204), ("GET /buckets/b/keys/k HTTP/1.1\r\nHost: n1\r\n\r\n", 200)] {
+    for (request, status) in [
+        (put, 204),
+        ("GET /buckets/b/keys/k HTTP/1.1\r\nHost: n1\r\n\r\n", 200),
+    ] {
         let mut stream = connect(node.http).expect("connected");
         stream.write_all(request.as_bytes()).expect("sent");
         stream.shutdown(Shutdown::Write).expect("closed");
         let mut response = String::new();
         stream.read_to_string(&mut response).expect("read");
-        assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{response:?}");
+        assert!(
+            response.starts_with(&format!("HTTP/1.1 {status}")),
+            "{response:?}"
+        );
     }
 }
 
 #[test]
 fn all_bodies_share_a_limit() {
     let dir = tempfile::tempdir().expect("a directory");
-    let node = single_node(&dir, &CONFIG.replace("body_timeout_ms = 1000", "body_timeout_ms = 60000"));
+    let node = single_node(
+        &dir,
+        &CONFIG.replace("body_timeout_ms = 1000", "body_timeout_ms = 60000"),
+    );
     // An incomplete body uses nearly the whole limit. The node rejects that body if another request is using
     // the limit at the same time, so the loop retries.
     let head = "PUT /buckets/b/keys/k HTTP/1.1\r\nHost: n1\r\nContent-Type: text/plain\r\nContent-Length: \
@@ -136,7 +179,10 @@ fn all_bodies_share_a_limit() {
     let body = "b".repeat(20);
     wait_until("there is no room for another", || {
         let mut one = TcpStream::connect(node.http).expect("connected");
-        drop(one.write_all(head.as_bytes()).and_then(|()| one.write_all(&[b'a'; 999_990])));
+        drop(
+            one.write_all(head.as_bytes())
+                .and_then(|()| one.write_all(&[b'a'; 999_990])),
+        );
         slow.push(one);
         put(node.http, "/buckets/b/keys/l", None, &body).is_ok_and(|response| {
             response.status == 503 && response.body.contains("bodies_bytes_max is 1000000 bytes")
@@ -161,7 +207,10 @@ fn the_memory_for_values_in_a_json_body_is_reserved_before_they_are_decoded() {
     assert_eq!(set(100).status, 204);
     let refused = set(100_000);
     assert_eq!(refused.status, 413, "no retry can help: {refused:?}");
-    assert!(refused.body.contains("bodies_bytes_max is 1000000 bytes"), "{refused:?}");
+    assert!(
+        refused.body.contains("bodies_bytes_max is 1000000 bytes"),
+        "{refused:?}"
+    );
 }
 
 #[test]
@@ -178,17 +227,29 @@ fn a_client_that_does_not_read_its_response_is_disconnected() {
         let written = put(node.http, &format!("/buckets/many/keys/{key}"), None, "milk").expect("answered");
         assert_eq!(written.status, 204);
     }
-    let refused = || node.status()["strangers"]["clients_refused"].as_u64().expect("a number");
+    let refused = || {
+        node.status()["strangers"]["clients_refused"]
+            .as_u64()
+            .expect("a number")
+    };
     let before = refused();
     let mut unread = TcpStream::connect(node.http).expect("connected");
     // The node handles the next pipelined request only after it has sent the previous response.
     let requests = "GET /buckets/b/keys/k HTTP/1.1\r\nHost: n1\r\n\r\n".repeat(40);
     unread.write_all(requests.as_bytes()).expect("sent");
-    wait_until("the client that reads none of its responses is disconnected", || refused() == before + 1);
+    wait_until(
+        "the client that reads none of its responses is disconnected",
+        || refused() == before + 1,
+    );
     let mut unread = TcpStream::connect(node.http).expect("connected");
     let list = "GET /buckets/many/keys?keys=stream HTTP/1.1\r\nHost: n1\r\n\r\n";
     unread.write_all(list.as_bytes()).expect("sent");
-    wait_until("the client that reads nothing of its stream is disconnected", || refused() == before + 2);
+    wait_until(
+        "the client that reads nothing of its stream is disconnected",
+        || refused() == before + 2,
+    );
     let reason = "has not read its response for 1000 ms";
-    wait_until("both clients are logged", || node.log().matches(reason).count() == 2);
+    wait_until("both clients are logged", || {
+        node.log().matches(reason).count() == 2
+    });
 }

@@ -60,7 +60,9 @@ fn objects(response: &Response) -> Vec<Value> {
 
 fn texts(value: &Value) -> Vec<String> {
     let all = value.as_array().unwrap_or_else(|| panic!("a list: {value}"));
-    all.iter().map(|text| text.as_str().expect("text").to_owned()).collect()
+    all.iter()
+        .map(|text| text.as_str().expect("text").to_owned())
+        .collect()
 }
 
 fn json_at(to: SocketAddr, path: &str) -> Value {
@@ -100,7 +102,10 @@ fn read_stream<M: CodedMessage + Default>(
 }
 
 fn list_keys(bucket: &'static str) -> RpbListKeysReq {
-    RpbListKeysReq { bucket: bucket.into(), ..RpbListKeysReq::default() }
+    RpbListKeysReq {
+        bucket: bucket.into(),
+        ..RpbListKeysReq::default()
+    }
 }
 
 #[test]
@@ -108,7 +113,10 @@ fn list_keys(bucket: &'static str) -> RpbListKeysReq {
 fn thousands_of_keys_are_listed_by_every_node_even_if_others_are_down() {
     let (mut cluster, pb) = three_nodes();
     write_all(pb[0], (0..KEYS).map(put_with_index_entries));
-    write_all(pb[1], [put("few", "only", "x"), put("few", "gone", "x")].into_iter());
+    write_all(
+        pb[1],
+        [put("few", "only", "x"), put("few", "gone", "x")].into_iter(),
+    );
     let current = get(cluster.http(0), "/buckets/few/keys/gone").expect("answered");
     let deleted = delete(cluster.http(0), "/buckets/few/keys/gone", current.vclock()).expect("answered");
     assert_eq!(deleted.status, 204);
@@ -116,32 +124,70 @@ fn thousands_of_keys_are_listed_by_every_node_even_if_others_are_down() {
 
     let all = names(0..KEYS);
     for node in 0..3 {
-        assert_eq!(keys_at(cluster.http(node), "/buckets/many/keys?keys=true"), Ok(all.clone()), "n{node}");
+        assert_eq!(
+            keys_at(cluster.http(node), "/buckets/many/keys?keys=true"),
+            Ok(all.clone()),
+            "n{node}"
+        );
         let streamed = get(cluster.http(node), "/buckets/many/keys?keys=stream").expect("answered");
         let parts = objects(&streamed);
         assert!(parts.len() >= 3, "{} parts", parts.len());
-        assert_eq!(parts.iter().flat_map(|part| texts(&part["keys"])).collect::<BTreeSet<_>>(), all);
+        assert_eq!(
+            parts
+                .iter()
+                .flat_map(|part| texts(&part["keys"]))
+                .collect::<BTreeSet<_>>(),
+            all
+        );
     }
-    assert_eq!(keys_at(cluster.http(1), "/buckets/few/keys?keys=true"), Ok(["only".to_owned()].into()));
+    assert_eq!(
+        keys_at(cluster.http(1), "/buckets/few/keys?keys=true"),
+        Ok(["only".to_owned()].into())
+    );
     assert_eq!(json_at(cluster.http(1), "/buckets/few/keys"), json!({}));
     let with_props = json_at(cluster.http(1), "/riak/few?keys=true");
-    assert_eq!((&with_props["keys"], &with_props["props"]["name"]), (&json!(["only"]), &json!("few")));
+    assert_eq!(
+        (&with_props["keys"], &with_props["props"]["name"]),
+        (&json!(["only"]), &json!("few"))
+    );
     let parts = objects(&get(cluster.http(1), "/riak/few?keys=stream&props=false").expect("answered"));
-    assert_eq!(parts.iter().flat_map(|part| texts(&part["keys"])).collect::<Vec<_>>(), ["only"]);
-    assert_eq!(json_at(cluster.http(1), "/buckets?buckets=true"), json!({ "buckets": ["few", "many"] }));
+    assert_eq!(
+        parts
+            .iter()
+            .flat_map(|part| texts(&part["keys"]))
+            .collect::<Vec<_>>(),
+        ["only"]
+    );
+    assert_eq!(
+        json_at(cluster.http(1), "/buckets?buckets=true"),
+        json!({ "buckets": ["few", "many"] })
+    );
     let timeout = json_at(cluster.http(1), "/buckets/many/keys?keys=true&timeout=0");
     assert_eq!(timeout, json!({ "error": "timeout" }));
-    assert_eq!(get(cluster.http(1), "/types/none/buckets?buckets=true").expect("answered").status, 404);
+    assert_eq!(
+        get(cluster.http(1), "/types/none/buckets?buckets=true")
+            .expect("answered")
+            .status,
+        404
+    );
 
     let mut client = Client::connect(pb[2]);
     let parts =
         read_stream::<RpbListKeysResp>(&mut client, &list_keys("many"), |part| part.done == Some(true));
-    let listed =
-        parts.iter().flat_map(|part| &part.keys).map(|key| String::from_utf8_lossy(key).into_owned());
+    let listed = parts
+        .iter()
+        .flat_map(|part| &part.keys)
+        .map(|key| String::from_utf8_lossy(key).into_owned());
     assert_eq!(listed.collect::<BTreeSet<_>>(), all);
     let buckets: RpbListBucketsResp = client.ask(&RpbListBucketsReq::default()).expect("answered");
-    assert_eq!((buckets.buckets, buckets.done), (vec![Bytes::from("few"), Bytes::from("many")], None));
-    let unknown = RpbListKeysReq { bucket_type: Some("none".into()), ..list_keys("many") };
+    assert_eq!(
+        (buckets.buckets, buckets.done),
+        (vec![Bytes::from("few"), Bytes::from("many")], None)
+    );
+    let unknown = RpbListKeysReq {
+        bucket_type: Some("none".into()),
+        ..list_keys("many")
+    };
     let refused = client.ask::<RpbListKeysResp>(&unknown);
     assert_eq!(refused, Err("No bucket-type named 'none'".to_owned()));
 
@@ -152,7 +198,11 @@ fn thousands_of_keys_are_listed_by_every_node_even_if_others_are_down() {
     for node in [0, 2] {
         wait_until_ok("listings are complete without the node that is down", || {
             let listed = keys_at(cluster.http(node), "/buckets/many/keys?keys=true")?;
-            if listed == more { Ok(()) } else { Err(format!("{} keys", listed.len())) }
+            if listed == more {
+                Ok(())
+            } else {
+                Err(format!("{} keys", listed.len()))
+            }
         });
     }
     cluster.nodes[1].start();
@@ -192,7 +242,12 @@ fn indexes_are_queried_by_term_by_range_in_pages_and_as_a_stream() {
     assert_eq!(few, json!({ "results": results }), "as numbers, not as strings");
     let odd = keys_at(at, "/buckets/many/index/half_bin/odd").expect("keys");
     assert_eq!(odd, names((0..1_200).filter(|number| number % 2 == 1)));
-    assert_eq!(keys_at(at, "/buckets/many/index/$bucket/many").expect("keys").len(), 1_200);
+    assert_eq!(
+        keys_at(at, "/buckets/many/index/$bucket/many")
+            .expect("keys")
+            .len(),
+        1_200
+    );
     let some = keys_at(at, "/buckets/many/index/$key/key-00010/key-00012").expect("keys");
     assert_eq!(some, names(10..13));
     let matching = keys_at(at, "/buckets/many/index/half_bin/a/z?term_regex=%5Eev").expect("keys");
@@ -202,42 +257,77 @@ fn indexes_are_queried_by_term_by_range_in_pages_and_as_a_stream() {
     let mut more = String::new();
     let mut seen = Vec::new();
     loop {
-        let page = json_at(at, &format!("/buckets/many/index/n_int/-100/2000?max_results=500{more}"));
+        let page = json_at(
+            at,
+            &format!("/buckets/many/index/n_int/-100/2000?max_results=500{more}"),
+        );
         seen.extend(texts(&page["keys"]));
         pages += 1;
-        let Some(continuation) = page.get("continuation") else { break };
+        let Some(continuation) = page.get("continuation") else {
+            break;
+        };
         more = format!(
             "&continuation={}",
-            continuation.as_str().expect("text").replace('=', "%3D").replace('+', "%2B")
+            continuation
+                .as_str()
+                .expect("text")
+                .replace('=', "%3D")
+                .replace('+', "%2B")
         );
     }
     assert_eq!((pages, seen), (3, names(0..1_200).into_iter().collect()));
 
     let streamed_parts = get(at, "/buckets/many/index/n_int/-100/2000?stream=true").expect("answered");
-    let keys = objects(&streamed_parts).iter().flat_map(|part| texts(&part["keys"])).count();
+    let keys = objects(&streamed_parts)
+        .iter()
+        .flat_map(|part| texts(&part["keys"]))
+        .count();
     assert_eq!(keys, 1_200);
     for (path, body) in [
-        ("/buckets/b/index/f_bad/1", "Invalid query: {unknown_field_type,<<\"f_bad\">>}\n"),
-        ("/buckets/b/index/n_int/x", "Invalid query: {field_parsing_failed,{<<\"n_int\">>,<<\"x\">>}}\n"),
+        (
+            "/buckets/b/index/f_bad/1",
+            "Invalid query: {unknown_field_type,<<\"f_bad\">>}\n",
+        ),
+        (
+            "/buckets/b/index/n_int/x",
+            "Invalid query: {field_parsing_failed,{<<\"n_int\">>,<<\"x\">>}}\n",
+        ),
     ] {
         let refused = get(at, path).expect("answered");
         assert_eq!((refused.status, refused.body.as_str()), (400, body));
     }
 
     let mut client = Client::connect(pb[2]);
-    let terms = RpbIndexReq { return_terms: Some(true), max_results: Some(2), ..query("n_int", "-2", "1") };
+    let terms = RpbIndexReq {
+        return_terms: Some(true),
+        max_results: Some(2),
+        ..query("n_int", "-2", "1")
+    };
     let page: RpbIndexResp = client.ask(&terms).expect("answered");
     let pair = |term: &str, number| RpbPair::new(term.as_bytes(), name(number).as_bytes());
-    assert_eq!((page.results, page.done), (vec![pair("-2", 98), pair("-1", 99)], None));
-    let rest = RpbIndexReq { continuation: page.continuation, ..terms };
+    assert_eq!(
+        (page.results, page.done),
+        (vec![pair("-2", 98), pair("-1", 99)], None)
+    );
+    let rest = RpbIndexReq {
+        continuation: page.continuation,
+        ..terms
+    };
     assert_eq!(
         client.ask::<RpbIndexResp>(&rest).expect("answered").results,
         [pair("0", 100), pair("1", 101)]
     );
-    let stream = RpbIndexReq { stream: Some(true), ..query("n_int", "-100", "2000") };
+    let stream = RpbIndexReq {
+        stream: Some(true),
+        ..query("n_int", "-100", "2000")
+    };
     let parts = read_stream::<RpbIndexResp>(&mut client, &stream, |part| part.done == Some(true));
     assert_eq!(parts.iter().map(|part| part.keys.len()).sum::<usize>(), 1_200);
-    let bodies = RpbIndexReq { return_body: Some(true), stream: Some(true), ..query("n_int", "0", "2") };
+    let bodies = RpbIndexReq {
+        return_body: Some(true),
+        stream: Some(true),
+        ..query("n_int", "0", "2")
+    };
     let parts = read_stream::<RpbIndexBodyResp>(&mut client, &bodies, |part| part.done == Some(true));
     let objects: Vec<_> = parts.into_iter().flat_map(|part| part.objects).collect();
     assert_eq!(objects.len(), 3);
@@ -255,21 +345,40 @@ fn index_entries_are_removed_with_their_value() {
     let write = |vclock: Option<&str>, index: &str| {
         let mut headers = vec![("Content-Type", "text/plain"), ("X-Riak-Index-f_bin", index)];
         headers.extend(vclock.map(|vclock| ("X-Riak-Vclock", vclock)));
-        assert_eq!(http::send(node.http, "PUT", path, &headers, "x").expect("answered").status, 204);
+        assert_eq!(
+            http::send(node.http, "PUT", path, &headers, "x")
+                .expect("answered")
+                .status,
+            204
+        );
         get(node.http, path).expect("answered")
     };
-    let found =
-        |term: &str| keys_at(node.http, &format!("/buckets/b/index/f_bin/{term}")).expect("keys").len();
+    let found = |term: &str| {
+        keys_at(node.http, &format!("/buckets/b/index/f_bin/{term}"))
+            .expect("keys")
+            .len()
+    };
     let first = write(None, "one, two");
     assert_eq!([found("one"), found("two"), found("three")], [1, 1, 0]);
     let second = write(first.vclock(), "three, two");
     assert_eq!([found("one"), found("two"), found("three")], [0, 1, 1]);
     assert_eq!(second.header("x-riak-index-f_bin"), Some("three, two"));
-    assert_eq!(delete(node.http, path, second.vclock()).expect("answered").status, 204);
+    assert_eq!(
+        delete(node.http, path, second.vclock()).expect("answered").status,
+        204
+    );
     assert_eq!([found("two"), found("three")], [0, 0]);
     let long = "x".repeat(40_000);
-    let headers = [("Content-Type", "text/plain"), ("X-Riak-Index-f_bin", long.as_str())];
-    assert_eq!(http::send(node.http, "PUT", path, &headers, "x").expect("answered").status, 400);
+    let headers = [
+        ("Content-Type", "text/plain"),
+        ("X-Riak-Index-f_bin", long.as_str()),
+    ];
+    assert_eq!(
+        http::send(node.http, "PUT", path, &headers, "x")
+            .expect("answered")
+            .status,
+        400
+    );
 }
 
 #[test]
@@ -281,7 +390,13 @@ fn a_request_during_a_stream_is_refused() {
     let mut client = Client::connect(pb);
     client.send(&list_keys("many")).expect("sent");
     client.expect::<RpbListKeysResp>().expect("the stream has begun");
-    client.send(&RpbGetReq { bucket: "many".into(), key: "k".into(), ..RpbGetReq::default() }).expect("sent");
+    client
+        .send(&RpbGetReq {
+            bucket: "many".into(),
+            key: "k".into(),
+            ..RpbGetReq::default()
+        })
+        .expect("sent");
     let busy = loop {
         match client.expect::<RpbListKeysResp>() {
             Ok(part) if part.done == Some(true) => break None,
@@ -318,17 +433,40 @@ type = "default"
         let response = client.send(https, "GET", path, Some(who), "").expect("answered");
         (response.status, response.body)
     };
-    let put =
-        client.send(https, "PUT", "/buckets/carts/keys/k", Some("alice:milk"), "bread").expect("answered");
+    let put = client
+        .send(https, "PUT", "/buckets/carts/keys/k", Some("alice:milk"), "bread")
+        .expect("answered");
     assert_eq!(put.status, 204);
-    assert_eq!(ask("/buckets/carts/keys?keys=true", "alice:milk"), (200, "{\"keys\":[\"k\"]}".to_owned()));
-    assert_eq!(ask("/buckets?buckets=true", "alice:milk"), (200, "{\"buckets\":[\"carts\"]}".to_owned()));
+    assert_eq!(
+        ask("/buckets/carts/keys?keys=true", "alice:milk"),
+        (200, "{\"keys\":[\"k\"]}".to_owned())
+    );
+    assert_eq!(
+        ask("/buckets?buckets=true", "alice:milk"),
+        (200, "{\"buckets\":[\"carts\"]}".to_owned())
+    );
     assert_eq!(ask("/buckets/carts/index/$bucket/x", "alice:milk").0, 200);
     for (path, who, expected) in [
-        ("/buckets/orders/keys?keys=true", "alice:milk", "'riak_kv.list_keys' on default/orders"),
-        ("/buckets/carts/keys?keys=stream", "oscar:milk", "'riak_kv.list_keys' on default/carts"),
-        ("/types/t/buckets?buckets=true", "alice:milk", "'riak_kv.list_buckets' on t"),
-        ("/buckets/orders/index/f_bin/x", "alice:milk", "'riak_kv.index' on default/orders"),
+        (
+            "/buckets/orders/keys?keys=true",
+            "alice:milk",
+            "'riak_kv.list_keys' on default/orders",
+        ),
+        (
+            "/buckets/carts/keys?keys=stream",
+            "oscar:milk",
+            "'riak_kv.list_keys' on default/carts",
+        ),
+        (
+            "/types/t/buckets?buckets=true",
+            "alice:milk",
+            "'riak_kv.list_buckets' on t",
+        ),
+        (
+            "/buckets/orders/index/f_bin/x",
+            "alice:milk",
+            "'riak_kv.index' on default/orders",
+        ),
     ] {
         let (status, body) = ask(path, who);
         assert_eq!(status, 403, "{path}: {body}");

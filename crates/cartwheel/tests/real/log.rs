@@ -11,13 +11,23 @@ fn a_node_keeps_running_while_nobody_reads_its_log() {
     let mut cluster = Cluster::of_three();
     cluster.nodes[0].kill();
     let (_reader, mut writer) = std::io::pipe().expect("a pipe");
-    writer.write_all(&[b'\n'; PIPE_BYTES]).expect("the bytes fit into the pipe");
+    writer
+        .write_all(&[b'\n'; PIPE_BYTES])
+        .expect("the bytes fit into the pipe");
     let mut serve = cartwheel();
-    serve.args(["serve", "--stop-with-input", "--config"]).arg(cluster.nodes[0].config());
-    let mut node =
-        serve.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(writer).spawn().expect("the binary");
+    serve
+        .args(["serve", "--stop-with-input", "--config"])
+        .arg(cluster.nodes[0].config());
+    let mut node = serve
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(writer)
+        .spawn()
+        .expect("the binary");
     let http = cluster.http(0);
-    wait_until("the node serves", || get(http, "/ready").is_ok_and(|ready| ready.status == 200));
+    wait_until("the node serves", || {
+        get(http, "/ready").is_ok_and(|ready| ready.status == 200)
+    });
     let mut stream = connect(http).expect("connected");
     stream.write_all(b"this is not HTTP\r\n\r\n").expect("sent");
     drop(stream.read_to_end(&mut Vec::new()));

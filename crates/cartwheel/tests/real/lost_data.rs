@@ -10,15 +10,24 @@ use crate::http::{get, put};
 
 fn wait_until_all_report(cluster: &Cluster, state: &str) {
     wait_until(&format!("data_lost has {state} on all nodes"), || {
-        cluster.nodes.iter().all(|node| data_lost(node).is_some_and(|check| check["state"] == state))
+        cluster
+            .nodes
+            .iter()
+            .all(|node| data_lost(node).is_some_and(|check| check["state"] == state))
     });
 }
 
 /// Returns the check, if the node takes traffic.
 fn data_lost(node: &Node) -> Option<Value> {
-    let response = get(node.http, "/health/checks").ok().filter(|response| response.status == 200)?;
+    let response = get(node.http, "/health/checks")
+        .ok()
+        .filter(|response| response.status == 200)?;
     let health: Value = serde_json::from_str(&response.body).ok()?;
-    health["checks"].as_array()?.iter().find(|check| check["name"] == "data_lost").cloned()
+    health["checks"]
+        .as_array()?
+        .iter()
+        .find(|check| check["name"] == "data_lost")
+        .cloned()
 }
 
 #[test]
@@ -29,7 +38,11 @@ fn a_partial_restore_shows_on_every_node_until_it_is_accepted() {
         output.contains("\"identity\"")
     });
     // The node answers once its cluster state is on disk.
-    assert!(cluster.nodes[0].cluster_command_output(&["accept-loss"]).contains("nothing to accept"));
+    assert!(
+        cluster.nodes[0]
+            .cluster_command_output(&["accept-loss"])
+            .contains("nothing to accept")
+    );
     cluster.nodes[0].cluster_command_output(&["backup", "monday"]);
 
     for node in &mut cluster.nodes {
@@ -45,15 +58,33 @@ fn a_partial_restore_shows_on_every_node_until_it_is_accepted() {
     let status: Value =
         serde_json::from_str(&node.cluster_command_output(&["status", "--json"])).expect("JSON");
     let lost = status["lost_partitions"].as_array().expect("a list");
-    for (partition, homes) in status["ring"]["homes"].as_array().expect("a list").iter().enumerate() {
+    for (partition, homes) in status["ring"]["homes"]
+        .as_array()
+        .expect("a list")
+        .iter()
+        .enumerate()
+    {
         let is_restored = homes.as_array().expect("a list").contains(&"n1".into());
         assert_eq!(lost.contains(&partition.into()), !is_restored, "{partition}");
     }
-    assert_eq!(node.cluster_command_output(&["status"]).matches("accept-loss").count(), 1);
-    assert_eq!(put(node.http, "/buckets/carts/keys/alice", None, "milk").expect("answered").status, 204);
+    assert_eq!(
+        node.cluster_command_output(&["status"])
+            .matches("accept-loss")
+            .count(),
+        1
+    );
+    assert_eq!(
+        put(node.http, "/buckets/carts/keys/alice", None, "milk")
+            .expect("answered")
+            .status,
+        204
+    );
 
     let accepted = node.cluster_command_output(&["accept-loss"]);
-    assert!(accepted.contains(&format!("{} partitions", lost.len())), "{accepted}");
+    assert!(
+        accepted.contains(&format!("{} partitions", lost.len())),
+        "{accepted}"
+    );
     wait_until_all_report(&cluster, "passed");
 }
 

@@ -35,8 +35,10 @@ impl Cluster {
     /// about it.
     pub fn start_new_node(&mut self, name: &str) {
         let mut node = Node::new(&self.dir, name);
-        let founders: Vec<(&str, SocketAddr)> =
-            self.nodes[..3].iter().map(|node| (node.name.as_str(), node.peer)).collect();
+        let founders: Vec<(&str, SocketAddr)> = self.nodes[..3]
+            .iter()
+            .map(|node| (node.name.as_str(), node.peer))
+            .collect();
         node.configure("test", &founders);
         node.start();
         wait_until(&format!("{name} has contacted the cluster"), || {
@@ -69,8 +71,12 @@ impl Cluster {
         for node in self.running() {
             wait_until(&format!("{} is idle", node.name), || {
                 let status = node.status();
-                ["hints_idle", "membership_idle"].iter().all(|idle| status[idle] == true)
-                    && ["fetches", "handoff_open", "recovering"].iter().all(|open| status[open] == 0)
+                ["hints_idle", "membership_idle"]
+                    .iter()
+                    .all(|idle| status[idle] == true)
+                    && ["fetches", "handoff_open", "recovering"]
+                        .iter()
+                        .all(|open| status[open] == 0)
                     && status["suspected"].as_array().is_some_and(Vec::is_empty)
             });
         }
@@ -84,19 +90,29 @@ pub fn check_placement(cluster: &Cluster, keys: usize) -> Result<(), String> {
     let mut found: BTreeMap<u32, BTreeMap<String, u64>> = BTreeMap::new();
     for node in cluster.running() {
         for partition in node.get_page::<Vec<PartitionReport>>("partitions") {
-            found.entry(partition.partition).or_default().insert(node.name.clone(), partition.records);
+            found
+                .entry(partition.partition)
+                .or_default()
+                .insert(node.name.clone(), partition.records);
         }
     }
     let mut total = 0;
     for (partition, homes) in (0..).zip(&homes) {
         let found = found.remove(&partition).unwrap_or_default();
-        let counts: Vec<u64> = homes.iter().map(|home| found.get(home).copied().unwrap_or(0)).collect();
+        let counts: Vec<u64> = homes
+            .iter()
+            .map(|home| found.get(home).copied().unwrap_or(0))
+            .collect();
         if found.keys().any(|node| !homes.contains(node)) || counts.iter().any(|count| *count != counts[0]) {
             return Err(format!("partition {partition} of {homes:?} is held as {found:?}"));
         }
         total += counts[0];
     }
-    if total == keys as u64 { Ok(()) } else { Err(format!("{total} of {keys} keys are held")) }
+    if total == keys as u64 {
+        Ok(())
+    } else {
+        Err(format!("{total} of {keys} keys are held"))
+    }
 }
 
 #[test]
@@ -104,16 +120,24 @@ pub fn check_placement(cluster: &Cluster, keys: usize) -> Result<(), String> {
 fn members_join_leave_and_are_replaced_under_load() {
     let mut cluster = Cluster::of_three();
     for key in 0..KEYS {
-        let written =
-            put(cluster.http(key % 3), &format!("/buckets/b/keys/{key}"), None, "milk").expect("answered");
+        let written = put(
+            cluster.http(key % 3),
+            &format!("/buckets/b/keys/{key}"),
+            None,
+            "milk",
+        )
+        .expect("answered");
         assert_eq!(written.status, 204, "{written:?}");
     }
     for name in ["n4", "n5"] {
         cluster.start_new_node(name);
     }
     // n3 will leave and n2 will be killed. The clients still try to use them, and then try the next node.
-    let workload =
-        CartWorkload::new(cluster.nodes.iter().map(|node| node.http).collect(), 8, Duration::from_millis(5));
+    let workload = CartWorkload::new(
+        cluster.nodes.iter().map(|node| node.http).collect(),
+        8,
+        Duration::from_millis(5),
+    );
     std::thread::scope(|scope| {
         let _guard = workload.start();
         for client in 0..CLIENTS {
@@ -122,7 +146,9 @@ fn members_join_leave_and_are_replaced_under_load() {
         }
         let wait_for_progress = || {
             let before = workload.acknowledged_count();
-            wait_until("clients are served", || workload.acknowledged_count() >= before + ACKED_PER_CHANGE);
+            wait_until("clients are served", || {
+                workload.acknowledged_count() >= before + ACKED_PER_CHANGE
+            });
         };
         wait_for_progress();
         cluster.commit_changes(0, &[&["join", "n4"], &["join", "n5"]]);
@@ -130,7 +156,9 @@ fn members_join_leave_and_are_replaced_under_load() {
         cluster.nodes[3].cluster_command_output(&["remove", "n2"]);
         // On a busy machine, the other nodes may suspect n2 for a moment. Then the warning is missing.
         wait_until("the plan warns that n2 is alive", || {
-            cluster.nodes[3].cluster_command_output(&["plan"]).contains("warning: n2 is alive")
+            cluster.nodes[3]
+                .cluster_command_output(&["plan"])
+                .contains("warning: n2 is alive")
         });
         cluster.nodes[3].cluster_command_output(&["clear"]);
         cluster.commit_changes(3, &[&["leave", "n3"]]);
@@ -145,13 +173,21 @@ fn members_join_leave_and_are_replaced_under_load() {
     let report = cluster_report(&cluster.nodes[0]);
     let status = |name| member_status(&report, name);
     let statuses = ["n1", "n2", "n3", "n4", "n5", "n6"].map(status);
-    assert_eq!(statuses, ["member", "removed", "left", "member", "member", "member"]);
+    assert_eq!(
+        statuses,
+        ["member", "removed", "left", "member", "member", "member"]
+    );
     let failed_requests = workload.failed_requests();
-    assert!(failed_requests.is_empty(), "requests that failed eight times in turn: {failed_requests:#?}");
+    assert!(
+        failed_requests.is_empty(),
+        "requests that failed eight times in turn: {failed_requests:#?}"
+    );
 
     let members: Vec<&Node> = [0, 3, 4, 5].map(|index| &cluster.nodes[index]).into();
     // The four carts are also keys.
-    wait_until_ok("each node holds what the ring says", || check_placement(&cluster, KEYS + 4));
+    wait_until_ok("each node holds what the ring says", || {
+        check_placement(&cluster, KEYS + 4)
+    });
     assert!(workload.assert_no_write_lost(&members) >= 5 * ACKED_PER_CHANGE as u64);
     assert_removed_member_is_refused(&mut cluster);
 }
@@ -160,7 +196,9 @@ fn members_join_leave_and_are_replaced_under_load() {
 fn assert_removed_member_is_refused(cluster: &mut Cluster) {
     cluster.nodes[1].start();
     let returned = &cluster.nodes[1];
-    wait_until("n2 learns of its removal", || returned.status()["member"] == "removed");
+    wait_until("n2 learns of its removal", || {
+        returned.status()["member"] == "removed"
+    });
     let refused = put(returned.http, "/buckets/b/keys/0", None, "stale").expect("answered");
     assert_eq!(refused.status, 503, "{refused:?}");
     assert!(refused.body.contains("not a member"), "{refused:?}");

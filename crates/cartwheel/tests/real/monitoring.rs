@@ -8,14 +8,24 @@ fn metrics(cluster: &Cluster, node: usize) -> BTreeMap<String, f64> {
     let page = get(cluster.http(node), "/metrics").expect("answered");
     assert_eq!(page.status, 200);
     let content_type = page.header("content-type").expect("a type");
-    assert!(content_type.starts_with("application/openmetrics-text; version=1.0.0"), "{content_type}");
-    assert!(page.body.ends_with("# EOF\n") && page.body.matches("# EOF").count() == 1, "{}", page.body);
+    assert!(
+        content_type.starts_with("application/openmetrics-text; version=1.0.0"),
+        "{content_type}"
+    );
+    assert!(
+        page.body.ends_with("# EOF\n") && page.body.matches("# EOF").count() == 1,
+        "{}",
+        page.body
+    );
     let samples = page.body.lines().filter(|line| !line.starts_with('#'));
     samples
         .map(|line| {
             let (name, value) = line.rsplit_once(' ').expect("a sample");
             assert!(name.starts_with("cartwheel_"), "{line}");
-            (name.to_owned(), value.parse().unwrap_or_else(|_| panic!("{line}")))
+            (
+                name.to_owned(),
+                value.parse().unwrap_or_else(|_| panic!("{line}")),
+            )
         })
         .collect()
 }
@@ -30,29 +40,58 @@ fn requests_are_counted_in_the_metrics_of_prometheus_and_of_riak() {
     let path = "/buckets/b/keys/k";
     assert_eq!(get(cluster.http(0), path).expect("answered").status, 404);
     for value in ["milk", "bread"] {
-        assert_eq!(put(cluster.http(0), path, None, value).expect("answered").status, 204);
+        assert_eq!(
+            put(cluster.http(0), path, None, value).expect("answered").status,
+            204
+        );
     }
     let current = get(cluster.http(0), path).expect("answered");
     assert_eq!(current.status, 300, "two versions");
-    assert_eq!(delete(cluster.http(0), path, current.vclock()).expect("answered").status, 204);
-    assert_eq!(get(cluster.http(0), "/buckets/b/keys?keys=true").expect("answered").status, 200);
+    assert_eq!(
+        delete(cluster.http(0), path, current.vclock())
+            .expect("answered")
+            .status,
+        204
+    );
+    assert_eq!(
+        get(cluster.http(0), "/buckets/b/keys?keys=true")
+            .expect("answered")
+            .status,
+        200
+    );
     let measured = metrics(&cluster, 0);
     let printed = cartwheel().arg("--version").output().expect("the binary").stdout;
     let build = String::from_utf8_lossy(&printed).replace(['(', ')'], "");
     let commit = build.split_whitespace().nth(2).unwrap_or("unknown");
     let version = env!("CARGO_PKG_VERSION");
-    assert!(
-        measured.contains_key(&format!("cartwheel_build_info{{version=\"{version}\",commit=\"{commit}\"}}"))
-    );
-    let sample = |name: &str| *measured.get(name).unwrap_or_else(|| panic!("no {name} in {measured:#?}"));
+    assert!(measured.contains_key(&format!(
+        "cartwheel_build_info{{version=\"{version}\",commit=\"{commit}\"}}"
+    )));
+    let sample = |name: &str| {
+        *measured
+            .get(name)
+            .unwrap_or_else(|| panic!("no {name} in {measured:#?}"))
+    };
     for (name, value) in [
-        (r#"cartwheel_requests_total{operation="get",outcome="not_found"}"#, 1.0),
+        (
+            r#"cartwheel_requests_total{operation="get",outcome="not_found"}"#,
+            1.0,
+        ),
         (r#"cartwheel_requests_total{operation="get",outcome="ok"}"#, 1.0),
         (r#"cartwheel_requests_total{operation="put",outcome="ok"}"#, 2.0),
-        (r#"cartwheel_requests_total{operation="delete",outcome="ok"}"#, 1.0),
+        (
+            r#"cartwheel_requests_total{operation="delete",outcome="ok"}"#,
+            1.0,
+        ),
         (r#"cartwheel_requests_total{operation="list",outcome="ok"}"#, 1.0),
-        (r#"cartwheel_request_duration_seconds_count{operation="put"}"#, 2.0),
-        (r#"cartwheel_request_duration_seconds_count{operation="list"}"#, 1.0),
+        (
+            r#"cartwheel_request_duration_seconds_count{operation="put"}"#,
+            2.0,
+        ),
+        (
+            r#"cartwheel_request_duration_seconds_count{operation="list"}"#,
+            1.0,
+        ),
         ("cartwheel_siblings_sum", 2.0),
         ("cartwheel_serves", 1.0),
         ("cartwheel_boot", 1.0),
@@ -62,21 +101,39 @@ fn requests_are_counted_in_the_metrics_of_prometheus_and_of_riak() {
         (r#"cartwheel_member_info{status="member",ring="#, 1.0),
     ] {
         let found = measured.iter().find(|(known, _)| known.starts_with(name));
-        assert_eq!(found.map(|(_, value)| *value), Some(value), "{name} in {measured:#?}");
+        assert_eq!(
+            found.map(|(_, value)| *value),
+            Some(value),
+            "{name} in {measured:#?}"
+        );
     }
     assert!(sample(r#"cartwheel_request_duration_seconds_sum{operation="put"}"#) > 0.0);
 
     let stats: serde_json::Value =
         serde_json::from_str(&get(cluster.http(0), "/stats").expect("answered").body).expect("JSON");
-    assert_eq!((&stats["node_gets_total"], &stats["node_puts_total"]), (&2.into(), &3.into()));
+    assert_eq!(
+        (&stats["node_gets_total"], &stats["node_puts_total"]),
+        (&2.into(), &3.into())
+    );
     assert_eq!(stats["ring_num_partitions"], 16);
     assert_eq!(stats["node_get_fsm_siblings_100"], 2);
-    for name in
-        ["vnode_gets", "vnode_gets_total", "vnode_puts", "vnode_puts_total", "memory_total", "mem_total"]
-    {
-        assert!(stats[name].as_u64().is_some_and(|value| value >= 2), "{name} in {stats}");
+    for name in [
+        "vnode_gets",
+        "vnode_gets_total",
+        "vnode_puts",
+        "vnode_puts_total",
+        "memory_total",
+        "mem_total",
+    ] {
+        assert!(
+            stats[name].as_u64().is_some_and(|value| value >= 2),
+            "{name} in {stats}"
+        );
     }
-    assert!(stats["node_put_fsm_time_95"].as_u64().is_some_and(|us| us > 0), "{stats}");
+    assert!(
+        stats["node_put_fsm_time_95"].as_u64().is_some_and(|us| us > 0),
+        "{stats}"
+    );
     assert!(
         stats["riak_kv_version"]
             .as_str()
@@ -85,8 +142,13 @@ fn requests_are_counted_in_the_metrics_of_prometheus_and_of_riak() {
 
     cluster.nodes[1].kill();
     cluster.nodes[2].kill();
-    let unmet =
-        put(cluster.http(0), &format!("{path}?pw=quorum&timeout=1500"), None, "eggs").expect("answered");
+    let unmet = put(
+        cluster.http(0),
+        &format!("{path}?pw=quorum&timeout=1500"),
+        None,
+        "eggs",
+    )
+    .expect("answered");
     assert_eq!(unmet.status, 503);
     wait_until("failures are counted by their reason", || {
         let measured = metrics(&cluster, 0);
@@ -95,7 +157,9 @@ fn requests_are_counted_in_the_metrics_of_prometheus_and_of_riak() {
             + failed(r#"cartwheel_requests_total{operation="put",outcome="timeout"}"#)
             >= 1.0
     });
-    wait_until("messages to a dead peer are counted", || metrics(&cluster, 0)[DROPPED] > dropped_at_start);
+    wait_until("messages to a dead peer are counted", || {
+        metrics(&cluster, 0)[DROPPED] > dropped_at_start
+    });
 }
 
 #[test]
@@ -117,9 +181,14 @@ fn health_and_ready_distinguish_a_running_node_from_a_serving_one() {
     assert_eq!(probe("/health").status, 200, "the health check succeeds");
     let not_ready = probe("/ready");
     assert_eq!(not_ready.status, 503);
-    assert!(not_ready.body.starts_with("takes no requests: it is "), "{not_ready:?}");
+    assert!(
+        not_ready.body.starts_with("takes no requests: it is "),
+        "{not_ready:?}"
+    );
     wait_until("the node explains how to join it", || {
-        probe("/ready").body.contains("it is not a member yet; add it with `cartwheel cluster join n4`")
+        probe("/ready")
+            .body
+            .contains("it is not a member yet; add it with `cartwheel cluster join n4`")
     });
     let refused = send(cluster.http(0), "POST", "/metrics", &[], "").expect("answered");
     assert_eq!(refused.status, 405);
@@ -143,9 +212,14 @@ fn a_waiting_founding_member_reports_who_is_missing() {
     );
     let checked = nodes[0].cluster_command(&["ready"]);
     assert_eq!(checked.status.code(), Some(1));
-    assert!(String::from_utf8_lossy(&checked.stderr).contains("n2, n3"), "{checked:?}");
+    assert!(
+        String::from_utf8_lossy(&checked.stderr).contains("n2, n3"),
+        "{checked:?}"
+    );
     assert!(!nodes[0].log().contains("ready"), "{}", nodes[0].log());
     nodes[1].start();
-    wait_until("two of three are enough", || nodes[0].cluster_command(&["ready"]).status.success());
+    wait_until("two of three are enough", || {
+        nodes[0].cluster_command(&["ready"]).status.success()
+    });
     nodes[0].wait_until_logged("ready: takes client requests");
 }

@@ -5,8 +5,11 @@ use crate::http::{delete, get, put};
 
 const DELETED: &str = "/buckets/carts/keys/deleted";
 const KEPT: &str = "/buckets/carts/keys/kept";
-const BRIEF_RETENTION: &[&str] =
-    &["request_timeout_ms = 2000", "reap_after_ms = 2000", "tombstone_retention_ms = 1000"];
+const BRIEF_RETENTION: &[&str] = &[
+    "request_timeout_ms = 2000",
+    "reap_after_ms = 2000",
+    "tombstone_retention_ms = 1000",
+];
 
 /// A stale copy can contain keys that have since been deleted, and whose tombstones all nodes have reaped.
 #[test]
@@ -15,7 +18,9 @@ fn a_stale_disk_is_quarantined_and_deleted_keys_do_not_return() {
     let mut cluster = Cluster::of_three_with(BRIEF_RETENTION);
     for path in [DELETED, KEPT] {
         assert_eq!(
-            put(cluster.http(0), &format!("{path}?w=all"), None, "milk").expect("answered").status,
+            put(cluster.http(0), &format!("{path}?w=all"), None, "milk")
+                .expect("answered")
+                .status,
             204
         );
     }
@@ -25,7 +30,12 @@ fn a_stale_disk_is_quarantined_and_deleted_keys_do_not_return() {
     cluster.wait_until_drained();
 
     let current = get(cluster.http(0), DELETED).expect("answered");
-    assert_eq!(delete(cluster.http(0), DELETED, current.vclock()).expect("answered").status, 204);
+    assert_eq!(
+        delete(cluster.http(0), DELETED, current.vclock())
+            .expect("answered")
+            .status,
+        204
+    );
     let written = put(cluster.http(0), &format!("{KEPT}?w=all"), None, "eggs").expect("answered");
     assert_eq!(written.status, 204);
     wait_until("the tombstone is reaped by all", || {
@@ -35,7 +45,9 @@ fn a_stale_disk_is_quarantined_and_deleted_keys_do_not_return() {
     cluster.nodes[2].kill();
     cluster.nodes[2].restore_copy();
     cluster.nodes[2].spawn();
-    wait_until("n3 has quarantined the copy", || cluster.nodes[2].has_quarantined_data());
+    wait_until("n3 has quarantined the copy", || {
+        cluster.nodes[2].has_quarantined_data()
+    });
     cluster.nodes[2].wait_until_ready();
     wait_until("n3 has caught up", || {
         let status = cluster.nodes[2].status();
@@ -44,11 +56,18 @@ fn a_stale_disk_is_quarantined_and_deleted_keys_do_not_return() {
     std::thread::sleep(Duration::from_millis(500));
 
     for node in 0..3 {
-        assert_eq!(get(cluster.http(node), &format!("{DELETED}?r=all")).expect("answered").status, 404);
+        assert_eq!(
+            get(cluster.http(node), &format!("{DELETED}?r=all"))
+                .expect("answered")
+                .status,
+            404
+        );
     }
     cluster.nodes[0].kill();
     cluster.nodes[1].kill();
-    let mut own = get(cluster.http(2), &format!("{KEPT}?r=1")).expect("answered").values();
+    let mut own = get(cluster.http(2), &format!("{KEPT}?r=1"))
+        .expect("answered")
+        .values();
     own.sort_unstable();
     assert_eq!(own, ["eggs", "milk"]);
     cluster.nodes[2].wait_until_logged("lacks writes that, according to its peers, it had at start 2");
@@ -65,7 +84,12 @@ fn writes_that_only_a_stale_copy_holds_reach_the_other_nodes_before_it_is_quaran
         |cluster: &Cluster, path: &str| put(cluster.http(2), path, None, "milk").expect("answered").status;
     assert_eq!(put_status(&cluster, &format!("{DELETED}?w=all")), 204);
     let current = get(cluster.http(2), DELETED).expect("answered");
-    assert_eq!(delete(cluster.http(2), DELETED, current.vclock()).expect("answered").status, 204);
+    assert_eq!(
+        delete(cluster.http(2), DELETED, current.vclock())
+            .expect("answered")
+            .status,
+        204
+    );
     wait_until("the tombstone is reaped by all", || {
         cluster.nodes.iter().all(|node| node.status()["reaped"] == 1)
     });
@@ -76,7 +100,9 @@ fn writes_that_only_a_stale_copy_holds_reach_the_other_nodes_before_it_is_quaran
     assert_eq!(put_status(&cluster, &format!("{KEPT}?w=1")), 204);
     cluster.nodes[2].kill();
     cluster.nodes.iter_mut().for_each(Node::spawn);
-    wait_until("n3 has quarantined the copy", || cluster.nodes[2].has_quarantined_data());
+    wait_until("n3 has quarantined the copy", || {
+        cluster.nodes[2].has_quarantined_data()
+    });
     assert_eq!(get(cluster.http(0), KEPT).expect("answered").values(), ["milk"]);
 }
 
@@ -85,7 +111,9 @@ fn writes_that_only_a_stale_copy_holds_reach_the_other_nodes_before_it_is_quaran
 fn recent_copies_keep_their_new_writes_and_bring_no_deleted_key_back() {
     let mut cluster = Cluster::of_three();
     assert_eq!(
-        put(cluster.http(0), &format!("{DELETED}?w=all"), None, "milk").expect("answered").status,
+        put(cluster.http(0), &format!("{DELETED}?w=all"), None, "milk")
+            .expect("answered")
+            .status,
         204
     );
     for node in &mut cluster.nodes[1..] {
@@ -94,7 +122,12 @@ fn recent_copies_keep_their_new_writes_and_bring_no_deleted_key_back() {
         node.start();
     }
     let current = get(cluster.http(0), DELETED).expect("answered");
-    assert_eq!(delete(cluster.http(0), DELETED, current.vclock()).expect("answered").status, 204);
+    assert_eq!(
+        delete(cluster.http(0), DELETED, current.vclock())
+            .expect("answered")
+            .status,
+        204
+    );
     assert!(cluster.nodes[0].terminate().success());
     cluster.nodes[1..].iter_mut().for_each(Node::kill);
     for node in &mut cluster.nodes[1..] {
@@ -106,6 +139,8 @@ fn recent_copies_keep_their_new_writes_and_bring_no_deleted_key_back() {
     });
     cluster.nodes[0].start();
     let read = |path| get(cluster.http(0), &format!("{path}?r=all")).expect("answered");
-    wait_until("all homes answer", || read(DELETED).status == 404 && [200, 300].contains(&read(KEPT).status));
+    wait_until("all homes answer", || {
+        read(DELETED).status == 404 && [200, 300].contains(&read(KEPT).status)
+    });
     assert!(!cluster.nodes.iter().any(Node::has_quarantined_data));
 }

@@ -49,14 +49,19 @@ const FAULTS: [Event; 6] = [
 ];
 
 /// Prints a line of the trial's timeline.
-#[expect(clippy::print_stdout, reason = "the trial reports its faults and findings as they happen")]
+#[expect(
+    clippy::print_stdout,
+    reason = "the trial reports its faults and findings as they happen"
+)]
 fn report(began: Instant, text: &str) {
     println!("{:8.3}s {text}", began.elapsed().as_secs_f64());
 }
 
 fn start_cluster(pb: &[String], old_binary: Option<&OsString>) -> Cluster {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut nodes: Vec<Node> = (1..=NODES).map(|number| Node::new(&dir, &format!("n{number}"))).collect();
+    let mut nodes: Vec<Node> = (1..=NODES)
+        .map(|number| Node::new(&dir, &format!("n{number}")))
+        .collect();
     let member = |Node { name, peer, .. }: &Node| format!("[[member]]\nname = '{name}'\npeer = '{peer}'\n");
     let members: String = nodes.iter().map(member).collect();
     for (node, pb) in nodes.iter_mut().zip(pb) {
@@ -113,7 +118,9 @@ fn inject(cluster: &mut Cluster, index: usize, event: Event, load: &mut Load) {
     let node = &mut cluster.nodes[index];
     if !node.is_running() {
         start(node, cartwheel());
-        wait_until(&format!("{} serves", node.name), || node.status()["serves"] == true);
+        wait_until(&format!("{} serves", node.name), || {
+            node.status()["serves"] == true
+        });
     }
     report(load.began, &format!("{}: {event:?} ends", node.name));
     // Wrong answers are most likely while the node catches up.
@@ -126,7 +133,11 @@ fn wait_until_healed(cluster: &Cluster) {
     for node in &cluster.nodes {
         wait_until_ok(&format!("{} may be stopped", node.name), || {
             let answer = node.cluster_command(&["ok-to-stop"]);
-            if answer.status.success() { Ok(()) } else { Err(format!("{answer:?}")) }
+            if answer.status.success() {
+                Ok(())
+            } else {
+                Err(format!("{answer:?}"))
+            }
         });
     }
 }
@@ -145,9 +156,15 @@ fn no_single_fault_causes_a_failed_call_or_a_wrong_answer() {
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let client = runtime.block_on(Client::connect(pb)).expect("connected");
     let mut load = Load::start(&runtime, &client, &cluster);
-    report(load.began, &format!("it is {}", humantime::format_rfc3339_millis(SystemTime::now())));
+    report(
+        load.began,
+        &format!("it is {}", humantime::format_rfc3339_millis(SystemTime::now())),
+    );
     let upgrades = old_binary.iter().flat_map(|_| [Event::Upgrade; NODES]);
-    for (number, event) in upgrades.chain(FAULTS.into_iter().cycle().take(faults)).enumerate() {
+    for (number, event) in upgrades
+        .chain(FAULTS.into_iter().cycle().take(faults))
+        .enumerate()
+    {
         sleep(CALM_TIME);
         inject(&mut cluster, number % NODES, event, &mut load);
         wait_until_healed(&cluster);
@@ -156,5 +173,9 @@ fn no_single_fault_causes_a_failed_call_or_a_wrong_answer() {
     let has_passed = runtime.block_on(load.finish());
     // Nodes that are dropped in a panic print their logs, which would bury the timeline.
     cluster.nodes.clear();
-    assert!(has_passed, "see above; the logs and recordings are in {}", cluster.dir.keep().display());
+    assert!(
+        has_passed,
+        "see above; the logs and recordings are in {}",
+        cluster.dir.keep().display()
+    );
 }

@@ -16,11 +16,18 @@ use crate::pb;
 fn send(stream: &mut impl Write, method: &str, key: &str) {
     let headers = "host: 127.0.0.1\r\ncontent-type: text/plain\r\ncontent-length: 0";
     let request = format!("{method} /buckets/b/keys/{key} HTTP/1.1\r\n{headers}\r\n\r\n");
-    stream.write_all(request.as_bytes()).and_then(|()| stream.flush()).expect("sent");
+    stream
+        .write_all(request.as_bytes())
+        .and_then(|()| stream.flush())
+        .expect("sent");
 }
 
 fn head_of_response(stream: impl Read) -> String {
-    BufReader::new(stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect()
+    BufReader::new(stream)
+        .lines()
+        .map_while(Result::ok)
+        .take_while(|line| !line.is_empty())
+        .collect()
 }
 
 /// Half-closes the stream. The node sees a close, but the test can still read the response.
@@ -70,15 +77,26 @@ fn after_a_pause_only_writes_whose_clients_still_wait_are_applied() {
     for stream in [&old_pb, &new_pb] {
         over(stream).send(&pb::put("b", "abandoned", "")).expect("sent");
         over(stream)
-            .send(&RpbDelReq { bucket: "b".into(), key: "kept".into(), ..RpbDelReq::default() })
+            .send(&RpbDelReq {
+                bucket: "b".into(),
+                key: "kept".into(),
+                ..RpbDelReq::default()
+            })
             .expect("sent");
         hang_up(stream);
     }
     send(&mut patient, "PUT", "awaited");
     node.signal(Signal::CONT);
 
-    for head in [head_of_response(&old_http), head_of_response(&new_http), head_of_response(tls)] {
-        assert!(head.contains(" 503 ") && head.contains("nothing was done"), "{head}");
+    for head in [
+        head_of_response(&old_http),
+        head_of_response(&new_http),
+        head_of_response(tls),
+    ] {
+        assert!(
+            head.contains(" 503 ") && head.contains("nothing was done"),
+            "{head}"
+        );
     }
     for mut client in [over(&old_pb), over(&new_pb)] {
         for _ in 0..2 {
@@ -92,6 +110,10 @@ fn after_a_pause_only_writes_whose_clients_still_wait_are_applied() {
         hang_up(&stream);
         head_of_response(stream).contains(" 204 ")
     });
-    let status = |key| http::get(node.http, &format!("/buckets/b/keys/{key}")).expect("answered").status;
+    let status = |key| {
+        http::get(node.http, &format!("/buckets/b/keys/{key}"))
+            .expect("answered")
+            .status
+    };
     assert_eq!(["kept", "abandoned", "awaited"].map(status), [200, 404, 200]);
 }

@@ -36,7 +36,10 @@ impl Client {
     }
 
     pub fn over(stream: impl Connection + 'static) -> Self {
-        Self { stream: Box::new(stream), buffer: BytesMut::new() }
+        Self {
+            stream: Box::new(stream),
+            buffer: BytesMut::new(),
+        }
     }
 
     pub fn send(&mut self, message: &impl CodedMessage) -> io::Result<()> {
@@ -75,14 +78,24 @@ impl Client {
 
     /// Sends a message without a body, and returns the code of the response.
     pub fn ask_bare(&mut self, code: u8) -> Result<u8, String> {
-        self.send_frame(&Frame { code, body: Bytes::new() }).expect("sent");
-        let frame = self.receive().expect("an answer").expect("the connection is still open");
+        self.send_frame(&Frame {
+            code,
+            body: Bytes::new(),
+        })
+        .expect("sent");
+        let frame = self
+            .receive()
+            .expect("an answer")
+            .expect("the connection is still open");
         error_of(&frame).map_or(Ok(frame.code), Err)
     }
 
     /// Receives the response to an earlier message. An error response is returned as its text.
     pub fn expect<M: CodedMessage + Default>(&mut self) -> Result<M, String> {
-        let frame = self.receive().expect("an answer").expect("the connection is still open");
+        let frame = self
+            .receive()
+            .expect("an answer")
+            .expect("the connection is still open");
         if let Some(why) = error_of(&frame) {
             return Err(why);
         }
@@ -125,13 +138,25 @@ fn bytes(text: &str) -> Bytes {
 }
 
 pub fn get(bucket: &str, key: &str) -> RpbGetReq {
-    RpbGetReq { bucket: bytes(bucket), key: bytes(key), ..RpbGetReq::default() }
+    RpbGetReq {
+        bucket: bytes(bucket),
+        key: bytes(key),
+        ..RpbGetReq::default()
+    }
 }
 
 pub fn put(bucket: &str, key: &str, value: &str) -> RpbPutReq {
-    let content =
-        RpbContent { value: bytes(value), content_type: Some(bytes("text/plain")), ..RpbContent::default() };
-    RpbPutReq { bucket: bytes(bucket), key: Some(bytes(key)), content, ..RpbPutReq::default() }
+    let content = RpbContent {
+        value: bytes(value),
+        content_type: Some(bytes("text/plain")),
+        ..RpbContent::default()
+    };
+    RpbPutReq {
+        bucket: bytes(bucket),
+        key: Some(bytes(key)),
+        content,
+        ..RpbPutReq::default()
+    }
 }
 
 pub fn single_node(dir: &tempfile::TempDir, lines: &str) -> (Node, SocketAddr) {
@@ -155,10 +180,18 @@ fn a_client_reads_writes_and_deletes_the_same_data_as_over_http() {
     let mut client = Client::connect(pb[0]);
     assert_eq!(client.ask_bare(code::PING_REQ), Ok(code::PING_RESP));
     let info = {
-        client.send_frame(&Frame { code: code::GET_SERVER_INFO_REQ, body: Bytes::new() }).expect("sent");
+        client
+            .send_frame(&Frame {
+                code: code::GET_SERVER_INFO_REQ,
+                body: Bytes::new(),
+            })
+            .expect("sent");
         client.expect::<RpbGetServerInfoResp>().expect("answered")
     };
-    assert_eq!((info.node, info.server_version), (Some(bytes("n1")), Some(bytes("3.2.3"))));
+    assert_eq!(
+        (info.node, info.server_version),
+        (Some(bytes("n1")), Some(bytes("3.2.3")))
+    );
 
     let mut cart = put("carts", "anna", "milk");
     cart.content.usermeta = vec![RpbPair::new(b"Color", b"red")];
@@ -171,7 +204,9 @@ fn a_client_reads_writes_and_deletes_the_same_data_as_over_http() {
     // The context from one API can be used in the other.
     let path = "/buckets/carts/keys/anna";
     assert_eq!(
-        http::put(cluster.http(2), path, over_http.vclock(), "milk, bread").expect("answered").status,
+        http::put(cluster.http(2), path, over_http.vclock(), "milk, bread")
+            .expect("answered")
+            .status,
         204
     );
 
@@ -185,7 +220,10 @@ fn a_client_reads_writes_and_deletes_the_same_data_as_over_http() {
         ..RpbDelReq::default()
     };
     client.send(&delete).expect("sent");
-    assert_eq!(client.receive().expect("an answer").map(|frame| frame.code), Some(code::DEL_RESP));
+    assert_eq!(
+        client.receive().expect("an answer").map(|frame| frame.code),
+        Some(code::DEL_RESP)
+    );
     assert_eq!(http::get(cluster.http(1), path).expect("answered").status, 404);
     assert_eq!(client.get("carts", "anna"), RpbGetResp::default());
 }
@@ -196,14 +234,28 @@ fn the_preflist_contains_the_available_homes_of_a_key() {
     let (mut cluster, pb) = three_nodes();
     let mut client = Client::connect(pb[0]);
     let mut preflist = || {
-        let request = RpbGetBucketKeyPreflistReq { bucket: bytes("b"), key: bytes("k"), bucket_type: None };
-        let answer = client.ask::<RpbGetBucketKeyPreflistResp>(&request).expect("answered").preflist;
-        answer.into_iter().map(|item| (item.partition, item.node, item.primary)).collect::<Vec<_>>()
+        let request = RpbGetBucketKeyPreflistReq {
+            bucket: bytes("b"),
+            key: bytes("k"),
+            bucket_type: None,
+        };
+        let answer = client
+            .ask::<RpbGetBucketKeyPreflistResp>(&request)
+            .expect("answered")
+            .preflist;
+        answer
+            .into_iter()
+            .map(|item| (item.partition, item.node, item.primary))
+            .collect::<Vec<_>>()
     };
     let all = preflist();
     let names: Vec<&Bytes> = all.iter().map(|(_, node, _)| node).collect();
     assert_eq!(names, ["riak@127.0.0.1"; 3]);
-    assert!(all.iter().all(|(partition, _, is_home)| (0..16).contains(partition) && *is_home), "{all:?}");
+    assert!(
+        all.iter()
+            .all(|(partition, _, is_home)| (0..16).contains(partition) && *is_home),
+        "{all:?}"
+    );
     // All three nodes are homes of the key, so there is no fallback.
     cluster.nodes[2].kill();
     wait_until("its absence is noticed", || {
@@ -217,12 +269,27 @@ fn unsupported_requests_are_refused_and_the_connection_stays_open() {
     let dir = tempfile::tempdir().expect("a directory");
     let (_node, pb) = single_node(&dir, "");
     let mut client = Client::connect(pb);
-    let job = RpbMapRedReq { request: bytes("{}"), content_type: bytes("application/json") };
-    assert_eq!(client.ask::<RpbPutResp>(&job), Err("MapReduce is not supported".to_owned()));
-    let asis = RpbPutReq { asis: Some(true), ..put("b", "k", "v") };
-    assert_eq!(client.ask::<RpbPutResp>(&asis), Err("asis is not supported".to_owned()));
+    let job = RpbMapRedReq {
+        request: bytes("{}"),
+        content_type: bytes("application/json"),
+    };
+    assert_eq!(
+        client.ask::<RpbPutResp>(&job),
+        Err("MapReduce is not supported".to_owned())
+    );
+    let asis = RpbPutReq {
+        asis: Some(true),
+        ..put("b", "k", "v")
+    };
+    assert_eq!(
+        client.ask::<RpbPutResp>(&asis),
+        Err("asis is not supported".to_owned())
+    );
     for code in [code::SEARCH_QUERY_REQ, 54, 90] {
-        assert_eq!(client.ask_bare(code), Err(format!("Unknown message code: {code}")));
+        assert_eq!(
+            client.ask_bare(code),
+            Err(format!("Unknown message code: {code}"))
+        );
     }
     assert_eq!(client.ask_bare(code::PING_REQ), Ok(code::PING_RESP));
 }

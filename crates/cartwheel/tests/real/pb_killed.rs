@@ -17,7 +17,10 @@ fn key(number: usize) -> String {
 /// Sends [`PUTS`] puts without waiting for their responses.
 fn send_all(client: &mut Client) {
     for number in 0..PUTS {
-        if client.send(&put("b", &key(number), &format!("v{number}"))).is_err() {
+        if client
+            .send(&put("b", &key(number), &format!("v{number}")))
+            .is_err()
+        {
             return;
         }
     }
@@ -40,20 +43,29 @@ fn pipelined_requests_are_answered_in_order() {
         })
         .expect("sent");
     for _ in 0..PUTS {
-        client.expect::<cartwheel_riak::pb::message::RpbPutResp>().expect("written");
+        client
+            .expect::<cartwheel_riak::pb::message::RpbPutResp>()
+            .expect("written");
     }
     for number in 0..PUTS {
         let read: cartwheel_riak::pb::message::RpbGetResp = client.expect().expect("read");
         assert_eq!(read.content[0].value, format!("v{number}"));
     }
     assert_eq!(
-        client.expect::<RpbGetClientIdResp>().expect("the request succeeds").client_id,
+        client
+            .expect::<RpbGetClientIdResp>()
+            .expect("the request succeeds")
+            .client_id,
         [0; 4].as_slice()
     );
     // An idle client connection must not delay the stop of the node.
     assert!(node.terminate().success());
     assert!(client.has_hung_up());
-    assert!(!node.log().contains("clients are still connected"), "{}", node.log());
+    assert!(
+        !node.log().contains("clients are still connected"),
+        "{}",
+        node.log()
+    );
 }
 
 #[test]
@@ -66,12 +78,22 @@ fn a_killed_node_is_replaced_by_fallbacks() {
         if number == PUTS / 10 {
             cluster.nodes[1].kill();
         }
-        let frame = client.receive().expect("an answer").expect("the connection is still open");
-        assert_eq!((frame.code, error_of(&frame)), (code::PUT_RESP, None), "put {number}");
+        let frame = client
+            .receive()
+            .expect("an answer")
+            .expect("the connection is still open");
+        assert_eq!(
+            (frame.code, error_of(&frame)),
+            (code::PUT_RESP, None),
+            "put {number}"
+        );
     }
     let mut reader = Client::connect(pb[2]);
     for number in 0..PUTS {
-        assert_eq!(reader.get("b", &key(number)).content[0].value, format!("v{number}"));
+        assert_eq!(
+            reader.get("b", &key(number)).content[0].value,
+            format!("v{number}")
+        );
     }
 }
 
@@ -88,13 +110,25 @@ fn a_killed_node_loses_no_acknowledged_write() {
             cluster.nodes[0].kill();
         }
     }
-    assert!((PUTS / 4..=PUTS).contains(&acknowledged.len()), "{} acknowledged", acknowledged.len());
+    assert!(
+        (PUTS / 4..=PUTS).contains(&acknowledged.len()),
+        "{} acknowledged",
+        acknowledged.len()
+    );
     let mut reader = Client::connect(pb[1]);
     for number in &acknowledged {
-        assert_eq!(reader.get("b", &key(*number)).content[0].value, format!("v{number}"), "put {number}");
+        assert_eq!(
+            reader.get("b", &key(*number)).content[0].value,
+            format!("v{number}"),
+            "put {number}"
+        );
     }
     cluster.nodes[0].start();
     wait_until("it answers again", || std::net::TcpStream::connect(pb[0]).is_ok());
     let mut reader = Client::connect(pb[0]);
-    assert!(acknowledged.iter().all(|number| reader.get("b", &key(*number)).content.len() == 1));
+    assert!(
+        acknowledged
+            .iter()
+            .all(|number| reader.get("b", &key(*number)).content.len() == 1)
+    );
 }

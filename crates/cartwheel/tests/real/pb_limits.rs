@@ -20,14 +20,20 @@ fn oversized_slow_and_invalid_messages_end_the_connection_and_others_are_served(
     let (node, pb) = single_node(&dir, CONFIG);
     let before = node.memory();
     let mut oversized = Client::connect(pb);
-    oversized.stream.write_all(&(1_u32 << 30).to_be_bytes()).expect("sent");
+    oversized
+        .stream
+        .write_all(&(1_u32 << 30).to_be_bytes())
+        .expect("sent");
     let why = error_of(&oversized.receive().expect("an answer").expect("a reason")).expect("an error");
     assert_eq!(
         why,
         "Error processing incoming message: a message of 1073741824 bytes; at most 1008192 are allowed"
     );
     assert!(oversized.has_hung_up());
-    assert!(node.memory() < before + (64 << 20), "no memory is allocated for the announced length");
+    assert!(
+        node.memory() < before + (64 << 20),
+        "no memory is allocated for the announced length"
+    );
 
     let mut nothing = Client::connect(pb);
     nothing.stream.write_all(&[0; 4]).expect("sent");
@@ -41,9 +47,16 @@ fn oversized_slow_and_invalid_messages_end_the_connection_and_others_are_served(
     let mut client = Client::connect(pb);
     let value = "v".repeat(1_000_001);
     let refused = client.ask::<RpbPutResp>(&put("b", "k", &value));
-    assert_eq!(refused, Err("value too large: body_bytes_max is 1000000 bytes".to_owned()));
+    assert_eq!(
+        refused,
+        Err("value too large: body_bytes_max is 1000000 bytes".to_owned())
+    );
     client.put("b", "k", &value[1..]);
-    assert_eq!(client.get("b", "k").content[0].value.len(), 1_000_000, "a value as large as allowed");
+    assert_eq!(
+        client.get("b", "k").content[0].value.len(),
+        1_000_000,
+        "a value as large as allowed"
+    );
     // This incomplete message fills the limit shared by all bodies, so the node must reject another large
     // message.
     let mut many = Client::connect(pb);
@@ -54,8 +67,10 @@ fn oversized_slow_and_invalid_messages_end_the_connection_and_others_are_served(
     wait_until("there is no room for another", || {
         drop(many.stream.write_all(&bytes));
         let frame = many.receive().ok().flatten();
-        let full =
-            frame.as_ref().and_then(error_of).is_some_and(|why| why.contains("bodies_bytes_max is 1500000"));
+        let full = frame
+            .as_ref()
+            .and_then(error_of)
+            .is_some_and(|why| why.contains("bodies_bytes_max is 1500000"));
         if !full {
             many = Client::connect(pb);
             held = Client::connect(pb);
@@ -65,7 +80,9 @@ fn oversized_slow_and_invalid_messages_end_the_connection_and_others_are_served(
     });
     drop(held);
     wait_until("there is room again", || {
-        Client::connect(pb).ask::<RpbPutResp>(&put("b", "k", &value[1..])).is_ok()
+        Client::connect(pb)
+            .ask::<RpbPutResp>(&put("b", "k", &value[1..]))
+            .is_ok()
     });
 }
 
@@ -82,10 +99,21 @@ fn the_memory_for_lists_in_a_message_is_reserved_before_they_are_decoded() {
     let mut client = Client::connect(pb);
     client.ask::<RpbPutResp>(&with_links(1_000)).expect("written");
     let before = node.memory();
-    let refused = client.ask::<RpbPutResp>(&with_links(400_000)).expect_err("the message has too many links");
-    assert!(refused.contains("bodies_bytes_max is 1500000") && !refused.contains("try again"), "{refused}");
-    assert!(node.memory() < before + (16 << 20), "{} bytes, {before} before", node.memory());
-    Client::connect(pb).ask::<RpbPutResp>(&with_links(1_000)).expect("others are served");
+    let refused = client
+        .ask::<RpbPutResp>(&with_links(400_000))
+        .expect_err("the message has too many links");
+    assert!(
+        refused.contains("bodies_bytes_max is 1500000") && !refused.contains("try again"),
+        "{refused}"
+    );
+    assert!(
+        node.memory() < before + (16 << 20),
+        "{} bytes, {before} before",
+        node.memory()
+    );
+    Client::connect(pb)
+        .ask::<RpbPutResp>(&with_links(1_000))
+        .expect("others are served");
 }
 
 #[test]
@@ -114,8 +142,14 @@ fn thousands_of_half_open_connections_do_not_stop_clients() {
     wait_until("HTTP, which shares the connection limit, is served too", || {
         http::get(node.http, "/ping").is_ok()
     });
-    assert!(node.memory() < before + (100 << 20), "{} bytes, {before} before", node.memory());
-    let refused = node.status()["strangers"]["clients_refused"].as_u64().expect("a number");
+    assert!(
+        node.memory() < before + (100 << 20),
+        "{} bytes, {before} before",
+        node.memory()
+    );
+    let refused = node.status()["strangers"]["clients_refused"]
+        .as_u64()
+        .expect("a number");
     assert!(refused >= 1_700, "{refused} connections were evicted");
 }
 
@@ -135,5 +169,8 @@ fn a_client_that_does_not_read_is_disconnected() {
         drop(unread.send(&get("b", "k")));
     }
     wait_until("the client is disconnected", || connections() == 0);
-    assert_eq!(Client::connect(pb).get("b", "k").content[0].value.len(), 1_000_000);
+    assert_eq!(
+        Client::connect(pb).get("b", "k").content[0].value.len(),
+        1_000_000
+    );
 }

@@ -51,7 +51,11 @@ fn awkward_values_survive_both_formats() {
 
     let file = path_in(&source, "all.csv");
     run(&source.nodes[0], &["export", &file], 0);
-    assert!(fs::read_to_string(&file).unwrap().contains("default,b,'=A1,'@SUM(1),"));
+    assert!(
+        fs::read_to_string(&file)
+            .unwrap()
+            .contains("default,b,'=A1,'@SUM(1),")
+    );
     let target = single_node();
     assert_eq!(run_json(&target.nodes[0], &["import", &file], 0)["imported"], 9);
     assert_eq!(run_json(&target.nodes[0], &["import", &file], 0)["unchanged"], 9);
@@ -62,18 +66,44 @@ fn awkward_values_survive_both_formats() {
 fn rows_replace_values_and_keep_their_details() {
     let cluster = single_node();
     let node = &cluster.nodes[0];
-    let value = |key: &str| get(node.http, &format!("/buckets/b/keys/{key}")).unwrap().values();
-    run(node, &["put", "b", "1", "old", "--index", "town_bin=Ulm", "--ttl", "1h"], 0);
+    let value = |key: &str| {
+        get(node.http, &format!("/buckets/b/keys/{key}"))
+            .unwrap()
+            .values()
+    };
+    run(
+        node,
+        &["put", "b", "1", "old", "--index", "town_bin=Ulm", "--ttl", "1h"],
+        0,
+    );
     import(&cluster, "key,value\n1,new\n", &["-b", "b", "--dry-run"], 0);
     assert_eq!(value("1"), ["old"]);
-    import(&cluster, "\u{feff}Stock\r\nKey;Value\r\n1;first\r\n\r\n1;last\r\n", &["-b", "b"], 0);
+    import(
+        &cluster,
+        "\u{feff}Stock\r\nKey;Value\r\n1;first\r\n\r\n1;last\r\n",
+        &["-b", "b"],
+        0,
+    );
     assert_eq!(value("1"), ["last"]);
     let details = run_json(node, &["get", "b", "1"], 0).to_string();
-    assert!(details.contains("Ulm") && !details.contains(r#""expires":null"#), "{details}");
+    assert!(
+        details.contains("Ulm") && !details.contains(r#""expires":null"#),
+        "{details}"
+    );
 
-    import(&cluster, "id,zip\n2,01067\n", &["-b", "b", "--key-column", "id"], 0);
+    import(
+        &cluster,
+        "id,zip\n2,01067\n",
+        &["-b", "b", "--key-column", "id"],
+        0,
+    );
     assert_eq!(value("2"), [r#"{"id":"2","zip":"01067"}"#]);
-    import(&cluster, r#"{"name": "Ann", "id": 3}"#, &["-b", "b", "--key-column", "id"], 0);
+    import(
+        &cluster,
+        r#"{"name": "Ann", "id": 3}"#,
+        &["-b", "b", "--key-column", "id"],
+        0,
+    );
     assert_eq!(value("3"), [r#"{"name": "Ann", "id": 3}"#]);
 }
 
@@ -84,13 +114,25 @@ fn a_bad_line_is_named() {
         (&b"id,value\n1,a\n"[..], "line 1: there is no column `key`"),
         (b"key,value\n1,a\n2\n", "line 3: the row has fewer cells"),
         (b"key,value\n1,a,b\n", "line 2: the row has 3 cells"),
-        (b"key,value\na,\"milk\nb,\"tea\"\nc,x\n", "line 2: text follows a closing quote"),
-        (b"key,value\na,5\" \"x\"\nb,\"Big\" cheese\n", "line 3: text follows a closing quote"),
+        (
+            b"key,value\na,\"milk\nb,\"tea\"\nc,x\n",
+            "line 2: text follows a closing quote",
+        ),
+        (
+            b"key,value\na,5\" \"x\"\nb,\"Big\" cheese\n",
+            "line 3: text follows a closing quote",
+        ),
         (b"key,value\n,a\n", "line 2: `key` must be"),
         (b"key,value\n1,5 \x80\n", "line 2: the file is not in UTF-8"),
         (b"key,value,price\n1,a,2\n", "line 2: unknown column `price`"),
-        (b"bucket,key,value\nx,1,a\ny,1,a\n", "line 3: the file has several buckets"),
-        (b"{\"key\":1,\"value\":1}\n\n{\"key\":2}", "line 3: `value` is missing"),
+        (
+            b"bucket,key,value\nx,1,a\ny,1,a\n",
+            "line 3: the file has several buckets",
+        ),
+        (
+            b"{\"key\":1,\"value\":1}\n\n{\"key\":2}",
+            "line 3: `value` is missing",
+        ),
         (b"{\"key\":1,\"value\":1}\n{\"key\":", "line 2: incomplete JSON"),
         (b"[{\"key\":1}]", "line 1: expected one JSON object on each line"),
     ] {

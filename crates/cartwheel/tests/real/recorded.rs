@@ -23,7 +23,10 @@ pub fn cluster(lines: impl Fn(usize) -> String) -> Cluster {
         assert!(matches!(response.status, 200 | 204), "{path}: {response:?}");
     };
     for (name, props) in TYPES {
-        post("/cartwheel/types/create", &format!("{{\"name\":\"{name}\",\"props\":{{{props}}}}}"));
+        post(
+            "/cartwheel/types/create",
+            &format!("{{\"name\":\"{name}\",\"props\":{{{props}}}}}"),
+        );
         post("/cartwheel/types/activate", &format!("{{\"name\":\"{name}\"}}"));
     }
     cluster

@@ -16,8 +16,13 @@ fn error_line(command: &mut Command) -> String {
     let stderr = String::from_utf8(stderr).expect("text");
     assert_eq!(status.code(), Some(2), "{stderr}");
     // The node may have logged other lines before the error.
-    let lines: Vec<&str> = stderr.lines().filter(|line| line.starts_with("cartwheel: ")).collect();
-    let [error_line] = lines.as_slice() else { panic!("{stderr}") };
+    let lines: Vec<&str> = stderr
+        .lines()
+        .filter(|line| line.starts_with("cartwheel: "))
+        .collect();
+    let [error_line] = lines.as_slice() else {
+        panic!("{stderr}")
+    };
     (*error_line).to_owned()
 }
 
@@ -67,7 +72,10 @@ fn the_number_of_partitions_cannot_be_changed() {
     std::fs::write(node.config(), good.replace("partitions = 16", "partitions = 32")).expect("written");
     assert_contains_all(
         &start_error(&node),
-        &["partitions = 32", "bootstrapped with partitions = 16, which cannot change"],
+        &[
+            "partitions = 32",
+            "bootstrapped with partitions = 16, which cannot change",
+        ],
     );
 }
 
@@ -108,7 +116,10 @@ fn an_invalid_configuration_is_reported_in_one_line_with_file_setting_and_allowe
     let good = std::fs::read_to_string(node.config()).expect("written");
     let file = node.config().display().to_string();
     std::fs::write(node.config(), good.replace("partitions", "partition")).expect("written");
-    assert_contains_all(&start_error(&node), &[&file, "partition", "unknown field", "`partitions`"]);
+    assert_contains_all(
+        &start_error(&node),
+        &[&file, "partition", "unknown field", "`partitions`"],
+    );
     std::fs::write(node.config(), good.replace("n = 1", "n = 2")).expect("written");
     assert_contains_all(&start_error(&node), &[&file, "n = 2", "must be in 1..=1"]);
     std::fs::remove_file(node.config()).expect("removed");

@@ -12,7 +12,13 @@ impl Cluster {
     fn set_replicas(&self, bucket: &str, n_val: u8) {
         let path = format!("/buckets/{bucket}/props");
         let props = format!(r#"{{"props":{{"n_val":{n_val}}}}}"#);
-        let set = send(self.http(0), "PUT", &path, &[("Content-Type", "application/json")], &props);
+        let set = send(
+            self.http(0),
+            "PUT",
+            &path,
+            &[("Content-Type", "application/json")],
+            &props,
+        );
         assert_eq!(set.expect("answered").status, 204);
         let expected = format!(r#""n_val":{n_val}"#);
         for node in self.nodes.iter().filter(|node| node.is_running()) {
@@ -42,7 +48,12 @@ fn keys_with_few_replicas_are_found_after_a_member_has_left_and_after_n_val_was_
     for (bucket, n_val) in buckets {
         cluster.set_replicas(bucket, n_val);
         for key in 0..KEYS {
-            let written = put(cluster.http(key % 4), &format!("/buckets/{bucket}/keys/{key}"), None, "milk");
+            let written = put(
+                cluster.http(key % 4),
+                &format!("/buckets/{bucket}/keys/{key}"),
+                None,
+                "milk",
+            );
             assert_eq!(written.expect("answered").status, 204);
         }
     }

@@ -30,14 +30,21 @@ fn write(cluster: &Cluster, bucket_type: &str, round: u64, writer: usize) {
             let deleted = get(cluster.http(writer), &path).expect("answered");
             assert_eq!(deleted.status, 404, "round {round}: {deleted:?}");
             assert_eq!(
-                put(cluster.http(writer), &path, deleted.vclock(), &text).expect("answered").status,
+                put(cluster.http(writer), &path, deleted.vclock(), &text)
+                    .expect("answered")
+                    .status,
                 204
             );
             return assert_eq!(get(cluster.http(0), &path).expect("answered").body, text);
         }
     };
     let path = path(bucket_type, "datatypes");
-    assert_eq!(update(cluster, writer, &path, None, &change.to_string()).expect("answered").status, 204);
+    assert_eq!(
+        update(cluster, writer, &path, None, &change.to_string())
+            .expect("answered")
+            .status,
+        204
+    );
     let shown = json(&get(cluster.http(0), &path).expect("answered"));
     assert_eq!(shown["value"], expected, "{bucket_type} in round {round}");
 }
@@ -47,17 +54,32 @@ fn stored_size(cluster: &Cluster, bucket_type: &str) -> usize {
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("export");
     let mut export = cartwheel();
-    export.arg("export").arg(&file).args(["--type", bucket_type, "--bucket", "reused"]);
-    let done = export.args(["--node", &format!("http://{}", cluster.http(0))]).output().expect("the binary");
+    export
+        .arg("export")
+        .arg(&file)
+        .args(["--type", bucket_type, "--bucket", "reused"]);
+    let done = export
+        .args(["--node", &format!("http://{}", cluster.http(0))])
+        .output()
+        .expect("the binary");
     assert!(done.status.success(), "{done:?}");
     let lines = std::fs::read_to_string(file).expect("written");
-    let versions = |line| Some(serde_json::from_str::<Value>(line).ok()?["versions"].as_str()?.len());
+    let versions = |line| {
+        Some(
+            serde_json::from_str::<Value>(line).ok()?["versions"]
+                .as_str()?
+                .len(),
+        )
+    };
     lines.lines().find_map(versions).expect("the key is exported")
 }
 
 #[test]
 #[ignore = "second tier: slow"]
-#[expect(clippy::print_stderr, reason = "the sizes are a result of a run with many rounds")]
+#[expect(
+    clippy::print_stderr,
+    reason = "the sizes are a result of a run with many rounds"
+)]
 fn keys_that_are_changed_and_deleted_in_turn_neither_return_nor_grow() {
     let rounds = std::env::var("CARTWHEEL_ROUNDS").map_or(120, |text| text.parse().expect("a number"));
     let mut cluster = Cluster::of_three();
@@ -71,7 +93,9 @@ fn keys_that_are_changed_and_deleted_in_turn_neither_return_nor_grow() {
         }
         // The returning node coordinates the first updates, before its hints can arrive.
         let writer = (round + 2 * away.end + 2) as usize % nodes;
-        TYPES.iter().for_each(|bucket_type| write(&cluster, bucket_type, round, writer));
+        TYPES
+            .iter()
+            .for_each(|bucket_type| write(&cluster, bucket_type, round, writer));
         if [10, rounds].contains(&round) {
             sizes.push(TYPES.map(|bucket_type| stored_size(&cluster, bucket_type)));
         }

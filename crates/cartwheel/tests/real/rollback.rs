@@ -25,7 +25,12 @@ fn write(cluster: &Cluster, keys: Range<usize>, value: Option<&str>) {
         let node = cluster.http(index % 3);
         let path = path(keys.start + index);
         let response = match value {
-            Some(value) => put(node, &format!("{path}?w=all"), get(node, &path).unwrap().vclock(), value),
+            Some(value) => put(
+                node,
+                &format!("{path}?w=all"),
+                get(node, &path).unwrap().vclock(),
+                value,
+            ),
             None => send(node, "DELETE", &format!("{path}?w=all"), &[], ""),
         };
         assert_eq!(response.unwrap().status, 204);
@@ -41,7 +46,11 @@ fn export_from_new_backup(cluster: &Cluster, name: &str) -> String {
 }
 
 fn roll_back(cluster: &Cluster, file: &str, [since, until]: [&str; 2], status: i32) -> Value {
-    run_json(&cluster.nodes[0], &["import", file, "--rollback", "--since", since, "--until", until], status)
+    run_json(
+        &cluster.nodes[0],
+        &["import", file, "--rollback", "--since", since, "--until", until],
+        status,
+    )
 }
 
 #[test]
@@ -49,7 +58,11 @@ fn a_bad_deploy_is_undone_and_good_writes_stay() {
     let cluster = Cluster::of_three();
     let node = &cluster.nodes[0];
     set_props(node, "one", &json!({ "allow_mult": false }));
-    set_props(node, "lww", &json!({ "allow_mult": false, "last_write_wins": true }));
+    set_props(
+        node,
+        "lww",
+        &json!({ "allow_mult": false, "last_write_wins": true }),
+    );
     write(&cluster, 0..720, Some("old"));
     let file = export_from_new_backup(&cluster, "monday");
     write(&cluster, 700..705, Some("good"));
@@ -61,13 +74,28 @@ fn a_bad_deploy_is_undone_and_good_writes_stay() {
     let until = now();
     write(&cluster, 600..700, Some("good"));
 
-    let rollback = ["import", &file, "--rollback", "--since", &since, "--until", &until];
+    let rollback = [
+        "import",
+        &file,
+        "--rollback",
+        "--since",
+        &since,
+        "--until",
+        &until,
+    ];
     let (preview, _) = run(node, &[&rollback[..], &["--dry-run"]].concat(), 0);
     assert!(
         preview.contains("would roll back 600 keys") && preview.contains("not_in_file  junk new"),
         "{preview}"
     );
-    let names = ["replaced", "undeleted", "later", "earlier", "unchanged", "not_in_file"];
+    let names = [
+        "replaced",
+        "undeleted",
+        "later",
+        "earlier",
+        "unchanged",
+        "not_in_file",
+    ];
     for expected in [[400, 200, 100, 10, 10, 1], [0, 0, 100, 10, 610, 1]] {
         let counts = run_json(node, &rollback, 0);
         assert_eq!(names.map(|name| &counts[name]), expected);
@@ -96,7 +124,12 @@ fn data_types_are_rolled_back_unless_they_can_only_grow() {
             _ => json!({ "add": word }),
         };
         let path = format!("/types/{kind}/buckets/b/datatypes/{key}");
-        assert_eq!(send(node.http, "POST", &path, &[JSON], &op.to_string()).unwrap().status, 204);
+        assert_eq!(
+            send(node.http, "POST", &path, &[JSON], &op.to_string())
+                .unwrap()
+                .status,
+            204
+        );
     };
     for kind in TYPES {
         create_type(&cluster, kind, &json!({ "datatype": kind }));
@@ -111,16 +144,30 @@ fn data_types_are_rolled_back_unless_they_can_only_grow() {
         run(node, &["delete", "-t", kind, "b", "deleted"], 0);
     }
     let during = export_from_new_backup(&cluster, "during");
-    assert_eq!(roll_back(&cluster, &during, [&since, "now"], 1)["failed"], TYPES.len());
+    assert_eq!(
+        roll_back(&cluster, &during, [&since, "now"], 1)["failed"],
+        TYPES.len()
+    );
 
     for expected in [[3, 5, 2], [0, 0, 2]] {
-        let counts = run_json(node, &["import", &file, "--rollback", "--since", &since, "--until", "now"], 1);
-        assert_eq!(["replaced", "undeleted", "failed"].map(|name| &counts[name]), expected, "{counts}");
+        let counts = run_json(
+            node,
+            &["import", &file, "--rollback", "--since", &since, "--until", "now"],
+            1,
+        );
+        assert_eq!(
+            ["replaced", "undeleted", "failed"].map(|name| &counts[name]),
+            expected,
+            "{counts}"
+        );
     }
     let mut wrong = contents(node);
     assert_eq!(wrong.len(), good.len());
     wrong.retain(|line| !good.contains(line));
-    assert!(wrong.len() == 2 && wrong[0].contains("gset") && wrong[1].contains("hll"), "{wrong:?}");
+    assert!(
+        wrong.len() == 2 && wrong[0].contains("gset") && wrong[1].contains("hll"),
+        "{wrong:?}"
+    );
 }
 
 #[test]
@@ -128,7 +175,11 @@ fn values_from_the_window_fail_and_are_not_written() {
     let cluster = Cluster::of_three();
     let node = &cluster.nodes[0];
     set_props(node, "one", &json!({ "allow_mult": false }));
-    set_props(node, "lww", &json!({ "allow_mult": false, "last_write_wins": true }));
+    set_props(
+        node,
+        "lww",
+        &json!({ "allow_mult": false, "last_write_wins": true }),
+    );
     write(&cluster, 0..10, Some("old"));
     let good = contents(node);
     let before = export_from_new_backup(&cluster, "before");
@@ -140,15 +191,30 @@ fn values_from_the_window_fail_and_are_not_written() {
     write(&cluster, 3..9, Some("worse"));
     let until = now();
 
-    let (_, error) =
-        run(node, &["import", &during, "--rollback", "--since", &since, "--until", &until, "--dry-run"], 1);
+    let (_, error) = run(
+        node,
+        &[
+            "import",
+            &during,
+            "--rollback",
+            "--since",
+            &since,
+            "--until",
+            &until,
+            "--dry-run",
+        ],
+        1,
+    );
     assert!(error.contains("has 7 keys written in the window"), "{error}");
     let counts = roll_back(&cluster, &during, [&since, &until], 1);
     assert_eq!([&counts["failed"], &counts["replaced"]], [7, 3]);
     assert_eq!(get(node.http, &path(3)).unwrap().body, "worse");
 
     // The error advises an earlier backup.
-    assert_eq!(roll_back(&cluster, &before, [&since, &until], 0)["warnings"], json!([]));
+    assert_eq!(
+        roll_back(&cluster, &before, [&since, &until], 0)["warnings"],
+        json!([])
+    );
     assert_eq!(contents(node), good);
 }
 
@@ -165,16 +231,32 @@ fn a_file_that_lacks_keys_deleted_in_the_window_is_too_recent() {
 
     let file = export_from_new_backup(&cluster, "after");
     let counts = roll_back(&cluster, &file, [&since, &until], 1);
-    assert!(counts["too_recent"].as_str().unwrap().contains("lacks keys that were deleted"), "{counts}");
+    assert!(
+        counts["too_recent"]
+            .as_str()
+            .unwrap()
+            .contains("lacks keys that were deleted"),
+        "{counts}"
+    );
     assert_eq!([&counts["later"], &counts["unchanged"]], [1, 0]);
 
     // None of these files knows of the delete.
     let backup = path_in(&cluster, "after");
-    for options in [&["--from-backup", &backup, "--bucket", "orders"][..], &[], &["--format", "jsonl"]] {
+    for options in [
+        &["--from-backup", &backup, "--bucket", "orders"][..],
+        &[],
+        &["--format", "jsonl"],
+    ] {
         let exported = run_json(node, &[&["export", &file], options].concat(), 0);
-        assert_eq!(exported["backup"]["ended_ms"].is_u64(), options.contains(&"--from-backup"));
+        assert_eq!(
+            exported["backup"]["ended_ms"].is_u64(),
+            options.contains(&"--from-backup")
+        );
         let counts = roll_back(&cluster, &file, [&since, &until], 0);
-        assert!(counts["warnings"][0].as_str().unwrap().contains("--since"), "{counts}");
+        assert!(
+            counts["warnings"][0].as_str().unwrap().contains("--since"),
+            "{counts}"
+        );
     }
 }
 
@@ -203,7 +285,8 @@ fn keys_that_the_file_lacks_are_dated_and_counted_by_bucket() {
     assert_eq!(counts["not_in_file_in_window"], 2);
 
     let buckets = counts["buckets"].as_array().unwrap().iter();
-    let rows: Value =
-        buckets.map(|row| json!([row["bucket"], row["replaced"], row["not_in_file"]])).collect();
+    let rows: Value = buckets
+        .map(|row| json!([row["bucket"], row["replaced"], row["not_in_file"]]))
+        .collect();
     assert_eq!(rows, json!([["carts", 1, 0], ["orders", 0, 4]]));
 }

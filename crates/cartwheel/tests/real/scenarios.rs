@@ -25,10 +25,15 @@ fn rows(path: &Path) -> BTreeSet<Vec<String>> {
     let text = text.replace(",timeout,", ",quorum_unmet,");
     let mut lines = text.lines().map(|line| Vec::from_iter(line.split(',')));
     let header = lines.next().expect("a header");
-    let columns = ["start_us", "client", "node", "key", "kind", "outcome"]
-        .map(|name| header.iter().position(|column| *column == name).expect("a column"));
+    let columns = ["start_us", "client", "node", "key", "kind", "outcome"].map(|name| {
+        header
+            .iter()
+            .position(|column| *column == name)
+            .expect("a column")
+    });
     let rows = lines.map(|cells| Vec::from(columns.map(|column| cells[column].to_owned())));
-    rows.filter(|row| (1_000_000..2_800_000).contains(&row[0].parse::<u64>().expect("a time"))).collect()
+    rows.filter(|row| (1_000_000..2_800_000).contains(&row[0].parse::<u64>().expect("a time")))
+        .collect()
 }
 
 #[test]
@@ -37,7 +42,11 @@ fn the_same_requests_fail_on_real_nodes_and_in_the_simulator() {
     let dir = tempfile::tempdir().expect("a directory");
     std::fs::write(dir.path().join("two-down.toml"), TWO_DOWN).expect("written");
     let run = |words: &str| {
-        let output = cartwheel().current_dir(&dir).args(words.split(' ')).output().expect("it runs");
+        let output = cartwheel()
+            .current_dir(&dir)
+            .args(words.split(' '))
+            .output()
+            .expect("it runs");
         assert!(output.status.success(), "{output:?}");
         serde_json::from_slice::<serde_json::Value>(&output.stdout).expect("JSON")
     };
@@ -47,7 +56,10 @@ fn the_same_requests_fail_on_real_nodes_and_in_the_simulator() {
     let outcomes = BTreeSet::from_iter(expected.iter().map(|row| &row[5][..]));
     assert_eq!(outcomes, ["ok", "quorum_unmet", "unreachable"].into());
     assert_eq!(rows(&dir.path().join("real.csv")), expected);
-    assert!(real["gets"]["failed"]["quorum_unmet"].as_u64() > Some(0), "{real}");
+    assert!(
+        real["gets"]["failed"]["quorum_unmet"].as_u64() > Some(0),
+        "{real}"
+    );
     let both = serde_json::json!({ "simulated": simulated["availability"], "real": real["availability"] });
     assert_eq!(real["comparison"]["availability"], both);
     assert_eq!(real["visits"], simulated["visits"]);

@@ -68,7 +68,9 @@ pub fn node_with_users_and_grants(dir: &TempDir, authority: &Authority, grants: 
     std::fs::write(node.dir().join("security.toml"), users).expect("written");
     node.spawn();
     let client = Client::new(authority, None);
-    wait_until("it answers", || client.send(https, "GET", "/ping", None, "").is_ok());
+    wait_until("it answers", || {
+        client.send(https, "GET", "/ping", None, "").is_ok()
+    });
     (node, https)
 }
 
@@ -83,7 +85,9 @@ fn users_can_only_do_what_they_have_permissions_for() {
     let bob = Client::new(&authority, Some(&bob_certificate));
     let path = "/buckets/carts/keys/k";
     let request = |client: &Client, method: &str, path: &str, credentials: Option<&str>| {
-        let response = client.send(https, method, path, credentials, "bread").expect("answered");
+        let response = client
+            .send(https, method, path, credentials, "bread")
+            .expect("answered");
         (response.status, response.body)
     };
     assert_eq!(request(&anybody, "PUT", path, Some("alice:milk")).0, 204);
@@ -95,9 +99,30 @@ fn users_can_only_do_what_they_have_permissions_for() {
     assert_eq!(plain.body, expected);
     for (client, method, path, credentials, status, reason) in [
         (&anybody, "GET", path, None, 401, "no credentials"),
-        (&anybody, "GET", path, Some("alice:bread"), 401, "wrong password for user \"alice\""),
-        (&anybody, "GET", path, Some("mallory:milk"), 401, "unknown user \"mallory\""),
-        (&anybody, "GET", path, Some("bob:milk"), 401, "user \"bob\" needs a certificate, but sent none"),
+        (
+            &anybody,
+            "GET",
+            path,
+            Some("alice:bread"),
+            401,
+            "wrong password for user \"alice\"",
+        ),
+        (
+            &anybody,
+            "GET",
+            path,
+            Some("mallory:milk"),
+            401,
+            "unknown user \"mallory\"",
+        ),
+        (
+            &anybody,
+            "GET",
+            path,
+            Some("bob:milk"),
+            401,
+            "user \"bob\" needs a certificate, but sent none",
+        ),
         (
             &anybody,
             "DELETE",
@@ -138,9 +163,15 @@ fn users_can_only_do_what_they_have_permissions_for() {
         }
         node.wait_until_logged(reason);
     }
-    assert_eq!(request(&anybody, "GET", "/cartwheel/status", Some("oscar:milk")).0, 200);
+    assert_eq!(
+        request(&anybody, "GET", "/cartwheel/status", Some("oscar:milk")).0,
+        200
+    );
     let log = node.log();
-    assert!(!log.contains("milk") && !log.contains("bread"), "no password is logged:\n{log}");
+    assert!(
+        !log.contains("milk") && !log.contains("bread"),
+        "no password is logged:\n{log}"
+    );
 }
 
 #[test]
@@ -152,26 +183,39 @@ fn operators_authenticate_with_a_password_and_grants_can_change_at_runtime() {
     let url = format!("https://{https}");
     let status = |user: Option<&str>, password: &str| {
         let mut command = cartwheel();
-        command.args(["cluster", "status", "--node", &url, "--ca"]).arg(authority.ca());
+        command
+            .args(["cluster", "status", "--node", &url, "--ca"])
+            .arg(authority.ca());
         command.env("CARTWHEEL_PASSWORD", password);
         user.iter().for_each(|user| _ = command.args(["--user", user]));
         let done = command.output().expect("the binary");
-        (done.status.success(), String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into_owned())
+        (
+            done.status.success(),
+            String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into_owned(),
+        )
     };
     let (done, shown) = status(Some("oscar"), "milk");
     assert!(done && shown.contains("n1"), "{shown}");
     let (done, why) = status(None, "milk");
     assert!(!done && why.contains("requires authentication"), "{why}");
     let (done, why) = status(Some("oscar"), "bread");
-    assert!(!done && why.contains("rejected the user or the password"), "{why}");
+    assert!(
+        !done && why.contains("rejected the user or the password"),
+        "{why}"
+    );
     let (done, why) = status(Some("alice"), "milk");
-    assert!(!done && why.contains("User 'alice' does not have 'cartwheel.monitor'"), "{why}");
+    assert!(
+        !done && why.contains("User 'alice' does not have 'cartwheel.monitor'"),
+        "{why}"
+    );
 
     let file = node.dir().join("security.toml");
     let before = std::fs::read_to_string(&file).expect("written");
     std::fs::write(&file, before.replace("to = [\"oscar\"]", "to = [\"nobody\"]")).expect("written");
     wait_until("the error is logged", || {
-        node.log().replace('\\', "").contains("grant.to: \"nobody\" is unknown")
+        node.log()
+            .replace('\\', "")
+            .contains("grant.to: \"nobody\" is unknown")
     });
     assert!(status(Some("oscar"), "milk").0, "the old grants are kept");
     std::fs::write(&file, before.replace("to = [\"oscar\"]", "to = [\"alice\"]")).expect("written");

@@ -11,14 +11,21 @@ fn cluster(dir: &tempfile::TempDir, authority: &Authority) -> Vec<(Node, SocketA
     let nodes: Vec<Node> = ["n1", "n2", "n3"].map(|name| Node::new(dir, name)).into();
     let members: Vec<(String, SocketAddr)> =
         nodes.iter().map(|node| (node.name.clone(), node.peer)).collect();
-    let members: Vec<(&str, SocketAddr)> =
-        members.iter().map(|(name, peer)| (name.as_str(), *peer)).collect();
-    let mut nodes: Vec<(Node, SocketAddr)> =
-        nodes.into_iter().map(|node| (node, crate::cluster::free_address())).collect();
+    let members: Vec<(&str, SocketAddr)> = members
+        .iter()
+        .map(|(name, peer)| (name.as_str(), *peer))
+        .collect();
+    let mut nodes: Vec<(Node, SocketAddr)> = nodes
+        .into_iter()
+        .map(|node| (node, crate::cluster::free_address()))
+        .collect();
     for (node, https) in &mut nodes {
         node.configure("test", &members);
         authority.certify(&node.name, node.dir());
-        node.configure_also(&format!("https = \"{https}\""), &client_tls_config(authority, node));
+        node.configure_also(
+            &format!("https = \"{https}\""),
+            &client_tls_config(authority, node),
+        );
         node.spawn();
     }
     nodes.iter_mut().for_each(|(node, _)| node.wait_until_ready());
@@ -30,9 +37,19 @@ fn cluster(dir: &tempfile::TempDir, authority: &Authority) -> Vec<(Node, SocketA
 fn as_oscar(https: SocketAddr, authority: &Authority, words: &[&str]) -> (bool, String) {
     let url = format!("https://{https}");
     let mut command = cartwheel();
-    command.args(["admin", "security"]).args(words).args(["--node", &url, "--user", "oscar", "--ca"]);
-    let done = command.arg(authority.ca()).env("CARTWHEEL_PASSWORD", "anchovy").output().expect("the binary");
-    (done.status.success(), String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into_owned())
+    command
+        .args(["admin", "security"])
+        .args(words)
+        .args(["--node", &url, "--user", "oscar", "--ca"]);
+    let done = command
+        .arg(authority.ca())
+        .env("CARTWHEEL_PASSWORD", "anchovy")
+        .output()
+        .expect("the binary");
+    (
+        done.status.success(),
+        String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into_owned(),
+    )
 }
 
 /// Panics if the command fails.
@@ -52,7 +69,15 @@ fn add_users(n1: &Node) {
     run_security(&["add-user", "oscar", "password=anchovy"]);
     run_security(&["add-source", "all", "127.0.0.0/8", "password"]);
     run_security(&["add-source", "bob", "127.0.0.1/32", "certificate"]);
-    run_security(&["grant", "riak_kv.get,riak_kv.put", "on", "default", "carts", "to", "shoppers"]);
+    run_security(&[
+        "grant",
+        "riak_kv.get,riak_kv.put",
+        "on",
+        "default",
+        "carts",
+        "to",
+        "shoppers",
+    ]);
     let table = run_security(&["print-grants", "alice"]);
     assert!(
         table.contains("Inherited permissions (user/alice)") && table.contains("riak_kv.get, riak_kv.put"),
@@ -60,9 +85,15 @@ fn add_users(n1: &Node) {
     );
     assert!(!run_security(&["print-users"]).contains("pbkdf2"));
     let (done, output) = n1.admin(&["security", "grant", "riak_kv.fly", "on", "any", "to", "alice"]);
-    assert!(!done && output.contains("Permission not recognized: riak_kv.fly"), "{output}");
+    assert!(
+        !done && output.contains("Permission not recognized: riak_kv.fly"),
+        "{output}"
+    );
     let (done, output) = n1.admin(&["security", "add-user", "alice"]);
-    assert!(!done && output.contains("This name is already in use"), "{output}");
+    assert!(
+        !done && output.contains("This name is already in use"),
+        "{output}"
+    );
 }
 
 #[test]
@@ -90,22 +121,38 @@ fn users_are_shared_by_all_nodes_survive_restarts_and_operators_are_warned_befor
     let anybody = Client::new(&authority, None);
     let bob = Client::new(&authority, Some(&bob_certificate));
     let status_of = |client: &Client, method: &str, path: &str, credentials: Option<&str>| {
-        client.send(https, method, path, credentials, "bread").expect("answered").status
+        client
+            .send(https, method, path, credentials, "bread")
+            .expect("answered")
+            .status
     };
     let path = "/buckets/carts/keys/k";
     assert_eq!(status_of(&anybody, "PUT", path, Some("alice:milk")), 204);
     assert_eq!(status_of(&bob, "GET", path, None), 200);
     assert_eq!(status_of(&anybody, "DELETE", path, Some("alice:milk")), 403);
     assert_eq!(status_of(&anybody, "GET", path, Some("alice:bread")), 401);
-    assert_eq!(status_of(&anybody, "GET", "/types/default/props", Some("alice:milk")), 403);
+    assert_eq!(
+        status_of(&anybody, "GET", "/types/default/props", Some("alice:milk")),
+        403
+    );
 
     let (done, output) = as_oscar(
         nodes[1].1,
         &authority,
-        &["revoke", "riak_kv.put", "on", "default", "carts", "from", "shoppers"],
+        &[
+            "revoke",
+            "riak_kv.put",
+            "on",
+            "default",
+            "carts",
+            "from",
+            "shoppers",
+        ],
     );
     assert!(done, "{output}");
-    wait_until("it is revoked", || status_of(&anybody, "PUT", path, Some("alice:milk")) == 403);
+    wait_until("it is revoked", || {
+        status_of(&anybody, "PUT", path, Some("alice:milk")) == 403
+    });
 
     nodes[2].0.kill();
     nodes[2].0.spawn();
@@ -121,7 +168,9 @@ fn users_are_shared_by_all_nodes_survive_restarts_and_operators_are_warned_befor
 
     let (done, output) = as_oscar(https, &authority, &["del-user", "oscar"]);
     assert!(done, "{output}");
-    wait_until("oscar is gone", || !as_oscar(nodes[0].1, &authority, &["status"]).0);
+    wait_until("oscar is gone", || {
+        !as_oscar(nodes[0].1, &authority, &["status"]).0
+    });
     // To regain access, the operator disables security in a file of one node.
     let n1 = &mut nodes[0].0;
     n1.terminate();

@@ -11,7 +11,10 @@ use crate::http::{connect, get, put, send};
 
 fn single_node() -> (Cluster, SocketAddr) {
     let pb = free_address();
-    (Cluster::of_size(1, |_| format!("pb = \"{pb}\"\nbody_bytes_max = 2048")), pb)
+    (
+        Cluster::of_size(1, |_| format!("pb = \"{pb}\"\nbody_bytes_max = 2048")),
+        pb,
+    )
 }
 
 #[test]
@@ -29,11 +32,31 @@ fn every_port_queues_a_burst_of_connections() {
 fn refusals_are_counted_by_reason() {
     let (cluster, pb) = single_node();
     let node = &cluster.nodes[0];
-    assert_eq!(get(node.http, "/buckets/b/keys/missing").expect("answered").status, 404);
-    assert_eq!(get(node.http, "/types/t/buckets/b/keys/k").expect("answered").status, 404);
-    assert_eq!(get(node.http, "/buckets/b/keys/k?r=many").expect("answered").status, 400);
+    assert_eq!(
+        get(node.http, "/buckets/b/keys/missing")
+            .expect("answered")
+            .status,
+        404
+    );
+    assert_eq!(
+        get(node.http, "/types/t/buckets/b/keys/k")
+            .expect("answered")
+            .status,
+        404
+    );
+    assert_eq!(
+        get(node.http, "/buckets/b/keys/k?r=many")
+            .expect("answered")
+            .status,
+        400
+    );
     assert_eq!(get(node.http, "/cartwheel/scrub").expect("answered").status, 405);
-    assert_eq!(put(node.http, "/buckets/b/keys/k", None, &"x".repeat(4096)).expect("answered").status, 413);
+    assert_eq!(
+        put(node.http, "/buckets/b/keys/k", None, &"x".repeat(4096))
+            .expect("answered")
+            .status,
+        413
+    );
     let _open = [node.http, node.peer, pb].map(|address| {
         let mut stream = connect(address).expect("connected");
         stream.write_all(&[0xff; 64]).expect("written");
@@ -47,9 +70,16 @@ fn refusals_are_counted_by_reason() {
     ];
     wait_until_ok("all are counted", || {
         let page = get(node.http, "/metrics").expect("answered").body;
-        let mut counted: Vec<_> = page.lines().filter(|line| line.contains("_refused_total{")).collect();
+        let mut counted: Vec<_> = page
+            .lines()
+            .filter(|line| line.contains("_refused_total{"))
+            .collect();
         counted.sort_unstable();
-        if counted == expected { Ok(()) } else { Err(counted.join("\n")) }
+        if counted == expected {
+            Ok(())
+        } else {
+            Err(counted.join("\n"))
+        }
     });
 }
 
@@ -59,7 +89,11 @@ fn a_misspelled_property_is_reported_to_its_sender() {
     const PROPS: &str = r#"{"name": "t", "props": {"tll": 60}}"#;
     let (cluster, _) = single_node();
     let http = cluster.http(0);
-    for words in [&["create", "t", PROPS][..], &["activate", "t"], &["update", "t", PROPS]] {
+    for words in [
+        &["create", "t", PROPS][..],
+        &["activate", "t"],
+        &["update", "t", PROPS],
+    ] {
         let output = cartwheel()
             .args(["admin", "bucket-type"])
             .args(words)
@@ -67,7 +101,10 @@ fn a_misspelled_property_is_reported_to_its_sender() {
             .output()
             .expect("the binary");
         assert!(output.status.success(), "{output:?}");
-        assert_eq!(String::from_utf8_lossy(&output.stderr).contains(WARNING), words.contains(&PROPS));
+        assert_eq!(
+            String::from_utf8_lossy(&output.stderr).contains(WARNING),
+            words.contains(&PROPS)
+        );
     }
     for (method, path, status) in [
         ("PUT", "/buckets/b/props", 204),

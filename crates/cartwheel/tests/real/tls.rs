@@ -28,7 +28,9 @@ fn configure_cluster(dir: &TempDir, authority: &Authority, names: &[&str]) -> Ve
 fn configure_node(dir: &TempDir, cluster: &str, name: &str, node: &Node, tables: &str) -> Node {
     let new_node = Node::new(dir, name);
     new_node.configure(cluster, &[(node.name.as_str(), node.peer)]);
-    let text = std::fs::read_to_string(new_node.config()).expect("written").replace("n = 1\n", "n = 3\n");
+    let text = std::fs::read_to_string(new_node.config())
+        .expect("written")
+        .replace("n = 1\n", "n = 3\n");
     std::fs::write(new_node.config(), text).expect("written");
     new_node.configure_also("", tables);
     new_node
@@ -45,9 +47,13 @@ fn a_cluster_with_tls_rejects_unauthenticated_peers_and_both_sides_log_the_reaso
     let client = Client::new(&ours, None);
     let path = "/buckets/b/keys/k?w=all&timeout=20000";
     wait_until("all three accept a write", || {
-        client.send(cluster[0].1, "PUT", path, None, "milk").is_ok_and(|response| response.status == 204)
+        client
+            .send(cluster[0].1, "PUT", path, None, "milk")
+            .is_ok_and(|response| response.status == 204)
     });
-    let read = client.send(cluster[2].1, "GET", "/buckets/b/keys/k", None, "").expect("answered");
+    let read = client
+        .send(cluster[2].1, "GET", "/buckets/b/keys/k", None, "")
+        .expect("answered");
     assert_eq!(read.values(), ["milk"]);
 
     let n1 = &cluster[0].0;
@@ -83,17 +89,28 @@ fn a_cluster_with_tls_rejects_unauthenticated_peers_and_both_sides_log_the_reaso
             "cluster \"bank\" called cluster \"test\"",
             "cluster \"bank\" called cluster \"test\"",
         ),
-        (configure_node(&dir, "test", "plain", n1, ""), "does not use TLS", "speaks TLS; there is no [tls]"),
+        (
+            configure_node(&dir, "test", "plain", n1, ""),
+            "does not use TLS",
+            "speaks TLS; there is no [tls]",
+        ),
     ];
     for (mut stranger, here, there) in strangers {
         stranger.spawn();
-        wait_until(&format!("n1 and {} have logged why the connection failed", stranger.name), || {
-            has_logged(n1, here) && has_logged(&stranger, there)
-        });
+        wait_until(
+            &format!("n1 and {} have logged why the connection failed", stranger.name),
+            || has_logged(n1, here) && has_logged(&stranger, there),
+        );
     }
     assert!(client.read_first_byte(n1.peer, "n1").is_err());
-    wait_until("n1 has logged the missing certificate", || has_logged(n1, "presented no certificate"));
-    assert!(n1.status()["strangers"]["peers_refused"].as_u64().is_some_and(|refused| refused >= 6));
+    wait_until("n1 has logged the missing certificate", || {
+        has_logged(n1, "presented no certificate")
+    });
+    assert!(
+        n1.status()["strangers"]["peers_refused"]
+            .as_u64()
+            .is_some_and(|refused| refused >= 6)
+    );
 }
 
 /// Returns whether the node's log contains `what`, ignoring the escaping of quotes.
@@ -117,7 +134,9 @@ fn certificates_are_replaced_while_the_node_runs() {
     let other = dir.path().join("other");
     new.certify("n1", &other);
     std::fs::copy(other.join("n1.key"), n1.dir().join("n1.key")).expect("copied");
-    wait_until("the error is logged", || has_logged(n1, "n1.key: is not the key of the certificate in"));
+    wait_until("the error is logged", || {
+        has_logged(n1, "n1.key: is not the key of the certificate in")
+    });
     assert_eq!(ping(&old).expect("answered").status, 200);
 
     std::fs::copy(other.join("n1.pem"), n1.dir().join("n1.pem")).expect("copied");
@@ -128,8 +147,15 @@ fn certificates_are_replaced_while_the_node_runs() {
     let shown_to =
         |status: &serde_json::Value, index: usize| status["certificates"][index]["shown_to"].clone();
     let status = n1.status();
-    assert_eq!((shown_to(&status, 0), shown_to(&status, 1)), ("peers".into(), "clients".into()));
-    assert!(status["certificates"][0]["days_left"].as_i64().is_some_and(|days| days > 300));
+    assert_eq!(
+        (shown_to(&status, 0), shown_to(&status, 1)),
+        ("peers".into(), "clients".into())
+    );
+    assert!(
+        status["certificates"][0]["days_left"]
+            .as_i64()
+            .is_some_and(|days| days > 300)
+    );
 }
 
 #[test]
@@ -139,7 +165,11 @@ fn config_check_refuses_a_certificate_that_peers_would_refuse() {
     let cluster = configure_cluster(&dir, &authority, &["n1"]);
     let (n1, _) = &cluster[0];
     let check = || {
-        crate::cluster::cartwheel().args(["config", "check"]).arg(n1.config()).output().expect("the binary")
+        crate::cluster::cartwheel()
+            .args(["config", "check"])
+            .arg(n1.config())
+            .output()
+            .expect("the binary")
     };
     assert_eq!(check().status.code(), Some(0));
     let other = dir.path().join("other");
@@ -151,7 +181,10 @@ fn config_check_refuses_a_certificate_that_peers_would_refuse() {
     let refused = check();
     assert_eq!(refused.status.code(), Some(2));
     let why = String::from_utf8_lossy(&refused.stderr).into_owned();
-    assert!(why.contains("n1.pem: peers will not accept it: \"n1\", the name of this node,"), "{why}");
+    assert!(
+        why.contains("n1.pem: peers will not accept it: \"n1\", the name of this node,"),
+        "{why}"
+    );
 }
 
 #[test]
@@ -161,9 +194,16 @@ fn a_start_without_a_valid_certificate_is_refused_with_file_and_reason() {
     let cluster = configure_cluster(&dir, &authority, &["n1"]);
     let (n1, _) = &cluster[0];
     std::fs::remove_file(n1.dir().join("n1.key")).expect("removed");
-    let started = crate::cluster::cartwheel().arg("serve").arg("--config").arg(n1.config()).output();
+    let started = crate::cluster::cartwheel()
+        .arg("serve")
+        .arg("--config")
+        .arg(n1.config())
+        .output();
     let started = started.expect("the binary");
     assert_eq!(started.status.code(), Some(2));
     let why = String::from_utf8_lossy(&started.stderr).into_owned();
-    assert!(why.contains("tls: ") && why.contains("n1.key: cannot be read"), "{why}");
+    assert!(
+        why.contains("tls: ") && why.contains("n1.key: cannot be read"),
+        "{why}"
+    );
 }

@@ -33,7 +33,14 @@ pub(super) struct Timetables<'a> {
 }
 
 impl<'a> Timetables<'a> {
-    pub fn of(Observations { outages, delays, internals, .. }: &'a Observations) -> Self {
+    pub fn of(
+        Observations {
+            outages,
+            delays,
+            internals,
+            ..
+        }: &'a Observations,
+    ) -> Self {
         let of_internals = |list: fn(&Internals) -> &[Outage]| Timetable::of(internals.iter().flat_map(list));
         Self {
             any: Timetable::of(outages.iter()),
@@ -60,7 +67,12 @@ pub(super) struct Case<'a> {
 
 /// Returns the parts that must work for `from` to talk to `to`.
 fn path(from: u32, to: u32) -> [Part; 4] {
-    [Part::Node(to), Part::Link(from, to), Part::Link(to, from), Part::Network]
+    [
+        Part::Node(to),
+        Part::Link(from, to),
+        Part::Link(to, from),
+        Part::Network,
+    ]
 }
 
 impl<'a> Case<'a> {
@@ -108,8 +120,15 @@ impl<'a> Case<'a> {
     }
 
     pub fn explain(&self) -> String {
-        let Attempt { node, began_ns, ended_ns, .. } = self.attempt;
-        let Failure { error, w, members, .. } = self.failure;
+        let Attempt {
+            node,
+            began_ns,
+            ended_ns,
+            ..
+        } = self.attempt;
+        let Failure {
+            error, w, members, ..
+        } = self.failure;
         let reached = members.iter().filter(|to| self.reaches(*node, **to));
         let reached: Vec<String> = reached.map(|node| format!("n{node}")).collect();
         let began = seconds(*began_ns);
@@ -127,16 +146,30 @@ impl<'a> Case<'a> {
         if !self.failure.members.contains(&asked) || !self.has_quorum(|_| true) {
             return Err(Skip::TooFewVoters);
         }
-        if self.has_quorum(|to| self.reaches(asked, to)) { Ok(self) } else { Err(Skip::Unreachable) }
+        if self.has_quorum(|to| self.reaches(asked, to)) {
+            Ok(self)
+        } else {
+            Err(Skip::Unreachable)
+        }
     }
 
     fn has_quorum(&self, is_usable: impl Fn(u32) -> bool) -> bool {
-        let Failure { w, pw, members, homes, .. } = self.failure;
+        let Failure {
+            w,
+            pw,
+            members,
+            homes,
+            ..
+        } = self.failure;
         let votes = |node: &u32| {
-            self.get.is_none_or(|get| get.witnesses.contains(node) || get.fillers.contains(node))
+            self.get
+                .is_none_or(|get| get.witnesses.contains(node) || get.fillers.contains(node))
         };
         let usable = |nodes: &[u32]| {
-            nodes.iter().filter(|to| members.contains(to) && votes(to) && is_usable(**to)).count()
+            nodes
+                .iter()
+                .filter(|to| members.contains(to) && votes(to) && is_usable(**to))
+                .count()
         };
         let has_homes = match &homes[..] {
             _ if *pw == 0 => true,
@@ -147,12 +180,17 @@ impl<'a> Case<'a> {
     }
 
     fn talks(&self, from: u32, to: u32, since_ns: u64) -> bool {
-        path(from, to).into_iter().all(|part| !self.run.any.touches(part, since_ns, self.attempt.ended_ns))
+        path(from, to)
+            .into_iter()
+            .all(|part| !self.run.any.touches(part, since_ns, self.attempt.ended_ns))
     }
 
     fn reaches_since(&self, from: u32, to: u32, since_ns: u64) -> bool {
         self.talks(from, to, since_ns)
-            && !self.run.disk_faults.touches(Part::Node(to), since_ns, self.attempt.ended_ns)
+            && !self
+                .run
+                .disk_faults
+                .touches(Part::Node(to), since_ns, self.attempt.ended_ns)
     }
 
     fn reaches(&self, from: u32, to: u32) -> bool {
@@ -160,11 +198,15 @@ impl<'a> Case<'a> {
     }
 
     fn is_cut_off(&self, from: u32, to: u32, since_ns: u64) -> bool {
-        path(from, to).into_iter().any(|part| self.run.total.covers(part, since_ns, self.attempt.ended_ns))
+        path(from, to)
+            .into_iter()
+            .any(|part| self.run.total.covers(part, since_ns, self.attempt.ended_ns))
     }
 
     fn suspects(&self, from: u32, to: u32) -> bool {
-        self.run.suspicions.touches(Part::Link(from, to), self.attempt.began_ns, self.attempt.ended_ns)
+        self.run
+            .suspicions
+            .touches(Part::Link(from, to), self.attempt.began_ns, self.attempt.ended_ns)
     }
 
     /// Returns whether `from` can reach `to` and must be aware of that. An earlier fault counts only while
@@ -172,7 +214,15 @@ impl<'a> Case<'a> {
     fn relies_on(&self, from: u32, to: u32) -> bool {
         let recently_ns = self.attempt.began_ns.saturating_sub(self.run.delays.recovery_ns);
         let may_suspect = self.run.internals.is_none() || self.suspects(from, to);
-        self.reaches_since(from, to, if may_suspect { recently_ns } else { recently_ns.max(self.first_ns) })
+        self.reaches_since(
+            from,
+            to,
+            if may_suspect {
+                recently_ns
+            } else {
+                recently_ns.max(self.first_ns)
+            },
+        )
     }
 
     fn is_home(&self, node: u32) -> bool {
@@ -183,12 +233,19 @@ impl<'a> Case<'a> {
     /// internals, that could be any home, or any member if the contacted node may have avoided all homes.
     fn coordinators(&self) -> Vec<u32> {
         let asked = self.attempt.node;
-        let Failure { members, homes, offered_to, .. } = self.failure;
+        let Failure {
+            members,
+            homes,
+            offered_to,
+            ..
+        } = self.failure;
         let mut nodes = Vec::new();
         if self.run.internals.is_some() {
             nodes.extend(offered_to);
         } else if self.get.is_none() && !self.is_home(asked) {
-            let has_home = members.iter().any(|node| self.is_home(*node) && self.relies_on(asked, *node));
+            let has_home = members
+                .iter()
+                .any(|node| self.is_home(*node) && self.relies_on(asked, *node));
             nodes = if has_home { homes.concat() } else { members.clone() };
             nodes.extend(offered_to);
             nodes.retain(|node| !self.is_cut_off(asked, *node, self.attempt.began_ns));
@@ -203,7 +260,11 @@ impl<'a> Case<'a> {
     }
 
     fn has_failed(&self, coordinator: u32) -> bool {
-        let Attempt { node: asked, began_ns, .. } = *self.attempt;
+        let Attempt {
+            node: asked,
+            began_ns,
+            ..
+        } = *self.attempt;
         !self.failure.members.contains(&coordinator)
             || !self.talks(asked, coordinator, began_ns)
             || (self.needs_disk_of_coordinator() && !self.reaches(asked, coordinator))
@@ -221,7 +282,9 @@ impl<'a> Case<'a> {
 
     /// Returns whether `node`'s disk had a long queue that the cluster did not cause itself.
     fn is_busy(&self, node: u32) -> bool {
-        let Attempt { began_ns, ended_ns, .. } = *self.attempt;
+        let Attempt {
+            began_ns, ended_ns, ..
+        } = *self.attempt;
         let mut strains = self.run.internals.iter().flat_map(|internals| &internals.strains);
         self.run.long_queues.touches(Part::Node(node), began_ns, ended_ns)
             && strains.any(|strain| *strain.start() <= ended_ns && *strain.end() >= began_ns)
@@ -230,8 +293,18 @@ impl<'a> Case<'a> {
     /// Fallbacks must stand in for one busy home, but not for several, which would spread the overload.
     fn is_overloaded(&self, coordinator: u32) -> bool {
         let is_free = |to| self.reaches(coordinator, to) && !self.is_busy(to);
-        let busy = self.failure.members.iter().filter(|node| self.is_busy(**node)).count();
-        let has_busy_home = self.failure.homes.iter().flatten().any(|home| self.is_busy(*home));
+        let busy = self
+            .failure
+            .members
+            .iter()
+            .filter(|node| self.is_busy(**node))
+            .count();
+        let has_busy_home = self
+            .failure
+            .homes
+            .iter()
+            .flatten()
+            .any(|home| self.is_busy(*home));
         (self.needs_disk_of_coordinator() && self.is_busy(coordinator))
             || !self.has_quorum(is_free)
             || (busy > 1 && has_busy_home && !self.has_quorum(|to| is_free(to) && self.is_home(to)))
@@ -240,18 +313,30 @@ impl<'a> Case<'a> {
     /// Returns whether the attempt timed out, and the timeout was too short for the work plus the unusable
     /// nodes that `from` had to try.
     fn lacks_time(&self, from: u32) -> bool {
-        let Attempt { began_ns, ended_ns, .. } = *self.attempt;
+        let Attempt {
+            began_ns, ended_ns, ..
+        } = *self.attempt;
         let has_run_out = ended_ns.saturating_sub(began_ns) >= self.failure.timeout_ns / 2;
         // A fallback gets a write only after the contacted node has tried the homes, and then tries them
         // again itself.
         let is_second = from != self.attempt.node && self.run.internals.is_some() && !self.is_home(from);
-        let tries = self.tries(from) + if is_second { self.tries(self.attempt.node) } else { 0 };
+        let tries = self.tries(from)
+            + if is_second {
+                self.tries(self.attempt.node)
+            } else {
+                0
+            };
         has_run_out && self.work_ns(from) + tries * self.run.delays.try_ns > self.failure.timeout_ns
     }
 
     /// Returns how long the attempt takes if every step is as slow as the slowest one at that time.
     fn work_ns(&self, from: u32) -> u64 {
-        let Some(Internals { message_times, disk_times, .. }) = self.run.internals else {
+        let Some(Internals {
+            message_times,
+            disk_times,
+            ..
+        }) = self.run.internals
+        else {
             return self.run.delays.write_ns;
         };
         let round_trips = match self.get {
@@ -266,17 +351,30 @@ impl<'a> Case<'a> {
     /// Counts the unusable nodes that `from` may wait for. All those it knows to be unreachable count as a
     /// single try.
     fn tries(&self, from: u32) -> u64 {
-        let &Attempt { began_ns, ended_ns, .. } = self.attempt;
+        let &Attempt {
+            began_ns, ended_ns, ..
+        } = self.attempt;
         let members = &self.failure.members;
         let known_ns = began_ns.saturating_sub(self.run.delays.detection_ns);
         let has_watched = !self.run.total.touches(Part::Node(from), known_ns, ended_ns);
         let needs_suspects = !self.has_quorum(|to| self.reaches(from, to) && !self.suspects(from, to));
         let is_known = |to: &u32| {
             (has_watched && self.is_cut_off(from, *to, known_ns))
-                || (!needs_suspects && self.run.suspicions.covers(Part::Link(from, *to), began_ns, ended_ns))
+                || (!needs_suspects
+                    && self
+                        .run
+                        .suspicions
+                        .covers(Part::Link(from, *to), began_ns, ended_ns))
         };
-        let homes = self.failure.homes.iter().flatten().filter(|home| !members.contains(home));
-        let unusable = members.iter().filter(|to| !self.relies_on(from, **to) || self.is_busy(**to));
+        let homes = self
+            .failure
+            .homes
+            .iter()
+            .flatten()
+            .filter(|home| !members.contains(home));
+        let unusable = members
+            .iter()
+            .filter(|to| !self.relies_on(from, **to) || self.is_busy(**to));
         let (known, unknown): (BTreeSet<u32>, BTreeSet<u32>) =
             unusable.chain(homes).copied().partition(is_known);
         unknown.len() as u64 + u64::from(self.run.internals.is_some() && !known.is_empty())

@@ -22,7 +22,9 @@ pub(super) fn check_counter(checker: &mut Checker<'_>, key: &KeyHistory) {
     let mut unknown = Vec::new();
     let mut undone = Vec::new();
     for write in &key.writes {
-        let Change::Increment(amount) = write.change else { continue };
+        let Change::Increment(amount) = write.change else {
+            continue;
+        };
         match (checker.lasting_outcome(write), checker.undo_exemption(write)) {
             (Outcome::Acked, None) => acked.push(i128::from(amount)),
             (Outcome::Acked, Some(exemption)) => undone.push((i128::from(amount), exemption)),
@@ -30,8 +32,11 @@ pub(super) fn check_counter(checker: &mut Checker<'_>, key: &KeyHistory) {
             (Outcome::Refused, _) => {}
         }
     }
-    let optional: Vec<i128> =
-        unknown.iter().copied().chain(undone.iter().map(|(amount, _)| *amount)).collect();
+    let optional: Vec<i128> = unknown
+        .iter()
+        .copied()
+        .chain(undone.iter().map(|(amount, _)| *amount))
+        .collect();
     let required = acked.iter().sum::<i128>();
     let undone_sum = undone.iter().map(|(amount, _)| amount).sum::<i128>();
     for read in &key.final_reads {
@@ -59,7 +64,10 @@ pub(super) fn check_counter(checker: &mut Checker<'_>, key: &KeyHistory) {
             {
                 checker.exempt(*exemption);
             }
-        } else if is_subset_sum(sum - required, &[&optional[..], &late_retries(checker, key)].concat()) {
+        } else if is_subset_sum(
+            sum - required,
+            &[&optional[..], &late_retries(checker, key)].concat(),
+        ) {
             checker.exempt(Exemption::RepeatedByClient);
         } else if sum > required {
             checker.report(Guarantee::Once, key.violation(Other).node(read.node), sentence);
@@ -80,13 +88,19 @@ fn late_retries(checker: &Checker<'_>, key: &KeyHistory) -> Vec<i128> {
         write.is_repeated() && key.writes.iter().filter(overlaps).count() > NAMES_REMEMBERED
     };
     let amount = |write: &Write| {
-        if let Change::Increment(amount) = write.change { Some(i128::from(amount)) } else { None }
+        if let Change::Increment(amount) = write.change {
+            Some(i128::from(amount))
+        } else {
+            None
+        }
     };
     let Some(internals) = &checker.observations.internals else {
         return key.writes.iter().filter(is_late).filter_map(amount).collect();
     };
-    let recounted =
-        internals.recounted.iter().filter_map(|id| key.writes.iter().find(|write| write.id == *id));
+    let recounted = internals
+        .recounted
+        .iter()
+        .filter_map(|id| key.writes.iter().find(|write| write.id == *id));
     recounted.filter_map(amount).collect()
 }
 
@@ -95,7 +109,9 @@ fn is_subset_sum(sum: i128, amounts: &[i128]) -> bool {
         let bound = |keeps: fn(&&i128) -> bool| amounts.iter().filter(keeps).sum::<i128>();
         return (bound(|amount| **amount < 0)..=bound(|amount| **amount > 0)).contains(&sum);
     }
-    let Some((first, rest)) = amounts.split_first() else { return sum == 0 };
+    let Some((first, rest)) = amounts.split_first() else {
+        return sum == 0;
+    };
     is_subset_sum(sum, rest) || is_subset_sum(sum - first, rest)
 }
 
@@ -112,10 +128,17 @@ struct ElementHistory<'a> {
 /// acknowledged remove saw its only add. With several adds, a client cannot tell which ones it saw.
 pub(super) fn check_set(checker: &mut Checker<'_>, key: &KeyHistory) {
     let mut elements: BTreeMap<&str, ElementHistory<'_>> = BTreeMap::new();
-    for write in key.writes.iter().filter(|write| write.outcome() != Outcome::Refused) {
+    for write in key
+        .writes
+        .iter()
+        .filter(|write| write.outcome() != Outcome::Refused)
+    {
         match &write.change {
             Change::Add(element) => elements.entry(element).or_default().adds.push(write),
-            Change::Remove { elements: removed, read_ns } => {
+            Change::Remove {
+                elements: removed,
+                read_ns,
+            } => {
                 for element in removed {
                     let history = elements.entry(element).or_default();
                     history.removes.push(write);
@@ -126,8 +149,14 @@ pub(super) fn check_set(checker: &mut Checker<'_>, key: &KeyHistory) {
         }
     }
     for read in &key.final_reads {
-        let Reading::Elements(shown) = &read.value else { continue };
-        let is_added = |element: &str| elements.get(element).is_some_and(|history| !history.adds.is_empty());
+        let Reading::Elements(shown) = &read.value else {
+            continue;
+        };
+        let is_added = |element: &str| {
+            elements
+                .get(element)
+                .is_some_and(|history| !history.adds.is_empty())
+        };
         let is_refused = |write: &&Write| write.outcome() == Outcome::Refused;
         checker.count(Guarantee::Once, key.writes.iter().filter(is_refused).count());
         for element in shown.iter().filter(|element| !is_added(element)) {
@@ -161,8 +190,12 @@ fn check_adds(checker: &mut Checker<'_>, key: &KeyHistory, history: &ElementHist
             checker.exempt(exemption);
             continue;
         }
-        let sentence =
-            || format!("{} is gone at the end, although no remove had seen it", describe(key, add));
+        let sentence = || {
+            format!(
+                "{} is gone at the end, although no remove had seen it",
+                describe(key, add)
+            )
+        };
         let facts = key.violation(Lost).write(add.id);
         checker.report(Guarantee::Kept, facts.clone(), sentence);
         if is_concurrent {
@@ -178,10 +211,14 @@ fn check_removes(
     shown: &BTreeSet<String>,
     element: &str,
 ) {
-    let acked = history.removes.iter().filter(|remove| checker.lasting_outcome(remove) == Outcome::Acked);
-    let ([add], Some(remove)) =
-        (&history.adds[..], acked.min_by_key(|remove| checker.undo_exemption(remove)))
-    else {
+    let acked = history
+        .removes
+        .iter()
+        .filter(|remove| checker.lasting_outcome(remove) == Outcome::Acked);
+    let ([add], Some(remove)) = (
+        &history.adds[..],
+        acked.min_by_key(|remove| checker.undo_exemption(remove)),
+    ) else {
         return;
     };
     checker.count(Guarantee::StaysDeleted, 1);
@@ -190,10 +227,16 @@ fn check_removes(
         return;
     }
     let facts = key.violation(Returned).write(add.id).successor(remove.id);
-    match checker.undo_exemption(remove).or(add.is_repeated().then_some(Exemption::RepeatedByClient)) {
+    match checker
+        .undo_exemption(remove)
+        .or(add.is_repeated().then_some(Exemption::RepeatedByClient))
+    {
         Some(exemption) => checker.exempt(exemption),
         None => checker.report(Guarantee::StaysDeleted, facts, || {
-            format!("{element} is back at the end, although {} had seen its only add", describe(key, remove))
+            format!(
+                "{element} is back at the end, although {} had seen its only add",
+                describe(key, remove)
+            )
         }),
     }
 }

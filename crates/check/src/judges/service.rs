@@ -15,7 +15,10 @@ const ATTEMPTS_MIN: u64 = 100;
 pub fn judge_service(observations: &Observations, log: &ServiceLog) -> Judgement {
     let mut judgement = Judgement::default();
     let timetables = Timetables::of(observations);
-    let mut gets = Tally { cases: log.gets_succeeded, ..Tally::default() };
+    let mut gets = Tally {
+        cases: log.gets_succeeded,
+        ..Tally::default()
+    };
     for get in &log.failed_gets {
         let Ok(case) = Case::of_get(&timetables, get).map_err(|reason| judgement.skip(reason, 1)) else {
             continue;
@@ -26,7 +29,9 @@ pub fn judge_service(observations: &Observations, log: &ServiceLog) -> Judgement
             None => {
                 let facts = Violation::of(ViolationKind::FailedRequest).key(&get.key);
                 let facts = facts.node(get.attempt.node).at_ns(get.attempt.ended_ns);
-                gets.report(Service::Readable, facts, || format!("a get of {}: {}", get.key, case.explain()));
+                gets.report(Service::Readable, facts, || {
+                    format!("a get of {}: {}", get.key, case.explain())
+                });
             }
         }
     }
@@ -38,7 +43,10 @@ pub fn judge_service(observations: &Observations, log: &ServiceLog) -> Judgement
 }
 
 fn check_loads(log: &ServiceLog, judgement: &mut Judgement) -> Ruling {
-    let mut tally = Tally { cases: 1, ..Tally::default() };
+    let mut tally = Tally {
+        cases: 1,
+        ..Tally::default()
+    };
     let Some([before, after]) = log.loads else {
         return tally.ruling(Some("an operator changed the cluster"), judgement);
     };
@@ -51,10 +59,15 @@ fn check_loads(log: &ServiceLog, judgement: &mut Judgement) -> Ruling {
         None
     };
     // Clients retry failures, so a higher attempt rate is no excuse. A higher success rate than before is.
-    let served = rate(Load { attempts: after.attempts.saturating_sub(after.failed), ..after });
+    let served = rate(Load {
+        attempts: after.attempts.saturating_sub(after.failed),
+        ..after
+    });
     if why.is_none() && after.failed * 10 > after.attempts && served < rate(before) {
-        let facts =
-            Violation { kind: ViolationKind::FailedRequest, ..log.last_failure.clone().unwrap_or_default() };
+        let facts = Violation {
+            kind: ViolationKind::FailedRequest,
+            ..log.last_failure.clone().unwrap_or_default()
+        };
         tally.report(Service::Recovers, facts, || {
             let [from, until, first] = [after.from_ns, after.until_ns, before.until_ns].map(seconds);
             format!(

@@ -10,11 +10,22 @@ const SECOND: u64 = 1_000_000_000;
 fn write(id: u64, change: Change, seen: &[u64], outcomes: &[Outcome]) -> Write {
     let began_ns = id * SECOND;
     let ended_ns = id * SECOND + SECOND / 2;
-    let attempt =
-        |outcome: &Outcome| Attempt { node: 1, began_ns, ended_ns, outcome: *outcome, failure: None };
+    let attempt = |outcome: &Outcome| Attempt {
+        node: 1,
+        began_ns,
+        ended_ns,
+        outcome: *outcome,
+        failure: None,
+    };
     let seen = seen.iter().copied().map(WriteId).collect();
     let attempts = outcomes.iter().map(attempt).collect();
-    Write { id: WriteId(id), client: 1, change, seen, attempts }
+    Write {
+        id: WriteId(id),
+        client: 1,
+        change,
+        seen,
+        attempts,
+    }
 }
 
 fn put(id: u64, seen: &[u64]) -> Write {
@@ -22,7 +33,11 @@ fn put(id: u64, seen: &[u64]) -> Write {
 }
 
 fn read(value: Reading) -> Read {
-    Read { node: 2, ended_ns: 99 * SECOND, value }
+    Read {
+        node: 2,
+        ended_ns: 99 * SECOND,
+        value,
+    }
 }
 
 fn versions(ids: &[u64]) -> Reading {
@@ -30,15 +45,24 @@ fn versions(ids: &[u64]) -> Reading {
 }
 
 fn run(kind: KeyKind, writes: &[Write], last: Reading) -> Observations {
-    let key =
-        KeyHistory { writes: writes.to_vec(), final_reads: vec![read(last)], ..KeyHistory::new("b/k", kind) };
-    Observations { keys: vec![key], ..Observations::default() }
+    let key = KeyHistory {
+        writes: writes.to_vec(),
+        final_reads: vec![read(last)],
+        ..KeyHistory::new("b/k", kind)
+    };
+    Observations {
+        keys: vec![key],
+        ..Observations::default()
+    }
 }
 
 /// Returns the broken guarantees, and the exemptions that were used.
 fn result(observations: &Observations) -> (Vec<Guarantee>, Vec<Exemption>) {
     let judgement = judge_guarantees(observations);
-    (judgement.broken().map(|(guarantee, _)| guarantee).collect(), judgement.exemptions.into_keys().collect())
+    (
+        judgement.broken().map(|(guarantee, _)| guarantee).collect(),
+        judgement.exemptions.into_keys().collect(),
+    )
 }
 
 fn broken(kind: KeyKind, writes: &[Write], last: Reading) -> Vec<Guarantee> {
@@ -50,12 +74,17 @@ fn a_write_is_kept_by_itself_or_by_one_whose_client_had_seen_it() {
     let writes = [put(1, &[]), write(2, Change::Put, &[1], &[Unknown]), put(3, &[2])];
     let judgement = judge_guarantees(&run(KeyKind::Siblings, &writes, versions(&[3])));
     assert_eq!(judgement.guarantees[&Kept], Ruling::Held { cases: 2 });
-    assert!(matches!(judgement.guarantees[&AllShown], Ruling::NotChecked { .. }));
+    assert!(matches!(
+        judgement.guarantees[&AllShown],
+        Ruling::NotChecked { .. }
+    ));
     let lost = judge_guarantees(&run(KeyKind::Siblings, &writes[..1], versions(&[])));
     assert_eq!(
         lost.guarantees[&Kept].examples(),
-        ["w1 (c1 writes b/k, acknowledged at 1.500 s) is gone: at the end n2 shows [], and no write \
-             that had seen it"]
+        [
+            "w1 (c1 writes b/k, acknowledged at 1.500 s) is gone: at the end n2 shows [], and no write \
+             that had seen it"
+        ]
     );
 }
 
@@ -64,7 +93,10 @@ fn concurrent_versions_must_all_be_shown() {
     let writes = [put(1, &[]), put(2, &[1]), put(3, &[1])];
     let judgement = judge_guarantees(&run(KeyKind::Siblings, &writes, versions(&[2, 3])));
     assert_eq!(judgement.guarantees[&AllShown], Ruling::Held { cases: 2 });
-    assert_eq!(broken(KeyKind::Siblings, &writes, versions(&[3])), [Kept, AllShown]);
+    assert_eq!(
+        broken(KeyKind::Siblings, &writes, versions(&[3])),
+        [Kept, AllShown]
+    );
 }
 
 #[test]
@@ -72,20 +104,34 @@ fn a_delete_permanently_removes_only_what_its_client_had_seen() {
     let writes = [put(1, &[]), put(2, &[]), write(3, Change::Delete, &[1], &[Acked])];
     assert_eq!(broken(KeyKind::Siblings, &writes, versions(&[2])), []);
     assert_eq!(broken(KeyKind::Siblings, &writes, versions(&[])), [Kept]);
-    assert_eq!(broken(KeyKind::Siblings, &writes, versions(&[1, 2])), [StaysDeleted]);
+    assert_eq!(
+        broken(KeyKind::Siblings, &writes, versions(&[1, 2])),
+        [StaysDeleted]
+    );
 }
 
 #[test]
 fn a_delete_of_unknown_outcome_is_applied_fully_or_not_at_all() {
-    let writes = [put(1, &[]), put(2, &[]), write(3, Change::Delete, &[1, 2], &[Unknown])];
+    let writes = [
+        put(1, &[]),
+        put(2, &[]),
+        write(3, Change::Delete, &[1, 2], &[Unknown]),
+    ];
     assert_eq!(broken(KeyKind::Siblings, &writes, versions(&[])), []);
     assert_eq!(broken(KeyKind::Siblings, &writes, versions(&[1, 2])), []);
-    assert_eq!(broken(KeyKind::Siblings, &writes, versions(&[1])), [Kept, AllShown]);
+    assert_eq!(
+        broken(KeyKind::Siblings, &writes, versions(&[1])),
+        [Kept, AllShown]
+    );
 }
 
 #[test]
 fn a_read_may_be_stale_but_may_not_show_a_version_beside_its_replacement() {
-    let mut observations = run(KeyKind::Siblings, &[put(1, &[]), put(2, &[1]), put(3, &[2])], versions(&[3]));
+    let mut observations = run(
+        KeyKind::Siblings,
+        &[put(1, &[]), put(2, &[1]), put(3, &[2])],
+        versions(&[3]),
+    );
     observations.keys[0].reads = vec![read(versions(&[1]))];
     assert_eq!(result(&observations), (vec![], vec![]));
     observations.keys[0].reads = vec![read(versions(&[1, 3]))];
@@ -97,20 +143,44 @@ fn a_read_may_be_stale_but_may_not_show_a_version_beside_its_replacement() {
 #[test]
 fn only_a_write_that_its_client_retried_may_come_back_as_a_second_version() {
     let judge = |outcomes: &[Outcome], tag| {
-        let writes = [write(1, Change::Put, &[], outcomes), write(2, Change::Delete, &[1], &[Acked])];
-        let mut observations = run(KeyKind::Siblings, &writes, Reading::Versions(vec![(WriteId(1), tag)]));
+        let writes = [
+            write(1, Change::Put, &[], outcomes),
+            write(2, Change::Delete, &[1], &[Acked]),
+        ];
+        let mut observations = run(
+            KeyKind::Siblings,
+            &writes,
+            Reading::Versions(vec![(WriteId(1), tag)]),
+        );
         observations.keys[0].reads = vec![read(versions(&[1]))];
         result(&observations)
     };
-    assert_eq!(judge(&[Unknown, Acked], 7), (vec![], vec![Exemption::RepeatedByClient]));
-    assert_eq!(judge(&[Unknown, Acked], 0), (vec![StaysDeleted], vec![]), "the first version is back");
+    assert_eq!(
+        judge(&[Unknown, Acked], 7),
+        (vec![], vec![Exemption::RepeatedByClient])
+    );
+    assert_eq!(
+        judge(&[Unknown, Acked], 0),
+        (vec![StaysDeleted], vec![]),
+        "the first version is back"
+    );
     assert_eq!(judge(&[Refused, Acked], 7), (vec![Once, StaysDeleted], vec![]));
 }
 
 #[test]
 fn nobody_may_get_a_refused_or_an_invented_write() {
-    assert_eq!(broken(KeyKind::Siblings, &[write(1, Change::Put, &[], &[Refused])], versions(&[1])), [Once]);
-    assert_eq!(broken(KeyKind::Siblings, &[put(1, &[])], versions(&[1, 5])), [Once]);
+    assert_eq!(
+        broken(
+            KeyKind::Siblings,
+            &[write(1, Change::Put, &[], &[Refused])],
+            versions(&[1])
+        ),
+        [Once]
+    );
+    assert_eq!(
+        broken(KeyKind::Siblings, &[put(1, &[])], versions(&[1, 5])),
+        [Once]
+    );
 }
 
 #[test]
@@ -120,18 +190,34 @@ fn a_bucket_with_one_value_drops_writes_only_in_its_period_and_by_its_clocks() {
     assert_eq!(result(&observations), (vec![], vec![Exemption::OneValueBucket]));
     observations.has_exact_clocks = true;
     assert_eq!(result(&observations).0, [Kept], "the older write has won");
-    assert_eq!(result(&run(KeyKind::OneValue(0..=u64::MAX), &writes, versions(&[2]))), (vec![], vec![]));
-    assert_eq!(broken(KeyKind::OneValue(0..=u64::MAX), &writes, versions(&[])), [Kept]);
-    assert_eq!(broken(KeyKind::OneValue(0..=SECOND / 2), &writes, versions(&[2])), [Kept, AllShown]);
+    assert_eq!(
+        result(&run(KeyKind::OneValue(0..=u64::MAX), &writes, versions(&[2]))),
+        (vec![], vec![])
+    );
+    assert_eq!(
+        broken(KeyKind::OneValue(0..=u64::MAX), &writes, versions(&[])),
+        [Kept]
+    );
+    assert_eq!(
+        broken(KeyKind::OneValue(0..=SECOND / 2), &writes, versions(&[2])),
+        [Kept, AllShown]
+    );
 }
 
 #[test]
 fn a_delete_that_has_lost_to_an_earlier_value_overwrites_nothing() {
     for outcome in [Acked, Unknown] {
-        let writes = [put(1, &[]), put(2, &[]), write(3, Change::Delete, &[], &[outcome])];
+        let writes = [
+            put(1, &[]),
+            put(2, &[]),
+            write(3, Change::Delete, &[], &[outcome]),
+        ];
         let judge = |shown: &[u64], has_exact_clocks| {
             let observations = run(KeyKind::OneValue(0..=u64::MAX), &writes, versions(shown));
-            result(&Observations { has_exact_clocks, ..observations })
+            result(&Observations {
+                has_exact_clocks,
+                ..observations
+            })
         };
         assert_eq!(judge(&[], true), (vec![], vec![]));
         assert_eq!(judge(&[1], true), (vec![Kept], vec![]));
@@ -141,8 +227,14 @@ fn a_delete_that_has_lost_to_an_earlier_value_overwrites_nothing() {
 
 #[test]
 fn an_assignment_never_loses_to_one_that_its_client_had_read() {
-    assert_eq!(broken(KeyKind::Register, &[put(1, &[]), put(2, &[])], versions(&[1])), []);
-    assert_eq!(broken(KeyKind::Register, &[put(1, &[]), put(2, &[1])], versions(&[1])), [StaysDeleted]);
+    assert_eq!(
+        broken(KeyKind::Register, &[put(1, &[]), put(2, &[])], versions(&[1])),
+        []
+    );
+    assert_eq!(
+        broken(KeyKind::Register, &[put(1, &[]), put(2, &[1])], versions(&[1])),
+        [StaysDeleted]
+    );
 }
 
 #[test]
@@ -153,7 +245,10 @@ fn a_fault_excuses_only_the_writes_that_it_has_undone() {
     observations.rollbacks = vec![4 * SECOND..=5 * SECOND];
     assert_eq!(result(&observations).0, [Kept, StaysDeleted]);
     observations.destroyed.insert(WriteId(3));
-    assert_eq!(result(&observations), (vec![], vec![Exemption::LastCopyDestroyed]));
+    assert_eq!(
+        result(&observations),
+        (vec![], vec![Exemption::LastCopyDestroyed])
+    );
 }
 
 #[test]
@@ -174,23 +269,44 @@ fn a_counter_has_each_increment_at_most_once() {
 #[test]
 fn a_set_keeps_unseen_adds_and_no_removed_ones() {
     let add = |id| write(id, Change::Add("milk".into()), &[], &[Acked]);
-    let remove =
-        write(2, Change::Remove { elements: vec!["milk".into()], read_ns: 2 * SECOND }, &[], &[Acked]);
+    let remove = write(
+        2,
+        Change::Remove {
+            elements: vec!["milk".into()],
+            read_ns: 2 * SECOND,
+        },
+        &[],
+        &[Acked],
+    );
     let milk = Reading::Elements(["milk".to_owned()].into());
     let empty = Reading::Elements([].into());
     assert_eq!(broken(KeyKind::Set, &[add(1), remove.clone()], empty.clone()), []);
-    assert_eq!(broken(KeyKind::Set, &[add(1), remove.clone()], milk.clone()), [StaysDeleted]);
+    assert_eq!(
+        broken(KeyKind::Set, &[add(1), remove.clone()], milk.clone()),
+        [StaysDeleted]
+    );
     assert_eq!(broken(KeyKind::Set, &[add(1), remove.clone(), add(3)], milk), []);
-    assert_eq!(broken(KeyKind::Set, &[add(1), remove, add(3)], empty), [Kept, AllShown]);
+    assert_eq!(
+        broken(KeyKind::Set, &[add(1), remove, add(3)], empty),
+        [Kept, AllShown]
+    );
 }
 
 #[test]
 fn listings_must_agree_with_gets() {
     let keys = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
     let judge = |listed| {
-        let final_listings =
-            vec![Listing { node: 1, listed: keys(listed), found: keys(&["b/k"]), deleted: 1 }];
-        result(&Observations { final_listings, ..run(KeyKind::Siblings, &[put(1, &[])], versions(&[1])) }).0
+        let final_listings = vec![Listing {
+            node: 1,
+            listed: keys(listed),
+            found: keys(&["b/k"]),
+            deleted: 1,
+        }];
+        result(&Observations {
+            final_listings,
+            ..run(KeyKind::Siblings, &[put(1, &[])], versions(&[1]))
+        })
+        .0
     };
     assert_eq!(
         [judge(&["b/k"]), judge(&[]), judge(&["b/k", "b/old"])],
@@ -204,8 +320,13 @@ fn check_failure(timeout_ns: u64, outages: &[(Part, u64, u64)]) -> (u64, Vec<Gua
     let mut failed = write(50, Change::Put, &[], &[Unknown]);
     let members = vec![1, 2, 3, 4];
     let homes = vec![vec![2, 3, 4]];
-    failed.attempts[0].failure =
-        Some(Box::new(Failure { timeout_ns, w: 2, members, homes, ..Failure::default() }));
+    failed.attempts[0].failure = Some(Box::new(Failure {
+        timeout_ns,
+        w: 2,
+        members,
+        homes,
+        ..Failure::default()
+    }));
     let outage = |&(part, from, until): &(Part, u64, u64)| Outage {
         part,
         period: from * SECOND / 10..=until * SECOND / 10,
@@ -222,14 +343,21 @@ fn check_failure(timeout_ns: u64, outages: &[(Part, u64, u64)]) -> (u64, Vec<Gua
         ..run(KeyKind::Siblings, &[failed], versions(&[]))
     };
     let (broken, exemptions) = result(&observations);
-    (judge_guarantees(&observations).guarantees[&Writable].cases(), broken, exemptions)
+    (
+        judge_guarantees(&observations).guarantees[&Writable].cases(),
+        broken,
+        exemptions,
+    )
 }
 
 #[test]
 fn a_write_must_succeed_if_w_nodes_can_be_reached() {
     let down = |node| (Part::Node(node), 10, 990);
     assert_eq!(check_failure(SECOND / 2, &[]), (1, vec![Writable], vec![]));
-    assert_eq!(check_failure(SECOND / 2, &[down(2), down(3)]), (1, vec![Writable], vec![]));
+    assert_eq!(
+        check_failure(SECOND / 2, &[down(2), down(3)]),
+        (1, vec![Writable], vec![])
+    );
     assert_eq!(
         check_failure(SECOND / 2, &[down(2), down(3), (Part::Link(4, 1), 10, 990)]),
         (0, vec![], vec![])
@@ -239,11 +367,20 @@ fn a_write_must_succeed_if_w_nodes_can_be_reached() {
 #[test]
 fn a_failed_write_is_exempt_only_close_to_a_change() {
     let exempt = |exemption| (1, vec![], vec![exemption]);
-    assert_eq!(check_failure(SECOND, &[(Part::Node(2), 502, 990)]), exempt(Exemption::CoordinatorFailed));
+    assert_eq!(
+        check_failure(SECOND, &[(Part::Node(2), 502, 990)]),
+        exempt(Exemption::CoordinatorFailed)
+    );
     let lately = [(Part::Node(2), 490, 990), (Part::Node(3), 490, 990)];
-    assert_eq!(check_failure(SECOND / 2, &lately), exempt(Exemption::ShortTimeout));
+    assert_eq!(
+        check_failure(SECOND / 2, &lately),
+        exempt(Exemption::ShortTimeout)
+    );
     assert_eq!(check_failure(SECOND, &lately).1, [Writable]);
-    assert_eq!(check_failure(SECOND, &[(Part::Node(2), 10, 495)]), exempt(Exemption::DetectionTime));
+    assert_eq!(
+        check_failure(SECOND, &[(Part::Node(2), 10, 495)]),
+        exempt(Exemption::DetectionTime)
+    );
     assert_eq!(check_failure(SECOND, &[(Part::Node(2), 10, 480)]).1, [Writable]);
 }
 
@@ -257,8 +394,11 @@ fn nothing_holds_without_a_case_or_without_final_reads() {
             .count()
     };
     assert_eq!(unchecked(&Observations::default()), 5);
-    let mut observations =
-        run(KeyKind::Siblings, &[put(1, &[]), put(2, &[1]), put(3, &[1])], versions(&[2, 3]));
+    let mut observations = run(
+        KeyKind::Siblings,
+        &[put(1, &[]), put(2, &[1]), put(3, &[1])],
+        versions(&[2, 3]),
+    );
     assert_eq!(unchecked(&observations), 0);
     observations.keys[0].final_reads.clear();
     assert_eq!(unchecked(&observations), 4);

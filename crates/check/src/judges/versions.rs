@@ -34,14 +34,21 @@ pub(super) fn check(checker: &mut Checker<'_>, key: &KeyHistory) {
     lineage.check_once(checker);
     lineage.check_stays_deleted(checker);
     for (number, read) in key.final_reads.iter().enumerate() {
-        if key.final_reads[..number].iter().all(|earlier| earlier.value != read.value) {
+        if key.final_reads[..number]
+            .iter()
+            .all(|earlier| earlier.value != read.value)
+        {
             lineage.check_kept(checker, read);
         }
     }
 }
 
 fn versions(read: &Read) -> &[(WriteId, u64)] {
-    if let Reading::Versions(versions) = &read.value { versions } else { &[] }
+    if let Reading::Versions(versions) = &read.value {
+        versions
+    } else {
+        &[]
+    }
 }
 
 /// Returns whether `write` leaves a tombstone, because it is a delete or has expired.
@@ -52,7 +59,11 @@ fn deletes(checker: &Checker<'_>, write: &Write) -> bool {
 /// Returns the latest time at which `write` may have been applied. A write without a response, or an earlier
 /// attempt of a retried one, may be applied at any later time.
 fn applied_by_ns(write: &Write) -> u64 {
-    if write.outcome() == Outcome::Acked && !write.is_repeated() { write.ended_ns() } else { u64::MAX }
+    if write.outcome() == Outcome::Acked && !write.is_repeated() {
+        write.ended_ns()
+    } else {
+        u64::MAX
+    }
 }
 
 fn index_of(key: &KeyHistory, id: WriteId) -> Option<usize> {
@@ -63,15 +74,30 @@ impl<'a> Lineage<'a> {
     fn new(key: &'a KeyHistory) -> Self {
         let count = key.writes.len();
         let parents_of = |(index, write): (usize, &Write)| {
-            write.seen.iter().filter_map(|id| index_of(key, *id)).filter(|parent| *parent < index).collect()
+            write
+                .seen
+                .iter()
+                .filter_map(|id| index_of(key, *id))
+                .filter(|parent| *parent < index)
+                .collect()
         };
         let parents: Vec<Vec<usize>> = key.writes.iter().enumerate().map(parents_of).collect();
         let mut has_child = vec![false; count];
-        parents.iter().flatten().for_each(|parent| has_child[*parent] = true);
+        parents
+            .iter()
+            .flatten()
+            .for_each(|parent| has_child[*parent] = true);
         let tags = vec![None; count];
         let is_applied_twice = vec![false; count];
         let returns = vec![None; count];
-        Self { key, parents, has_child, tags, is_applied_twice, returns }
+        Self {
+            key,
+            parents,
+            has_child,
+            tags,
+            is_applied_twice,
+            returns,
+        }
     }
 
     fn describe(&self, write: usize) -> String {
@@ -79,7 +105,10 @@ impl<'a> Lineage<'a> {
     }
 
     fn shown(&self, read: &Read) -> Vec<usize> {
-        versions(read).iter().filter_map(|(id, _)| index_of(self.key, *id)).collect()
+        versions(read)
+            .iter()
+            .filter_map(|(id, _)| index_of(self.key, *id))
+            .collect()
     }
 
     /// Records what `read` proves even if it is stale.
@@ -90,7 +119,12 @@ impl<'a> Lineage<'a> {
                 let node = read.node;
                 let name = &self.key.name;
                 let when = seconds(read.ended_ns);
-                let facts = self.key.violation(Other).write(*id).node(node).at_ns(read.ended_ns);
+                let facts = self
+                    .key
+                    .violation(Other)
+                    .write(*id)
+                    .node(node)
+                    .at_ns(read.ended_ns);
                 checker.report(Guarantee::Once, facts, || {
                     format!("at {when} n{node} shows {id} in {name}, where nobody wrote it")
                 });
@@ -105,12 +139,17 @@ impl<'a> Lineage<'a> {
             return;
         }
         let shown = self.shown(read);
-        let Some(span) = shown.iter().max().map(|newest| newest - oldest_replaced) else { return };
+        let Some(span) = shown.iter().max().map(|newest| newest - oldest_replaced) else {
+            return;
+        };
         // Only writes between the oldest and the newest version can link the two.
         let mut is_reached = vec![false; span + 1];
         let mut pending: Vec<(usize, usize)> = shown.iter().map(|version| (*version, *version)).collect();
         while let Some((write, successor)) = pending.pop() {
-            for &parent in self.parents[write].iter().filter(|parent| **parent >= oldest_replaced) {
+            for &parent in self.parents[write]
+                .iter()
+                .filter(|parent| **parent >= oldest_replaced)
+            {
                 if !std::mem::replace(&mut is_reached[parent - oldest_replaced], true) {
                     pending.push((parent, successor));
                     if shown.contains(&parent) {
@@ -124,15 +163,21 @@ impl<'a> Lineage<'a> {
     fn check_once(&self, checker: &mut Checker<'_>) {
         for (index, write) in self.key.writes.iter().enumerate() {
             if write.is_repeated() {
-                checker.judgement.exempt(Exemption::RepeatedByClient, self.is_applied_twice[index].into());
-                checker.judgement.skip(Skip::Retried, (!self.is_applied_twice[index]).into());
+                checker
+                    .judgement
+                    .exempt(Exemption::RepeatedByClient, self.is_applied_twice[index].into());
+                checker
+                    .judgement
+                    .skip(Skip::Retried, (!self.is_applied_twice[index]).into());
                 continue;
             }
             checker.count(Guarantee::Once, 1);
             let facts = || self.key.violation(Other).write(write.id);
             if self.is_applied_twice[index] {
                 let why = "was sent once, but clients got two versions of it";
-                checker.report(Guarantee::Once, facts(), || format!("{} {why}", self.describe(index)));
+                checker.report(Guarantee::Once, facts(), || {
+                    format!("{} {why}", self.describe(index))
+                });
             } else if self.tags[index].is_some() && write.outcome() == Outcome::Refused {
                 checker.report(Guarantee::Once, facts(), || {
                     format!("{} was shown to a client", self.describe(index))
@@ -146,7 +191,9 @@ impl<'a> Lineage<'a> {
         let mut successors = vec![None; self.parents.len()];
         for (index, parents) in self.parents.iter().enumerate().rev() {
             if let Some(successor) = counts(index).then_some(index).or(successors[index]) {
-                parents.iter().for_each(|parent| successors[*parent] = Some(successor));
+                parents
+                    .iter()
+                    .for_each(|parent| successors[*parent] = Some(successor));
             }
         }
         successors
@@ -159,7 +206,9 @@ impl<'a> Lineage<'a> {
         if may_be_applied_twice && self.key.writes[write].is_repeated() {
             return Some(Exemption::RepeatedByClient);
         }
-        let Observations { forgotten, revived, .. } = checker.observations;
+        let Observations {
+            forgotten, revived, ..
+        } = checker.observations;
         let id = &self.key.writes[write].id;
         if revived.contains(id) {
             Some(Exemption::OldDataKept)
@@ -194,7 +243,11 @@ impl<'a> Lineage<'a> {
             let Some((successor, read)) = found.filter(|_| writes[index].change != Change::Delete) else {
                 continue;
             };
-            let facts = self.key.violation(Returned).write(writes[index].id).successor(writes[successor].id);
+            let facts = self
+                .key
+                .violation(Returned)
+                .write(writes[index].id)
+                .successor(writes[successor].id);
             match self.excuse_return(checker, index) {
                 // Already counted by `check_once`.
                 Some(Exemption::RepeatedByClient) if self.is_applied_twice[index] => {}
@@ -224,10 +277,14 @@ impl<'a> Lineage<'a> {
     fn survivors(&self, checker: &Checker<'_>, read: &Read) -> Vec<bool> {
         let writes = &self.key.writes;
         let mut survives = vec![false; writes.len()];
-        self.shown(read).into_iter().for_each(|index| survives[index] = true);
+        self.shown(read)
+            .into_iter()
+            .for_each(|index| survives[index] = true);
         let mut is_shown_or_later = vec![false; writes.len()];
         for (index, write) in writes.iter().enumerate() {
-            let has_seen_shown = self.parents[index].iter().any(|parent| is_shown_or_later[*parent]);
+            let has_seen_shown = self.parents[index]
+                .iter()
+                .any(|parent| is_shown_or_later[*parent]);
             is_shown_or_later[index] =
                 has_seen_shown || (survives[index] && self.excuse_return(checker, index).is_none());
             let is_applied = match write.outcome() {
@@ -252,7 +309,9 @@ impl<'a> Lineage<'a> {
         let mut is_replaced = vec![false; self.parents.len()];
         let mut heads: Vec<usize> = Vec::new();
         for (index, write) in self.key.writes.iter().enumerate() {
-            self.parents[index].iter().for_each(|parent| is_replaced[*parent] = true);
+            self.parents[index]
+                .iter()
+                .for_each(|parent| is_replaced[*parent] = true);
             while heads.pop_if(|head| is_replaced[*head]).is_some() {}
             if write.outcome() == Outcome::Acked {
                 if let Some(head) = heads.last() {
@@ -277,14 +336,21 @@ impl<'a> Lineage<'a> {
     fn possible_winners(&self, checker: &Checker<'_>, read: &Read, survives: &[bool]) -> Vec<&'a Write> {
         let writes = &self.key.writes;
         let has_one_value = matches!(&self.key.kind, KeyKind::OneValue(period) if *period.end() == u64::MAX);
-        let shown =
-            self.shown(read).into_iter().filter(|index| self.excuse_return(checker, *index).is_none());
-        let values = shown.map(|index| &writes[index]).filter(|write| !deletes(checker, write));
+        let shown = self
+            .shown(read)
+            .into_iter()
+            .filter(|index| self.excuse_return(checker, *index).is_none());
+        let values = shown
+            .map(|index| &writes[index])
+            .filter(|write| !deletes(checker, write));
         let shown_ns = values.map(applied_by_ns).max().filter(|_| has_one_value);
         let has_lost =
             |write: &Write| deletes(checker, write) && shown_ns.is_some_and(|ns| ns < write.began_ns());
         let survivors = writes.iter().zip(survives).filter(|(_, survives)| **survives);
-        survivors.map(|(write, _)| write).filter(|write| !has_lost(write)).collect()
+        survivors
+            .map(|(write, _)| write)
+            .filter(|write| !has_lost(write))
+            .collect()
     }
 
     fn check_kept(&self, checker: &mut Checker<'_>, read: &Read) {
@@ -309,7 +375,9 @@ impl<'a> Lineage<'a> {
             if keeps_one_value && last_effect_ns.is_some_and(|ns| !has_true_order || ns >= write.began_ns()) {
                 let is_overwritten =
                     self.key.kind == KeyKind::Register || last_begin_ns >= Some(write.ended_ns());
-                checker.judgement.exempt(Exemption::OneValueBucket, (!is_overwritten).into());
+                checker
+                    .judgement
+                    .exempt(Exemption::OneValueBucket, (!is_overwritten).into());
             } else if let Some(exemption) = checker.undo_exemption(write) {
                 checker.exempt(exemption);
             } else {

@@ -11,8 +11,10 @@ pub(super) fn check(checker: &mut Checker<'_>) {
     let observations = checker.observations;
     let timetables = Timetables::of(observations);
     for key in &observations.keys {
-        for (write, attempt) in
-            key.writes.iter().flat_map(|write| write.attempts.iter().map(move |attempt| (write, attempt)))
+        for (write, attempt) in key
+            .writes
+            .iter()
+            .flat_map(|write| write.attempts.iter().map(move |attempt| (write, attempt)))
         {
             let case = match Case::of_write(&timetables, write, attempt) {
                 Ok(case) => case,

@@ -31,12 +31,23 @@ fn has_linearization(history: &[Operation]) -> bool {
             return false;
         }
         let mut actions = Vec::new();
-        for (process, operation) in history.iter().enumerate().filter(|(index, _)| !is_left_out(*index)) {
+        for (process, operation) in history
+            .iter()
+            .enumerate()
+            .filter(|(index, _)| !is_left_out(*index))
+        {
             actions.push((operation.began, process, Action::Call(operation.access)));
-            actions.push((operation.ended.unwrap_or(u64::MAX), process, Action::Response(operation.access)));
+            actions.push((
+                operation.ended.unwrap_or(u64::MAX),
+                process,
+                Action::Response(operation.access),
+            ));
         }
         actions.sort_by_key(|(time, _, action)| (*time, matches!(action, Action::Response(_))));
-        let actions: Vec<_> = actions.into_iter().map(|(_, process, action)| (process, action)).collect();
+        let actions: Vec<_> = actions
+            .into_iter()
+            .map(|(_, process, action)| (process, action))
+            .collect();
         actions.is_empty() || WGLChecker::<Register>::is_linearizable(History::from_actions(actions))
     })
 }
@@ -45,7 +56,9 @@ fn has_linearization(history: &[Operation]) -> bool {
 fn history(seed: u64) -> Vec<Operation> {
     let mut state = seed;
     let mut below = |bound: u64| {
-        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        state = state
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
         (state >> 33) % bound
     };
     let mut values = vec![None];
@@ -58,7 +71,10 @@ fn history(seed: u64) -> Vec<Operation> {
         let write = WriteId(number);
         let access = match below(4) {
             0 => Access::Write(write),
-            1 => Access::CompareAndSet { expected: seen, write },
+            1 => Access::CompareAndSet {
+                expected: seen,
+                write,
+            },
             _ => Access::Read(seen),
         };
         let began = number + below(5);
@@ -78,7 +94,11 @@ fn the_verdict_matches_an_exhaustive_search() {
     for seed in 0..5_000 {
         let history = history(seed);
         let verdict = check(&history);
-        assert_eq!(verdict.is_ok(), has_linearization(&history), "{verdict:?} for {history:?}");
+        assert_eq!(
+            verdict.is_ok(),
+            has_linearization(&history),
+            "{verdict:?} for {history:?}"
+        );
         linearizable += u32::from(verdict.is_ok());
         if let Err(Anomaly::Stale { stale, newer, proof }) = verdict {
             for (earlier, later) in proof.into_iter().chain([(newer, stale)]) {
@@ -99,5 +119,8 @@ fn a_stale_read_is_found_among_many_overlapping_operations() {
     let mut history: Vec<Operation> = (0..20_000).flat_map(|id| [write(id), read(id, 2 * id)]).collect();
     assert_eq!(check(&history), Ok(()));
     history.push(read(7, 50_000));
-    assert!(matches!(check(&history), Err(Anomaly::Stale { stale: 40_000, .. })));
+    assert!(matches!(
+        check(&history),
+        Err(Anomaly::Stale { stale: 40_000, .. })
+    ));
 }

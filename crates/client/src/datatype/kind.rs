@@ -83,7 +83,10 @@ impl Kind for CounterKind {
     }
 
     fn op(ops: &CounterOps) -> Option<DtOp> {
-        ops.op().map(|op| DtOp { counter_op: Some(op), ..DtOp::default() })
+        ops.op().map(|op| DtOp {
+            counter_op: Some(op),
+            ..DtOp::default()
+        })
     }
 
     fn oversized_sum(ops: &CounterOps) -> Option<i128> {
@@ -105,7 +108,10 @@ impl Kind for SetKind {
     }
 
     fn op(ops: &SetOps) -> Option<DtOp> {
-        ops.op().map(|op| DtOp { set_op: Some(op), ..DtOp::default() })
+        ops.op().map(|op| DtOp {
+            set_op: Some(op),
+            ..DtOp::default()
+        })
     }
 
     fn removes_unseen(ops: &SetOps, seen: Option<&Self::Value>) -> bool {
@@ -123,7 +129,10 @@ impl Kind for MapKind {
     }
 
     fn op(ops: &MapOps) -> Option<DtOp> {
-        ops.op().map(|op| DtOp { map_op: Some(op), ..DtOp::default() })
+        ops.op().map(|op| DtOp {
+            map_op: Some(op),
+            ..DtOp::default()
+        })
     }
 
     fn removes_unseen(ops: &MapOps, seen: Option<&Self::Value>) -> bool {
@@ -150,8 +159,13 @@ impl Kind for GSetKind {
     }
 
     fn op(ops: &ElementOps) -> Option<DtOp> {
-        let op = GSetOp { adds: ops.adds.iter().cloned().collect() };
-        (!op.adds.is_empty()).then(|| DtOp { gset_op: Some(op), ..DtOp::default() })
+        let op = GSetOp {
+            adds: ops.adds.iter().cloned().collect(),
+        };
+        (!op.adds.is_empty()).then(|| DtOp {
+            gset_op: Some(op),
+            ..DtOp::default()
+        })
     }
 }
 
@@ -165,7 +179,12 @@ impl Kind for HllKind {
     }
 
     fn op(ops: &ElementOps) -> Option<DtOp> {
-        let op = HllOp { adds: ops.adds.iter().cloned().collect() };
-        (!op.adds.is_empty()).then(|| DtOp { hll_op: Some(op), ..DtOp::default() })
+        let op = HllOp {
+            adds: ops.adds.iter().cloned().collect(),
+        };
+        (!op.adds.is_empty()).then(|| DtOp {
+            hll_op: Some(op),
+            ..DtOp::default()
+        })
     }
 }

@@ -50,7 +50,14 @@ impl MapValue {
     pub(super) fn from_entries(entries: Vec<MapEntry>) -> Self {
         let mut map = Self::default();
         for entry in entries {
-            let MapEntry { field, counter_value, set_value, register_value, flag_value, map_value } = entry;
+            let MapEntry {
+                field,
+                counter_value,
+                set_value,
+                register_value,
+                flag_value,
+                map_value,
+            } = entry;
             let kind = field.field_type();
             let name = field.name;
             match kind {
@@ -109,41 +116,75 @@ impl MapOps {
 
     pub(super) fn op(&self) -> Option<MapOp> {
         let removes = self.removes.iter().map(|(name, kind)| kind.field(name)).collect();
-        let op = MapOp { removes, updates: self.updates() };
+        let op = MapOp {
+            removes,
+            updates: self.updates(),
+        };
         (op != MapOp::default()).then_some(op)
     }
 
     fn updates(&self) -> Vec<MapUpdate> {
-        let update = |kind: FieldType, name| MapUpdate { field: kind.field(name), ..MapUpdate::default() };
+        let update = |kind: FieldType, name| MapUpdate {
+            field: kind.field(name),
+            ..MapUpdate::default()
+        };
         let counters = self.counters.iter().filter_map(|(name, ops)| {
-            Some(MapUpdate { counter_op: Some(ops.op()?), ..update(FieldType::Counter, name) })
+            Some(MapUpdate {
+                counter_op: Some(ops.op()?),
+                ..update(FieldType::Counter, name)
+            })
         });
         let sets = self.sets.iter().filter_map(|(name, ops)| {
-            Some(MapUpdate { set_op: Some(ops.op()?), ..update(FieldType::Set, name) })
+            Some(MapUpdate {
+                set_op: Some(ops.op()?),
+                ..update(FieldType::Set, name)
+            })
         });
         let registers = self.registers.iter().filter_map(|(name, ops)| {
-            Some(MapUpdate { register_op: Some(ops.value.clone()?), ..update(FieldType::Register, name) })
+            Some(MapUpdate {
+                register_op: Some(ops.value.clone()?),
+                ..update(FieldType::Register, name)
+            })
         });
         let flags = self.flags.iter().filter_map(|(name, ops)| {
             let op = if ops.on? { FlagOp::Enable } else { FlagOp::Disable };
-            Some(MapUpdate { flag_op: Some(op as i32), ..update(FieldType::Flag, name) })
+            Some(MapUpdate {
+                flag_op: Some(op as i32),
+                ..update(FieldType::Flag, name)
+            })
         });
         let maps = self.maps.iter().filter_map(|(name, ops)| {
-            Some(MapUpdate { map_op: Some(ops.op()?), ..update(FieldType::Map, name) })
+            Some(MapUpdate {
+                map_op: Some(ops.op()?),
+                ..update(FieldType::Map, name)
+            })
         });
-        counters.chain(sets).chain(registers).chain(flags).chain(maps).collect()
+        counters
+            .chain(sets)
+            .chain(registers)
+            .chain(flags)
+            .chain(maps)
+            .collect()
     }
 
     pub(super) fn removes_unseen(&self, seen: Option<&MapValue>) -> bool {
         let empty = MapValue::default();
         let seen = seen.unwrap_or(&empty);
-        self.removes.iter().any(|(name, kind)| !seen.has_field(*kind, name))
-            || self.sets.iter().any(|(name, ops)| ops.removes_unseen(seen.sets.get(name)))
+        self.removes
+            .iter()
+            .any(|(name, kind)| !seen.has_field(*kind, name))
+            || self
+                .sets
+                .iter()
+                .any(|(name, ops)| ops.removes_unseen(seen.sets.get(name)))
             || self
                 .flags
                 .iter()
                 .any(|(name, ops)| ops.on == Some(false) && seen.flags.get(name) != Some(&true))
-            || self.maps.iter().any(|(name, ops)| ops.removes_unseen(seen.maps.get(name)))
+            || self
+                .maps
+                .iter()
+                .any(|(name, ops)| ops.removes_unseen(seen.maps.get(name)))
     }
 
     pub(super) fn oversized_sum(&self) -> Option<i128> {
@@ -165,7 +206,10 @@ impl FieldType {
             Self::Flag => MapFieldType::Flag,
             Self::Map => MapFieldType::Map,
         };
-        MapField { name: name.clone(), field_type: field_type as i32 }
+        MapField {
+            name: name.clone(),
+            field_type: field_type as i32,
+        }
     }
 }
 
@@ -180,7 +224,9 @@ mod tests {
         ops.map("address").register("city").assign("Berlin");
         ops.map("address").flag("gift");
         let op = ops.op().expect("there is an operation");
-        let [address] = op.updates.as_slice() else { panic!("one field: {op:?}") };
+        let [address] = op.updates.as_slice() else {
+            panic!("one field: {op:?}")
+        };
         let city = &address.map_op.as_ref().expect("a map").updates;
         assert_eq!(city.len(), 1, "the flag is not touched: {city:?}");
         assert_eq!(city[0].register_op.as_deref(), Some(&b"Berlin"[..]));

@@ -79,7 +79,9 @@ impl SetOps {
 
     /// Returns whether any removed element is missing from `seen`.
     pub(super) fn removes_unseen(&self, seen: Option<&BTreeSet<Bytes>>) -> bool {
-        self.removes.iter().any(|element| !seen.is_some_and(|seen| seen.contains(element)))
+        self.removes
+            .iter()
+            .any(|element| !seen.is_some_and(|seen| seen.contains(element)))
     }
 }
 

@@ -39,7 +39,11 @@ const LIMITS: Limits = Limits {
 };
 
 fn node(listener: &TcpListener, credentials: Option<Credentials>) -> Arc<Node> {
-    Arc::new(Node::new(listener.local_addr().expect("bound").to_string(), credentials, &LIMITS))
+    Arc::new(Node::new(
+        listener.local_addr().expect("bound").to_string(),
+        credentials,
+        &LIMITS,
+    ))
 }
 
 /// Returns credentials, so that connecting requires a response from the node.
@@ -49,14 +53,21 @@ fn credentials() -> Credentials {
         .expect("versions")
         .with_root_certificates(RootCertStore::empty())
         .with_no_client_auth();
-    Credentials { tls: Arc::new(tls), user: "alice".to_owned(), password: "milk".to_owned() }
+    Credentials {
+        tls: Arc::new(tls),
+        user: "alice".to_owned(),
+        password: "milk".to_owned(),
+    }
 }
 
 #[tokio::test]
 async fn a_node_is_avoided_if_connecting_takes_longer_than_the_request_may() {
     let listener = listen().await;
     let node = node(&listener, Some(credentials()));
-    assert!(matches!(node.lease(soon()).await, Err(ConnectError::Unreachable(_))));
+    assert!(matches!(
+        node.lease(soon()).await,
+        Err(ConnectError::Unreachable(_))
+    ));
     assert_eq!(node.state().backoff, BACKOFF_MIN);
 }
 
@@ -94,7 +105,10 @@ async fn a_login_is_retried_while_too_many_password_checks_are_queued() {
     let mut refusal = BytesMut::new();
     frame::put(
         &mut refusal,
-        &RpbErrorResp { errmsg: Bytes::from_static(text.as_bytes()), ..Default::default() },
+        &RpbErrorResp {
+            errmsg: Bytes::from_static(text.as_bytes()),
+            ..Default::default()
+        },
     );
     let mut connections = Vec::new();
     let refuse = async {
@@ -109,7 +123,10 @@ async fn a_login_is_retried_while_too_many_password_checks_are_queued() {
         () = refuse => unreachable!("the loop never ends"),
     };
     assert_eq!(connections.len(), 3);
-    assert!(matches!(&result, Err(Error::Overloaded(why)) if why == text), "{result:?}");
+    assert!(
+        matches!(&result, Err(Error::Overloaded(why)) if why == text),
+        "{result:?}"
+    );
     assert_eq!(node.state().backoff, Duration::ZERO);
 }
 
@@ -126,7 +143,10 @@ async fn a_forked_process_does_not_use_the_connections_of_its_parent() {
 
 #[test]
 fn a_slow_lookup_does_not_count_as_connecting() {
-    let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).enable_all().build();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .max_blocking_threads(1)
+        .enable_all()
+        .build();
     runtime.expect("a runtime").block_on(async {
         let listener = listen().await;
         let address = format!("localhost:{}", listener.local_addr().expect("bound").port());
@@ -134,6 +154,13 @@ fn a_slow_lookup_does_not_count_as_connecting() {
         // The lookup has to wait for the only blocking thread.
         tokio::task::spawn_blocking(move || std::thread::sleep(2 * limit));
         let node = Arc::new(Node::new(address, None, &LIMITS));
-        assert!(node.lease(Patience { connect: Some(limit), ..late() }).await.is_ok());
+        assert!(
+            node.lease(Patience {
+                connect: Some(limit),
+                ..late()
+            })
+            .await
+            .is_ok()
+        );
     });
 }

@@ -24,7 +24,10 @@ pub(super) struct StartFailure {
 
 impl From<String> for StartFailure {
     fn from(why: String) -> Self {
-        Self { why, is_port_taken: false }
+        Self {
+            why,
+            is_port_taken: false,
+        }
     }
 }
 
@@ -32,7 +35,11 @@ impl TestNode {
     pub async fn start(config: ConfigFile) -> Result<Self, StartFailure> {
         let name = config.node.clone();
         let settings = Settings::new(config).map_err(|error| error.to_string())?;
-        let runtime = Builder::new_multi_thread().worker_threads(1).thread_name(name).enable_all().build();
+        let runtime = Builder::new_multi_thread()
+            .worker_threads(1)
+            .thread_name(name)
+            .enable_all()
+            .build();
         let runtime = runtime.map_err(|error| error.to_string())?;
         let (stop, stopped) = oneshot::channel();
         let (started, starting) = oneshot::channel();
@@ -47,12 +54,21 @@ impl TestNode {
                 }
                 Err(error) => {
                     let is_port_taken = matches!(error, StartError::Listen { .. });
-                    _ = started.send(Err(StartFailure { why: error.to_string(), is_port_taken }));
+                    _ = started.send(Err(StartFailure {
+                        why: error.to_string(),
+                        is_port_taken,
+                    }));
                 }
             }
         });
-        let node = Self { runtime: Some(runtime), running, stop };
-        starting.await.unwrap_or_else(|_| Err("it crashed during startup".to_owned().into()))?;
+        let node = Self {
+            runtime: Some(runtime),
+            running,
+            stop,
+        };
+        starting
+            .await
+            .unwrap_or_else(|_| Err("it crashed during startup".to_owned().into()))?;
         Ok(node)
     }
 

@@ -11,7 +11,12 @@ use crate::props::Props;
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 pub(super) async fn create(http: SocketAddr, name: &str, props: &Props) -> Result<(), String> {
-    post(http, "create", &json!({ "name": name, "props": from_message(&props.message()) })).await?;
+    post(
+        http,
+        "create",
+        &json!({ "name": name, "props": from_message(&props.message()) }),
+    )
+    .await?;
     post(http, "activate", &json!({ "name": name })).await
 }
 
@@ -19,5 +24,9 @@ async fn post(http: SocketAddr, what: &str, body: &Value) -> Result<(), String> 
     let path = format!("/cartwheel/types/{what}");
     let response = cartwheel_http::post_json(http, &path, body.to_string(), RESPONSE_BYTES_MAX).await;
     let response = response.map_err(|error| error.to_string())?;
-    if response.status().is_success() { Ok(()) } else { Err(String::from_utf8_lossy(response.body()).into()) }
+    if response.status().is_success() {
+        Ok(())
+    } else {
+        Err(String::from_utf8_lossy(response.body()).into())
+    }
 }

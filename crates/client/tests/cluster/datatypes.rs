@@ -5,8 +5,14 @@ use cartwheel_client::testing::TestCluster;
 use cartwheel_client::{Bucket, Client, Error, FieldType, Props, Quorum};
 
 async fn bucket(cluster: &TestCluster, datatype: &str) -> Bucket {
-    let props = Props { datatype: Some(datatype.to_owned()), ..Props::default() };
-    cluster.create_bucket_type(datatype, &props).await.expect("a type");
+    let props = Props {
+        datatype: Some(datatype.to_owned()),
+        ..Props::default()
+    };
+    cluster
+        .create_bucket_type(datatype, &props)
+        .await
+        .expect("a type");
     cluster.client().bucket_type(datatype.to_owned()).bucket("carts")
 }
 
@@ -36,7 +42,10 @@ async fn concurrent_counter_updates_add_up() {
     let mut counter = visits.counter("shop").r(Quorum::All);
     let sum = 3 * ADDERS * (ADDERS + 1) / 2;
     assert_eq!(counter.fetch().await.expect("read"), Some(&sum));
-    assert_eq!(counter.increment(-1).store().await.expect("stored"), Some(&(sum - 1)));
+    assert_eq!(
+        counter.increment(-1).store().await.expect("stored"),
+        Some(&(sum - 1))
+    );
 }
 
 #[tokio::test]
@@ -45,12 +54,18 @@ async fn a_counter_beyond_64_bits_is_an_error_and_can_be_lowered_again() {
     let mut counter = bucket(&cluster, "counter").await.counter("large");
     let unsent = counter.increment(i64::MAX).increment(1).store().await;
     assert!(matches!(unsent, Err(Error::Refused(_))), "{unsent:?}");
-    assert_eq!(counter.increment(-1).store().await.expect("stored"), Some(&i64::MAX));
+    assert_eq!(
+        counter.increment(-1).store().await.expect("stored"),
+        Some(&i64::MAX)
+    );
     let done = counter.increment(2).store().await;
     assert!(matches!(done, Err(Error::CounterTooLarge(_))), "{done:?}");
     let why = counter.fetch().await.expect_err("too large").to_string();
     assert!(why.contains("9223372036854775809"), "{why}");
-    assert_eq!(counter.increment(-3).store().await.expect("stored"), Some(&(i64::MAX - 1)));
+    assert_eq!(
+        counter.increment(-3).store().await.expect("stored"),
+        Some(&(i64::MAX - 1))
+    );
 }
 
 #[tokio::test]
@@ -64,11 +79,19 @@ async fn a_set_contains_what_was_added_and_not_removed() {
     laptop.fetch().await.expect("read");
     phone.add("eggs").store().await.expect("stored");
     laptop.remove("milk").add("tea").store().await.expect("stored");
-    assert_eq!(phone.fetch().await.expect("read"), Some(&set(&["bread", "eggs", "tea"])));
+    assert_eq!(
+        phone.fetch().await.expect("read"),
+        Some(&set(&["bread", "eggs", "tea"]))
+    );
 
     // Nothing can be removed from a set that does not exist. The rest of the operation is not applied either.
     let mut nobody = carts.set("nobody");
-    let error = nobody.add("jam").remove("nope").store().await.expect_err("the element is not in the set");
+    let error = nobody
+        .add("jam")
+        .remove("nope")
+        .store()
+        .await
+        .expect_err("the element is not in the set");
     assert!(matches!(error, Error::NotPresent(_)), "{error}");
     nobody.discard();
     assert_eq!(nobody.fetch().await.expect("read"), None);
@@ -97,9 +120,18 @@ async fn nested_fields_of_a_map_can_be_changed() {
     let mut again = people.map("alice");
     let seen = again.fetch().await.expect("read").expect("the key exists");
     assert_eq!(seen.registers["name".as_bytes()], "Alice");
-    assert_eq!((seen.counters["visits".as_bytes()], seen.flags["member".as_bytes()]), (3, true));
+    assert_eq!(
+        (
+            seen.counters["visits".as_bytes()],
+            seen.flags["member".as_bytes()]
+        ),
+        (3, true)
+    );
     assert_eq!(seen.sets["cart".as_bytes()], set(&["bread", "milk"]));
-    assert_eq!(seen.maps["address".as_bytes()].registers["city".as_bytes()], "Berlin");
+    assert_eq!(
+        seen.maps["address".as_bytes()].registers["city".as_bytes()],
+        "Berlin"
+    );
 
     again.edit().set("cart").remove("milk");
     again.edit().flag("member").disable();
@@ -114,17 +146,30 @@ async fn gsets_and_hyperloglogs_grow_and_wrong_types_are_refused() {
     let cluster = TestCluster::start(3).await.expect("a cluster");
     let seen = bucket(&cluster, "gset").await;
     let mut seen = seen.gset("pages");
-    assert_eq!(seen.add("a").add("b").store().await.expect("stored"), Some(&set(&["a", "b"])));
+    assert_eq!(
+        seen.add("a").add("b").store().await.expect("stored"),
+        Some(&set(&["a", "b"]))
+    );
     let visitors = bucket(&cluster, "hll").await;
     let mut visitors = visitors.hll("today");
     for visitor in ["alice", "bob", "alice"] {
         visitors.add(visitor).store().await.expect("stored");
     }
     assert_eq!(visitors.value(), Some(&2));
-    let mut wrong = cluster.client().bucket_type("gset").bucket("carts").counter("pages");
+    let mut wrong = cluster
+        .client()
+        .bucket_type("gset")
+        .bucket("carts")
+        .counter("pages");
     let error = wrong.increment(1).store().await.expect_err("it is a set");
     assert!(matches!(error, Error::WrongType(_)), "{error}");
-    let error = cluster.client().bucket_type("nope").bucket("b").get("k").await.expect_err("no such type");
+    let error = cluster
+        .client()
+        .bucket_type("nope")
+        .bucket("b")
+        .get("k")
+        .await
+        .expect_err("no such type");
     assert!(matches!(error, Error::NoSuchType(_)), "{error}");
 }
 
@@ -132,20 +177,41 @@ async fn gsets_and_hyperloglogs_grow_and_wrong_types_are_refused() {
 async fn properties_are_set_and_reset() {
     let cluster = TestCluster::start(3).await.expect("a cluster");
     // Use only one node, because the others learn about the change a little later.
-    let client = Client::connect([cluster.addresses()[0].to_string()]).await.expect("the client connects");
+    let client = Client::connect([cluster.addresses()[0].to_string()])
+        .await
+        .expect("the client connects");
     let carts = client.bucket("carts");
     let before = carts.props().await.expect("read");
     assert_eq!(before.n_val, Some(3));
-    let props = Props { r: Some(Quorum::All), w: Some(Quorum::Count(1)), ..Props::default() };
+    let props = Props {
+        r: Some(Quorum::All),
+        w: Some(Quorum::Count(1)),
+        ..Props::default()
+    };
     carts.set_props(&props).await.expect("set");
     let after = carts.props().await.expect("read");
-    assert_eq!((after.r, after.w, after.n_val), (Some(Quorum::All), Some(Quorum::Count(1)), Some(3)));
+    assert_eq!(
+        (after.r, after.w, after.n_val),
+        (Some(Quorum::All), Some(Quorum::Count(1)), Some(3))
+    );
     carts.reset_props().await.expect("reset");
     assert_eq!(carts.props().await.expect("read"), before);
-    let typed = Props { n_val: Some(2), ..Props::default() };
+    let typed = Props {
+        n_val: Some(2),
+        ..Props::default()
+    };
     cluster.create_bucket_type("pairs", &typed).await.expect("a type");
     let pairs = client.bucket_type("pairs");
     assert_eq!(pairs.props().await.expect("read").n_val, Some(2));
-    pairs.set_props(&Props { allow_mult: Some(false), ..Props::default() }).await.expect("set");
-    assert_eq!(pairs.bucket("b").props().await.expect("read").allow_mult, Some(false));
+    pairs
+        .set_props(&Props {
+            allow_mult: Some(false),
+            ..Props::default()
+        })
+        .await
+        .expect("set");
+    assert_eq!(
+        pairs.bucket("b").props().await.expect("read").allow_mult,
+        Some(false)
+    );
 }

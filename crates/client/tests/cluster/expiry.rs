@@ -9,15 +9,29 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 async fn a_write_expires_and_its_key_is_free_again() {
     let cluster = TestCluster::start(3).await.expect("a cluster");
     let locks = cluster.client().bucket("locks");
-    locks.put("k", "first").ttl(Duration::from_millis(1)).await.expect("written");
+    locks
+        .put("k", "first")
+        .ttl(Duration::from_millis(1))
+        .await
+        .expect("written");
     while locks.get("k").await.expect("read").is_found() {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    locks.put("k", "second").if_none_match().ttl(Duration::from_secs(3_600)).await.expect("written");
+    locks
+        .put("k", "second")
+        .if_none_match()
+        .ttl(Duration::from_secs(3_600))
+        .await
+        .expect("written");
     let object = locks.get("k").await.expect("read");
     let values: Vec<_> = object
         .values()
-        .map(|content| (content.to_text().into_owned(), content.expires() > content.modified()))
+        .map(|content| {
+            (
+                content.to_text().into_owned(),
+                content.expires() > content.modified(),
+            )
+        })
         .collect();
     assert_eq!(values, [("second".to_owned(), true)]);
 }
@@ -25,7 +39,11 @@ async fn a_write_expires_and_its_key_is_free_again() {
 #[tokio::test]
 async fn a_counter_expires_with_its_bucket_types_ttl_and_restarts_from_zero() {
     let cluster = TestCluster::start(3).await.expect("a cluster");
-    let props = Props { datatype: Some("counter".to_owned()), ttl: Some(1), ..Props::default() };
+    let props = Props {
+        datatype: Some("counter".to_owned()),
+        ttl: Some(1),
+        ..Props::default()
+    };
     cluster.create_bucket_type("rates", &props).await.expect("a type");
     let bucket = cluster.client().bucket_type("rates").bucket("b");
     assert_eq!(bucket.props().await.expect("read").ttl, Some(1));
@@ -34,5 +52,13 @@ async fn a_counter_expires_with_its_bucket_types_ttl_and_restarts_from_zero() {
     while counter.fetch().await.expect("read").is_some() {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    assert_eq!(counter.ttl(Duration::ZERO).increment(2).store().await.expect("stored"), Some(&2));
+    assert_eq!(
+        counter
+            .ttl(Duration::ZERO)
+            .increment(2)
+            .store()
+            .await
+            .expect("stored"),
+        Some(&2)
+    );
 }

@@ -41,7 +41,9 @@ impl CertificateDir {
         let key = KeyPair::generate().expect("a key");
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-        params.distinguished_name.push(DnType::CommonName, "test authority");
+        params
+            .distinguished_name
+            .push(DnType::CommonName, "test authority");
         let ca = params.self_signed(&key).expect("signed").pem();
         let issuer = Issuer::from_ca_cert_pem(&ca, key).expect("an authority");
         std::fs::write(files.path("ca.pem"), ca).expect("written");
@@ -77,11 +79,20 @@ async fn users_log_in_with_a_password_or_a_certificate_and_others_are_rejected()
         client_ca: Some(files.path("ca.pem")),
     };
     let alice = Client::builder().tls(files.tls()).user("alice", "milk");
-    let cluster = TestCluster::builder(2).client(alice).security(files.path("security.toml"), node_tls);
+    let cluster = TestCluster::builder(2)
+        .client(alice)
+        .security(files.path("security.toml"), node_tls);
     let cluster = cluster.start().await.expect("a cluster");
-    let nodes = cluster.addresses().iter().map(ToString::to_string).collect::<Vec<_>>();
+    let nodes = cluster
+        .addresses()
+        .iter()
+        .map(ToString::to_string)
+        .collect::<Vec<_>>();
     let carts = |client: &Client| client.bucket("carts");
-    carts(&cluster.client()).put("k", "milk").await.expect("alice may write to carts");
+    carts(&cluster.client())
+        .put("k", "milk")
+        .await
+        .expect("alice may write to carts");
 
     let denied = cluster
         .client()
@@ -91,9 +102,14 @@ async fn users_log_in_with_a_password_or_a_certificate_and_others_are_rejected()
         .expect_err("alice may not write to other buckets");
     assert!(matches!(denied, Error::Denied(_)), "{denied}");
 
-    let bobs = files.tls().with_certificate_files(files.path("bob.pem"), files.path("bob.key"));
+    let bobs = files
+        .tls()
+        .with_certificate_files(files.path("bob.pem"), files.path("bob.key"));
     let bob = Client::builder().tls(bobs.expect("files")).user("bob", "");
-    let bob = bob.connect(nodes.clone()).await.expect("bob logs in with his certificate");
+    let bob = bob
+        .connect(nodes.clone())
+        .await
+        .expect("bob logs in with his certificate");
     assert!(carts(&bob).get("k").await.expect("bob may read").is_found());
 
     let refused = [
@@ -101,15 +117,25 @@ async fn users_log_in_with_a_password_or_a_certificate_and_others_are_rejected()
         Client::builder().tls(files.tls()).user("bob", ""),
     ];
     for builder in refused {
-        let refused = builder.connect(nodes.clone()).await.expect_err("the credentials are refused");
+        let refused = builder
+            .connect(nodes.clone())
+            .await
+            .expect_err("the credentials are refused");
         assert!(matches!(refused, Error::NotLetIn { .. }), "{refused}");
     }
     let plain = Client::connect(nodes.clone()).await.expect_err("TLS comes first");
     assert!(matches!(plain, Error::Denied(_)), "{plain}");
 
     let other = tempfile::tempdir().expect("a directory");
-    let other_client = Client::builder().tls(CertificateDir::write(other.path()).tls()).user("alice", "milk");
-    let refused =
-        other_client.connect(nodes).await.expect_err("the client does not trust the node's certificate");
-    assert!(matches!(&refused, Error::NotLetIn { why, .. } if why.contains("TLS")), "{refused}");
+    let other_client = Client::builder()
+        .tls(CertificateDir::write(other.path()).tls())
+        .user("alice", "milk");
+    let refused = other_client
+        .connect(nodes)
+        .await
+        .expect_err("the client does not trust the node's certificate");
+    assert!(
+        matches!(&refused, Error::NotLetIn { why, .. } if why.contains("TLS")),
+        "{refused}"
+    );
 }

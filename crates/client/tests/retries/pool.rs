@@ -9,9 +9,17 @@ use crate::{client, put_reply};
 
 #[tokio::test]
 async fn a_response_of_the_wrong_kind_closes_its_connection_and_another_node_is_asked() {
-    for bytes in [&b"\0\0\0\x01\x02"[..], b"\0\0\0\x02\x0c\xff", b"HTTP/1.1 302 Found\r\n\r\n"] {
+    for bytes in [
+        &b"\0\0\0\x01\x02"[..],
+        b"\0\0\0\x02\x0c\xff",
+        b"HTTP/1.1 302 Found\r\n\r\n",
+    ] {
         let wrong = ScriptedNode::start(move |_, _| Reply::Bytes(bytes.into())).await;
-        let error = client(&[&wrong]).bucket("b").put("k", "v").await.expect_err("no node has confirmed it");
+        let error = client(&[&wrong])
+            .bucket("b")
+            .put("k", "v")
+            .await
+            .expect_err("no node has confirmed it");
         assert_eq!(error.fate(), Fate::Unknown);
         let right = ScriptedNode::start(|_, _| put_reply()).await;
         let both = client(&[&wrong, &right]);
@@ -24,7 +32,16 @@ async fn a_response_of_the_wrong_kind_closes_its_connection_and_another_node_is_
 async fn a_response_without_the_generated_key_is_an_error() {
     let node = ScriptedNode::start(|_, _| put_reply()).await;
     let result = client(&[&node]).bucket("b").put_new("v").await;
-    assert!(matches!(result, Err(Error::Protocol { fate: Fate::Unknown, .. })), "{result:?}");
+    assert!(
+        matches!(
+            result,
+            Err(Error::Protocol {
+                fate: Fate::Unknown,
+                ..
+            })
+        ),
+        "{result:?}"
+    );
 }
 
 #[tokio::test]
@@ -39,11 +56,22 @@ async fn a_connection_is_not_kept_after_an_error_that_ends_it() {
 #[tokio::test]
 async fn runtimes_can_share_a_client_while_some_of_them_are_idle() {
     let node = ScriptedNode::start(|_, _| Reply::bare(code::PING_RESP)).await;
-    let client = Client::builder().attempts(1).build([node.address()]).expect("settings");
+    let client = Client::builder()
+        .attempts(1)
+        .build([node.address()])
+        .expect("settings");
     let pings = tokio::task::spawn_blocking(move || {
-        let runtimes =
-            [(); 2].map(|()| Builder::new_current_thread().enable_all().build().expect("a runtime"));
-        runtimes.iter().cycle().take(4).try_for_each(|runtime| runtime.block_on(client.ping()))
+        let runtimes = [(); 2].map(|()| {
+            Builder::new_current_thread()
+                .enable_all()
+                .build()
+                .expect("a runtime")
+        });
+        runtimes
+            .iter()
+            .cycle()
+            .take(4)
+            .try_for_each(|runtime| runtime.block_on(client.ping()))
     });
     pings.await.expect("no panic").expect("each ping is answered");
     assert_eq!(node.connections(), 2);

@@ -42,7 +42,10 @@ impl Reply {
     }
 
     pub fn error(text: &'static str) -> Self {
-        Self::message(&RpbErrorResp { errmsg: Bytes::from_static(text.as_bytes()), ..Default::default() })
+        Self::message(&RpbErrorResp {
+            errmsg: Bytes::from_static(text.as_bytes()),
+            ..Default::default()
+        })
     }
 }
 
@@ -79,7 +82,13 @@ impl ScriptedNode {
                 });
             }
         });
-        Self { address, requests, connections, closed_connections, closed_seen: Mutex::new(0) }
+        Self {
+            address,
+            requests,
+            connections,
+            closed_connections,
+            closed_seen: Mutex::new(0),
+        }
     }
 
     pub fn address(&self) -> String {
@@ -89,7 +98,11 @@ impl ScriptedNode {
     /// Returns the bodies of all requests with this message code.
     pub fn requests(&self, code: u8) -> Vec<Bytes> {
         let requests = self.requests.lock().expect("the lock is not poisoned");
-        requests.iter().filter(|frame| frame.code == code).map(|frame| frame.body.clone()).collect()
+        requests
+            .iter()
+            .filter(|frame| frame.code == code)
+            .map(|frame| frame.body.clone())
+            .collect()
     }
 
     /// Counts all accepted connections, including those that are closed by now.

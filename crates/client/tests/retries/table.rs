@@ -31,7 +31,11 @@ async fn send(client: &Client, request: &str) -> Result<(), Error> {
     match request {
         "get" => bucket.get("k").await.map(drop),
         "put" => bucket.put("k", "v").await.map(drop),
-        "named put" => bucket.put("k", "v").request_id(RequestId::random()).await.map(drop),
+        "named put" => bucket
+            .put("k", "v")
+            .request_id(RequestId::random())
+            .await
+            .map(drop),
         "delete" => bucket.delete("k").context(Context("read".into())).await,
         "increment" => bucket.counter("k").increment(1).store().await.map(drop),
         "add" => bucket.set("k").add("milk").store().await.map(drop),
@@ -78,17 +82,26 @@ async fn the_client_follows_the_table() {
                     let (number, success) = decode(&request, body);
                     let mut attempts = attempts.lock().unwrap();
                     attempts.push(format!("{name}{number}"));
-                    failures.get(attempts.len() - 1).map_or(Reply::bare(success), |failure| fail(failure))
+                    failures
+                        .get(attempts.len() - 1)
+                        .map_or(Reply::bare(success), |failure| fail(failure))
                 })
             };
             let nodes = [node('a').await, node('b').await];
-            let outcome = match send(&client(&nodes.each_ref()), request).await.map_err(|error| error.fate())
+            let outcome = match send(&client(&nodes.each_ref()), request)
+                .await
+                .map_err(|error| error.fate())
             {
                 Ok(()) => "ok",
                 Err(Fate::NotDone) => "not applied",
                 Err(Fate::Unknown) => "unknown",
             };
-            assert_eq!(*attempts.lock().unwrap(), case.attempts, "{}: {request}", case.name);
+            assert_eq!(
+                *attempts.lock().unwrap(),
+                case.attempts,
+                "{}: {request}",
+                case.name
+            );
             assert_eq!(outcome, case.outcome, "{}: {request}", case.name);
         }
     }

@@ -23,8 +23,13 @@ impl World for Pipes {
         let (slow_step, seconds) = address.split_once(':').expect("an address");
         let slow_step = slow_step.to_owned();
         let seconds = seconds.parse().expect("seconds");
-        let delay =
-            move |step: &str| if step == slow_step { Duration::from_secs(seconds) } else { Duration::ZERO };
+        let delay = move |step: &str| {
+            if step == slow_step {
+                Duration::from_secs(seconds)
+            } else {
+                Duration::ZERO
+            }
+        };
         Box::pin(async move {
             sleep(delay("connect")).await;
             let (client, node) = tokio::io::duplex(CHUNK_BYTES);
@@ -45,7 +50,10 @@ async fn serve(mut stream: DuplexStream, delay: impl Fn(&str) -> Duration) -> io
         if request.len() > 2 * VALUE.len() {
             frame::put(
                 &mut response,
-                &RpbErrorResp { errmsg: "value too large".into(), ..Default::default() },
+                &RpbErrorResp {
+                    errmsg: "value too large".into(),
+                    ..Default::default()
+                },
             );
             return stream.write_all(&response).await;
         }
@@ -53,14 +61,27 @@ async fn serve(mut stream: DuplexStream, delay: impl Fn(&str) -> Duration) -> io
             stream.read_exact(chunk).await?;
             sleep(delay("chunk")).await;
         }
-        let content = vec![RpbContent { value: VALUE.to_vec().into(), ..RpbContent::default() }];
+        let content = vec![RpbContent {
+            value: VALUE.to_vec().into(),
+            ..RpbContent::default()
+        }];
         match request[0] {
             code::GET_REQ => frame::put(
                 &mut response,
-                &RpbGetResp { content, vclock: Some("read".into()), ..RpbGetResp::default() },
+                &RpbGetResp {
+                    content,
+                    vclock: Some("read".into()),
+                    ..RpbGetResp::default()
+                },
             ),
             code::DT_FETCH_REQ => {
-                frame::put(&mut response, &DtFetchResp { data_type: 2, ..DtFetchResp::default() });
+                frame::put(
+                    &mut response,
+                    &DtFetchResp {
+                        data_type: 2,
+                        ..DtFetchResp::default()
+                    },
+                );
             }
             code::LIST_KEYS_REQ => {
                 (0..1_000).for_each(|_| frame::put_bare(&mut response, code::LIST_KEYS_RESP));
@@ -77,17 +98,29 @@ async fn serve(mut stream: DuplexStream, delay: impl Fn(&str) -> Duration) -> io
 
 fn bucket(builder: Builder, nodes: &[&str]) -> Bucket {
     set_world(Some(Rc::new(Pipes)));
-    builder.build(nodes.iter().copied()).expect("settings").bucket("b")
+    builder
+        .build(nodes.iter().copied())
+        .expect("settings")
+        .bucket("b")
 }
 
 async fn assert_times_out<T>(call: impl IntoFuture<Output = Result<T, Error>>, limit: Duration) {
-    let error = timeout(limit + SECOND, call).await.expect("the call ends by itself").err();
-    assert!(matches!(error, Some(Error::TimedOut { after, .. }) if after == Some(limit)), "{error:?}");
+    let error = timeout(limit + SECOND, call)
+        .await
+        .expect("the call ends by itself")
+        .err();
+    assert!(
+        matches!(error, Some(Error::TimedOut { after, .. }) if after == Some(limit)),
+        "{error:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn only_the_timeout_ends_a_transfer_that_progresses() {
-    let bucket = bucket(Client::builder().attempt_timeout(3 * SECOND).attempts(1), &["chunk:1"]);
+    let bucket = bucket(
+        Client::builder().attempt_timeout(3 * SECOND).attempts(1),
+        &["chunk:1"],
+    );
     bucket.put("k", VALUE.to_vec()).await.expect("written");
     bucket.get("k").await.expect("read");
     assert_times_out(bucket.put("k", VALUE.to_vec()).timeout(5 * SECOND), 5 * SECOND).await;
@@ -110,11 +143,19 @@ async fn all_requests_of_a_call_share_its_timeout() {
 #[tokio::test(start_paused = true)]
 async fn default_limits_apply_only_while_another_node_is_left() {
     for nodes in [["response:999", "response:15"], ["connect:999", "connect:15"]] {
-        bucket(Client::builder(), &nodes).put("k", "v").await.expect("written");
+        bucket(Client::builder(), &nodes)
+            .put("k", "v")
+            .await
+            .expect("written");
     }
     let impatient = Client::builder().attempt_timeout(SECOND);
-    bucket(impatient, &["chunk:999", "chunk:0"]).put("k", VALUE.to_vec()).await.expect("written");
-    let put = bucket(Client::builder(), &["connect:999"]).put("k", "v").timeout(SECOND);
+    bucket(impatient, &["chunk:999", "chunk:0"])
+        .put("k", VALUE.to_vec())
+        .await
+        .expect("written");
+    let put = bucket(Client::builder(), &["connect:999"])
+        .put("k", "v")
+        .timeout(SECOND);
     let result = timeout(2 * SECOND, put).await.expect("the call ends by itself");
     assert_eq!(result.expect_err("no node is reached").fate(), Fate::NotDone);
 }
@@ -122,7 +163,9 @@ async fn default_limits_apply_only_while_another_node_is_left() {
 #[tokio::test(start_paused = true)]
 async fn a_dropped_request_leaves_no_response_behind_and_its_node_is_avoided() {
     let one = bucket(Client::builder().attempts(1), &["response:3"]);
-    timeout(SECOND, one.get("k")).await.expect_err("the get is dropped");
+    timeout(SECOND, one.get("k"))
+        .await
+        .expect_err("the get is dropped");
     one.put("k", "v").await.expect("the put gets its own response");
     let two = bucket(Client::builder(), &["response:999", "response:0"]);
     for number in 0..5 {
@@ -132,6 +175,8 @@ async fn a_dropped_request_leaves_no_response_behind_and_its_node_is_avoided() {
 
 #[tokio::test(start_paused = true)]
 async fn a_refusal_is_read_even_if_the_request_was_not_sent_completely() {
-    let result = bucket(Client::builder(), &["chunk:0"]).put("k", VALUE.repeat(3)).await;
+    let result = bucket(Client::builder(), &["chunk:0"])
+        .put("k", VALUE.repeat(3))
+        .await;
     assert!(matches!(result, Err(Error::Refused(_))), "{result:?}");
 }

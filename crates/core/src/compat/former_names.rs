@@ -90,7 +90,10 @@ pub use crate::model::membership::MetadataValue as Opaque;
 #[deprecated(note = "`claim_homes` returns all homes of each partition")]
 pub fn claim(before: &[NodeId], claimants: &[Claimant], partitions: u32, n: u8) -> Vec<NodeId> {
     let homes = claim_homes(before, claimants, partitions, n);
-    homes.chunks(homes.len() / partitions as usize).map(|homes| homes[0]).collect()
+    homes
+        .chunks(homes.len() / partitions as usize)
+        .map(|homes| homes[0])
+        .collect()
 }
 
 #[doc(hidden)]

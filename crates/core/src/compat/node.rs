@@ -46,7 +46,10 @@ impl Node {
     /// Panics if `config` does not [validate](Config::validate).
     pub fn start(config: NodeConfig, boot: Boot, now: Now, out: &mut Outbox) -> Self {
         let mut outbox = internal::Outbox::new();
-        let mut node = Self { node: internal::Node::start(config, boot, now, &mut outbox), outbox };
+        let mut node = Self {
+            node: internal::Node::start(config, boot, now, &mut outbox),
+            outbox,
+        };
         node.pass_outputs_on(out);
         node
     }
@@ -100,7 +103,10 @@ impl Node {
             let may_be_lost = matches!(output, internal::Output::Send { .. } | internal::Output::Event(_));
             match Output::from_open(output) {
                 Some(output) => out.0.push(output),
-                None => assert!(may_be_lost, "a setting needs an output that this interface does not have"),
+                None => assert!(
+                    may_be_lost,
+                    "a setting needs an output that this interface does not have"
+                ),
             }
         }
     }

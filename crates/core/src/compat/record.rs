@@ -36,7 +36,11 @@ impl Record {
     /// Returns the time from which [`ScanExpired`](crate::compat::storage::StorageOp::ScanExpired) returns this
     /// record.
     pub fn next_expiry(&self) -> Expiry {
-        let due = self.clone().into_open().current_stamp().and_then(|stamp| stamp.due);
+        let due = self
+            .clone()
+            .into_open()
+            .current_stamp()
+            .and_then(|stamp| stamp.due);
         due.map_or_else(|| self.siblings.next_expiry(), Expiry)
     }
 
@@ -47,12 +51,21 @@ impl Record {
     }
 
     fn of(record: internal::Record) -> Self {
-        Self { last_dot: join_in_record(&record), siblings: record.siblings, hints: record.hints }
+        Self {
+            last_dot: join_in_record(&record),
+            siblings: record.siblings,
+            hints: record.hints,
+        }
     }
 
     fn into_open(self) -> internal::Record {
         let (last_dot, stamp) = split_in_record(self.last_dot, &self.siblings);
-        internal::Record { siblings: self.siblings, last_dot, stamp, hints: self.hints }
+        internal::Record {
+            siblings: self.siblings,
+            last_dot,
+            stamp,
+            hints: self.hints,
+        }
     }
 }
 
@@ -68,8 +81,19 @@ pub struct Change {
 }
 
 impl Change {
-    fn of(internal::Change { siblings, dot, stamp, newly_owed }: internal::Change) -> Self {
-        Self { siblings, dot: join_dot_and_stamp(dot, stamp), newly_owed }
+    fn of(
+        internal::Change {
+            siblings,
+            dot,
+            stamp,
+            newly_owed,
+        }: internal::Change,
+    ) -> Self {
+        Self {
+            siblings,
+            dot: join_dot_and_stamp(dot, stamp),
+            newly_owed,
+        }
     }
 }
 
@@ -78,7 +102,12 @@ impl Frozen for Change {
 
     fn into_open(self) -> Self::Open {
         let (dot, stamp) = split_dot_and_stamp(self.dot);
-        Self::Open { siblings: self.siblings, dot, stamp, newly_owed: self.newly_owed }
+        Self::Open {
+            siblings: self.siblings,
+            dot,
+            stamp,
+            newly_owed: self.newly_owed,
+        }
     }
 
     fn from_open(open: Self::Open) -> Option<Self> {

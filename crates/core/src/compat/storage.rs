@@ -31,11 +31,17 @@ impl Frozen for StorageRequest {
     type Open = internal::StorageRequest;
 
     fn into_open(self) -> Self::Open {
-        Self::Open { ticket: self.ticket, op: self.op.into_open() }
+        Self::Open {
+            ticket: self.ticket,
+            op: self.op.into_open(),
+        }
     }
 
     fn from_open(open: Self::Open) -> Option<Self> {
-        Some(Self { ticket: open.ticket, op: StorageOp::from_open(open.op)? })
+        Some(Self {
+            ticket: open.ticket,
+            op: StorageOp::from_open(open.op)?,
+        })
     }
 }
 

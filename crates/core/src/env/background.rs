@@ -117,8 +117,18 @@ impl Background {
         Self(config.background_latency_target.map(|target| {
             let floor = config.background_rate_min;
             let ceiling = config.background_rate_max;
-            let control = Control::new(Limits { target, floor, ceiling }, config.background_window);
-            Control { pause_factor: config.background_pause_factor, ..control }
+            let control = Control::new(
+                Limits {
+                    target,
+                    floor,
+                    ceiling,
+                },
+                config.background_window,
+            );
+            Control {
+                pause_factor: config.background_pause_factor,
+                ..control
+            }
         }))
     }
 
@@ -139,7 +149,12 @@ impl Background {
     /// Admits work on `least` to `most` records, now or later. The budget is reserved immediately, so the
     /// caller does not ask again.
     pub fn admit(&mut self, now: Instant, least: u32, most: u32) -> Admission {
-        let Some(control) = &mut self.0 else { return Admission { records: most.max(1), at: now } };
+        let Some(control) = &mut self.0 else {
+            return Admission {
+                records: most.max(1),
+                at: now,
+            };
+        };
         control.advance(now);
         let admission = control.bucket.take(now, control.rate, least, most);
         control.work += u64::from(admission.records);
@@ -155,19 +170,36 @@ impl Background {
         distance: Duration,
         last: &mut Option<LastStep>,
     ) -> Admission {
-        let Some(Control { rate, requests, pause_factor, limits, .. }) = self.0 else {
+        let Some(Control {
+            rate,
+            requests,
+            pause_factor,
+            limits,
+            ..
+        }) = self.0
+        else {
             return self.admit(now, 1, most);
         };
         // Each step waits for a round trip, so smaller ones could not reach the rate.
-        let least = distance.saturating_mul(rate).saturating_mul(2).as_secs().min(most.into()) as u32;
+        let least = distance
+            .saturating_mul(rate)
+            .saturating_mul(2)
+            .as_secs()
+            .min(most.into()) as u32;
         let mut admission = self.admit(now, least, most);
         if let Some(last) = *last {
             // Pauses never slow the work below the minimum rate.
             let period_max = Duration::from_secs(admission.records.into()) / limits.floor;
-            admission.at =
-                admission.at.max(now + last.pause(now, pause_factor, period_max).min(last.demand(requests)));
+            admission.at = admission.at.max(
+                now + last
+                    .pause(now, pause_factor, period_max)
+                    .min(last.demand(requests)),
+            );
         }
-        *last = Some(LastStep { requests, began: admission.at });
+        *last = Some(LastStep {
+            requests,
+            began: admission.at,
+        });
         admission
     }
 
@@ -190,7 +222,9 @@ impl Background {
 
     /// Returns how many of the `records` the credit does not cover.
     pub fn spend_cleanup_credit(&mut self, records: usize) -> usize {
-        let Some(control) = &mut self.0 else { return records };
+        let Some(control) = &mut self.0 else {
+            return records;
+        };
         let paid = records.min(control.cleanup_credit);
         control.cleanup_credit -= paid;
         records - paid
@@ -209,8 +243,14 @@ impl Background {
     pub fn take_throttle_change(&mut self) -> Option<ThrottleChange> {
         let control = self.0.as_mut()?;
         let throttled = control.rate < control.limits.ceiling;
-        match (core::mem::replace(&mut control.was_throttled, throttled), throttled) {
-            (false, true) => Some(ThrottleChange::Throttled { rate: control.rate, p99: control.summary.p99 }),
+        match (
+            core::mem::replace(&mut control.was_throttled, throttled),
+            throttled,
+        ) {
+            (false, true) => Some(ThrottleChange::Throttled {
+                rate: control.rate,
+                p99: control.summary.p99,
+            }),
             (true, false) => Some(ThrottleChange::Recovered),
             _ => None,
         }
@@ -218,7 +258,11 @@ impl Background {
 
     pub fn status(&self) -> Option<BackgroundStatus> {
         let Control { rate, summary, .. } = self.0.as_ref()?;
-        Some(BackgroundStatus { rate: *rate, p99: summary.p99, accesses: summary.count })
+        Some(BackgroundStatus {
+            rate: *rate,
+            p99: summary.p99,
+            accesses: summary.count,
+        })
     }
 }
 
@@ -262,8 +306,10 @@ impl Control {
 
     fn decide(&mut self, at: Instant) {
         self.latencies.remove_expired(at);
-        self.summary =
-            LatencySummary { p99: self.latencies.quantile(99, 100), count: self.latencies.count() };
+        self.summary = LatencySummary {
+            p99: self.latencies.quantile(99, 100),
+            count: self.latencies.count(),
+        };
         let next = next_rate(self.rate, self.summary, self.limits);
         // Less work than the floor allows would continue at any rate.
         let has_work =
@@ -280,7 +326,11 @@ mod tests {
     use super::*;
 
     const MS: u64 = 1_000_000;
-    const LIMITS: Limits = Limits { target: Duration::from_millis(50), floor: 100, ceiling: 10_000 };
+    const LIMITS: Limits = Limits {
+        target: Duration::from_millis(50),
+        floor: 100,
+        ceiling: 10_000,
+    };
 
     fn background() -> Background {
         Background(Some(Control::new(LIMITS, Duration::from_secs(60))))
@@ -304,14 +354,24 @@ mod tests {
     fn slow_accesses_lower_the_rate_to_the_floor_and_fast_ones_raise_it_again() {
         let mut background = background();
         let at = run_foreground(&mut background, 0, 3, 10);
-        assert_eq!((rate(&background), background.take_throttle_change()), (10_000, None));
+        assert_eq!(
+            (rate(&background), background.take_throttle_change()),
+            (10_000, None)
+        );
         let at = run_foreground(&mut background, at, 2, 200);
         assert!(rate(&background) < 10_000);
-        assert!(matches!(background.take_throttle_change(), Some(ThrottleChange::Throttled { .. })));
+        assert!(matches!(
+            background.take_throttle_change(),
+            Some(ThrottleChange::Throttled { .. })
+        ));
         let at = run_foreground(&mut background, at, 20, 200);
         assert_eq!(rate(&background), 100);
         let at = run_foreground(&mut background, at, 10, 10);
-        assert!((1_000..3_000).contains(&rate(&background)), "{}", rate(&background));
+        assert!(
+            (1_000..3_000).contains(&rate(&background)),
+            "{}",
+            rate(&background)
+        );
         assert_eq!(background.take_throttle_change(), None);
         run_foreground(&mut background, at, 60, 10);
         assert_eq!(
@@ -367,13 +427,21 @@ mod tests {
         let mut last = None;
         let mut next_step_ms = |now_ms: u64, requests: u32| {
             (0..requests).for_each(|_| background.note_request());
-            background.admit_step(Instant(now_ms * MS), 64, Duration::ZERO, &mut last).at.0 / MS
+            background
+                .admit_step(Instant(now_ms * MS), 64, Duration::ZERO, &mut last)
+                .at
+                .0
+                / MS
         };
         assert_eq!(next_step_ms(10, 100), 10, "the first step does not wait");
         assert_eq!(next_step_ms(12, 100), 18);
         assert_eq!(next_step_ms(19, 100), 22, "the pause does not count as work");
         assert_eq!(next_step_ms(30, 0), 30);
-        assert_eq!(next_step_ms(660, 100), 670, "64 records take 640 ms at the lowest rate");
+        assert_eq!(
+            next_step_ms(660, 100),
+            670,
+            "64 records take 640 ms at the lowest rate"
+        );
         assert_eq!(next_step_ms(680, 2), 681, "two requests need no long pause");
     }
 
@@ -390,13 +458,24 @@ mod tests {
     fn steps_with_a_distant_peer_are_large_enough_for_the_lowest_rate() {
         let mut background = background();
         let end = run_foreground(&mut background, 0, 30, 200);
-        assert_eq!(background.admit_step(Instant(end), 64, Duration::from_millis(70), &mut None).records, 14);
+        assert_eq!(
+            background
+                .admit_step(Instant(end), 64, Duration::from_millis(70), &mut None)
+                .records,
+            14
+        );
     }
 
     #[test]
     fn without_a_target_all_work_is_admitted() {
         let mut background = Background(None);
         background.charge(Instant(1), u32::MAX);
-        assert_eq!(background.admit(Instant(1), 1, 64), Admission { records: 64, at: Instant(1) });
+        assert_eq!(
+            background.admit(Instant(1), 1, 64),
+            Admission {
+                records: 64,
+                at: Instant(1)
+            }
+        );
     }
 }

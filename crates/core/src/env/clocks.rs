@@ -39,7 +39,11 @@ pub(crate) struct ClusterTime {
 impl ClusterTime {
     /// Returns the time up to which stored values may become tombstones. Without a majority, none may.
     pub fn for_deletes(self) -> WallTime {
-        if self.has_majority { self.for_reads } else { WallTime(0) }
+        if self.has_majority {
+            self.for_reads
+        } else {
+            WallTime(0)
+        }
     }
 
     fn is_certain(self) -> bool {
@@ -70,15 +74,24 @@ impl Clocks {
         for peer in peers {
             members += 1;
             if let Some((reading, arrived)) = self.readings.get(&peer) {
-                let gained_us = now.wall.0.saturating_sub(steady_wall(reading.asked, now.monotonic));
-                times.push((reading.advanced(*arrived, now, 0), reading.advanced(*arrived, now, gained_us)));
+                let gained_us = now
+                    .wall
+                    .0
+                    .saturating_sub(steady_wall(reading.asked, now.monotonic));
+                times.push((
+                    reading.advanced(*arrived, now, 0),
+                    reading.advanced(*arrived, now, gained_us),
+                ));
             }
         }
         let known = times.len();
         let has_majority = known > members / 2;
         let half = if has_majority { members / 2 } else { known / 2 };
         ClusterTime {
-            for_reads: times.select_nth_unstable_by_key(known - 1 - half, |(earlier, _)| *earlier).1.0,
+            for_reads: times
+                .select_nth_unstable_by_key(known - 1 - half, |(earlier, _)| *earlier)
+                .1
+                .0,
             for_writes: times.select_nth_unstable_by_key(half, |(_, later)| *later).1.1,
             has_majority,
         }
@@ -89,21 +102,34 @@ impl Env {
     /// Takes time linear in the number of members.
     pub fn cluster_time(&self, now: Now) -> ClusterTime {
         if !self.config.compares_clocks {
-            return ClusterTime { for_reads: now.wall, for_writes: now.wall, has_majority: true };
+            return ClusterTime {
+                for_reads: now.wall,
+                for_writes: now.wall,
+                has_majority: true,
+            };
         }
-        self.clocks.time(now, self.cluster.active().filter(|node| *node != self.config.node))
+        self.clocks.time(
+            now,
+            self.cluster.active().filter(|node| *node != self.config.node),
+        )
     }
 
     pub fn add_clock_reading(&mut self, reading: ClockReading, now: Instant) {
         if self.clocks.readings.len() >= self.cluster.members.len() + STRANGERS_MAX {
-            self.clocks.readings.retain(|node, _| self.cluster.is_active(*node));
+            self.clocks
+                .readings
+                .retain(|node, _| self.cluster.is_active(*node));
         }
         self.clocks.add(reading, now);
     }
 
     /// Detects a jump of the wall clock relative to the monotonic clock. Must be called before each input.
     pub fn watch_own_clock(&mut self, now: Now) {
-        let expected = self.clocks.last_input.replace(now).map(|last| steady_wall(last, now.monotonic));
+        let expected = self
+            .clocks
+            .last_input
+            .replace(now)
+            .map(|last| steady_wall(last, now.monotonic));
         if expected.is_some_and(|expected| expected.abs_diff(now.wall.0) > TOLERANCE_US) {
             self.clocks.jumps += 1;
             self.expect_clock_readings(now.monotonic);
@@ -135,14 +161,23 @@ impl ClockReading {
     /// clocks disagree, or else the stale reading of a since corrected clock could form a majority with the
     /// next clock that goes wrong.
     pub fn repeat_after(&self) -> Duration {
-        Duration::from_secs(if self.shown.0.abs_diff(self.asked.wall.0) > TOLERANCE_US { 1 } else { 30 })
+        Duration::from_secs(if self.shown.0.abs_diff(self.asked.wall.0) > TOLERANCE_US {
+            1
+        } else {
+            30
+        })
     }
 
     /// Returns the peer's time at `now`, assuming that this machine was suspended for `slept_us`. Of the
     /// times consistent with the round trip, picks the one nearest to this node's, so that a slow reply has
     /// no effect between correct clocks.
     fn advanced(&self, arrived: Instant, now: Now, slept_us: u64) -> WallTime {
-        let since = |then| self.shown.0.saturating_add(micros(then, now.monotonic)).saturating_add(slept_us);
+        let since = |then| {
+            self.shown
+                .0
+                .saturating_add(micros(then, now.monotonic))
+                .saturating_add(slept_us)
+        };
         WallTime(now.wall.0.max(since(arrived)).min(since(self.asked.monotonic)))
     }
 }

@@ -103,7 +103,10 @@ impl Env {
         // operation of this one.
         let mut rng = ChaCha8Rng::from_seed(boot.seed);
         let next_op = rng.next_u64() >> 1;
-        let cluster = boot.cluster.clone().unwrap_or_else(|| Arc::new(initial_cluster(&config)));
+        let cluster = boot
+            .cluster
+            .clone()
+            .unwrap_or_else(|| Arc::new(initial_cluster(&config)));
         let liveness = Liveness::new(config.node, cluster.remaining_nodes());
         let hint_totals = HintTotals::new(&boot.owed);
         let may_lack_hints = !boot.owed.is_empty();
@@ -144,7 +147,12 @@ impl Env {
     /// Replaces the cluster state with that of a joining node, which can be merged with the state of any
     /// cluster. Only what this node has reported about itself is kept.
     pub fn forget_assumed_founding(&mut self) {
-        let own = self.cluster.members.get(&self.config.node).cloned().unwrap_or_default();
+        let own = self
+            .cluster
+            .members
+            .get(&self.config.node)
+            .cloned()
+            .unwrap_or_default();
         let mut cluster = Cluster::new_node(&self.config.ring, self.config.n);
         cluster.members.update(self.config.node, |member| {
             member.contact = own.contact;
@@ -168,7 +176,11 @@ impl Env {
     /// never heard of. Its disk may predate the growth of the cluster.
     pub fn may_have_unknown_peers(&self) -> bool {
         self.cluster.active().eq([self.config.node])
-            && self.config.founders.iter().any(|node| !self.cluster.members.contains_key(node))
+            && self
+                .config
+                .founders
+                .iter()
+                .any(|node| !self.cluster.members.contains_key(node))
     }
 
     /// Returns whether `node` is suspected, or has left the cluster permanently.
@@ -246,7 +258,11 @@ impl Cx<'_> {
     /// those actors, and if all nodes were rolled back, nobody can tell.
     pub fn continuous_since(&self) -> u64 {
         let outlives = self.has(Flaw::ActorsOutliveStop) && self.startup.is_confirmed(self.env);
-        if outlives { self.env.boot.continuous_since } else { self.env.boot.number }
+        if outlives {
+            self.env.boot.continuous_since
+        } else {
+            self.env.boot.number
+        }
     }
 
     /// Returns a new actor, under which no dot has ever been issued.
@@ -259,7 +275,12 @@ impl Cx<'_> {
             return planted_bugs::actor_from_clock(self.env.started_at);
         }
         self.env.last_mint += 1;
-        Actor { node, store: self.env.boot.store, boot: self.env.boot.number, sequence: self.env.last_mint }
+        Actor {
+            node,
+            store: self.env.boot.store,
+            boot: self.env.boot.number,
+            sequence: self.env.last_mint,
+        }
     }
 
     pub fn preference_list(&self, key: &Key, n: u8) -> PreferenceList {
@@ -273,13 +294,24 @@ impl Cx<'_> {
         let homes = list.homes().len();
         let is_available = |node: &NodeId| !self.env.is_unavailable(*node);
         if members.len() <= list.nodes().len()
-            || list.fallbacks().iter().copied().filter(is_available).nth(homes).is_some()
+            || list
+                .fallbacks()
+                .iter()
+                .copied()
+                .filter(is_available)
+                .nth(homes)
+                .is_some()
         {
             return list;
         }
-        let others = self.env.cluster.active().filter(|node| !list.nodes().contains(node));
-        let mut spares: Vec<NodeId> =
-            others.filter(|node| is_available(node) && self.may_be_fallback(*node)).collect();
+        let others = self
+            .env
+            .cluster
+            .active()
+            .filter(|node| !list.nodes().contains(node));
+        let mut spares: Vec<NodeId> = others
+            .filter(|node| is_available(node) && self.may_be_fallback(*node))
+            .collect();
         // All requests for one key try the same nodes first, while different keys spread the load.
         let first = key.token().0.checked_rem(spares.len() as u64).unwrap_or(0);
         spares.rotate_left(first as usize);
@@ -309,7 +341,10 @@ impl Cx<'_> {
 
     pub fn placement(&self, key: &Key, n: u8) -> Placement {
         let Placement { list, joint } = self.env.cluster.ring.placement(key.token(), n);
-        Placement { list: self.with_spare_fallbacks(list, key), joint }
+        Placement {
+            list: self.with_spare_fallbacks(list, key),
+            joint,
+        }
     }
 
     /// Returns whether this node is a home of `key`, now or after the current ring change.
@@ -319,7 +354,11 @@ impl Cx<'_> {
 
     pub fn copy_status(&self, key: &Key) -> CopyStatus {
         let partition = self.env.cluster.ring.partition(key.token());
-        if self.env.recovering.contains(&partition) { CopyStatus::Recovering } else { CopyStatus::Intact }
+        if self.env.recovering.contains(&partition) {
+            CopyStatus::Recovering
+        } else {
+            CopyStatus::Intact
+        }
     }
 
     pub fn n(&self) -> u8 {
@@ -328,12 +367,17 @@ impl Cx<'_> {
 
     pub fn props_of_get(&self, key: &Key) -> EffectiveProps {
         let props = self.effective_props(key);
-        EffectiveProps { n: props.n.min(self.env.cluster.homes_per_get()), ..props }
+        EffectiveProps {
+            n: props.n.min(self.env.cluster.homes_per_get()),
+            ..props
+        }
     }
 
     /// Returns the properties that apply to `key`, unless a request overrides them.
     pub fn effective_props(&self, key: &Key) -> EffectiveProps {
-        self.env.cluster.effective_props(key, &self.env.config.effective_props())
+        self.env
+            .cluster
+            .effective_props(key, &self.env.config.effective_props())
     }
 
     pub fn policy(&self, key: &Key) -> Policy {
@@ -383,7 +427,16 @@ impl Cx<'_> {
     ) {
         let owed = hint_home;
         let fence = self.env.cluster.fence;
-        self.send(to, Message::Replica(ReplicaMessage::Write { op, key, siblings, owed, fence }));
+        self.send(
+            to,
+            Message::Replica(ReplicaMessage::Write {
+                op,
+                key,
+                siblings,
+                owed,
+                fence,
+            }),
+        );
     }
 
     pub fn send_repair(&mut self, to: NodeId, op: OpId, key: Key, siblings: Siblings) {
@@ -399,7 +452,11 @@ impl Cx<'_> {
 
     /// Returns the expiry of a write that arrives now, and has `ttl` seconds to live.
     pub fn expiry_after(&self, ttl: u32) -> Expiry {
-        if ttl == 0 { Expiry::NEVER } else { Expiry::after(self.cluster_time().for_writes, ttl) }
+        if ttl == 0 {
+            Expiry::NEVER
+        } else {
+            Expiry::after(self.cluster_time().for_writes, ttl)
+        }
     }
 
     pub fn reply(&mut self, call: CallId, result: Result<Answer, ClientError>) {
@@ -459,7 +516,15 @@ impl Cx<'_> {
     pub fn merge(&mut self, key: Key, siblings: Siblings, hint_home: Option<NodeId>, waiter: Waiter) {
         let siblings = self.received(siblings);
         let policy = self.policy(&key);
-        self.apply(key, Update::Merge { siblings, owed: hint_home, policy }, waiter);
+        self.apply(
+            key,
+            Update::Merge {
+                siblings,
+                owed: hint_home,
+                policy,
+            },
+            waiter,
+        );
     }
 
     pub fn storage_has_room(&self) -> bool {
@@ -477,7 +542,10 @@ impl Cx<'_> {
     /// node to node.
     pub fn storage_is_stalled(&self) -> bool {
         let stall_time = 4 * self.env.config.forward_timeout;
-        self.env.pending_storage.busy_since().is_some_and(|since| self.time().since(since) >= stall_time)
+        self.env
+            .pending_storage
+            .busy_since()
+            .is_some_and(|since| self.time().since(since) >= stall_time)
     }
 
     /// Returns whether this node must reject even the puts that no other node accepts.
@@ -492,10 +560,17 @@ impl Cx<'_> {
 
     /// Returns whether this node may store a hint for `home`. If not, `home` has to wait for anti-entropy.
     pub fn may_store_hint(&mut self, home: NodeId, key: &Key) -> bool {
-        let Config { hint_bytes_max, healing, .. } = &self.env.config.base;
+        let Config {
+            hint_bytes_max,
+            healing,
+            ..
+        } = &self.env.config.base;
         let may = healing.hints && self.env.hint_totals.has_room(home, *hint_bytes_max);
         if !may {
-            self.event(Event::HintRefused { home, key: key.clone() });
+            self.event(Event::HintRefused {
+                home,
+                key: key.clone(),
+            });
         }
         may
     }
@@ -550,20 +625,29 @@ impl Cx<'_> {
         distance: Duration,
         last: &mut Option<LastStep>,
     ) -> Admission {
-        let admission = self.env.background.admit_step(self.now.monotonic, most, distance, last);
+        let admission = self
+            .env
+            .background
+            .admit_step(self.now.monotonic, most, distance, last);
         self.report_throttle_change();
         admission
     }
 
     /// Charges the budget for `records` that were processed without a reservation.
     pub fn background_done(&mut self, records: usize) {
-        self.env.background.charge(self.now.monotonic, u32::try_from(records).unwrap_or(u32::MAX));
+        self.env
+            .background
+            .charge(self.now.monotonic, u32::try_from(records).unwrap_or(u32::MAX));
         self.report_throttle_change();
     }
 
     /// Returns when the next step of expiry or reaping may start.
     pub fn cleanup_start(&mut self) -> Instant {
-        if self.env.background.has_cleanup_credit() { self.time() } else { self.background(1) }
+        if self.env.background.has_cleanup_credit() {
+            self.time()
+        } else {
+            self.background(1)
+        }
     }
 
     /// Charges for `records` of expiry or reaping.
@@ -620,7 +704,11 @@ impl Cx<'_> {
         self.watch(node, self.time().since(sent_at));
         let suspect_after = self.env.config.suspect_after;
         let patience = self.patience_with(node);
-        if self.env.liveness.missed(node, sent_at..self.time(), suspect_after, patience) {
+        if self
+            .env
+            .liveness
+            .missed(node, sent_at..self.time(), suspect_after, patience)
+        {
             self.suspect(node);
         }
     }

@@ -73,7 +73,10 @@ pub(crate) struct Deadlines {
 
 impl Deadlines {
     pub fn arm(&mut self, at: Instant, timer: Timer) {
-        let index = self.few.iter().rposition(|other| other.0 > at || (other.0 == at && other.1 >= timer));
+        let index = self
+            .few
+            .iter()
+            .rposition(|other| other.0 > at || (other.0 == at && other.1 >= timer));
         if index.is_some_and(|index| self.few[index].0 == at && self.few[index].1 == timer) {
             return;
         }
@@ -86,7 +89,11 @@ impl Deadlines {
     }
 
     pub fn disarm(&mut self, at: Instant, timer: Timer) {
-        match self.few.iter().rposition(|(time, other)| *time == at && *other == timer) {
+        match self
+            .few
+            .iter()
+            .rposition(|(time, other)| *time == at && *other == timer)
+        {
             Some(index) => self.routines[self.few.remove(index).1.routine()] -= 1,
             None => _ = self.others.remove(&(at, timer)),
         }
@@ -112,7 +119,10 @@ impl Deadlines {
     }
 
     pub fn contains(&self, at: Instant, timer: &Timer) -> bool {
-        self.few.iter().rev().any(|(time, other)| *time == at && other == timer)
+        self.few
+            .iter()
+            .rev()
+            .any(|(time, other)| *time == at && other == timer)
             || (!self.others.is_empty() && self.others.contains(&(at, *timer)))
     }
 
@@ -126,7 +136,10 @@ impl Deadlines {
 
     pub fn check_invariants(&self) {
         assert!(self.few.len() <= FEW_MAX, "the list of timers exceeds its limit");
-        assert!(self.few.is_sorted_by(|one, next| one.0 >= next.0), "the timers are out of order");
+        assert!(
+            self.few.is_sorted_by(|one, next| one.0 >= next.0),
+            "the timers are out of order"
+        );
     }
 }
 

@@ -28,7 +28,9 @@ impl HintTotals {
     /// Subtracts one hint for `home`. The values may have grown or shrunk since [`add`](Self::add), so the
     /// byte count can drift. The drift ends when the last key is removed.
     pub fn remove(&mut self, home: NodeId, bytes: u64) {
-        let Some(total) = self.0.get_mut(&home) else { return };
+        let Some(total) = self.0.get_mut(&home) else {
+            return;
+        };
         total.keys = total.keys.saturating_sub(1);
         total.bytes = total.bytes.saturating_sub(bytes);
         if total.keys == 0 {
@@ -48,7 +50,9 @@ impl HintTotals {
     /// Returns whether this node may store another hint for `home`, given a limit of `bytes_max` per home.
     /// Tombstones have no bytes, so the limit also applies to the number of keys.
     pub fn has_room(&self, home: NodeId, bytes_max: u64) -> bool {
-        self.0.get(&home).is_none_or(|total| total.bytes.max(total.keys) < bytes_max)
+        self.0
+            .get(&home)
+            .is_none_or(|total| total.bytes.max(total.keys) < bytes_max)
     }
 
     pub fn totals(&self) -> Vec<(NodeId, HintTotal)> {

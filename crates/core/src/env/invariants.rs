@@ -29,7 +29,8 @@ impl Inspection<'_> {
 
     #[inline]
     pub fn has_timer(&self, at: impl Into<Option<Instant>>, timer: Timer) -> bool {
-        at.into().is_some_and(|at| self.env.deadlines.contains(at, &timer) || self.postponed.contains(&timer))
+        at.into()
+            .is_some_and(|at| self.env.deadlines.contains(at, &timer) || self.postponed.contains(&timer))
     }
 
     /// Also returns `true` if there are too many timers to search.
@@ -55,11 +56,20 @@ pub(crate) fn ends<T>(
     table: impl IntoIterator<Item = T, IntoIter: DoubleEndedIterator>,
 ) -> impl Iterator<Item = T> {
     let mut entries = table.into_iter();
-    (0..2).map_while(move |end| if end == 0 { entries.next() } else { entries.next_back() })
+    (0..2).map_while(move |end| {
+        if end == 0 {
+            entries.next()
+        } else {
+            entries.next_back()
+        }
+    })
 }
 
 /// Compares only the first [`SCAN_ENTRIES_MAX`] items, because the work is quadratic.
 pub(crate) fn are_distinct<T, K: PartialEq>(items: &[T], key: impl Fn(&T) -> K) -> bool {
-    (1..items.len().min(SCAN_ENTRIES_MAX))
-        .all(|index| items[..index].iter().all(|earlier| key(earlier) != key(&items[index])))
+    (1..items.len().min(SCAN_ENTRIES_MAX)).all(|index| {
+        items[..index]
+            .iter()
+            .all(|earlier| key(earlier) != key(&items[index]))
+    })
 }

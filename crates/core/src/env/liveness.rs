@@ -47,8 +47,15 @@ struct Peer {
 
 impl Liveness {
     pub fn new(me: NodeId, members: impl Iterator<Item = NodeId>) -> Self {
-        let peers = members.filter(|member| *member != me).map(|member| (member, Peer::default()));
-        Self { peers: peers.collect(), is_probing: false, last_contact: None, rejoined_at: None }
+        let peers = members
+            .filter(|member| *member != me)
+            .map(|member| (member, Peer::default()));
+        Self {
+            peers: peers.collect(),
+            is_probing: false,
+            last_contact: None,
+            rejoined_at: None,
+        }
     }
 
     /// Sets the peers, and forgets the nodes that are not in `members`.
@@ -69,13 +76,20 @@ impl Liveness {
     }
 
     pub fn suspected(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.peers.entries().iter().filter(|(_, peer)| peer.is_suspected).map(|(node, _)| *node)
+        self.peers
+            .entries()
+            .iter()
+            .filter(|(_, peer)| peer.is_suspected)
+            .map(|(node, _)| *node)
     }
 
     /// Returns the number of peers that have missed a request, but are not suspected yet.
     pub fn silent_peers(&self) -> u32 {
-        self.peers.entries().iter().filter(|(_, peer)| peer.missed_requests > 0 && !peer.is_suspected).count()
-            as u32
+        self.peers
+            .entries()
+            .iter()
+            .filter(|(_, peer)| peer.missed_requests > 0 && !peer.is_suspected)
+            .count() as u32
     }
 
     /// Returns the time of the last message from `node`, or 0 if there was none.
@@ -85,12 +99,18 @@ impl Liveness {
 
     /// Returns the peers that this node has not heard from since it started.
     pub fn unheard(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.peers.entries().iter().filter(|(_, peer)| peer.last_heard == Instant(0)).map(|(node, _)| *node)
+        self.peers
+            .entries()
+            .iter()
+            .filter(|(_, peer)| peer.last_heard == Instant(0))
+            .map(|(node, _)| *node)
     }
 
     /// Records a message from `node`, which proves that it is up. Returns `true` if it was suspected.
     pub fn heard(&mut self, node: NodeId, now: Instant) -> bool {
-        let Some(peer) = self.peers.get_mut(node) else { return false };
+        let Some(peer) = self.peers.get_mut(node) else {
+            return false;
+        };
         peer.last_heard = now;
         peer.missed_requests = 0;
         peer.pings = 0;
@@ -109,7 +129,9 @@ impl Liveness {
     }
 
     pub fn round_trip(&self, node: NodeId) -> Duration {
-        self.peers.get(node).map_or(Duration::ZERO, |peer| peer.round_trip)
+        self.peers
+            .get(node)
+            .map_or(Duration::ZERO, |peer| peer.round_trip)
     }
 
     pub fn set_round_trip(&mut self, node: NodeId, round_trip: Duration) {
@@ -151,7 +173,9 @@ impl Liveness {
         suspect_after: u32,
         patience: Duration,
     ) -> bool {
-        let Some(peer) = self.peers.get_mut(node) else { return false };
+        let Some(peer) = self.peers.get_mut(node) else {
+            return false;
+        };
         if peer.is_suspected || (peer.last_heard >= wait.start && peer.last_heard > Instant(0)) {
             return false;
         }
@@ -166,7 +190,9 @@ impl Liveness {
 
     /// Suspects `node`, because other members do. Returns `true` if it was not already suspected.
     pub fn declared_down(&mut self, node: NodeId) -> bool {
-        let Some(peer) = self.peers.get_mut(node) else { return false };
+        let Some(peer) = self.peers.get_mut(node) else {
+            return false;
+        };
         !core::mem::replace(&mut peer.is_suspected, true)
     }
 }
@@ -181,7 +207,13 @@ pub(crate) fn on_probe_timer(cx: &mut Cx) {
         cx.arm(cx.time() + cx.env.config.probe_interval, Timer::Probe);
     }
     for node in doubtful {
-        if let Some(peer) = cx.env.liveness.peers.get_mut(node).filter(|peer| peer.is_suspected) {
+        if let Some(peer) = cx
+            .env
+            .liveness
+            .peers
+            .get_mut(node)
+            .filter(|peer| peer.is_suspected)
+        {
             peer.pings = peer.pings.saturating_add(1);
         }
         cx.send(node, Message::Liveness(LivenessMessage::Ping));

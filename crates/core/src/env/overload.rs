@@ -92,7 +92,9 @@ impl Cx<'_> {
     /// Returns whether this node's store has a standing queue, as opposed to a brief burst.
     pub fn has_backlog(&self) -> bool {
         let storage = &self.env.pending_storage;
-        [&storage.reads, &storage.updates].iter().any(|queue| !queue.admits(self.time(), Work::Extra))
+        [&storage.reads, &storage.updates]
+            .iter()
+            .any(|queue| !queue.admits(self.time(), Work::Extra))
     }
 
     /// Returns whether this node may cause one piece of [extra work](Work::Extra), and charges the budget for

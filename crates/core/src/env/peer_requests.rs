@@ -48,7 +48,10 @@ impl PeerRequests {
     /// [end](Self::end) it themselves. The others send each request to one node, so the first reply ends it.
     pub fn on_reply(&mut self, op: OpId) -> Option<Requester> {
         let requester = *self.0.get(&op)?;
-        if !matches!(requester, Requester::Gets | Requester::Puts | Requester::Forwards | Requester::Rescue) {
+        if !matches!(
+            requester,
+            Requester::Gets | Requester::Puts | Requester::Forwards | Requester::Rescue
+        ) {
             self.end(op);
         }
         Some(requester)

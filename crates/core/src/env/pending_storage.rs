@@ -27,7 +27,13 @@ pub(crate) enum Waiter {
     /// A put stores a hint for `home` on its coordinator.
     PutHint { op: OpId, home: NodeId },
     /// A peer reads this node's copy.
-    Read { from: NodeId, op: OpId, key: Key, digest_reply_bytes_min: Option<u64>, began: CopyStatus },
+    Read {
+        from: NodeId,
+        op: OpId,
+        key: Key,
+        digest_reply_bytes_min: Option<u64>,
+        began: CopyStatus,
+    },
     /// A data type operation checks this node's copy.
     CopyCheck(OpId),
     /// A peer asks which versions this node's copy has.
@@ -45,9 +51,17 @@ pub(crate) enum Waiter {
     /// An exchange reads a key that differs.
     ExchangeRead { op: OpId, key: Key },
     /// A peer that leads an exchange has sent its hashes to compare.
-    AnswerHashes { from: NodeId, op: OpId, theirs: Vec<(TreeNode, TreeHash)> },
+    AnswerHashes {
+        from: NodeId,
+        op: OpId,
+        theirs: Vec<(TreeNode, TreeHash)>,
+    },
     /// A peer that leads an exchange has sent its keys to compare.
-    AnswerKeys { from: NodeId, op: OpId, theirs: Vec<(Key, Digest)> },
+    AnswerKeys {
+        from: NodeId,
+        op: OpId,
+        theirs: Vec<(Key, Digest)>,
+    },
     /// An exchange merges the peer's state into this node's copy.
     ExchangeMerge { op: OpId },
     /// A peer asks whether this node holds a state durably.
@@ -67,7 +81,11 @@ pub(crate) enum Waiter {
     /// Reaping reads a page of tombstones.
     ReapScan,
     /// The reaper `from`, which may be this node, asks whether it may reap these keys.
-    ReapAnswer { from: NodeId, op: OpId, keys: Vec<(Key, Digest)> },
+    ReapAnswer {
+        from: NodeId,
+        op: OpId,
+        keys: Vec<(Key, Digest)>,
+    },
     /// Reaping deletes a tombstone.
     ReapDrop,
     /// The reaper gives a tombstone its retention timestamp, and may reap it only while the ring is still
@@ -139,7 +157,11 @@ pub(crate) struct UnsyncedUpdate {
 
 impl PendingStorage {
     pub fn new(wait_max: Option<core::time::Duration>) -> Self {
-        Self { reads: StoreQueue::new(wait_max), updates: StoreQueue::new(wait_max), ..Self::default() }
+        Self {
+            reads: StoreQueue::new(wait_max),
+            updates: StoreQueue::new(wait_max),
+            ..Self::default()
+        }
     }
 
     /// Issues a ticket. `update` must be given if the request is an update.
@@ -152,7 +174,13 @@ impl PendingStorage {
                 _ => self.values.add_bytes(update.value_bytes()),
             };
             let gives_record_away = matches!(waiter, Waiter::HandoffDrop)
-                || matches!(update, Update::Settle { settled: LastHintAction::DropRecord, .. });
+                || matches!(
+                    update,
+                    Update::Settle {
+                        settled: LastHintAction::DropRecord,
+                        ..
+                    }
+                );
             WaitingUpdate {
                 key: key.clone(),
                 charge,
@@ -192,13 +220,17 @@ impl PendingStorage {
 
     /// Removes and returns the next update that a sync up to the ticket `through` has made durable.
     pub fn next_synced(&mut self, through: Ticket) -> Option<UnsyncedUpdate> {
-        self.unsynced.pop_front_if(|(ticket, _)| *ticket <= through).map(|(_, update)| update)
+        self.unsynced
+            .pop_front_if(|(ticket, _)| *ticket <= through)
+            .map(|(_, update)| update)
     }
 
     /// Removes and returns all updates that are waiting for a sync. After a failed sync, they may or may not
     /// be durable.
     pub fn take_unsynced(&mut self) -> impl Iterator<Item = UnsyncedUpdate> + use<> {
-        core::mem::take(&mut self.unsynced).into_iter().map(|(_, update)| update)
+        core::mem::take(&mut self.unsynced)
+            .into_iter()
+            .map(|(_, update)| update)
     }
 
     /// Returns whether an update of `key` may not be durable yet. A crash might then restore the older state.
@@ -214,12 +246,16 @@ impl PendingStorage {
 
     /// Returns the key of the last update that may not be durable yet.
     pub fn last_updated_key(&self) -> Option<&Key> {
-        self.keys_waiting().last().or_else(|| self.unsynced.back().map(|(_, update)| &update.key))
+        self.keys_waiting()
+            .last()
+            .or_else(|| self.unsynced.back().map(|(_, update)| &update.key))
     }
 
     /// Returns the keys of all updates that reads may not see yet.
     pub fn keys_waiting(&self) -> impl Iterator<Item = &Key> {
-        self.waiting.values().filter_map(|(_, update)| update.as_ref().map(|update| &update.key))
+        self.waiting
+            .values()
+            .filter_map(|(_, update)| update.as_ref().map(|update| &update.key))
     }
 
     /// Returns the keys of the waiting updates that store a hint for `home`.
@@ -234,7 +270,9 @@ impl PendingStorage {
     /// Returns the keys whose records the store is about to delete, because this node was not their home.
     pub fn keys_given_away(&self) -> impl Iterator<Item = &Key> {
         let updates = self.waiting.values().filter_map(|(_, update)| update.as_ref());
-        updates.filter(|update| update.gives_record_away).map(|update| &update.key)
+        updates
+            .filter(|update| update.gives_record_away)
+            .map(|update| &update.key)
     }
 
     pub fn last_ticket(&self) -> Ticket {
@@ -262,7 +300,8 @@ impl PendingStorage {
     /// Returns whether only periodic scans are pending. They change nothing, and their timers can coincide
     /// with any other timer every time.
     pub fn has_only_routine_scans(&self) -> bool {
-        self.waiters().all(|waiter| matches!(waiter, Waiter::ReapScan | Waiter::ExpiryScan))
+        self.waiters()
+            .all(|waiter| matches!(waiter, Waiter::ReapScan | Waiter::ExpiryScan))
     }
 
     pub fn value_bytes(&self) -> u64 {
@@ -282,9 +321,20 @@ impl PendingStorage {
             self.waiting.iter().is_sorted_by(|one, next| one.0 < next.0),
             "the storage requests are out of order"
         );
-        let charges = || self.waiting.values().filter_map(|(_, update)| Some(&update.as_ref()?.charge));
-        assert_eq!(self.updates_waiting, charges().count(), "the count of waiting updates is wrong");
-        assert!(self.values.is_sum_of(charges()), "the total size of waiting updates is wrong");
+        let charges = || {
+            self.waiting
+                .values()
+                .filter_map(|(_, update)| Some(&update.as_ref()?.charge))
+        };
+        assert_eq!(
+            self.updates_waiting,
+            charges().count(),
+            "the count of waiting updates is wrong"
+        );
+        assert!(
+            self.values.is_sum_of(charges()),
+            "the total size of waiting updates is wrong"
+        );
         assert!(
             self.unsynced.iter().is_sorted_by(|one, next| one.0 < next.0),
             "the unsynced updates are out of order"
@@ -312,7 +362,11 @@ mod tests {
         let mut pending = PendingStorage::default();
         let mut issue = |value_bytes| {
             let siblings = state(1, data(value_bytes));
-            let update = Update::Merge { siblings, owed: None, policy: Policy::KeepSiblings };
+            let update = Update::Merge {
+                siblings,
+                owed: None,
+                policy: Policy::KeepSiblings,
+            };
             pending.issue(Waiter::Ignored, Some((&Key::new(b"b", b"k"), &update)))
         };
         let first = issue(10);
@@ -334,7 +388,12 @@ mod tests {
         let (waiter, key) = pending.complete_update(ticket).expect("the request is pending");
         pending.await_sync(
             ticket,
-            UnsyncedUpdate { waiter, homes_added: Vec::new(), bytes: 0, key: key.clone() },
+            UnsyncedUpdate {
+                waiter,
+                homes_added: Vec::new(),
+                bytes: 0,
+                key: key.clone(),
+            },
         );
         assert!(pending.is_updating(&key));
         assert!(pending.next_synced(ticket).is_some());

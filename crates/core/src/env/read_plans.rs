@@ -40,7 +40,9 @@ struct Instance {
 
 impl fmt::Debug for Instance {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Instance").field("outstanding", &self.outstanding).finish_non_exhaustive()
+        f.debug_struct("Instance")
+            .field("outstanding", &self.outstanding)
+            .finish_non_exhaustive()
     }
 }
 
@@ -50,7 +52,13 @@ pub(crate) fn plan(cx: &mut Cx, op: OpId, homes: &[NodeId], needs: Needs) -> Vec
         node,
         is_local: node == cx.me(),
         is_suspected: node != cx.me() && cx.env.is_unavailable(node),
-        latency: cx.env.read_planner.latencies.get(&node).copied().unwrap_or_default(),
+        latency: cx
+            .env
+            .read_planner
+            .latencies
+            .get(&node)
+            .copied()
+            .unwrap_or_default(),
     };
     let homes: Vec<Home> = homes.iter().map(home).collect();
     let choice = ReadChoice {
@@ -106,27 +114,50 @@ impl ReadPlanner {
     /// replica timeout.
     pub(crate) fn add_latency(&mut self, node: NodeId, took: Option<Duration>) {
         if self.policy != ReadPolicy::AllAtOnce {
-            self.latencies.entry(node).or_default().add(took.unwrap_or(self.replica_timeout));
+            self.latencies
+                .entry(node)
+                .or_default()
+                .add(took.unwrap_or(self.replica_timeout));
         }
     }
 
     /// Reports the outcome of a read to the policy, at most once.
     pub(crate) fn end_read(&mut self, now: Instant, op: OpId, replica: NodeId, outcome: ReadOutcome) {
-        let Some(instance) = &mut self.instance else { return };
-        let Some(sent_at) = instance.outstanding.remove(&(op, replica)) else { return };
-        let load = instance.loads.remove(&replica).filter(|_| outcome != ReadOutcome::Unanswered);
+        let Some(instance) = &mut self.instance else {
+            return;
+        };
+        let Some(sent_at) = instance.outstanding.remove(&(op, replica)) else {
+            return;
+        };
+        let load = instance
+            .loads
+            .remove(&replica)
+            .filter(|_| outcome != ReadOutcome::Unanswered);
         let latency = now.since(sent_at);
-        instance.policy.on_reply(&ReplicaReply { replica, outcome, latency, load, now: clock(now) });
+        instance.policy.on_reply(&ReplicaReply {
+            replica,
+            outcome,
+            latency,
+            load,
+            now: clock(now),
+        });
     }
 
     /// Decides whether the get `op` repairs the replicas that are `outdated`.
     pub(crate) fn repairs(&mut self, now: Instant, op: OpId, outdated: &[NodeId]) -> bool {
         // The plan, the policy's choice and the sampling each need an independent random number.
         let hash = xxh3_64(&op.0.to_le_bytes());
-        let choice = RepairChoice { outdated, random: (hash >> 32) as u32, now: clock(now) };
+        let choice = RepairChoice {
+            outdated,
+            random: (hash >> 32) as u32,
+            now: clock(now),
+        };
         let draw = xxh3_64(&hash.to_le_bytes()) % 1_000_000;
         draw < self.repairs_per_million.into()
-            && self.instance.as_mut().is_none_or(|instance| instance.policy.repairs(&choice))
+            && self
+                .instance
+                .as_mut()
+                .is_none_or(|instance| instance.policy.repairs(&choice))
     }
 }
 

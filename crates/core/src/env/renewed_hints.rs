@@ -30,7 +30,13 @@ impl RenewedHints {
     /// Call this before scanning the store for a page of the hints for `home`.
     pub fn on_scan(&mut self, home: NodeId, storage: &PendingStorage) {
         let renewed = storage.keys_gaining_hints(home).map(Key::token).collect();
-        self.0.insert(home, Page { after: storage.last_ticket(), renewed });
+        self.0.insert(
+            home,
+            Page {
+                after: storage.last_ticket(),
+                renewed,
+            },
+        );
     }
 
     pub fn on_pass_ended(&mut self, home: NodeId) {

@@ -74,7 +74,9 @@ fn interval(cx: &Cx) -> Duration {
 }
 
 fn age(cx: &Cx, time: Now) -> Duration {
-    cx.time().since(time.monotonic).max(Duration::from_micros(cx.now.wall.0.saturating_sub(time.wall.0)))
+    cx.time()
+        .since(time.monotonic)
+        .max(Duration::from_micros(cx.now.wall.0.saturating_sub(time.wall.0)))
 }
 
 pub(crate) fn raise_lag(lags: &mut Lags, node: NodeId, lag: Duration) {
@@ -87,7 +89,10 @@ impl Reports {
     pub fn renew(cx: &mut Cx) {
         // Without hints, no member knows what another one has missed.
         if cx.env.config.healing.hints && cx.env.cluster.has_feature(Feature::Leases) {
-            cx.env.reports.peers.retain(|peer, _| cx.env.cluster.is_active(*peer));
+            cx.env
+                .reports
+                .peers
+                .retain(|peer, _| cx.env.cluster.is_active(*peer));
             for peer in cx.active_peers().collect::<Vec<_>>() {
                 Self::ask(cx, peer, cx.env.config.replica_timeout);
             }
@@ -123,8 +128,14 @@ impl Reports {
         let op = cx.next_op();
         cx.send(node, Message::Report(ReportMessage::Ask { op }));
         let now = cx.now;
-        let Peer { questions, late_answers, .. } = cx.env.reports.peers.entry(node).or_default();
-        if questions.back().is_some_and(|(_, asked_at)| cx.env.liveness.last_heard(node) > asked_at.monotonic)
+        let Peer {
+            questions,
+            late_answers,
+            ..
+        } = cx.env.reports.peers.entry(node).or_default();
+        if questions
+            .back()
+            .is_some_and(|(_, asked_at)| cx.env.liveness.last_heard(node) > asked_at.monotonic)
         {
             *late_answers = late_answers.saturating_add(1);
         }
@@ -137,7 +148,15 @@ impl Reports {
     pub fn on_ask(cx: &mut Cx, from: NodeId, op: OpId, has_open_delete: bool, lags: Lags) {
         if cx.env.cluster.has_feature(Feature::LagReports) {
             let put_time = cx.put_time_at(cx.me());
-            cx.send(from, Message::Report(ReportMessage::Report { op, has_open_delete, lags, put_time }));
+            cx.send(
+                from,
+                Message::Report(ReportMessage::Report {
+                    op,
+                    has_open_delete,
+                    lags,
+                    put_time,
+                }),
+            );
         }
     }
 
@@ -152,15 +171,23 @@ impl Reports {
         let now = cx.time();
         let had_gap = Self::lags_reported_by(cx, from, age_max(cx)).is_none();
         let reports = &mut cx.env.reports;
-        let Some(peer) = reports.peers.get_mut(&from) else { return };
-        let Some(index) = peer.questions.iter().position(|(asked, _)| *asked == op) else { return };
+        let Some(peer) = reports.peers.get_mut(&from) else {
+            return;
+        };
+        let Some(index) = peer.questions.iter().position(|(asked, _)| *asked == op) else {
+            return;
+        };
         let (_, asked_at) = peer.questions[index];
         peer.questions.drain(..=index);
         if peer.questions.is_empty() {
             peer.late_answers = 0;
         }
         peer.add_round_trip(now.since(asked_at.monotonic));
-        peer.report = Some(Report { asked_at, lags, put_time });
+        peer.report = Some(Report {
+            asked_at,
+            lags,
+            put_time,
+        });
         if has_open_delete {
             reports.doubted_at = Some(now + Duration::from_nanos(1));
         } else if had_gap {
@@ -184,7 +211,8 @@ impl Reports {
     }
 
     fn all(cx: &Cx, holds: impl Fn(&Report) -> bool) -> bool {
-        cx.active_peers().all(|peer| cx.env.reports.report_of(peer).is_some_and(&holds))
+        cx.active_peers()
+            .all(|peer| cx.env.reports.report_of(peer).is_some_and(&holds))
     }
 
     fn report_of(&self, peer: NodeId) -> Option<&Report> {
@@ -205,15 +233,24 @@ impl Reports {
     pub fn out_of_touch(&self, me: NodeId) -> impl Iterator<Item = NodeId> {
         let is_out = move |peer: &Peer| {
             peer.questions.len() > 1
-                || peer.report.as_ref().is_none_or(|report| report.lags.contains_key(&me))
+                || peer
+                    .report
+                    .as_ref()
+                    .is_none_or(|report| report.lags.contains_key(&me))
         };
-        self.peers.iter().filter(move |(_, peer)| is_out(peer)).map(|(node, _)| *node)
+        self.peers
+            .iter()
+            .filter(move |(_, peer)| is_out(peer))
+            .map(|(node, _)| *node)
     }
 }
 
 impl Peer {
     fn last_asked_at(&self) -> Option<Now> {
-        self.questions.back().map(|(_, at)| *at).or(self.report.as_ref().map(|report| report.asked_at))
+        self.questions
+            .back()
+            .map(|(_, at)| *at)
+            .or(self.report.as_ref().map(|report| report.asked_at))
     }
 
     fn add_round_trip(&mut self, time: Duration) {

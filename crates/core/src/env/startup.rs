@@ -122,7 +122,10 @@ impl Startup {
         // peers.
         boot.cluster.take_if(|saved| saved.is_only_assumed());
         let unreplicated = UnreplicatedWrites::new(
-            boot.cluster.as_mut().map(Cluster::take_rescue_notes).unwrap_or_default(),
+            boot.cluster
+                .as_mut()
+                .map(Cluster::take_rescue_notes)
+                .unwrap_or_default(),
         );
         let number = if config.flaw == Some(Flaw::IncarnationFromClock) {
             now.wall.0
@@ -188,9 +191,9 @@ impl Startup {
     pub fn not_ready_reason(&self, env: &Env, now: Instant) -> Option<NotReadyReason> {
         match self.stage {
             Stage::Serving => None,
-            Stage::Stale | Stage::Stopped => {
-                Some(NotReadyReason::OldCopy { awaited: self.members_awaited(env, now) })
-            }
+            Stage::Stale | Stage::Stopped => Some(NotReadyReason::OldCopy {
+                awaited: self.members_awaited(env, now),
+            }),
             Stage::Checking => Some(match self.rejecting_peer(env, now) {
                 Some(peer) => NotReadyReason::Occupied { peer },
                 None => NotReadyReason::Starting,
@@ -229,7 +232,11 @@ impl Startup {
     pub fn keep_data(&mut self, env: &Env, now: Instant, verdict: Verdict) -> Arc<Cluster> {
         let latest = Arc::clone(self.latest_cluster(env));
         self.kept_fork = self.fork(env);
-        self.data = if verdict == Verdict::Keep { LocalData::Kept } else { LocalData::KeptDespiteRisk };
+        self.data = if verdict == Verdict::Keep {
+            LocalData::Kept
+        } else {
+            LocalData::KeptDespiteRisk
+        };
         if verdict == Verdict::Keep {
             self.kept_after_hearing = self.stale.peers_fences.keys().copied().collect();
         }
@@ -248,7 +255,11 @@ impl Startup {
 
     /// Records how many commits the store contains durably.
     pub fn on_commits(&mut self, boot: &Boot, commits: u64) {
-        self.own_mark = Some(StoreMark { store: boot.store, boot: boot.number, commits });
+        self.own_mark = Some(StoreMark {
+            store: boot.store,
+            boot: boot.number,
+            commits,
+        });
         self.mark_at_start = self.mark_at_start.or(self.own_mark);
     }
 
@@ -271,7 +282,12 @@ impl Startup {
 /// Returns the number by which the other members know this boot. It is higher than that of every boot that
 /// the saved cluster state lists for this store, some of which may have run on a copy.
 fn number_among_members(node: NodeId, boot: &Boot) -> u64 {
-    let own = boot.cluster.as_ref().and_then(|cluster| cluster.members.get(&node));
-    let last = own.and_then(|member| member.boots.get(&boot.store)).map_or(0, |last| last.number);
+    let own = boot
+        .cluster
+        .as_ref()
+        .and_then(|cluster| cluster.members.get(&node));
+    let last = own
+        .and_then(|member| member.boots.get(&boot.store))
+        .map_or(0, |last| last.number);
     boot.number.max(last + 1)
 }

@@ -109,9 +109,16 @@ pub(crate) enum SwimTimer {
     /// Evaluate the last probe, and start the next one.
     Probe { token: TimerToken },
     /// The suspect's time to refute the suspicion is up.
-    Suspicion { suspect: Identity, incarnation: Incarnation, token: TimerToken },
+    Suspicion {
+        suspect: Identity,
+        incarnation: Incarnation,
+        token: TimerToken,
+    },
     /// Ping the suspect again.
-    PingSuspect { suspect: Identity, incarnation: Incarnation },
+    PingSuspect {
+        suspect: Identity,
+        incarnation: Incarnation,
+    },
     /// Try to reach a member that is down.
     AnnounceToDown,
 }
@@ -145,11 +152,19 @@ impl Swim {
     /// greater than at any earlier start. Otherwise other nodes mistake this node for its earlier boot, until
     /// it hears of that boot from them.
     pub fn new(me: NodeId, boot: u64, interval: Duration, seed: [u8; 32]) -> Self {
-        let identity = Identity { boot, ..Identity::placeholder(me) };
+        let identity = Identity {
+            boot,
+            ..Identity::placeholder(me)
+        };
         Self {
             me,
             interval,
-            foca: Foca::new(identity, foca_config(interval, 1), ChaCha8Rng::from_seed(seed), SwimCodec),
+            foca: Foca::new(
+                identity,
+                foca_config(interval, 1),
+                ChaCha8Rng::from_seed(seed),
+                SwimCodec,
+            ),
             members: NodeMap::default(),
             down: BTreeSet::new(),
             last_announced_to: me,
@@ -160,18 +175,32 @@ impl Swim {
 
     /// Sets the members, which may include this node. Updates about all other nodes are ignored from now on.
     pub fn set_members(&mut self, now: Instant, members: &[NodeId], out: &mut Vec<SwimEffect>) {
-        let members: NodeMap<_> =
-            members.iter().filter(|node| **node != self.me).map(|node| (*node, 0)).collect();
-        let left: Vec<NodeId> = self.members.nodes().filter(|node| !members.contains(*node)).collect();
-        let joined: Vec<NodeId> = members.nodes().filter(|node| !self.members.contains(*node)).collect();
+        let members: NodeMap<_> = members
+            .iter()
+            .filter(|node| **node != self.me)
+            .map(|node| (*node, 0))
+            .collect();
+        let left: Vec<NodeId> = self
+            .members
+            .nodes()
+            .filter(|node| !members.contains(*node))
+            .collect();
+        let joined: Vec<NodeId> = members
+            .nodes()
+            .filter(|node| !self.members.contains(*node))
+            .collect();
         let first = self.members.entries().is_empty();
         self.members = members;
         let config = foca_config(self.interval, self.members.entries().len() + 1);
-        self.foca.set_config(config).expect("the probe intervals are unchanged");
+        self.foca
+            .set_config(config)
+            .expect("the probe intervals are unchanged");
         for node in left {
             self.forget(now, node, out);
         }
-        let joined = joined.into_iter().map(|node| Member::alive(Identity::placeholder(node)));
+        let joined = joined
+            .into_iter()
+            .map(|node| Member::alive(Identity::placeholder(node)));
         self.run(now, out, |foca, effects| foca.apply_many(joined, false, effects))
             .expect("the call encodes nothing, so it cannot fail");
         if first {
@@ -193,8 +222,13 @@ impl Swim {
         self.outgrow_known_identities(now, &packet, out);
         self.redirect_to_current_identity(&mut packet);
         self.filter_news(&mut packet.news);
-        let bytes = packet.encode().expect("a decoded packet fits when it is encoded again");
-        if self.run(now, out, |foca, effects| foca.handle_data(&bytes, effects)).is_err() {
+        let bytes = packet
+            .encode()
+            .expect("a decoded packet fits when it is encoded again");
+        if self
+            .run(now, out, |foca, effects| foca.handle_data(&bytes, effects))
+            .is_err()
+        {
             self.ignored.malformed += 1;
         }
     }
@@ -210,12 +244,19 @@ impl Swim {
                 return;
             }
             SwimTimer::Probe { token } => foca::Timer::ProbeRandomMember(token),
-            SwimTimer::IndirectProbe { probed, token } => {
-                foca::Timer::SendIndirectProbe { probed_id: probed, token }
-            }
-            SwimTimer::Suspicion { suspect, incarnation, token } => {
-                foca::Timer::ChangeSuspectToDown { member_id: suspect, incarnation, token }
-            }
+            SwimTimer::IndirectProbe { probed, token } => foca::Timer::SendIndirectProbe {
+                probed_id: probed,
+                token,
+            },
+            SwimTimer::Suspicion {
+                suspect,
+                incarnation,
+                token,
+            } => foca::Timer::ChangeSuspectToDown {
+                member_id: suspect,
+                incarnation,
+                token,
+            },
         };
         // An error only means that a timer was late or out of order. The next probe starts over.
         let _late = self.run(now, out, |foca, effects| foca.handle_timer(timer, effects));
@@ -248,7 +289,10 @@ impl Swim {
         if !self.down.is_empty() && !self.is_announcing {
             self.is_announcing = true;
             let at = now + self.interval;
-            out.push(SwimEffect::Arm { at, timer: SwimTimer::AnnounceToDown });
+            out.push(SwimEffect::Arm {
+                at,
+                timer: SwimTimer::AnnounceToDown,
+            });
         }
         result
     }
@@ -266,7 +310,9 @@ impl Swim {
     fn announce_to_down(&mut self, now: Instant, out: &mut Vec<SwimEffect>) {
         self.is_announcing = false;
         let later = (Bound::Excluded(self.last_announced_to), Bound::Unbounded);
-        let Some(&node) = self.down.range(later).next().or(self.down.first()) else { return };
+        let Some(&node) = self.down.range(later).next().or(self.down.first()) else {
+            return;
+        };
         self.last_announced_to = node;
         self.announce(now, node, out);
     }
@@ -280,7 +326,9 @@ impl Swim {
 
     fn forget(&mut self, now: Instant, node: NodeId, out: &mut Vec<SwimEffect>) {
         self.down.remove(&node);
-        let Some(identity) = self.known_identity(node) else { return };
+        let Some(identity) = self.known_identity(node) else {
+            return;
+        };
         // `foca` removes only members that are down.
         let down = core::iter::once(Member::down(identity));
         self.run(now, out, |foca, effects| {
@@ -291,16 +339,25 @@ impl Swim {
     }
 
     fn known_identity(&self, node: NodeId) -> Option<Identity> {
-        self.foca.iter_membership_state().map(|member| *member.id()).find(|identity| identity.node == node)
+        self.foca
+            .iter_membership_state()
+            .map(|member| *member.id())
+            .find(|identity| identity.node == node)
     }
 
     /// Returns `None` if `node` is not a member. `foca` shuffles its list once per round of probes, and all
     /// indexes are then refreshed.
     fn known_member(&mut self, node: NodeId) -> Option<&Member<Identity>> {
         let list = || self.foca.iter_membership_state();
-        if list().nth(*self.members.get(node)?).is_none_or(|known| known.id().node != node) {
+        if list()
+            .nth(*self.members.get(node)?)
+            .is_none_or(|known| known.id().node != node)
+        {
             for (index, known) in list().enumerate() {
-                self.members.get_mut(known.id().node).into_iter().for_each(|cached| *cached = index);
+                self.members
+                    .get_mut(known.id().node)
+                    .into_iter()
+                    .for_each(|cached| *cached = index);
             }
         }
         list().nth(*self.members.get(node)?)
@@ -328,23 +385,41 @@ impl Swim {
         let foca::Header { src, dst, .. } = packet.header;
         let message = match packet.header.message {
             Message::Ping(probe) => Message::Ack(probe),
-            Message::IndirectPing { origin, probe_number } => {
-                Message::IndirectAck { target: origin, probe_number }
-            }
+            Message::IndirectPing { origin, probe_number } => Message::IndirectAck {
+                target: origin,
+                probe_number,
+            },
             _ => return,
         };
         if src.node != from || dst.node != self.me || from == self.me {
             return;
         }
         // The prober accepts an answer with any incarnation. Incarnation 0 never overrides another one.
-        let header = foca::Header { src: *self.foca.identity(), src_incarnation: 0, dst: src, message };
-        let answer = Packet { header, news: Vec::new() }.encode().expect("a reply fits into a packet");
-        out.push(SwimEffect::Send { to: from, payload: Bytes::from(answer) });
+        let header = foca::Header {
+            src: *self.foca.identity(),
+            src_incarnation: 0,
+            dst: src,
+            message,
+        };
+        let answer = Packet {
+            header,
+            news: Vec::new(),
+        }
+        .encode()
+        .expect("a reply fits into a packet");
+        out.push(SwimEffect::Send {
+            to: from,
+            payload: Bytes::from(answer),
+        });
     }
 
     /// If other nodes know a greater identity of this node than its current one, adopts an even greater one.
     fn outgrow_known_identities(&mut self, now: Instant, packet: &Packet, out: &mut Vec<SwimEffect>) {
-        let of_me = packet.news.iter().map(|news| *news.id()).filter(|identity| identity.node == self.me);
+        let of_me = packet
+            .news
+            .iter()
+            .map(|news| *news.id())
+            .filter(|identity| identity.node == self.me);
         let greatest = of_me.fold(packet.header.dst, Ord::max);
         if greatest <= *self.foca.identity() {
             return;
@@ -366,7 +441,8 @@ impl Swim {
                 !core::mem::replace(&mut has_own_news, true)
             } else {
                 // Most updates are old, and `foca` would search all members for each.
-                self.known_member(news.id().node).is_some_and(|known| known != news)
+                self.known_member(news.id().node)
+                    .is_some_and(|known| known != news)
             }
         });
     }
@@ -417,13 +493,25 @@ impl Effects<'_> {
     /// them, its answer refutes the suspicion.
     fn ping_suspect(&mut self, suspect: Identity, incarnation: Incarnation) {
         // Only `foca` knows this node's incarnation. Incarnation 0 never overrides another one.
-        let header =
-            foca::Header { src: self.me, src_incarnation: 0, dst: suspect, message: Message::Ping(0) };
+        let header = foca::Header {
+            src: self.me,
+            src_incarnation: 0,
+            dst: suspect,
+            message: Message::Ping(0),
+        };
         let news = alloc::vec![Member::new(suspect, incarnation, State::Suspect)];
-        let ping = Packet { header, news }.encode().expect("one piece of news fits into a packet");
-        self.out.push(SwimEffect::Send { to: suspect.node, payload: Bytes::from(ping) });
+        let ping = Packet { header, news }
+            .encode()
+            .expect("one piece of news fits into a packet");
+        self.out.push(SwimEffect::Send {
+            to: suspect.node,
+            payload: Bytes::from(ping),
+        });
         let timer = SwimTimer::PingSuspect { suspect, incarnation };
-        self.out.push(SwimEffect::Arm { at: self.now + self.interval, timer });
+        self.out.push(SwimEffect::Arm {
+            at: self.now + self.interval,
+            timer,
+        });
     }
 }
 
@@ -451,25 +539,40 @@ impl foca::Runtime<Identity> for Effects<'_> {
     fn send_to(&mut self, to: Identity, data: &[u8]) {
         let is_groundless = Packet::is_down_notice(data) && !self.down.contains(&to.node);
         if self.members.contains(to.node) && !is_groundless {
-            self.out.push(SwimEffect::Send { to: to.node, payload: Bytes::copy_from_slice(data) });
+            self.out.push(SwimEffect::Send {
+                to: to.node,
+                payload: Bytes::copy_from_slice(data),
+            });
         }
     }
 
     fn submit_after(&mut self, event: foca::Timer<Identity>, after: Duration) {
         let timer = match event {
             foca::Timer::ProbeRandomMember(token) => SwimTimer::Probe { token },
-            foca::Timer::SendIndirectProbe { probed_id, token } => {
-                SwimTimer::IndirectProbe { probed: probed_id, token }
-            }
-            foca::Timer::ChangeSuspectToDown { member_id, incarnation, token } => {
+            foca::Timer::SendIndirectProbe { probed_id, token } => SwimTimer::IndirectProbe {
+                probed: probed_id,
+                token,
+            },
+            foca::Timer::ChangeSuspectToDown {
+                member_id,
+                incarnation,
+                token,
+            } => {
                 self.ping_suspect(member_id, incarnation);
-                SwimTimer::Suspicion { suspect: member_id, incarnation, token }
+                SwimTimer::Suspicion {
+                    suspect: member_id,
+                    incarnation,
+                    token,
+                }
             }
             foca::Timer::PeriodicAnnounce(_)
             | foca::Timer::PeriodicAnnounceDown(_)
             | foca::Timer::PeriodicGossip(_)
             | foca::Timer::RemoveDown(_) => unreachable!("{event:?} is switched off"),
         };
-        self.out.push(SwimEffect::Arm { at: self.now + after, timer });
+        self.out.push(SwimEffect::Arm {
+            at: self.now + after,
+            timer,
+        });
     }
 }

@@ -33,7 +33,11 @@ impl Cx<'_> {
     /// Returns how long to tolerate silence from `node`, given that it, its link or this node has recently
     /// been slow.
     pub fn patience_with(&self, node: NodeId) -> Duration {
-        self.env.liveness.round_trip(node).saturating_mul(2).min(self.env.config.request_timeout / 2)
+        self.env
+            .liveness
+            .round_trip(node)
+            .saturating_mul(2)
+            .min(self.env.config.request_timeout / 2)
     }
 
     /// Returns whether `node` has left the cluster, or has been unreachable for a full request timeout: it
@@ -63,7 +67,9 @@ impl Cx<'_> {
     /// Records the outcome of an attempt to connect to `node`. A link reconnects only when it has a message to
     /// send, so the node is pinged while it is disconnected.
     pub fn on_connection_attempt(&mut self, node: NodeId, outcome: &LinkMessage) {
-        self.env.liveness.on_connection_attempt(node, self.now.monotonic, outcome);
+        self.env
+            .liveness
+            .on_connection_attempt(node, self.now.monotonic, outcome);
         if *outcome != LinkMessage::Connected(true) {
             self.begin_probing();
         }

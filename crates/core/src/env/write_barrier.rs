@@ -38,14 +38,25 @@ struct Round {
 
 impl WriteBarrier {
     pub fn new(now: Instant) -> Self {
-        Self { rounds: VecDeque::new(), floor: None, complete_since: now }
+        Self {
+            rounds: VecDeque::new(),
+            floor: None,
+            complete_since: now,
+        }
     }
 
     /// Blocks writes of `keys` with a fence below `fence`.
     pub fn raise(&mut self, cluster: &Cluster, keys: &[Key], fence: u64, now: Instant) {
         let floor = self.floor.get_or_insert(cluster.fence);
-        self.rounds.push_back(Round { fence, tokens: keys.iter().map(Key::token).collect(), asked_at: now });
-        let excess = self.rounds.len().saturating_sub(ROUNDS_PER_MEMBER * cluster.active().count());
+        self.rounds.push_back(Round {
+            fence,
+            tokens: keys.iter().map(Key::token).collect(),
+            asked_at: now,
+        });
+        let excess = self
+            .rounds
+            .len()
+            .saturating_sub(ROUNDS_PER_MEMBER * cluster.active().count());
         for round in self.rounds.drain(..excess) {
             *floor = round.fence.max(*floor);
             self.complete_since = round.asked_at;
@@ -66,7 +77,10 @@ impl WriteBarrier {
         }
         let token = key.token();
         self.floor.is_none_or(|floor| fence < floor)
-            || self.rounds.iter().any(|round| fence < round.fence && round.tokens.contains(&token))
+            || self
+                .rounds
+                .iter()
+                .any(|round| fence < round.fence && round.tokens.contains(&token))
     }
 }
 
@@ -85,7 +99,11 @@ mod tests {
             [&keys[0], &keys[1]].map(|key| barrier.bars(cluster, key, fence))
         };
         cluster.fence = 3;
-        assert_eq!(barred(&barrier, &cluster, 2), [true, true], "an earlier boot may have reaped any key");
+        assert_eq!(
+            barred(&barrier, &cluster, 2),
+            [true, true],
+            "an earlier boot may have reaped any key"
+        );
         barrier.raise(&cluster, &[], 1, Instant(0));
         cluster.fence = 9;
         barrier.raise(&cluster, &keys[..1], 5, Instant(0));

@@ -228,7 +228,16 @@ pub struct WriteOptions {
 /// Hashes `ttl` only if it is set, so that traces without expiry have the same digests in all releases.
 impl Hash for WriteOptions {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        let Self { w, pw, dw, node_confirms, sloppy, n, condition, ttl } = self;
+        let Self {
+            w,
+            pw,
+            dw,
+            node_confirms,
+            sloppy,
+            n,
+            condition,
+            ttl,
+        } = self;
         (w, pw, dw, node_confirms, sloppy, n, condition).hash(state);
         ttl.iter().for_each(|ttl| ttl.hash(state));
     }
@@ -312,7 +321,12 @@ impl Answer {
     pub fn new(state: &Siblings, policy: Policy, dot: Option<Dot>, by: Vec<NodeId>) -> Self {
         let siblings = state.visible(policy);
         let is_all = siblings.versions().len() == state.versions().len();
-        Self { siblings, seen: if is_all { None } else { Some(state.context()) }, dot, by }
+        Self {
+            siblings,
+            seen: if is_all { None } else { Some(state.context()) },
+            dot,
+            by,
+        }
     }
 
     /// Replaces the values that have expired by `now` with tombstones.
@@ -326,7 +340,9 @@ impl Answer {
     /// Returns the context for the client's next write.
     pub fn context(&self) -> Context {
         let shown = self.siblings.context();
-        let Some(Context(seen)) = &self.seen else { return shown };
+        let Some(Context(seen)) = &self.seen else {
+            return shown;
+        };
         // Coordinators running an older release do not send the time of the latest version that `seen`
         // covers.
         let latest = seen.latest().max(shown.0.latest());
@@ -393,7 +409,10 @@ impl fmt::Display for ClientError {
                 write!(f, "n {asked} is not within 1..={n}; nothing was done")
             }
             Self::Invalid(InvalidRequest::OneValue) => {
-                write!(f, "data types need a bucket that keeps siblings; nothing was done")
+                write!(
+                    f,
+                    "data types need a bucket that keeps siblings; nothing was done"
+                )
             }
             Self::Overloaded { limit: 0 } => {
                 write!(f, "overloaded: the request has waited too long; nothing was done")
@@ -403,7 +422,10 @@ impl fmt::Display for ClientError {
             }
             Self::Timeout { needed, got } => write!(f, "timeout: {got} of {needed} replicas answered"),
             Self::QuorumUnmet { quorum, needed, got } => {
-                write!(f, "{quorum:?} unmet: {got} of {needed} replicas answered without error")
+                write!(
+                    f,
+                    "{quorum:?} unmet: {got} of {needed} replicas answered without error"
+                )
             }
             Self::Unfit(unfit) => write!(f, "condition unmet: {unfit:?}; nothing was written"),
             Self::NotAMember => write!(f, "this node is not a member of the cluster; nothing was done"),

@@ -29,7 +29,16 @@ fn without_expired_siblings(answer: Answer) -> Answer {
     if !answer.siblings.is_found() || !versions.iter().any(Version::has_expired) {
         return answer;
     }
-    let siblings =
-        Siblings::from_versions(versions.iter().filter(|version| !version.has_expired()).cloned().collect());
-    Answer { siblings, seen: Some(answer.context()), ..answer }
+    let siblings = Siblings::from_versions(
+        versions
+            .iter()
+            .filter(|version| !version.has_expired())
+            .cloned()
+            .collect(),
+    );
+    Answer {
+        siblings,
+        seen: Some(answer.context()),
+        ..answer
+    }
 }

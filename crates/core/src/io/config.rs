@@ -208,7 +208,11 @@ impl Config {
         }
         for (name, quorum) in [("r", self.r), ("w", self.w)] {
             if quorum.resolve(Quorum::Majority, self.n).is_err() {
-                return Err(ConfigError::Quorum { name, quorum, n: self.n });
+                return Err(ConfigError::Quorum {
+                    name,
+                    quorum,
+                    n: self.n,
+                });
             }
         }
         let positive = [
@@ -221,9 +225,15 @@ impl Config {
             ("anti_entropy_interval", !self.anti_entropy_interval.is_zero()),
             ("gossip_interval", !self.gossip_interval.is_zero()),
             ("handoff_interval", !self.handoff_interval.is_zero()),
-            ("expiry_interval", self.expiry_interval.is_none_or(|span| !span.is_zero())),
+            (
+                "expiry_interval",
+                self.expiry_interval.is_none_or(|span| !span.is_zero()),
+            ),
             ("handoff_batch_max", self.handoff_batch_max > 0),
-            ("background_latency_target", self.background_latency_target.is_none_or(|span| !span.is_zero())),
+            (
+                "background_latency_target",
+                self.background_latency_target.is_none_or(|span| !span.is_zero()),
+            ),
             ("background_window", !self.background_window.is_zero()),
             ("background_rate_min", self.background_rate_min > 0),
             ("suspect_after", self.suspect_after > 0),
@@ -239,7 +249,11 @@ impl Config {
         }
         let min = self.background_rate_min;
         let max = self.background_rate_max;
-        if min > max { Err(ConfigError::BackgroundRates { min, max }) } else { Ok(()) }
+        if min > max {
+            Err(ConfigError::BackgroundRates { min, max })
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -259,7 +273,11 @@ pub struct RepairMechanisms {
 
 impl Default for RepairMechanisms {
     fn default() -> Self {
-        Self { anti_entropy: true, read_repair: true, hints: true }
+        Self {
+            anti_entropy: true,
+            read_repair: true,
+            hints: true,
+        }
     }
 }
 
@@ -303,10 +321,16 @@ impl fmt::Display for ConfigError {
                 write!(f, "n = {n}: must be in 1..={nodes} (the number of nodes)")
             }
             Self::Quorum { name, quorum, n } => {
-                write!(f, "{name} = {quorum:?}: must be in 1..={n} (n), or one, quorum or all")
+                write!(
+                    f,
+                    "{name} = {quorum:?}: must be in 1..={n} (n), or one, quorum or all"
+                )
             }
             Self::BackgroundRates { min, max } => {
-                write!(f, "background_rate_min = {min}: must be in 1..={max} (background_rate_max)")
+                write!(
+                    f,
+                    "background_rate_min = {min}: must be in 1..={max} (background_rate_max)"
+                )
             }
             Self::Zero { name } => write!(f, "{name} must be positive"),
         }

@@ -50,7 +50,10 @@ impl Homes {
     /// Returns the options for that get. A majority is required in addition to the bucket's R.
     pub fn read_options(self) -> ReadOptions {
         match self {
-            Self::Majority => ReadOptions { pr: Some(Quorum::Majority), ..ReadOptions::default() },
+            Self::Majority => ReadOptions {
+                pr: Some(Quorum::Majority),
+                ..ReadOptions::default()
+            },
             // Without `notfound_ok`, a get of a missing key could succeed before all homes have answered.
             Self::All => ReadOptions {
                 r: Quorum::All,
@@ -90,7 +93,11 @@ pub enum Outcome {
 impl Target {
     /// Returns the homes to ask first. If not all of them reply, a majority will do.
     pub fn homes_to_read(&self) -> Homes {
-        if self.fence == 0 || self.has_suspected_home { Homes::Majority } else { Homes::All }
+        if self.fence == 0 || self.has_suspected_home {
+            Homes::Majority
+        } else {
+            Homes::All
+        }
     }
 
     /// Decides how to import a key for which `homes` replied with `held`. Returns the outcome, and the state
@@ -104,7 +111,11 @@ impl Target {
         let (outcome, state) = self.choose_versions(exported, held, homes, deletes);
         // A home may not have stored the expiry of a data type yet, and the value would then survive next to
         // the imported one.
-        let expired = held.siblings.versions().iter().filter(|version| version.has_expired());
+        let expired = held
+            .siblings
+            .versions()
+            .iter()
+            .filter(|version| version.has_expired());
         let expired = Siblings::from_versions(expired.cloned().collect());
         (outcome, state.map(|state| state.merge(&expired, self.policy)))
     }
@@ -127,17 +138,25 @@ impl Target {
         let earlier = Renaming::between(&exported.context(), &known);
         let state = match earlier {
             None | Some(Renaming::NONE) => exported.clone(),
-            Some(renaming) => {
-                self.with_times(&renaming.apply(exported), |version| time_among(version, &held.siblings))
-            }
+            Some(renaming) => self.with_times(&renaming.apply(exported), |version| {
+                time_among(version, &held.siblings)
+            }),
         };
-        let merged = held.siblings.merge(&state, self.policy).expired(self.now).visible(self.policy);
+        let merged = held
+            .siblings
+            .merge(&state, self.policy)
+            .expired(self.now)
+            .visible(self.policy);
         let total = merged.versions().len();
         if total > SIBLINGS_MAX.max(count).max(held.siblings.versions().len()) {
             return (Outcome::TooManySiblings(total), None);
         }
-        let is_exported =
-            |version: &&Version| state.versions().iter().any(|exported| exported.dot == version.dot);
+        let is_exported = |version: &&Version| {
+            state
+                .versions()
+                .iter()
+                .any(|exported| exported.dot == version.dot)
+        };
         let survivors = || merged.versions().iter().filter(is_exported);
         if !merged.is_found() {
             return if deletes == Deletes::Undo {
@@ -161,11 +180,19 @@ impl Target {
             return (Outcome::Imported, Some(state));
         }
         let renamed = Renaming::unused(&state.context(), self.fence).apply(&state);
-        (Outcome::Imported, Some(self.with_times(&renamed, |version| version.written_at.max(self.now))))
+        (
+            Outcome::Imported,
+            Some(self.with_times(&renamed, |version| version.written_at.max(self.now))),
+        )
     }
 
     fn has_written(&self, state: &Siblings) -> bool {
-        state.context().0.entries().iter().any(|dot| self.stores.contains(&dot.actor.store))
+        state
+            .context()
+            .0
+            .entries()
+            .iter()
+            .any(|dot| self.stores.contains(&dot.actor.store))
     }
 
     /// Rewrites the timestamps, but only under a policy where they decide which version wins.
@@ -173,8 +200,10 @@ impl Target {
         if self.policy == Policy::KeepSiblings {
             return state.clone();
         }
-        let versions =
-            state.versions().iter().map(|version| Version { written_at: time(version), ..version.clone() });
+        let versions = state.versions().iter().map(|version| Version {
+            written_at: time(version),
+            ..version.clone()
+        });
         Siblings::from_versions(versions.collect())
     }
 }
@@ -186,7 +215,10 @@ fn time_among(version: &Version, held: &Siblings) -> WallTime {
         if other.dot == version.dot {
             Some(other.written_at)
         } else {
-            version.past.contains(other.dot).then(|| WallTime(other.written_at.0.saturating_add(1)))
+            version
+                .past
+                .contains(other.dot)
+                .then(|| WallTime(other.written_at.0.saturating_add(1)))
         }
     });
     times.fold(version.written_at, WallTime::max)

@@ -26,17 +26,29 @@ pub enum ReplicaMessage {
     /// Requests the replica's versions of a key.
     Read { op: OpId, key: Key },
     /// The versions that the sender holds, or none if it does not have the key.
-    ReadReply { op: OpId, result: Result<Siblings, ReplicaError> },
+    ReadReply {
+        op: OpId,
+        result: Result<Siblings, ReplicaError>,
+    },
     /// Asks the receiver to durably store the full state after a write. Sending the state rather than just
     /// the write ensures that reordered messages cannot hide an earlier dot. If the receiver is a fallback,
     /// `owed` is the home that it stands in for, and it also stores a hint for that home. The receiver
     /// rejects the write if it may have agreed to reap the key under a higher
     /// [fence](crate::model::membership::Cluster::fence) than the sender's.
-    Write { op: OpId, key: Key, siblings: Siblings, owed: Option<NodeId>, fence: u64 },
+    Write {
+        op: OpId,
+        key: Key,
+        siblings: Siblings,
+        owed: Option<NodeId>,
+        fence: u64,
+    },
     /// Asks whether the receiver durably holds exactly this state. The reply is `WriteReply` or `Held`.
     Confirm { op: OpId, key: Key, digest: Digest },
     /// The reply to `Write` and `Confirm`. Success means that the sender durably holds the state.
-    WriteReply { op: OpId, result: Result<(), ReplicaError> },
+    WriteReply {
+        op: OpId,
+        result: Result<(), ReplicaError>,
+    },
     /// The successful reply to `Write` and `Confirm`, with a `mark` of how much the sender's store holds. The
     /// receiver remembers the mark and returns it in a [`Greeting`](MembershipMessage::Greeting), so that
     /// after a restart the sender can detect that its store has lost data. A node that does not know how much
@@ -44,7 +56,11 @@ pub enum ReplicaMessage {
     Held { op: OpId, mark: StoreMark },
     /// Like `Read`, but a digest is enough if the values take at least `digest_reply_bytes_min` bytes. Older
     /// releases decode this message as a `Read`.
-    ReadDigest { op: OpId, key: Key, digest_reply_bytes_min: u64 },
+    ReadDigest {
+        op: OpId,
+        key: Key,
+        digest_reply_bytes_min: u64,
+    },
     /// The digest of the sender's versions, of which there is at least one. Sent only in reply to
     /// `ReadDigest`.
     DigestReply { op: OpId, digest: Digest },
@@ -58,7 +74,13 @@ impl Hash for ReplicaMessage {
         match self {
             Self::Read { op, key } | Self::ReadDigest { op, key, .. } => (0_isize, op, key).hash(state),
             Self::ReadReply { op, result } => (1_isize, op, result).hash(state),
-            Self::Write { op, key, siblings, owed, fence } => {
+            Self::Write {
+                op,
+                key,
+                siblings,
+                owed,
+                fence,
+            } => {
                 (2_isize, op, key, siblings, owed, fence).hash(state);
             }
             Self::Confirm { op, key, digest } => (3_isize, op, key, digest).hash(state),
@@ -114,7 +136,10 @@ pub enum ForwardMessage {
     /// The sender is coordinating the put, and has no result yet.
     Accepted { op: OpId },
     /// The put has succeeded or failed.
-    Reply { op: OpId, result: Result<Answer, ClientError> },
+    Reply {
+        op: OpId,
+        result: Result<Answer, ClientError>,
+    },
     /// Asks whether the receiver is ready to coordinate a put. It has the same fields as `Request`, and older
     /// releases decode it as one.
     Offer {
@@ -147,12 +172,21 @@ pub enum ForwardMessage {
 pub enum AntiEntropyMessage {
     /// Asks which of up to [`NODES_PER_STEP`](crate::machines::anti_entropy::NODES_PER_STEP) nodes of the partition's
     /// tree have a different hash on the receiver.
-    Compare { op: OpId, partition: Partition, nodes: Vec<(TreeNode, TreeHash)> },
+    Compare {
+        op: OpId,
+        partition: Partition,
+        nodes: Vec<(TreeNode, TreeHash)>,
+    },
     /// The reply to `Compare`: the tree nodes whose hashes differ.
     Differ { op: OpId, nodes: Vec<TreeNode> },
     /// Lists all of the leader's keys in up to [`LEAVES_PER_STEP`](crate::machines::anti_entropy::LEAVES_PER_STEP)
     /// leaves, each with the digest of its state, and asks which of them differ on the receiver.
-    Keys { op: OpId, partition: Partition, leaves: Vec<Leaf>, keys: Vec<(Key, Digest)> },
+    Keys {
+        op: OpId,
+        partition: Partition,
+        leaves: Vec<Leaf>,
+        keys: Vec<(Key, Digest)>,
+    },
     /// The reply to `Keys`: the keys whose states differ, or which only one of the two homes holds.
     KeysDiffer { op: OpId, keys: Vec<Key> },
 }
@@ -168,7 +202,13 @@ pub enum MembershipMessage {
     /// A `Digest` with three additional fields. `whole` is whether the sender is also caught up, holding all
     /// the data that it should. `mine` is the mark of its store, and `yours` is the highest mark that it
     /// remembers for the receiver's store.
-    Greeting { digest: ClusterDigest, ready: bool, whole: bool, mine: StoreMark, yours: Option<StoreMark> },
+    Greeting {
+        digest: ClusterDigest,
+        ready: bool,
+        whole: bool,
+        mine: StoreMark,
+        yours: Option<StoreMark>,
+    },
     /// A peer has rejected this node's connection, because it has admitted another run of this node
     /// ([`PeerAdmission`](crate::model::membership::PeerAdmission)). The node's own driver creates this message on
     /// the peer's behalf.
@@ -182,7 +222,11 @@ pub enum ReapMessage {
     /// Asks whether the receiver holds exactly the tombstones with these digests, or nothing at all for a key
     /// of which it is not a home. The receiver may agree only if its own fence is at least `fence` and saved
     /// to disk. From then on, it rejects writes of these keys that were sent with a lower fence.
-    Ask { op: OpId, keys: Vec<(Key, Digest)>, fence: u64 },
+    Ask {
+        op: OpId,
+        keys: Vec<(Key, Digest)>,
+        fence: u64,
+    },
     /// The reply to `Ask`. The sender agrees for these keys, and has no operation in progress that could send
     /// older states of them. None of its earlier messages about these keys has a higher fence than `fence`.
     Agree { op: OpId, keys: Vec<Key>, fence: u64 },

@@ -50,7 +50,10 @@ impl QueuedValues {
     ///
     /// Equal inputs can then give different totals, so the core must not use this: a replay would diverge.
     pub fn by_memory() -> Self {
-        Self { is_by_memory: true, ..Self::default() }
+        Self {
+            is_by_memory: true,
+            ..Self::default()
+        }
     }
 
     /// Returns the total in bytes.
@@ -61,17 +64,27 @@ impl QueuedValues {
     /// Adds an entry that shares nothing with the others.
     pub fn add_bytes(&mut self, bytes: u64) -> Charge {
         self.bytes += bytes;
-        Charge { bytes, ..Charge::default() }
+        Charge {
+            bytes,
+            ..Charge::default()
+        }
     }
 
     /// Adds an entry with the values of `state`.
     pub fn add_state(&mut self, state: &Siblings) -> Charge {
-        let mut charge = Charge { bytes: state.value_bytes(), ..Charge::default() };
+        let mut charge = Charge {
+            bytes: state.value_bytes(),
+            ..Charge::default()
+        };
         for version in state.versions() {
             if let Value::DataType(value) = &version.value
                 && value.is_large()
             {
-                let actor = value.clock().entries().first().map_or(version.dot.actor, |dot| dot.actor);
+                let actor = value
+                    .clock()
+                    .entries()
+                    .first()
+                    .map_or(version.dot.actor, |dot| dot.actor);
                 let family = (actor, if self.is_by_memory { value.origin() } else { 0 });
                 charge.bytes -= value.value_bytes();
                 charge.large.push(family);
@@ -83,7 +96,13 @@ impl QueuedValues {
                     self.bytes -= earlier.last.value_bytes();
                     count += earlier.count;
                 }
-                self.large.insert(family, Versions { last: Arc::clone(value), count });
+                self.large.insert(
+                    family,
+                    Versions {
+                        last: Arc::clone(value),
+                        count,
+                    },
+                );
             }
         }
         self.bytes += charge.bytes;
@@ -105,7 +124,11 @@ impl QueuedValues {
 
     /// Returns whether the total matches `charges`.
     pub(crate) fn is_sum_of<'a>(&self, charges: impl Iterator<Item = &'a Charge>) -> bool {
-        let shared: u64 = self.large.values().map(|versions| versions.last.value_bytes()).sum();
+        let shared: u64 = self
+            .large
+            .values()
+            .map(|versions| versions.last.value_bytes())
+            .sum();
         self.bytes == shared + charges.map(|charge| charge.bytes).sum::<u64>()
     }
 }

@@ -32,7 +32,12 @@ impl Needs {
         let n = resolve_n(options.n, props.n)?;
         let r = options.r.resolve(reduce_to(props.r, n), n)?;
         let total = r.max(resolve_node_confirms(options.node_confirms, props, n)?);
-        Ok(Self { n, total, homes: resolve_optional(options.pr, props.pr, n)?, sloppy: options.sloppy })
+        Ok(Self {
+            n,
+            total,
+            homes: resolve_optional(options.pr, props.pr, n)?,
+            sloppy: options.sloppy,
+        })
     }
 
     /// Resolves the options of a put, with the bucket's `props` as defaults.
@@ -40,8 +45,15 @@ impl Needs {
         let n = resolve_n(options.n, props.n)?;
         let w = options.w.resolve(reduce_to(props.w, n), n)?;
         let dw = resolve_optional(options.dw, props.dw, n)?;
-        let total = w.max(dw).max(resolve_node_confirms(options.node_confirms, props, n)?);
-        Ok(Self { n, total, homes: resolve_optional(options.pw, props.pw, n)?, sloppy: options.sloppy })
+        let total = w
+            .max(dw)
+            .max(resolve_node_confirms(options.node_confirms, props, n)?);
+        Ok(Self {
+            n,
+            total,
+            homes: resolve_optional(options.pw, props.pw, n)?,
+            sloppy: options.sloppy,
+        })
     }
 
     /// Checks that a node with `config` can meet these needs. They may come from another node, which may have
@@ -52,7 +64,11 @@ impl Needs {
 
     /// Returns how many of the replies must come from homes. Without a sloppy quorum, that is all of them.
     pub(crate) fn homes_min(self) -> u8 {
-        if self.sloppy { self.homes } else { self.homes.max(self.total) }
+        if self.sloppy {
+            self.homes
+        } else {
+            self.homes.max(self.total)
+        }
     }
 
     /// Returns whether any set of nodes that meets these needs also meets `other`. If `other` has a lower N,
@@ -92,7 +108,10 @@ impl GetNeeds {
         let basic_quorum = options.basic_quorum.unwrap_or(props.basic_quorum);
         Ok(Self {
             needs: Needs::of_read(options, props)?,
-            not_found: NotFoundRules { notfound_ok, basic_quorum },
+            not_found: NotFoundRules {
+                notfound_ok,
+                basic_quorum,
+            },
         })
     }
 }
@@ -107,7 +126,11 @@ fn resolve_n(requested: Option<u8>, n_max: u8) -> Result<u8, InvalidRequest> {
 
 /// Caps a default quorum at `n`, because a request can ask for fewer homes than its bucket has.
 fn reduce_to(default: Quorum, n: u8) -> Quorum {
-    if let Quorum::Count(count) = default { Quorum::Count(count.min(n)) } else { default }
+    if let Quorum::Count(count) = default {
+        Quorum::Count(count.min(n))
+    } else {
+        default
+    }
 }
 
 /// Returns the number of nodes for a quorum that may also be zero.
@@ -124,7 +147,11 @@ fn resolve_node_confirms(requested: Option<u8>, props: &EffectiveProps, n: u8) -
 }
 
 fn check_at_most(asked: u8, n: u8) -> Result<u8, InvalidRequest> {
-    if asked <= n { Ok(asked) } else { Err(InvalidRequest::Quorum { asked, n }) }
+    if asked <= n {
+        Ok(asked)
+    } else {
+        Err(InvalidRequest::Quorum { asked, n })
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -165,12 +192,23 @@ struct SetTally {
 impl Tally {
     pub fn new(needs: Needs) -> Self {
         let room = || Vec::with_capacity(usize::from(needs.n));
-        Self { needs, by: room(), first: SetTally { by: room(), ..SetTally::default() }, second: None }
+        Self {
+            needs,
+            by: room(),
+            first: SetTally {
+                by: room(),
+                ..SetTally::default()
+            },
+            second: None,
+        }
     }
 
     /// Returns an empty tally for two sets of homes, both of which must meet `needs`.
     pub fn joint(needs: Needs) -> Self {
-        Self { second: Some(SetTally::default()), ..Self::new(needs) }
+        Self {
+            second: Some(SetTally::default()),
+            ..Self::new(needs)
+        }
     }
 
     /// Caps the votes that each set needs at its number of homes. That is at least a quorum for the set's own
@@ -249,7 +287,11 @@ impl Tally {
     /// The quorum is `total` if too few nodes have replied, and otherwise `homes`. The numbers are those of
     /// the first set of homes that falls short.
     pub fn missed(&self, total: QuorumKind, homes: QuorumKind) -> (QuorumKind, u8, u8) {
-        let missing_set = if self.first.meets(self.needs, 0) { self.second.as_ref() } else { None };
+        let missing_set = if self.first.meets(self.needs, 0) {
+            self.second.as_ref()
+        } else {
+            None
+        };
         let count = missing_set.unwrap_or(&self.first);
         let needs = count.part_of(self.needs);
         if count.reply_count() < needs.total {
@@ -273,7 +315,11 @@ impl SetTally {
     }
 
     fn part_of(&self, needs: Needs) -> Needs {
-        self.n.map_or(needs, |n| Needs { total: needs.total.min(n), homes: needs.homes.min(n), ..needs })
+        self.n.map_or(needs, |n| Needs {
+            total: needs.total.min(n),
+            homes: needs.homes.min(n),
+            ..needs
+        })
     }
 
     fn meets(&self, needs: Needs, extra_votes: u8) -> bool {
@@ -287,7 +333,12 @@ mod tests {
     use super::*;
 
     fn needs(total: u8, homes: u8) -> Needs {
-        Needs { n: 255, total, homes, sloppy: true }
+        Needs {
+            n: 255,
+            total,
+            homes,
+            sloppy: true,
+        }
     }
 
     cartwheel_laws::laws! {
@@ -413,14 +464,29 @@ mod tests {
         assert_eq!(read_needs(ReadOptions::default(), &plain), Ok((2, 0)));
         assert_eq!(write_needs(&WriteOptions::default(), &plain), Ok((2, 0)));
         let one = Quorum::One;
-        let strict = EffectiveProps { r: one, w: one, pr: one, pw: Quorum::All, node_confirms: 3, ..plain };
+        let strict = EffectiveProps {
+            r: one,
+            w: one,
+            pr: one,
+            pw: Quorum::All,
+            node_confirms: 3,
+            ..plain
+        };
         assert_eq!(read_needs(ReadOptions::default(), &strict), Ok((3, 1)));
         assert_eq!(write_needs(&WriteOptions::default(), &strict), Ok((3, 3)));
-        let durable = EffectiveProps { w: one, dw: Quorum::All, ..plain };
+        let durable = EffectiveProps {
+            w: one,
+            dw: Quorum::All,
+            ..plain
+        };
         assert_eq!(write_needs(&WriteOptions::default(), &durable), Ok((3, 0)));
         let default = Some(Quorum::Default);
-        let options =
-            WriteOptions { w: Quorum::Default, dw: default, pw: default, ..WriteOptions::default() };
+        let options = WriteOptions {
+            w: Quorum::Default,
+            dw: default,
+            pw: default,
+            ..WriteOptions::default()
+        };
         assert_eq!(
             write_needs(&options, &strict),
             Ok((3, 3)),
@@ -430,12 +496,26 @@ mod tests {
 
     #[test]
     fn the_quorums_of_a_request_override_those_of_its_bucket() {
-        let props =
-            EffectiveProps { pr: Quorum::All, pw: Quorum::All, dw: Quorum::All, node_confirms: 3, ..props() };
+        let props = EffectiveProps {
+            pr: Quorum::All,
+            pw: Quorum::All,
+            dw: Quorum::All,
+            node_confirms: 3,
+            ..props()
+        };
         let none = Some(Quorum::Count(0));
-        let read = ReadOptions { r: Quorum::One, pr: none, node_confirms: Some(0), ..ReadOptions::default() };
+        let read = ReadOptions {
+            r: Quorum::One,
+            pr: none,
+            node_confirms: Some(0),
+            ..ReadOptions::default()
+        };
         assert_eq!(read_needs(read, &props), Ok((1, 0)));
-        let read = ReadOptions { node_confirms: Some(2), pr: Some(Quorum::One), ..read };
+        let read = ReadOptions {
+            node_confirms: Some(2),
+            pr: Some(Quorum::One),
+            ..read
+        };
         assert_eq!(read_needs(read, &props), Ok((2, 1)));
         let write = WriteOptions {
             w: Quorum::One,
@@ -446,10 +526,25 @@ mod tests {
         };
         assert_eq!(write_needs(&write, &props), Ok((1, 0)));
         assert_eq!(
-            write_needs(&WriteOptions { dw: Some(Quorum::Majority), ..write.clone() }, &props),
+            write_needs(
+                &WriteOptions {
+                    dw: Some(Quorum::Majority),
+                    ..write.clone()
+                },
+                &props
+            ),
             Ok((2, 0))
         );
-        assert_eq!(write_needs(&WriteOptions { node_confirms: Some(3), ..write }, &props), Ok((3, 0)));
+        assert_eq!(
+            write_needs(
+                &WriteOptions {
+                    node_confirms: Some(3),
+                    ..write
+                },
+                &props
+            ),
+            Ok((3, 0))
+        );
     }
 
     /// The bucket's quorums are meant for three homes, and are reduced for a request with two. A quorum of
@@ -457,21 +552,68 @@ mod tests {
     #[test]
     fn bucket_quorums_are_reduced_for_a_request_with_fewer_homes() {
         let all = Quorum::Count(3);
-        let props = EffectiveProps { r: all, w: all, pr: all, pw: all, dw: all, node_confirms: 3, ..props() };
-        let read = ReadOptions { n: Some(2), ..ReadOptions::default() };
+        let props = EffectiveProps {
+            r: all,
+            w: all,
+            pr: all,
+            pw: all,
+            dw: all,
+            node_confirms: 3,
+            ..props()
+        };
+        let read = ReadOptions {
+            n: Some(2),
+            ..ReadOptions::default()
+        };
         let write = WriteOptions::default();
         let write = WriteOptions { n: Some(2), ..write };
         assert_eq!(read_needs(read, &props), Ok((2, 2)));
         assert_eq!(write_needs(&write, &props), Ok((2, 2)));
         let refused = Err(InvalidRequest::Quorum { asked: 3, n: 2 });
         assert_eq!(read_needs(ReadOptions { r: all, ..read }, &props), refused);
-        assert_eq!(read_needs(ReadOptions { pr: Some(all), ..read }, &props), refused);
-        assert_eq!(write_needs(&WriteOptions { dw: Some(all), ..write.clone() }, &props), refused);
-        assert_eq!(write_needs(&WriteOptions { node_confirms: Some(3), ..write.clone() }, &props), refused);
+        assert_eq!(
+            read_needs(
+                ReadOptions {
+                    pr: Some(all),
+                    ..read
+                },
+                &props
+            ),
+            refused
+        );
+        assert_eq!(
+            write_needs(
+                &WriteOptions {
+                    dw: Some(all),
+                    ..write.clone()
+                },
+                &props
+            ),
+            refused
+        );
+        assert_eq!(
+            write_needs(
+                &WriteOptions {
+                    node_confirms: Some(3),
+                    ..write.clone()
+                },
+                &props
+            ),
+            refused
+        );
         for n in [0, 4] {
             let refused = Err(InvalidRequest::Replicas { asked: n, n: 3 });
             assert_eq!(read_needs(ReadOptions { n: Some(n), ..read }, &props), refused);
-            assert_eq!(write_needs(&WriteOptions { n: Some(n), ..write.clone() }, &props), refused);
+            assert_eq!(
+                write_needs(
+                    &WriteOptions {
+                        n: Some(n),
+                        ..write.clone()
+                    },
+                    &props
+                ),
+                refused
+            );
         }
         assert_eq!(read_needs(ReadOptions { n: Some(3), ..read }, &props), Ok((3, 3)));
     }
@@ -481,7 +623,15 @@ mod tests {
     fn needs_from_another_node_are_refused_if_they_cannot_be_met() {
         let ring = crate::model::ring::Ring::new(&[1, 2, 3].map(NodeId), 8, 3).expect("the ring is valid");
         let config = Config::new(NodeId(1), ring);
-        let check = |n, total, homes| Needs { n, total, homes, sloppy: true }.validate(&config);
+        let check = |n, total, homes| {
+            Needs {
+                n,
+                total,
+                homes,
+                sloppy: true,
+            }
+            .validate(&config)
+        };
         assert_eq!(check(3, 3, 3), Ok(()));
         assert_eq!(check(2, 1, 0), Ok(()));
         assert_eq!(check(4, 1, 0), Err(InvalidRequest::Replicas { asked: 4, n: 3 }));
@@ -494,15 +644,27 @@ mod tests {
     #[test]
     fn the_request_or_its_bucket_decides_what_not_found_means() {
         let not_found = |options, props: &EffectiveProps| {
-            GetNeeds::of(&options, props).expect("the settings are valid").not_found
+            GetNeeds::of(&options, props)
+                .expect("the settings are valid")
+                .not_found
         };
-        let rules_with = |notfound_ok, basic_quorum| NotFoundRules { notfound_ok, basic_quorum };
+        let rules_with = |notfound_ok, basic_quorum| NotFoundRules {
+            notfound_ok,
+            basic_quorum,
+        };
         let plain = props();
         assert_eq!(not_found(ReadOptions::default(), &plain), rules_with(true, false));
-        let options =
-            ReadOptions { notfound_ok: Some(false), basic_quorum: Some(true), ..ReadOptions::default() };
+        let options = ReadOptions {
+            notfound_ok: Some(false),
+            basic_quorum: Some(true),
+            ..ReadOptions::default()
+        };
         assert_eq!(not_found(options, &plain), rules_with(false, true));
-        let wary = EffectiveProps { notfound_ok: false, basic_quorum: true, ..plain };
+        let wary = EffectiveProps {
+            notfound_ok: false,
+            basic_quorum: true,
+            ..plain
+        };
         assert_eq!(not_found(ReadOptions::default(), &wary), rules_with(false, true));
     }
 
@@ -513,11 +675,23 @@ mod tests {
         let missed = |tally: &Tally| tally.missed(QuorumKind::W, QuorumKind::Pw);
         tally.add_vote_in(NodeId(1), Role::Fallback, HomeSet::Both);
         tally.add_vote_in(NodeId(2), Role::Fallback, HomeSet::Second);
-        assert_eq!(missed(&tally), (QuorumKind::W, 2, 1), "the first set has one of two");
+        assert_eq!(
+            missed(&tally),
+            (QuorumKind::W, 2, 1),
+            "the first set has one of two"
+        );
         tally.add_vote_in(NodeId(3), Role::Fallback, HomeSet::First);
-        assert_eq!(missed(&tally), (QuorumKind::Pw, 1, 0), "no home of the first set has voted");
+        assert_eq!(
+            missed(&tally),
+            (QuorumKind::Pw, 1, 0),
+            "no home of the first set has voted"
+        );
         tally.add_vote_in(NodeId(4), Role::Home, HomeSet::First);
-        assert_eq!(missed(&tally), (QuorumKind::Pw, 1, 0), "no home of the second set has voted");
+        assert_eq!(
+            missed(&tally),
+            (QuorumKind::Pw, 1, 0),
+            "no home of the second set has voted"
+        );
         assert!(!tally.is_met());
         tally.add_vote_in(NodeId(5), Role::Home, HomeSet::Second);
         assert!(tally.is_met());

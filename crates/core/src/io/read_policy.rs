@@ -113,10 +113,16 @@ pub struct PlannedRead {
 impl ObservedLatency {
     pub(crate) fn add(&mut self, took: Duration) {
         *self = if *self == Self::default() {
-            Self { mean: took, deviation: took / 2 }
+            Self {
+                mean: took,
+                deviation: took / 2,
+            }
         } else {
             let deviation = (3 * self.deviation + self.mean.abs_diff(took)) / 4;
-            Self { mean: (7 * self.mean + took) / 8, deviation }
+            Self {
+                mean: (7 * self.mean + took) / 8,
+                deviation,
+            }
         };
     }
 }
@@ -140,7 +146,10 @@ impl ReadChoice<'_> {
         for PlannedRead { home, after } in requested.into_iter().chain(self.all_homes(delay_max)) {
             if self.homes.iter().any(|known| known.node == home) && plan.iter().all(|read| read.home != home)
             {
-                plan.push(PlannedRead { home, after: after.min(delay_max) });
+                plan.push(PlannedRead {
+                    home,
+                    after: after.min(delay_max),
+                });
             }
         }
         plan.sort_by_key(|read| read.after);
@@ -148,17 +157,29 @@ impl ReadChoice<'_> {
     }
 
     fn all_homes(&self, after: Duration) -> impl Iterator<Item = PlannedRead> {
-        self.homes.iter().map(move |home| PlannedRead { home: home.node, after })
+        self.homes.iter().map(move |home| PlannedRead {
+            home: home.node,
+            after,
+        })
     }
 }
 
 fn hedged(choice: &ReadChoice<'_>, after: Option<Duration>) -> Vec<PlannedRead> {
     let mut homes: Vec<&Home> = choice.homes.iter().collect();
     homes.sort_by_key(|home| (home.is_suspected, home.latency.mean, !home.is_local));
-    let first = if choice.random.is_multiple_of(ALL_HOMES_ONE_IN) { homes.len() } else { choice.needed };
+    let first = if choice.random.is_multiple_of(ALL_HOMES_ONE_IN) {
+        homes.len()
+    } else {
+        choice.needed
+    };
     let late_after = |home: &&Home| home.latency.mean + 4 * home.latency.deviation;
-    let delay = after
-        .unwrap_or_else(|| homes.iter().take(first).map(late_after).fold(HEDGE_DELAY_MIN, Duration::max));
+    let delay = after.unwrap_or_else(|| {
+        homes
+            .iter()
+            .take(first)
+            .map(late_after)
+            .fold(HEDGE_DELAY_MIN, Duration::max)
+    });
     let read = |(rank, home): (usize, &&Home)| PlannedRead {
         home: home.node,
         after: if rank < first { Duration::ZERO } else { delay },
@@ -174,19 +195,40 @@ mod tests {
     const MS: Duration = Duration::from_millis(1);
 
     fn home(node: u64, mean_ms: u32, is_suspected: bool) -> Home {
-        let latency = ObservedLatency { mean: mean_ms * MS, deviation: MS };
-        Home { node: NodeId(node), is_local: false, is_suspected, latency }
+        let latency = ObservedLatency {
+            mean: mean_ms * MS,
+            deviation: MS,
+        };
+        Home {
+            node: NodeId(node),
+            is_local: false,
+            is_suspected,
+            latency,
+        }
     }
 
     fn delays_ms(policy: ReadPolicy, homes: &[Home], random: u32) -> Vec<(u64, u128)> {
-        let choice = ReadChoice { homes, needed: 2, random, now: Duration::ZERO, members: homes.len() };
+        let choice = ReadChoice {
+            homes,
+            needed: 2,
+            random,
+            now: Duration::ZERO,
+            members: homes.len(),
+        };
         let plan = choice.complete(policy.wishes(&choice), 100 * MS);
-        plan.iter().map(|read| (read.home.0, read.after.as_millis())).collect()
+        plan.iter()
+            .map(|read| (read.home.0, read.after.as_millis()))
+            .collect()
     }
 
     #[test]
     fn a_hedged_get_asks_the_fastest_homes_that_are_not_suspected() {
-        let homes = [home(1, 80, false), home(2, 1, true), home(3, 9, false), home(4, 3, false)];
+        let homes = [
+            home(1, 80, false),
+            home(2, 1, true),
+            home(3, 9, false),
+            home(4, 3, false),
+        ];
         let hedged = |after, random| delays_ms(ReadPolicy::Hedged { after }, &homes, random);
         assert_eq!(hedged(None, 1), [(4, 0), (3, 0), (1, 13), (2, 13)]);
         assert_eq!(hedged(Some(500 * MS), 1), [(4, 0), (3, 0), (1, 100), (2, 100)]);
@@ -199,14 +241,26 @@ mod tests {
         latency.add(8 * MS);
         assert_eq!((latency.mean, latency.deviation), (8 * MS, 4 * MS));
         (0..60).for_each(|_| latency.add(MS));
-        assert!(latency.mean < MS + MS / 100 && latency.deviation < MS / 100, "{latency:?}");
+        assert!(
+            latency.mean < MS + MS / 100 && latency.deviation < MS / 100,
+            "{latency:?}"
+        );
     }
 
     /// A plan with duplicates, nodes that are not homes, and arbitrary delays.
     fn careless(choice: &ReadChoice<'_>) -> Vec<PlannedRead> {
-        let read = |byte: u8| PlannedRead { home: NodeId((byte % 8).into()), after: u32::from(byte) * MS };
+        let read = |byte: u8| PlannedRead {
+            home: NodeId((byte % 8).into()),
+            after: u32::from(byte) * MS,
+        };
         let mut plan: Vec<PlannedRead> = choice.random.to_le_bytes().map(read).to_vec();
-        plan.extend(vec![PlannedRead { home: NodeId(1), after: Duration::MAX }; 2]);
+        plan.extend(vec![
+            PlannedRead {
+                home: NodeId(1),
+                after: Duration::MAX
+            };
+            2
+        ]);
         plan
     }
 

@@ -41,14 +41,23 @@ impl Sweeper {
             // One page is in progress at a time, so with a backlog it must hold more than the writes of one commit.
             let batches = if self.has_more { PAGE_BATCHES_MAX } else { 1 };
             let limit = room.clamp(1, (batches * cx.env.config.reap_limits.batch_max) as usize) as u32;
-            cx.storage(StorageOp::ScanExpired { now, stamped_by, limit }, Waiter::ExpiryScan);
+            cx.storage(
+                StorageOp::ScanExpired {
+                    now,
+                    stamped_by,
+                    limit,
+                },
+                Waiter::ExpiryScan,
+            );
         } else {
             Self::schedule(cx);
         }
     }
 
     pub fn on_page(&mut self, cx: &mut Cx, result: Result<Page, StorageError>) {
-        let Ok(Page { records, next }) = result else { return Self::schedule(cx) };
+        let Ok(Page { records, next }) = result else {
+            return Self::schedule(cx);
+        };
         self.has_more = next.is_some();
         let now = if cx.has(Flaw::ExpiryTakesSiblings) {
             WallTime(u64::MAX)

@@ -29,7 +29,11 @@ impl FailureDetector {
     pub fn on_members_changed(&mut self, cx: &mut Cx) {
         let cluster = &cx.env.cluster;
         let is_active = cluster.is_active(cx.me());
-        let members: Vec<NodeId> = if is_active { cluster.active().collect() } else { Vec::new() };
+        let members: Vec<NodeId> = if is_active {
+            cluster.active().collect()
+        } else {
+            Vec::new()
+        };
         self.run(cx, |swim, now, effects| swim.set_members(now, &members, effects));
     }
 
@@ -63,9 +67,13 @@ impl FailureDetector {
     }
 
     pub fn check_invariants(&self, node: &Inspection) {
-        self.0.check_invariants(|timer| node.may_have_timer(Timer::Swim(timer)));
+        self.0
+            .check_invariants(|timer| node.may_have_timer(Timer::Swim(timer)));
         if node.env.liveness.is_probing {
-            assert!(node.may_have_timer(Timer::Probe), "the pings to suspected peers have no timer");
+            assert!(
+                node.may_have_timer(Timer::Probe),
+                "the pings to suspected peers have no timer"
+            );
         }
     }
 }

@@ -49,7 +49,13 @@ pub(crate) fn admin_reply(cx: &mut Cx, call: CallId, result: Result<Option<Plan>
 
 pub(crate) fn send_state(cx: &mut Cx, node: NodeId) {
     let cluster = Arc::clone(&cx.env.cluster);
-    cx.send(node, Message::Membership(MembershipMessage::State { cluster, ready: cx.startup.is_serving() }));
+    cx.send(
+        node,
+        Message::Membership(MembershipMessage::State {
+            cluster,
+            ready: cx.startup.is_serving(),
+        }),
+    );
 }
 
 #[derive(Debug, Default)]
@@ -93,7 +99,14 @@ impl SavedState {
         let fence = env.cluster.fence;
         let reaping_fence = env.cluster.reaping_fence();
         let rescue_notes = cx.startup.notes_to_save();
-        Self { digest: env.cluster_digest, ring, fence, reaping_fence, rescue_notes, revision }
+        Self {
+            digest: env.cluster_digest,
+            ring,
+            fence,
+            reaping_fence,
+            rescue_notes,
+            revision,
+        }
     }
 }
 
@@ -142,7 +155,10 @@ impl Gossip {
         }
         for (node, member) in cx.env.cluster.members.iter() {
             if *node != cx.env.config.node && !member.contact.value.address.is_empty() {
-                cx.out.push(Output::Contact { node: *node, contact: member.contact.value.clone() });
+                cx.out.push(Output::Contact {
+                    node: *node,
+                    contact: member.contact.value.clone(),
+                });
             }
         }
         // A disk with a cluster state may be a stale copy. Do not announce this boot until that has been
@@ -162,8 +178,11 @@ impl Gossip {
     fn update_own_entry(&mut self, cx: &mut Cx) {
         let me = cx.me();
         let config = &cx.env.config;
-        let capabilities =
-            if config.announces_features { Capabilities::ALL } else { Capabilities::WITHOUT_FEATURES };
+        let capabilities = if config.announces_features {
+            Capabilities::ALL
+        } else {
+            Capabilities::WITHOUT_FEATURES
+        };
         let contact = config.contact.announcing(capabilities);
         if cx.env.cluster.is_gone(me) {
             return;
@@ -172,7 +191,9 @@ impl Gossip {
         let boot = cx.startup.boot().clone();
         self.change(cx, |cluster| {
             cluster.set_contact(me, &contact);
-            cluster.members.update(me, |member| member.boots.entry(store).or_default().merge(&boot));
+            cluster
+                .members
+                .update(me, |member| member.boots.entry(store).or_default().merge(&boot));
         });
     }
 
@@ -199,7 +220,10 @@ impl Gossip {
         let mut has_status_changed = false;
         for (node, known, member) in now.members.changed_since(&before.members) {
             if node != me && known.is_none_or(|known| known.contact.value != member.contact.value) {
-                cx.out.push(Output::Contact { node, contact: member.contact.value.clone() });
+                cx.out.push(Output::Contact {
+                    node,
+                    contact: member.contact.value.clone(),
+                });
             }
             if known.is_some_and(|known| known.lost != member.lost) {
                 self.marks.forget_earlier_boots(node);
@@ -225,9 +249,15 @@ impl Gossip {
         }
         if before.ring.version() != now.ring.version() {
             if now.ring.epoch() == before.ring.epoch() {
-                cx.event(Event::RingSuperseded { lost: before.ring.version(), by: now.ring.version() });
+                cx.event(Event::RingSuperseded {
+                    lost: before.ring.version(),
+                    by: now.ring.version(),
+                });
             }
-            cx.event(Event::RingChanged { version: now.ring.version(), phase: now.ring.phase() });
+            cx.event(Event::RingChanged {
+                version: now.ring.version(),
+                phase: now.ring.phase(),
+            });
         }
         self.revision += 1;
         self.has_news = true;
@@ -248,7 +278,10 @@ impl Gossip {
         if !cx.env.cluster.has_recorded_reaping(fence) {
             self.change(cx, |cluster| cluster.record_reaping(fence));
             let me = cx.me();
-            homes.into_iter().filter(|home| *home != me).for_each(|home| send_state(cx, home));
+            homes
+                .into_iter()
+                .filter(|home| *home != me)
+                .for_each(|home| send_state(cx, home));
         }
     }
 
@@ -297,7 +330,9 @@ impl Gossip {
         let me = cx.me();
         cx.event(Event::PartitionReceived { partition });
         self.change(cx, |cluster| {
-            cluster.members.update(me, |member| _ = member.progress.received.insert(partition));
+            cluster
+                .members
+                .update(me, |member| _ = member.progress.received.insert(partition));
         });
     }
 
@@ -319,7 +354,13 @@ impl Gossip {
                 let is_lost = cx.env.cluster.is_lost(from);
                 self.on_digest(cx, from, digest, PeerData::reported(ready, !is_lost), None);
             }
-            MembershipMessage::Greeting { digest, ready, whole, mine, yours } => {
+            MembershipMessage::Greeting {
+                digest,
+                ready,
+                whole,
+                mine,
+                yours,
+            } => {
                 self.marks.note_boot(from, mine);
                 if !ready && cx.startup.is_serving() {
                     // The peer is waiting to hear what others remember of its store. Send that even if the
@@ -330,11 +371,20 @@ impl Gossip {
                 if let Some(seen) = cx.startup.boot_that_had_more(cx.env, yours) {
                     self.declare_stale(cx, seen);
                 }
-                self.on_digest(cx, from, digest, PeerData::reported(ready, whole), Some(mine.boot));
+                self.on_digest(
+                    cx,
+                    from,
+                    digest,
+                    PeerData::reported(ready, whole),
+                    Some(mine.boot),
+                );
             }
             MembershipMessage::State { cluster, ready } => self.on_state(cx, from, &cluster, ready),
             MembershipMessage::Occupied(conflict) => {
-                if cx.startup.note_rejection(cx.env, cx.now.monotonic, from, conflict) {
+                if cx
+                    .startup
+                    .note_rejection(cx.env, cx.now.monotonic, from, conflict)
+                {
                     self.declare_stale(cx, cx.env.boot.number);
                 }
             }
@@ -459,7 +509,11 @@ impl Gossip {
         for node in core::mem::take(&mut self.peers_to_greet) {
             // A serving peer does not answer a digest that equals its own, so the comparison would never end.
             let is_compared = cx.startup.is_compared_with(cx.env, node);
-            let digest = if is_compared { cx.env.cluster_digest } else { ClusterDigest::default() };
+            let digest = if is_compared {
+                cx.env.cluster_digest
+            } else {
+                ClusterDigest::default()
+            };
             self.greet(cx, node, digest);
         }
         let has_recovered = cx.env.recovering.is_empty() && !cx.env.needs_recovery;
@@ -496,10 +550,19 @@ impl Gossip {
             cx.startup.on_notes_saved(state.rescue_notes);
         }
         let saved = self.saved.revision;
-        let decided =
-            self.unanswered_calls.extract_if(.., |(_, _, revision)| *revision <= saved || !is_saved);
+        let decided = self
+            .unanswered_calls
+            .extract_if(.., |(_, _, revision)| *revision <= saved || !is_saved);
         for (call, plan, revision) in decided {
-            admin_reply(cx, call, if revision <= saved { Ok(plan) } else { Err(PlanError::NotKept) });
+            admin_reply(
+                cx,
+                call,
+                if revision <= saved {
+                    Ok(plan)
+                } else {
+                    Err(PlanError::NotKept)
+                },
+            );
         }
         let is_urgent = !self.has_saved_reaping(cx.env) || cx.startup.holds_back_unreplicated_writes();
         if !self.unanswered_calls.is_empty() || (is_saved && is_urgent) {
@@ -513,7 +576,9 @@ impl Gossip {
     fn report_progress(&mut self, cx: &mut Cx, work: WorkInProgress) {
         let me = cx.me();
         let version = cx.env.cluster.ring.version();
-        let Some(member) = cx.env.cluster.members.get(&me) else { return };
+        let Some(member) = cx.env.cluster.members.get(&me) else {
+            return;
+        };
         let is_finished = work.oldest_ring.is_none_or(|oldest| oldest >= version);
         if cx.startup.is_serving()
             && member.status.is_active()
@@ -527,7 +592,10 @@ impl Gossip {
                 if is_founder {
                     cluster.propose_id(me, store);
                 }
-                let progress = Progress { seen: version, received: BTreeSet::new() };
+                let progress = Progress {
+                    seen: version,
+                    received: BTreeSet::new(),
+                };
                 cluster.members.update(me, |member| member.progress = progress);
             });
         }
@@ -538,7 +606,10 @@ impl Gossip {
         self.is_closing = is_relieved && (is_done || self.is_closing);
         if self.is_closing && is_done && work.oldest_ring.is_none() && !work.has_puts {
             assert!(cx.env.hint_totals.totals().is_empty(), "a node leaves with hints");
-            assert!(cx.env.pending_storage.busy_since().is_none(), "a node leaves while it stores a write");
+            assert!(
+                cx.env.pending_storage.busy_since().is_none(),
+                "a node leaves while it stores a write"
+            );
             self.change(cx, |cluster| cluster.set_status(me, MemberStatus::Left));
         }
     }
@@ -549,7 +620,8 @@ impl Gossip {
     }
 
     fn all_peers(&mut self, cx: &Cx) -> &[NodeId] {
-        self.peers.update(&cx.startup.latest_cluster(cx.env).members, &cx.env.config)
+        self.peers
+            .update(&cx.startup.latest_cluster(cx.env).members, &cx.env.config)
     }
 
     /// Sends the digest to at most [`PEERS_ASKED_MAX`] random peers. That is enough to reach one that knows
@@ -558,7 +630,9 @@ impl Gossip {
         if self.all_peers(cx).len() <= PEERS_ASKED_MAX {
             return self.send_digest_to_all(cx);
         }
-        self.random_peers(cx, PEERS_ASKED_MAX).into_iter().for_each(|node| self.send_digest(cx, node));
+        self.random_peers(cx, PEERS_ASKED_MAX)
+            .into_iter()
+            .for_each(|node| self.send_digest(cx, node));
     }
 
     fn send_digest_to_all(&mut self, cx: &mut Cx) {
@@ -585,7 +659,13 @@ impl Gossip {
             Some(mine) => {
                 let is_complete = ready && !is_lost;
                 let yours = self.marks.of(node);
-                MembershipMessage::Greeting { digest, ready, whole: is_complete, mine, yours }
+                MembershipMessage::Greeting {
+                    digest,
+                    ready,
+                    whole: is_complete,
+                    mine,
+                    yours,
+                }
             }
             None => MembershipMessage::Digest { digest, ready },
         };
@@ -603,7 +683,11 @@ impl Gossip {
         let interval = cx.env.config.gossip_interval;
         let me = cx.me();
         let is_busy = !self.is_idle(&cx.env.cluster, me) || !cx.startup.is_serving();
-        let interval = if is_busy { interval / FAST_GOSSIP_FACTOR } else { interval };
+        let interval = if is_busy {
+            interval / FAST_GOSSIP_FACTOR
+        } else {
+            interval
+        };
         cx.rearm(&mut self.timer, cx.time() + interval, Timer::Gossip);
     }
 
@@ -620,7 +704,10 @@ impl Gossip {
             );
         }
         if let Some((.., revision)) = self.unanswered_calls.first() {
-            assert!(*revision >= self.saved.revision, "an operator waits for a change that is saved");
+            assert!(
+                *revision >= self.saved.revision,
+                "an operator waits for a change that is saved"
+            );
         }
     }
 }

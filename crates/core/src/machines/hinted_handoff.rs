@@ -99,7 +99,9 @@ impl HintDelivery {
         if !cx.has(Flaw::FallbackAsleepAfterRestart) {
             self.schedule_all(cx);
         }
-        self.homes.values_mut().for_each(|delivery| delivery.waiting_since = cx.time());
+        self.homes
+            .values_mut()
+            .for_each(|delivery| delivery.waiting_since = cx.time());
     }
 
     /// Schedules a pass for every home with hints, because keys may have new homes, or hints may have been
@@ -128,7 +130,10 @@ impl HintDelivery {
 
     /// Returns the homes with hints, each with the time since which it has had some.
     pub fn waiting_since(&self, cx: &Cx) -> impl Iterator<Item = (NodeId, Instant)> {
-        cx.env.hint_totals.homes().filter_map(|home| Some((*home, self.homes.get(home)?.waiting_since)))
+        cx.env
+            .hint_totals
+            .homes()
+            .filter_map(|home| Some((*home, self.homes.get(home)?.waiting_since)))
     }
 
     fn delivery_to(&mut self, home: NodeId) -> &mut HomeDelivery {
@@ -150,7 +155,9 @@ impl HintDelivery {
 
     /// Starts or resumes a pass for `home`, or abandons one that has timed out.
     pub fn on_timer(&mut self, cx: &mut Cx, home: NodeId) {
-        let Some(delivery) = self.homes.get_mut(&home) else { return };
+        let Some(delivery) = self.homes.get_mut(&home) else {
+            return;
+        };
         delivery.timer = None;
         let is_suspected = cx.env.liveness.is_suspected(home);
         match &mut delivery.pass {
@@ -201,7 +208,9 @@ impl HintDelivery {
         result: Result<Vec<(Key, Siblings)>, StorageError>,
     ) {
         let delivery = self.delivery_to(home);
-        let Pass::Scanning { limit, is_first } = delivery.pass else { return };
+        let Pass::Scanning { limit, is_first } = delivery.pass else {
+            return;
+        };
         let limit = limit as usize;
         // The home may have left since the pass started.
         let (Ok(mut hints), false) = (result, cx.env.cluster.awaits_replacement(home)) else {
@@ -218,7 +227,9 @@ impl HintDelivery {
         let bytes: u64 = hints.iter().map(|(_, siblings)| siblings.value_bytes()).sum();
         let has_more = !may_be_last || bytes >= HINT_PAGE_BYTES_MAX;
         cx.background_bytes(bytes);
-        let next = has_more.then(|| hints.last().map(|(key, _)| key.clone())).flatten();
+        let next = has_more
+            .then(|| hints.last().map(|(key, _)| key.clone()))
+            .flatten();
         let mut page = Page {
             sent_at: cx.time(),
             expires_at: cx.time() + cx.env.config.request_timeout + transfer_time(bytes),
@@ -237,7 +248,8 @@ impl HintDelivery {
                 continue;
             }
             let op = cx.next_request(Requester::Hints(home));
-            page.unacknowledged.insert(op, (key.clone(), siblings.digest(), siblings.value_bytes()));
+            page.unacknowledged
+                .insert(op, (key.clone(), siblings.digest(), siblings.value_bytes()));
             cx.send_repair(home, op, key, siblings);
         }
         delivery.set_pass(cx, Pass::Delivering(page));
@@ -255,7 +267,12 @@ impl HintDelivery {
             return None;
         }
         let needs_hint = |node: NodeId| !cluster.is_gone(node) || cluster.awaits_replacement(node);
-        Some(homes.into_iter().filter(|node| *node != cx.me() && needs_hint(*node)).collect())
+        Some(
+            homes
+                .into_iter()
+                .filter(|node| *node != cx.me() && needs_hint(*node))
+                .collect(),
+        )
     }
 
     /// Records that the store has durably replaced the hint for `home` with hints for the new homes of `key`.
@@ -279,15 +296,22 @@ impl HintDelivery {
     /// Deletes the hint if `home` has stored the state, and otherwise schedules another pass.
     pub fn on_write_reply(&mut self, cx: &mut Cx, home: NodeId, op: OpId, result: Result<(), ReplicaError>) {
         let delivery = self.delivery_to(home);
-        let Pass::Delivering(page) = &mut delivery.pass else { return };
-        let Some((key, delivered, bytes)) = page.unacknowledged.remove(&op) else { return };
+        let Pass::Delivering(page) = &mut delivery.pass else {
+            return;
+        };
+        let Some((key, delivered, bytes)) = page.unacknowledged.remove(&op) else {
+            return;
+        };
         if result.is_ok() {
             page.updates_in_flight += 1;
             // If other homes may lack writes in this record, keep it. Ownership handoff checks all homes
             // before it deletes a record.
             let is_needed = cx.is_home(&key) || cx.env.may_lack_hints;
-            let after_last_hint =
-                if is_needed { LastHintAction::KeepRecord } else { LastHintAction::DropRecord };
+            let after_last_hint = if is_needed {
+                LastHintAction::KeepRecord
+            } else {
+                LastHintAction::DropRecord
+            };
             Self::request_deletion(cx, home, key, delivered, after_last_hint);
         } else {
             if let Err(ReplicaError::Storage(_)) = result {
@@ -306,7 +330,11 @@ impl HintDelivery {
         delivered: Digest,
         after_last_hint: LastHintAction,
     ) {
-        let update = Update::Settle { home, delivered, settled: after_last_hint };
+        let update = Update::Settle {
+            home,
+            delivered,
+            settled: after_last_hint,
+        };
         cx.apply(key, update, Waiter::HintDelete { home, delivered });
     }
 
@@ -393,7 +421,11 @@ impl HomeDelivery {
     fn schedule_pass(&mut self, cx: &mut Cx) {
         self.needs_pass = true;
         if matches!(self.pass, Pass::Idle) && self.timer.is_none() {
-            cx.rearm(&mut self.timer, cx.time() + cx.env.config.hint_interval, Timer::Hints(self.home));
+            cx.rearm(
+                &mut self.timer,
+                cx.time() + cx.env.config.hint_interval,
+                Timer::Hints(self.home),
+            );
         }
     }
 
@@ -403,8 +435,11 @@ impl HomeDelivery {
     }
 
     fn request_page(&mut self, cx: &mut Cx, after: Option<Key>) {
-        let Admission { records: limit, at } =
-            cx.background_step(cx.env.config.hint_batch_max, cx.distance_to(self.home), &mut self.last_step);
+        let Admission { records: limit, at } = cx.background_step(
+            cx.env.config.hint_batch_max,
+            cx.distance_to(self.home),
+            &mut self.last_step,
+        );
         let at = at.max(self.pause.until);
         if at <= cx.time() {
             return self.scan(cx, after, limit);
@@ -414,10 +449,19 @@ impl HomeDelivery {
     }
 
     fn scan(&mut self, cx: &mut Cx, after: Option<Key>, limit: u32) {
-        self.set_pass(cx, Pass::Scanning { limit, is_first: after.is_none() });
+        self.set_pass(
+            cx,
+            Pass::Scanning {
+                limit,
+                is_first: after.is_none(),
+            },
+        );
         let home = self.home;
         cx.env.renewed_hints.on_scan(home, &cx.env.pending_storage);
-        cx.storage(StorageOp::ScanHints { home, after, limit }, Waiter::HintScan { home });
+        cx.storage(
+            StorageOp::ScanHints { home, after, limit },
+            Waiter::HintScan { home },
+        );
     }
 
     fn finish_update(&mut self, cx: &mut Cx) {
@@ -429,7 +473,9 @@ impl HomeDelivery {
     }
 
     fn finish_page_if_done(&mut self, cx: &mut Cx) {
-        let Pass::Delivering(page) = &mut self.pass else { return };
+        let Pass::Delivering(page) = &mut self.pass else {
+            return;
+        };
         if !page.unacknowledged.is_empty() || page.updates_in_flight > 0 {
             return;
         }
@@ -453,7 +499,11 @@ impl HomeDelivery {
         }
         if let Pass::Delivering(_) = pass {
             // The timeout is long, so that a slow home can acknowledge the page. No client waits for it.
-            cx.rearm(&mut self.timer, cx.time() + cx.env.config.request_timeout, Timer::Hints(self.home));
+            cx.rearm(
+                &mut self.timer,
+                cx.time() + cx.env.config.request_timeout,
+                Timer::Hints(self.home),
+            );
         }
         self.pass = pass;
     }

@@ -31,7 +31,10 @@ pub(crate) struct InventoryKeeper {
 impl InventoryKeeper {
     pub fn new(me: NodeId, boot: &Boot) -> Self {
         Self {
-            copies: boot.cluster.as_ref().map_or(Copies::FirstDisk, |saved| saved.listed_copies(me)),
+            copies: boot
+                .cluster
+                .as_ref()
+                .map_or(Copies::FirstDisk, |saved| saved.listed_copies(me)),
             updated_for: None,
             informed: BTreeSet::new(),
             held_questions: BTreeMap::new(),
@@ -87,7 +90,9 @@ impl InventoryKeeper {
 
     /// Fetches the partitions that have become complete on another home only after this node's last fetch.
     fn fetch_missing(&self, cx: &mut Cx, exchanges: &mut Exchanges) {
-        let Copies::Of(complete) = &self.copies else { return };
+        let Copies::Of(complete) = &self.copies else {
+            return;
+        };
         let presumed = cx.env.cluster.presumed_copies(cx.me());
         let missing = &(&presumed - complete) - &exchanges.schedule.open_partitions();
         if missing.is_empty() {
@@ -146,7 +151,9 @@ impl InventoryKeeper {
         from: NodeId,
         message: &MembershipMessage,
     ) -> Option<AntiEntropyMessage> {
-        let MembershipMessage::State { cluster, .. } = message else { return None };
+        let MembershipMessage::State { cluster, .. } = message else {
+            return None;
+        };
         let own = cluster.members.get(&env.config.node);
         if own.is_some_and(|own| own.boots.contains_key(&env.boot.store)) {
             self.informed.insert(from);

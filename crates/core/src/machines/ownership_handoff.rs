@@ -99,7 +99,11 @@ impl OwnershipHandoff {
         let n = cx.n();
         let ring = &cx.env.cluster.ring;
         let occupied = result.unwrap_or_else(|_| (0..ring.partitions()).map(Partition).collect());
-        self.unchecked.extend(occupied.into_iter().filter(|partition| !ring.is_home_of(me, *partition, n)));
+        self.unchecked.extend(
+            occupied
+                .into_iter()
+                .filter(|partition| !ring.is_home_of(me, *partition, n)),
+        );
         if self.partition_list == PartitionList::Requested {
             self.partition_list = PartitionList::Current;
         }
@@ -118,7 +122,9 @@ impl OwnershipHandoff {
     }
 
     pub fn is_running(&self, key: &Key) -> bool {
-        self.pass.as_ref().is_some_and(|pass| pass.records.contains_key(key))
+        self.pass
+            .as_ref()
+            .is_some_and(|pass| pass.records.contains_key(key))
     }
 
     /// Returns the number of partitions that must be checked. An outdated list of partitions counts as one.
@@ -136,7 +142,10 @@ impl OwnershipHandoff {
             // The other nodes ignore a former member, because its records may predate deletes that have since
             // been reaped. It still has records if it was removed as dead, or started on a stale disk.
             cx.env.peer_requests.end_all(Requester::Handoff);
-            *self = Self { records_given: self.records_given, ..Self::default() };
+            *self = Self {
+                records_given: self.records_given,
+                ..Self::default()
+            };
             return;
         }
         if let Some(pass) = &mut self.pass
@@ -158,7 +167,9 @@ impl OwnershipHandoff {
             cx.storage(StorageOp::Occupied, Waiter::HandoffSurvey);
             return self.schedule_pass(cx);
         }
-        let Some(partition) = self.unchecked.pop_first() else { return };
+        let Some(partition) = self.unchecked.pop_first() else {
+            return;
+        };
         self.pass = Some(Pass {
             partition,
             ring: cx.env.cluster.ring.version(),
@@ -185,14 +196,23 @@ impl OwnershipHandoff {
         let me = cx.me();
         let n = cx.n();
         let ring = &cx.env.cluster.ring;
-        let partitions = cx.env.pending_storage.keys_waiting().map(|key| ring.partition(key.token()));
-        partitions.filter(|partition| !ring.is_home_of(me, *partition, n)).collect()
+        let partitions = cx
+            .env
+            .pending_storage
+            .keys_waiting()
+            .map(|key| ring.partition(key.token()));
+        partitions
+            .filter(|partition| !ring.is_home_of(me, *partition, n))
+            .collect()
     }
 
     fn request_page(&mut self, cx: &mut Cx, after: Option<Key>) {
         let Some(pass) = &mut self.pass else { return };
-        let Admission { records: limit, at } =
-            cx.background_step(cx.env.config.handoff_batch_max, cx.longest_distance(), &mut pass.last_step);
+        let Admission { records: limit, at } = cx.background_step(
+            cx.env.config.handoff_batch_max,
+            cx.longest_distance(),
+            &mut pass.last_step,
+        );
         let at = at.max(self.pause.until);
         if at <= cx.time() {
             return self.scan(cx, after, limit);
@@ -206,13 +226,26 @@ impl OwnershipHandoff {
         let Some(pass) = &mut self.pass else { return };
         let partition = pass.partition;
         pass.is_incomplete |= Self::foreign_partitions_in_update(cx).contains(&partition);
-        cx.storage(StorageOp::ScanPartition { partition, after, limit }, Waiter::HandoffScan { partition });
-        cx.rearm(&mut self.timer, cx.time() + cx.env.config.request_timeout, Timer::Handoff);
+        cx.storage(
+            StorageOp::ScanPartition {
+                partition,
+                after,
+                limit,
+            },
+            Waiter::HandoffScan { partition },
+        );
+        cx.rearm(
+            &mut self.timer,
+            cx.time() + cx.env.config.request_timeout,
+            Timer::Handoff,
+        );
     }
 
     /// Asks every home about each record of the page. These records have no hints.
     pub fn on_page(&mut self, cx: &mut Cx, partition: Partition, result: Result<Page, StorageError>) {
-        let Some(pass) = self.pass.as_mut().filter(|pass| pass.partition == partition) else { return };
+        let Some(pass) = self.pass.as_mut().filter(|pass| pass.partition == partition) else {
+            return;
+        };
         let (Ok(page), true) = (result, pass.ring == cx.env.cluster.ring.version()) else {
             self.abandon_pass(cx);
             return self.schedule_check(cx, partition);
@@ -231,11 +264,21 @@ impl OwnershipHandoff {
                 }
                 let op = cx.next_request(Requester::Handoff);
                 pass.requests.insert(op, (key.clone(), home));
-                let confirm = ReplicaMessage::Confirm { op, key: key.clone(), digest };
+                let confirm = ReplicaMessage::Confirm {
+                    op,
+                    key: key.clone(),
+                    digest,
+                };
                 cx.send(home, Message::Replica(confirm));
             }
             let unconfirmed = homes.iter().copied().collect();
-            pass.records.insert(key, RecordTransfer { siblings, unconfirmed });
+            pass.records.insert(
+                key,
+                RecordTransfer {
+                    siblings,
+                    unconfirmed,
+                },
+            );
         }
         if cx.has(Flaw::HandoffToSelf) {
             self.drop_unconfirmed_records(cx);
@@ -245,15 +288,23 @@ impl OwnershipHandoff {
 
     pub fn on_in_transit(&mut self, cx: &mut Cx) {
         if self.pass.as_ref().is_some_and(|pass| pass.throttled.is_none()) {
-            cx.rearm(&mut self.timer, cx.time() + cx.env.config.request_timeout, Timer::Handoff);
+            cx.rearm(
+                &mut self.timer,
+                cx.time() + cx.env.config.request_timeout,
+                Timer::Handoff,
+            );
         }
     }
 
     /// Handles a home's reply to a confirmation request or a write.
     pub fn on_write_reply(&mut self, cx: &mut Cx, from: NodeId, op: OpId, result: Result<(), ReplicaError>) {
         let Some(pass) = &mut self.pass else { return };
-        let Some((key, home)) = pass.requests.remove(&op) else { return };
-        let Some(transfer) = pass.records.get_mut(&key) else { return };
+        let Some((key, home)) = pass.requests.remove(&op) else {
+            return;
+        };
+        let Some(transfer) = pass.records.get_mut(&key) else {
+            return;
+        };
         match result {
             _ if home != from => {}
             Ok(()) => {
@@ -283,14 +334,21 @@ impl OwnershipHandoff {
     /// asked, the key may have different homes, and the record stays.
     fn drop_record(&mut self, cx: &mut Cx, key: &Key) {
         let Some(pass) = &mut self.pass else { return };
-        let Some(transfer) = pass.records.remove(key) else { return };
+        let Some(transfer) = pass.records.remove(key) else {
+            return;
+        };
         if pass.ring != cx.env.cluster.ring.version() {
             pass.is_incomplete = true;
             return;
         }
-        assert!(transfer.unconfirmed.is_empty(), "handoff deletes a record that a home has not confirmed");
+        assert!(
+            transfer.unconfirmed.is_empty(),
+            "handoff deletes a record that a home has not confirmed"
+        );
         pass.deletions_in_flight += 1;
-        let update = Update::Drop { held: transfer.siblings.digest() };
+        let update = Update::Drop {
+            held: transfer.siblings.digest(),
+        };
         cx.apply(key.clone(), update, Waiter::HandoffDrop);
     }
 
@@ -337,7 +395,11 @@ impl OwnershipHandoff {
         self.pass = None;
         if is_incomplete {
             self.unchecked.insert(partition);
-            return cx.rearm(&mut self.timer, cx.time() + cx.env.config.handoff_interval, Timer::Handoff);
+            return cx.rearm(
+                &mut self.timer,
+                cx.time() + cx.env.config.handoff_interval,
+                Timer::Handoff,
+            );
         }
         self.start_next_pass(cx);
     }
@@ -353,18 +415,27 @@ impl OwnershipHandoff {
         if self.timer.is_none()
             && (self.partition_list == PartitionList::Outdated || !self.unchecked.is_empty())
         {
-            cx.rearm(&mut self.timer, cx.time() + cx.env.config.handoff_interval, Timer::Handoff);
+            cx.rearm(
+                &mut self.timer,
+                cx.time() + cx.env.config.handoff_interval,
+                Timer::Handoff,
+            );
         }
     }
 
     pub fn awaits_reply(&self, op: OpId) -> bool {
-        self.pass.as_ref().is_some_and(|pass| pass.requests.contains_key(&op))
+        self.pass
+            .as_ref()
+            .is_some_and(|pass| pass.requests.contains_key(&op))
     }
 
     pub fn check_invariants(&self, node: &Inspection) {
         if self.pass.is_some() || !self.unchecked.is_empty() || self.partition_list == PartitionList::Outdated
         {
-            assert!(node.has_timer(self.timer, Timer::Handoff), "handoff has work but no timer");
+            assert!(
+                node.has_timer(self.timer, Timer::Handoff),
+                "handoff has work but no timer"
+            );
         }
         if self.partition_list == PartitionList::Requested {
             assert!(
@@ -374,8 +445,14 @@ impl OwnershipHandoff {
         }
         let Some(pass) = &self.pass else { return };
         for transfer in ends(pass.records.values()) {
-            assert!(!transfer.unconfirmed.is_empty(), "handoff keeps a record that all homes have confirmed");
-            assert!(!transfer.unconfirmed.contains(&node.env.config.node), "a home hands off its own record");
+            assert!(
+                !transfer.unconfirmed.is_empty(),
+                "handoff keeps a record that all homes have confirmed"
+            );
+            assert!(
+                !transfer.unconfirmed.contains(&node.env.config.node),
+                "a home hands off its own record"
+            );
         }
     }
 }

@@ -143,7 +143,10 @@ struct Premises {
 
 impl Premises {
     fn of(cx: &Cx) -> Self {
-        Self { ring: cx.env.cluster.ring.version(), stamps_valid_from: cx.env.cluster.stamps_valid_from() }
+        Self {
+            ring: cx.env.cluster.ring.version(),
+            stamps_valid_from: cx.env.cluster.stamps_valid_from(),
+        }
     }
 }
 
@@ -170,7 +173,9 @@ impl Reaper {
         }
         // With a backlog, frequent scans would read each tombstone many times before it is old enough.
         if cx.time()
-            >= self.backlog_until.min(self.scanned_at + cx.env.config.reap_after.unwrap_or_default() * 2)
+            >= self
+                .backlog_until
+                .min(self.scanned_at + cx.env.config.reap_after.unwrap_or_default() * 2)
         {
             self.scanned_at = cx.time();
             self.scan.get_or_insert(None);
@@ -221,9 +226,15 @@ impl Reaper {
 
     /// Returns whether another round should start. Only full ones run beside others.
     fn has_due_round(&self, cx: &Cx) -> bool {
-        let last = if self.rounds.is_empty() { 0 } else { cx.env.config.reap_limits.batch_max as usize - 1 };
+        let last = if self.rounds.is_empty() {
+            0
+        } else {
+            cx.env.config.reap_limits.batch_max as usize - 1
+        };
         // Earlier releases keep only one question of each reaper.
-        self.candidates.get(last).is_some_and(|candidate| candidate.due <= cx.time())
+        self.candidates
+            .get(last)
+            .is_some_and(|candidate| candidate.due <= cx.time())
             && (self.rounds.is_empty()
                 || (self.rounds.len() < ROUNDS_MAX && cx.env.cluster.has_feature(Feature::LagReports)))
     }
@@ -254,7 +265,9 @@ impl Reaper {
     pub fn on_page(&mut self, cx: &mut Cx, result: Result<Page, StorageError>) {
         self.is_reading = false;
         let Ok(page) = result else { return };
-        let Some(reap_after) = cx.env.config.reap_after else { return };
+        let Some(reap_after) = cx.env.config.reap_after else {
+            return;
+        };
         self.scan = page.next.map(Some);
         cx.cleanup_done(page.records.len());
         let mut of_others = Vec::new();
@@ -273,9 +286,20 @@ impl Reaper {
             }
             if self.known.insert(key.clone()) {
                 let digest = siblings.digest();
-                let pause = if has_backlog { reap_after / HURRY } else { reap_after };
+                let pause = if has_backlog {
+                    reap_after / HURRY
+                } else {
+                    reap_after
+                };
                 let due = cx.time() + pause;
-                self.enqueue(Candidate { key, digest, due, pause, agreements: 0, highest_fence: None });
+                self.enqueue(Candidate {
+                    key,
+                    digest,
+                    due,
+                    pause,
+                    agreements: 0,
+                    highest_fence: None,
+                });
             }
         }
         self.leave_to_first_homes(cx, of_others, reap_after);
@@ -283,19 +307,27 @@ impl Reaper {
     }
 
     fn enqueue(&mut self, candidate: Candidate) {
-        let index = self.candidates.partition_point(|other| other.due <= candidate.due);
+        let index = self
+            .candidates
+            .partition_point(|other| other.due <= candidate.due);
         self.candidates.insert(index, candidate);
     }
 
     fn voters(cx: &Cx) -> BTreeSet<NodeId> {
         let is_skipped = |member| cx.has(Flaw::ReapWithHomeDown) && cx.env.is_unavailable(member);
-        cx.env.cluster.active().filter(|member| !is_skipped(*member)).collect()
+        cx.env
+            .cluster
+            .active()
+            .filter(|member| !is_skipped(*member))
+            .collect()
     }
 
     fn can_ask(cx: &Cx) -> bool {
         cx.env.cluster.ring.phase().is_none()
             && cx.env.cluster.all_have_seen(cx.env.cluster.ring.version())
-            && Self::voters(cx).iter().all(|member| !cx.env.is_unavailable(*member))
+            && Self::voters(cx)
+                .iter()
+                .all(|member| !cx.env.is_unavailable(*member))
             && !cx.env.may_have_unknown_peers()
     }
 
@@ -307,7 +339,9 @@ impl Reaper {
         let count = due.min(cx.env.config.reap_limits.batch_max as usize);
         let candidates: Vec<Candidate> = self.candidates.drain(..count).collect();
         let to_exceed = candidates.iter().filter_map(|candidate| candidate.highest_fence);
-        let fence = to_exceed.map(|fence| fence.saturating_add(1)).fold(cx.env.cluster.fence, u64::max);
+        let fence = to_exceed
+            .map(|fence| fence.saturating_add(1))
+            .fold(cx.env.cluster.fence, u64::max);
         cx.cleanup_done(count);
         let round = Round {
             op: cx.next_op(),
@@ -325,32 +359,56 @@ impl Reaper {
     /// Sends the question of `round` to the members that have not replied.
     fn ask(&mut self, cx: &mut Cx, round: Round) {
         let Round { op, fence, .. } = round;
-        let keys: Vec<(Key, Digest)> =
-            round.candidates.iter().map(|candidate| (candidate.key.clone(), candidate.digest)).collect();
+        let keys: Vec<(Key, Digest)> = round
+            .candidates
+            .iter()
+            .map(|candidate| (candidate.key.clone(), candidate.digest))
+            .collect();
         for &member in &round.unanswered {
             if member == cx.me() {
                 self.on_ask(cx, member, op, keys.clone(), fence);
             } else {
-                cx.send(member, Message::Reap(ReapMessage::Ask { op, keys: keys.clone(), fence }));
+                cx.send(
+                    member,
+                    Message::Reap(ReapMessage::Ask {
+                        op,
+                        keys: keys.clone(),
+                        fence,
+                    }),
+                );
             }
         }
-        self.rounds.insert(op, Round { asked_at: cx.time(), ..round });
+        self.rounds.insert(
+            op,
+            Round {
+                asked_at: cx.time(),
+                ..round
+            },
+        );
     }
 
     /// Ends a round without a result. Its tombstones keep the agreements of earlier rounds.
     fn abandon(&mut self, round: Round) {
-        round.candidates.into_iter().for_each(|candidate| self.enqueue(candidate));
+        round
+            .candidates
+            .into_iter()
+            .for_each(|candidate| self.enqueue(candidate));
     }
 
     /// Handles the reply of `from`, which has this `fence` and agrees to reap `keys`. The other tombstones of
     /// the round start over when a scan finds them again.
     pub fn on_agree(&mut self, cx: &mut Cx, from: NodeId, op: OpId, keys: &[Key], fence: u64) {
-        let Some(round) = self.rounds.get_mut(&op) else { return };
+        let Some(round) = self.rounds.get_mut(&op) else {
+            return;
+        };
         if fence < round.fence || !round.unanswered.remove(&from) {
             return;
         }
         round.highest_fence = round.highest_fence.max(fence);
-        for disputed in round.candidates.extract_if(.., |candidate| !keys.contains(&candidate.key)) {
+        for disputed in round
+            .candidates
+            .extract_if(.., |candidate| !keys.contains(&candidate.key))
+        {
             self.known.remove(&disputed.key);
         }
         if cx.has(Flaw::ReapOnQuorum) {
@@ -359,7 +417,9 @@ impl Reaper {
         if !round.unanswered.is_empty() {
             return;
         }
-        let Some(round) = self.rounds.remove(&op) else { return };
+        let Some(round) = self.rounds.remove(&op) else {
+            return;
+        };
         if round.premises == Premises::of(cx) {
             self.apply_agreement(cx, round);
         } else {
@@ -371,17 +431,41 @@ impl Reaper {
     /// Advances each tombstone of a completed round: to another round, to a retention timestamp, or to its
     /// deletion.
     fn apply_agreement(&mut self, cx: &Cx, round: Round) {
-        assert!(round.unanswered.is_empty(), "a round of reaping ends before all members agree");
-        assert!(cx.env.cluster.ring.phase().is_none(), "tombstones are reaped while partitions move");
+        assert!(
+            round.unanswered.is_empty(),
+            "a round of reaping ends before all members agree"
+        );
+        assert!(
+            cx.env.cluster.ring.phase().is_none(),
+            "tombstones are reaped while partitions move"
+        );
         let retention = retention::in_force(cx);
-        let agreements_needed = if retention.is_some() { retention::AGREEMENTS } else { 2 };
+        let agreements_needed = if retention.is_some() {
+            retention::AGREEMENTS
+        } else {
+            2
+        };
         for candidate in round.candidates {
-            let Candidate { key, digest, pause, agreements, highest_fence, .. } = candidate;
+            let Candidate {
+                key,
+                digest,
+                pause,
+                agreements,
+                highest_fence,
+                ..
+            } = candidate;
             let agreements = agreements + 1;
             let Some(previous_fence) = highest_fence.filter(|_| agreements >= agreements_needed) else {
                 let due = round.started_at + pause;
                 let highest_fence = Some(round.highest_fence);
-                self.enqueue(Candidate { key, digest, due, pause, agreements, highest_fence });
+                self.enqueue(Candidate {
+                    key,
+                    digest,
+                    due,
+                    pause,
+                    agreements,
+                    highest_fence,
+                });
                 continue;
             };
             assert!(
@@ -411,21 +495,40 @@ impl Reaper {
     }
 
     pub fn check_invariants(&self, node: &Inspection) {
-        let ReapLimits { batch_max, candidates_max, .. } = node.env.config.reap_limits;
+        let ReapLimits {
+            batch_max,
+            candidates_max,
+            ..
+        } = node.env.config.reap_limits;
         let in_round: usize = self.rounds.values().map(|round| round.candidates.len()).sum();
-        assert!(self.rounds.len() <= ROUNDS_MAX, "the reaper leads too many rounds");
-        assert!(in_round <= self.rounds.len() * batch_max as usize, "a round of reaping has too many keys");
-        assert!(self.known.len() == self.candidates.len() + in_round, "the reaper has lost a tombstone");
+        assert!(
+            self.rounds.len() <= ROUNDS_MAX,
+            "the reaper leads too many rounds"
+        );
+        assert!(
+            in_round <= self.rounds.len() * batch_max as usize,
+            "a round of reaping has too many keys"
+        );
+        assert!(
+            self.known.len() == self.candidates.len() + in_round,
+            "the reaper has lost a tombstone"
+        );
         assert!(
             self.known.len() < (candidates_max + batch_max) as usize,
             "the reaper remembers too many tombstones"
         );
-        assert!(self.fence_to_announce.is_none(), "the cluster state lacks the fence of a reaping");
+        assert!(
+            self.fence_to_announce.is_none(),
+            "the cluster state lacks the fence of a reaping"
+        );
         if node.env.config.reap_after.is_some() {
             assert!(node.may_have_timer(Timer::Reap), "the reaper has no timer");
         }
         if self.budget == Budget::Awaited {
-            assert!(node.may_have_timer(Timer::ReapMore), "the throttled reaper has no timer");
+            assert!(
+                node.may_have_timer(Timer::ReapMore),
+                "the throttled reaper has no timer"
+            );
         }
         if self.is_reading {
             assert!(

@@ -78,8 +78,15 @@ impl Rescue {
         }
         let pass = (cx.env.pending_storage.updates_issued(), order.first_boot);
         if self.pass.replace(pass) != Some(pass) {
-            let partitions = (0..order.cluster.ring.partitions()).map(Partition).map(Part::Partition);
-            let hints = cx.env.hint_totals.totals().into_iter().map(|(home, _)| Part::Hints(home));
+            let partitions = (0..order.cluster.ring.partitions())
+                .map(Partition)
+                .map(Part::Partition);
+            let hints = cx
+                .env
+                .hint_totals
+                .totals()
+                .into_iter()
+                .map(|(home, _)| Part::Hints(home));
             self.parts = partitions.chain(hints).collect();
             self.foreign_dots = cx.startup.foreign_dots(cx.env);
             self.after = None;
@@ -88,9 +95,11 @@ impl Rescue {
         let limit = cx.env.config.handoff_batch_max;
         let scan = match self.parts.last().copied() {
             Some(Part::Hints(home)) => StorageOp::ScanHints { home, after, limit },
-            Some(Part::Partition(partition)) if order.needs_partitions() => {
-                StorageOp::ScanPartition { partition, after, limit }
-            }
+            Some(Part::Partition(partition)) if order.needs_partitions() => StorageOp::ScanPartition {
+                partition,
+                after,
+                limit,
+            },
             Some(Part::Partition(_)) | None => return true,
         };
         cx.storage(scan, Waiter::RescueScan);
@@ -108,7 +117,9 @@ impl Rescue {
     ) -> bool {
         self.step = Step::Idle;
         let Some(order) = order else { return false };
-        let Ok(Page { records, next }) = result else { return false };
+        let Ok(Page { records, next }) = result else {
+            return false;
+        };
         let mut unacknowledged = BTreeSet::new();
         let mut bytes = 0;
         let owed = rescued_write::mark(&order.cluster, cx.me());
@@ -121,7 +132,9 @@ impl Rescue {
             let is_single = |cluster: &Arc<Cluster>| cluster.n_val_of(&key) == Some(1);
             let is_young = |version: &Version| {
                 version.dot.actor.node == cx.me()
-                    && order.written_since.is_some_and(|since| version.written_at >= since)
+                    && order
+                        .written_since
+                        .is_some_and(|since| version.written_at >= since)
             };
             let needs_all_versions = siblings.versions().iter().any(is_young)
                 || (order.has_single_homes && [&order.cluster, &cx.env.cluster].into_iter().any(is_single));
@@ -144,19 +157,34 @@ impl Rescue {
             for to in order.receivers_of(&key) {
                 let key = key.clone();
                 let siblings = siblings.clone();
-                cx.send(to, Message::Replica(ReplicaMessage::Write { op, key, siblings, owed, fence }));
+                cx.send(
+                    to,
+                    Message::Replica(ReplicaMessage::Write {
+                        op,
+                        key,
+                        siblings,
+                        owed,
+                        fence,
+                    }),
+                );
             }
             unacknowledged.insert(op);
         }
         let expires_at = cx.time() + cx.env.config.request_timeout + transfer_time(bytes);
-        self.step = Step::Sending { unacknowledged, next, expires_at };
+        self.step = Step::Sending {
+            unacknowledged,
+            next,
+            expires_at,
+        };
         self.finish_page_if_done()
     }
 
     /// Returns whether the next step is due.
     pub fn on_acknowledged(&mut self, cx: &mut Cx, op: OpId) -> bool {
         cx.env.peer_requests.end(op);
-        let Step::Sending { unacknowledged, .. } = &mut self.step else { return false };
+        let Step::Sending { unacknowledged, .. } = &mut self.step else {
+            return false;
+        };
         unacknowledged.remove(&op);
         self.finish_page_if_done()
     }
@@ -168,7 +196,12 @@ impl Rescue {
     }
 
     fn finish_page_if_done(&mut self) -> bool {
-        let Step::Sending { unacknowledged, next, .. } = &mut self.step else { return false };
+        let Step::Sending {
+            unacknowledged, next, ..
+        } = &mut self.step
+        else {
+            return false;
+        };
         if !unacknowledged.is_empty() {
             return false;
         }
@@ -185,8 +218,14 @@ impl Rescue {
         let storage = &cx.env.pending_storage;
         let (updates, first_boot) = self.pass.expect("a node quarantines its writes without a rescue");
         assert_eq!(updates, storage.updates_issued(), "a rescue has missed an update");
-        assert!(storage.busy_since().is_none(), "a rescue ends while the store is writing");
-        assert!(first_boot.is_none() || self.parts.is_empty(), "a rescue skips a part of the store");
+        assert!(
+            storage.busy_since().is_none(),
+            "a rescue ends while the store is writing"
+        );
+        assert!(
+            first_boot.is_none() || self.parts.is_empty(),
+            "a rescue skips a part of the store"
+        );
     }
 
     pub fn awaits_reply(&self, op: OpId) -> bool {
@@ -203,7 +242,10 @@ impl Rescue {
                 );
             }
             Step::Sending { unacknowledged, .. } => {
-                assert!(!unacknowledged.is_empty(), "a finished page of a rescue is still open");
+                assert!(
+                    !unacknowledged.is_empty(),
+                    "a finished page of a rescue is still open"
+                );
             }
         }
     }
@@ -213,9 +255,15 @@ impl Rescue {
 /// returns all versions, because a state must stay [closed](Siblings). That node has received the full state
 /// anyway.
 fn new_versions(siblings: &Siblings, is_new: impl Fn(&Dot) -> bool + Copy) -> Siblings {
-    let (new, others): (Vec<&Version>, Vec<&Version>) =
-        siblings.versions().iter().partition(|version| is_new(&version.dot));
-    if !new.is_empty() && others.iter().any(|version| version.past.entries().iter().any(is_new)) {
+    let (new, others): (Vec<&Version>, Vec<&Version>) = siblings
+        .versions()
+        .iter()
+        .partition(|version| is_new(&version.dot));
+    if !new.is_empty()
+        && others
+            .iter()
+            .any(|version| version.past.entries().iter().any(is_new))
+    {
         return siblings.clone();
     }
     Siblings::from_versions(new.into_iter().cloned().collect())

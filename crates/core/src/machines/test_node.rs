@@ -49,22 +49,45 @@ impl TestNode {
         set(&mut config);
         let store = StoreId(1);
         let number = 1;
-        let mut boot =
-            Boot { store, number, continuous_since: 1, owed: Vec::new(), cluster: None, seed: [1; 32] };
-        let start = Now { monotonic: Instant(0), wall: WallTime(0) };
+        let mut boot = Boot {
+            store,
+            number,
+            continuous_since: 1,
+            owed: Vec::new(),
+            cluster: None,
+            seed: [1; 32],
+        };
+        let start = Now {
+            monotonic: Instant(0),
+            wall: WallTime(0),
+        };
         let startup = Startup::new(&config, &mut boot, start);
         let env = Env::new(config.into(), boot, start);
         let now = Instant(1_000_000_000);
-        let mut node =
-            Self { env, startup, now, sent: Vec::new(), storage_ops: Vec::new(), events: Vec::new() };
+        let mut node = Self {
+            env,
+            startup,
+            now,
+            sent: Vec::new(),
+            storage_ops: Vec::new(),
+            events: Vec::new(),
+        };
         node.confirm_ring_on_all_members();
         node
     }
 
     pub fn run<R>(&mut self, call: impl FnOnce(&mut Cx<'_>) -> R) -> R {
         let mut out = Outbox::new();
-        let now = Now { monotonic: self.now, wall: WallTime(0) };
-        let result = call(&mut Cx { now, env: &mut self.env, startup: &mut self.startup, out: &mut out });
+        let now = Now {
+            monotonic: self.now,
+            wall: WallTime(0),
+        };
+        let result = call(&mut Cx {
+            now,
+            env: &mut self.env,
+            startup: &mut self.startup,
+            out: &mut out,
+        });
         self.env.check_invariants();
         for output in out.drain() {
             match output {
@@ -110,7 +133,10 @@ impl TestNode {
             Message::Replica(ReplicaMessage::Write { op, .. } | ReplicaMessage::Confirm { op, .. }) => op,
             other => panic!("neither a write nor a confirmation request: {other:?}"),
         };
-        self.take_sent().into_iter().map(|(to, message)| (to, op(message))).collect()
+        self.take_sent()
+            .into_iter()
+            .map(|(to, message)| (to, op(message)))
+            .collect()
     }
 
     pub fn take_updates(&mut self) -> Vec<(Key, Update)> {
@@ -153,7 +179,12 @@ impl TestNode {
     /// Changes the owners of partitions, and completes the ring change immediately.
     pub fn move_partitions(&mut self, owner: impl Fn(usize, NodeId) -> NodeId) {
         self.change_cluster(|cluster| {
-            let owners = cluster.ring.owners().iter().enumerate().map(|(index, node)| owner(index, *node));
+            let owners = cluster
+                .ring
+                .owners()
+                .iter()
+                .enumerate()
+                .map(|(index, node)| owner(index, *node));
             cluster.ring = cluster.ring.moving_to(owners.collect()).advanced().advanced();
             assert_eq!(cluster.ring.phase(), None);
         });
@@ -194,8 +225,16 @@ pub(crate) fn ring(nodes: u64) -> Ring {
 }
 
 pub(crate) fn state(count: u64, value: Value) -> Siblings {
-    let actor = Actor { node: ME, store: StoreId(1), boot: 1, sequence: 1 };
-    let dot = Dot { actor, counter: count };
+    let actor = Actor {
+        node: ME,
+        store: StoreId(1),
+        boot: 1,
+        sequence: 1,
+    };
+    let dot = Dot {
+        actor,
+        counter: count,
+    };
     let past = VersionVector::EMPTY;
     let request = RequestId(count.into());
     Siblings::from_versions(alloc::vec![Version {
@@ -213,5 +252,10 @@ pub(crate) fn data(bytes: usize) -> Value {
 }
 
 pub(crate) fn changed(siblings: &Siblings) -> Change {
-    Change { siblings: siblings.clone(), dot: None, stamp: None, newly_owed: Vec::new() }
+    Change {
+        siblings: siblings.clone(),
+        dot: None,
+        stamp: None,
+        newly_owed: Vec::new(),
+    }
 }

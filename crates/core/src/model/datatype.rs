@@ -122,12 +122,20 @@ impl DataType {
             Kind::Hll => State::Hll(Hll::new(PRECISION_MAX)),
             Kind::GSet => State::GSet(BTreeSet::new()),
         };
-        Self { clock: VersionVector::EMPTY, state: Form::Small(state), deferred: DeferredRemovals::default() }
+        Self {
+            clock: VersionVector::EMPTY,
+            state: Form::Small(state),
+            deferred: DeferredRemovals::default(),
+        }
     }
 
     /// Reassembles a value decoded from a peer or from disk.
     pub fn from_parts(clock: VersionVector, state: State, deferred: DeferredRemovals) -> Self {
-        Self { clock, state: Form::of(state), deferred }
+        Self {
+            clock,
+            state: Form::of(state),
+            deferred,
+        }
     }
 
     /// Returns all dots that this value has seen, including those of removed elements.
@@ -187,7 +195,11 @@ impl DataType {
         let state = self.state.merge(&self.clock, &other.state, &other.clock);
         let mut clock = self.clock.clone();
         clock.join(&other.clock);
-        let mut merged = Self { clock, state, deferred: self.deferred.clone() };
+        let mut merged = Self {
+            clock,
+            state,
+            deferred: self.deferred.clone(),
+        };
         merged.deferred.join(&other.deferred);
         merged.apply_deferred();
         merged
@@ -197,7 +209,10 @@ impl DataType {
     /// values keep their content.
     pub(crate) fn delete(&mut self, seen: &VersionVector) {
         let seen = &seen.with_generations_of(&self.clock);
-        self.state.change(|selection| selection.add_written_by(seen), |state| state.remove_dots(seen));
+        self.state.change(
+            |selection| selection.add_written_by(seen),
+            |state| state.remove_dots(seen),
+        );
     }
 
     /// Applies the deletes among this value's siblings, and drops the deferred removes that were waiting for
@@ -209,8 +224,21 @@ impl DataType {
 
     pub fn apply(&mut self, mutation: &Mutation, dot: Dot, request: RequestId) -> Result<(), Refusal> {
         let none = &VersionVector::EMPTY;
-        let edit = Edit { mutation, dot, request, retries: Attempts::default(), limits: &Limits::DEFAULT };
-        self.edit(&edit, &Arrivals { deleted: none, staying: &[], replaced: none })
+        let edit = Edit {
+            mutation,
+            dot,
+            request,
+            retries: Attempts::default(),
+            limits: &Limits::DEFAULT,
+        };
+        self.edit(
+            &edit,
+            &Arrivals {
+                deleted: none,
+                staying: &[],
+                replaced: none,
+            },
+        )
     }
 
     fn edit(&mut self, edit: &Edit<'_>, arrivals: &Arrivals<'_>) -> Result<(), Refusal> {
@@ -221,8 +249,14 @@ impl DataType {
         let seen = edit.mutation.context.as_ref().map(|context| &context.0);
         // The context of an expired value lists no generations, but a merge may have renewed their content.
         let removable = seen.map(|seen| seen.with_generations_of(&self.clock));
-        let mut run = OpRun { edit, seen: removable.as_ref(), path: Vec::new(), deferred: Vec::new() };
-        self.state.change(|selection| selection.add_op(op), |state| run.change(state, op))?;
+        let mut run = OpRun {
+            edit,
+            seen: removable.as_ref(),
+            path: Vec::new(),
+            deferred: Vec::new(),
+        };
+        self.state
+            .change(|selection| selection.add_op(op), |state| run.change(state, op))?;
 
         let max = edit.limits.deferred_max;
         self.deferred.remove_arrived(&self.clock, arrivals);
@@ -230,7 +264,9 @@ impl DataType {
             && let Some(awaited) = arrivals.awaited(seen, &self.clock)
         {
             let before = self.deferred.len();
-            run.deferred.into_iter().for_each(|removal| self.deferred.add(&awaited, removal));
+            run.deferred
+                .into_iter()
+                .for_each(|removal| self.deferred.add(&awaited, removal));
             // A merge can exceed the limit, which is no reason to reject an operation that defers no
             // additional remove.
             if self.deferred.len() > before.max(max) {
@@ -338,7 +374,9 @@ impl OpRun<'_> {
     }
 
     fn change_set(&mut self, set: &mut Set, op: &SetOp) -> Result<(), Refusal> {
-        op.adds.iter().for_each(|element| set.add(self.edit.dot, element.clone()));
+        op.adds
+            .iter()
+            .for_each(|element| set.add(self.edit.dot, element.clone()));
         for element in &op.removes {
             match self.seen {
                 None => set.remove(element)?,
@@ -364,7 +402,10 @@ impl OpRun<'_> {
             }
         }
         for (name, op) in &op.updates {
-            let field = Field { name: name.clone(), kind: op.kind() };
+            let field = Field {
+                name: name.clone(),
+                kind: op.kind(),
+            };
             let value = map.touch(self.edit.dot, field.clone());
             self.path.push(field);
             self.change_field(value, op)?;
@@ -404,6 +445,9 @@ impl OpRun<'_> {
     }
 
     fn defer(&mut self, removed: RemovalTarget) {
-        self.deferred.push(Removal { path: self.path.clone(), removed });
+        self.deferred.push(Removal {
+            path: self.path.clone(),
+            removed,
+        });
     }
 }

@@ -185,6 +185,11 @@ pub struct UnknownFlaw;
 impl FromStr for Flaw {
     type Err = UnknownFlaw;
     fn from_str(name: &str) -> Result<Self, UnknownFlaw> {
-        Self::ALL.iter().chain(Self::NOT_SHOWN).copied().find(|flaw| flaw.name() == name).ok_or(UnknownFlaw)
+        Self::ALL
+            .iter()
+            .chain(Self::NOT_SHOWN)
+            .copied()
+            .find(|flaw| flaw.name() == name)
+            .ok_or(UnknownFlaw)
     }
 }

@@ -16,7 +16,11 @@ impl NodeId {
 impl fmt::Display for NodeId {
     /// Formats small IDs, which simulated nodes have, as `n3`, and IDs derived from a name in hexadecimal.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.0 < 1 << 20 { write!(f, "n{}", self.0) } else { write!(f, "{:016x}", self.0) }
+        if self.0 < 1 << 20 {
+            write!(f, "n{}", self.0)
+        } else {
+            write!(f, "{:016x}", self.0)
+        }
     }
 }
 

@@ -41,7 +41,11 @@ impl Parts {
             bytes.extend_from_slice(&(name.len() as u64).to_le_bytes());
             bytes.extend_from_slice(name);
         }
-        Arc::new(Self { bytes: bytes.into(), bucket_type_end, bucket_end })
+        Arc::new(Self {
+            bytes: bytes.into(),
+            bucket_type_end,
+            bucket_end,
+        })
     }
 }
 
@@ -63,13 +67,19 @@ impl Key {
 
     /// Creates a key in a bucket of the given type.
     pub fn typed(bucket_type: &[u8], bucket: &[u8], key: &[u8]) -> Self {
-        Self { token: Token::of(bucket_type, bucket, key), parts: Parts::new(bucket_type, bucket, key) }
+        Self {
+            token: Token::of(bucket_type, bucket, key),
+            parts: Parts::new(bucket_type, bucket, key),
+        }
     }
 
     /// Returns a lower bound for all keys with `token`. Its names are all empty, so it sorts before them, and
     /// no client can use it.
     pub fn before(token: Token) -> Self {
-        Self { token, parts: Parts::new(b"", b"", b"") }
+        Self {
+            token,
+            parts: Parts::new(b"", b"", b""),
+        }
     }
 
     /// Returns a hash that is wide enough to identify the key.
@@ -111,7 +121,11 @@ impl Ord for Key {
     fn cmp(&self, other: &Self) -> Ordering {
         // Equal keys are usually clones that share their names.
         let compare_parts = || {
-            if Arc::ptr_eq(&self.parts, &other.parts) { Ordering::Equal } else { self.compare_names(other) }
+            if Arc::ptr_eq(&self.parts, &other.parts) {
+                Ordering::Equal
+            } else {
+                self.compare_names(other)
+            }
         };
         self.token.cmp(&other.token).then_with(compare_parts)
     }
@@ -129,7 +143,12 @@ impl fmt::Display for Key {
         if self.bucket_type() != Self::DEFAULT_TYPE {
             write!(f, "{}/", self.bucket_type().escape_ascii())?;
         }
-        write!(f, "{}/{}", self.bucket().escape_ascii(), self.key().escape_ascii())
+        write!(
+            f,
+            "{}/{}",
+            self.bucket().escape_ascii(),
+            self.key().escape_ascii()
+        )
     }
 }
 
@@ -148,7 +167,10 @@ mod tests {
 
     /// Returns a key with these names. All such keys have the same token.
     fn key((bucket_type, bucket, key): &Names) -> Key {
-        Key { token: Token(7), ..Key::typed(bucket_type, bucket, key) }
+        Key {
+            token: Token(7),
+            ..Key::typed(bucket_type, bucket, key)
+        }
     }
 
     cartwheel_laws::laws! {

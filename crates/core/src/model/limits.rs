@@ -62,7 +62,11 @@ pub struct ReapLimits {
 
 impl Default for ReapLimits {
     fn default() -> Self {
-        Self { batch_max: REAP_BATCH_MAX as u32, candidates_max: 16_384, waiting_drops_max: 4_096 }
+        Self {
+            batch_max: REAP_BATCH_MAX as u32,
+            candidates_max: 16_384,
+            waiting_drops_max: 4_096,
+        }
     }
 }
 

@@ -57,7 +57,11 @@ pub enum Query {
     /// The keys of a bucket. Each result is an [`Entry`] without a term.
     Keys { bucket: Bucket, span: Span },
     /// The entries of a secondary index of one bucket.
-    Index { bucket: Bucket, field: Bytes, span: Span },
+    Index {
+        bucket: Bucket,
+        field: Bytes,
+        span: Span,
+    },
 }
 
 /// An inclusive range of terms or keys.
@@ -130,7 +134,14 @@ pub struct Scan {
 /// anyway.
 impl Hash for Scan {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        let Self { query, partitions, after, limit, one_value, now: _ } = self;
+        let Self {
+            query,
+            partitions,
+            after,
+            limit,
+            one_value,
+            now: _,
+        } = self;
         (query, partitions, after, limit, one_value).hash(state);
     }
 }
@@ -138,7 +149,14 @@ impl Hash for Scan {
 impl Scan {
     /// Creates a scan that considers all versions of a key.
     pub fn new(query: Query, partitions: Arc<[Partition]>, after: Option<Entry>, limit: u32) -> Self {
-        Self { query, partitions, after, limit, one_value: OneValueBuckets::NONE, now: WallTime(0) }
+        Self {
+            query,
+            partitions,
+            after,
+            limit,
+            one_value: OneValueBuckets::NONE,
+            now: WallTime(0),
+        }
     }
 
     pub fn covers(&self, partition: Partition) -> bool {
@@ -216,11 +234,18 @@ impl core::fmt::Display for ListingError {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         match self {
             Self::Uncovered { partition } => {
-                write!(f, "no home of partition {} is responding; the listing is incomplete", partition.0)
+                write!(
+                    f,
+                    "no home of partition {} is responding; the listing is incomplete",
+                    partition.0
+                )
             }
             Self::Timeout => write!(f, "timed out; the listing is incomplete"),
             Self::Overloaded { limit } => {
-                write!(f, "too many requests at this node (limit {limit}); nothing was done")
+                write!(
+                    f,
+                    "too many requests at this node (limit {limit}); nothing was done"
+                )
             }
             Self::NotAMember => write!(f, "this node is not a member of the cluster; nothing was done"),
             Self::NoType => write!(f, "there is no such active bucket type; nothing was done"),
@@ -234,8 +259,15 @@ impl core::error::Error for ListingError {}
 /// number of homes of the keys being listed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ListingMessage {
-    Ask { op: OpId, n: u8, scan: Box<Scan> },
-    Answer { op: OpId, result: Result<EntryPage, Refusal> },
+    Ask {
+        op: OpId,
+        n: u8,
+        scan: Box<Scan>,
+    },
+    Answer {
+        op: OpId,
+        result: Result<EntryPage, Refusal>,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -60,8 +60,10 @@ impl TreeNode {
 
     pub fn children(self) -> impl Iterator<Item = Self> {
         let children = if self.level == DEPTH { 0 } else { FAN_OUT as u16 };
-        (0..children)
-            .map(move |child| Self { level: self.level + 1, index: self.index * FAN_OUT as u16 + child })
+        (0..children).map(move |child| Self {
+            level: self.level + 1,
+            index: self.index * FAN_OUT as u16 + child,
+        })
     }
 
     fn leaves(self) -> core::ops::RangeInclusive<u16> {
@@ -81,7 +83,11 @@ impl Leaf {
     /// partitions.
     pub fn tokens(self, partition: Partition, partitions: u32) -> (Token, Token) {
         let bits = partitions.trailing_zeros();
-        let first = if bits == 0 { 0 } else { u64::from(partition.0) << (64 - bits) };
+        let first = if bits == 0 {
+            0
+        } else {
+            u64::from(partition.0) << (64 - bits)
+        };
         let first = first | (u64::from(self.0) << 48) >> bits;
         let width = (1_u64 << 48) >> bits;
         (Token(first), Token(first + (width - 1)))
@@ -110,7 +116,11 @@ impl MerkleTree {
     }
 
     pub fn hash(&self, node: TreeNode) -> TreeHash {
-        TreeHash(self.leaves.range(node.leaves()).fold(0, |hash, (_, leaf)| hash ^ leaf))
+        TreeHash(
+            self.leaves
+                .range(node.leaves())
+                .fold(0, |hash, (_, leaf)| hash ^ leaf),
+        )
     }
 
     pub fn child_hashes(&self, node: TreeNode) -> Vec<TreeHash> {
@@ -129,7 +139,10 @@ impl KeyHash {
     fn new(key: &Key) -> Self {
         let mut bytes = CanonicalBytes::with_capacity(256);
         (key.bucket_type(), key.bucket(), key.key()).hash(&mut bytes);
-        Self { names_len: bytes.as_slice().len(), bytes }
+        Self {
+            names_len: bytes.as_slice().len(),
+            bytes,
+        }
     }
 
     /// Returns the hash of the key with these versions, or 0 if there are none, as if the key did not exist.
@@ -158,7 +171,12 @@ mod tests {
         if counter == 0 {
             return Siblings::default();
         }
-        let actor = Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 1 };
+        let actor = Actor {
+            node: NodeId(1),
+            store: StoreId(1),
+            boot: 1,
+            sequence: 1,
+        };
         Siblings::from_versions(alloc::vec![Version {
             dot: Dot { actor, counter },
             past: VersionVector::EMPTY,
@@ -191,7 +209,10 @@ mod tests {
             let b = theirs.child_hashes(node);
             sent += a.len();
             open.extend(
-                node.children().zip(a.iter().zip(&b)).filter(|(_, (a, b))| a != b).map(|(child, _)| child),
+                node.children()
+                    .zip(a.iter().zip(&b))
+                    .filter(|(_, (a, b))| a != b)
+                    .map(|(child, _)| child),
             );
         }
         (sent, differing)
@@ -262,8 +283,15 @@ mod tests {
             changed().for_each(|key| theirs.replace(&key, &siblings(2), &siblings(1), 1));
         }
         let mean = sent / rounds as usize;
-        assert!((3_117..=3_243).contains(&mean), "{mean} is not within 2 % of 3180");
-        assert_eq!(compare(&ours, &theirs), (1, BTreeSet::new()), "equal trees exchange their roots only");
+        assert!(
+            (3_117..=3_243).contains(&mean),
+            "{mean} is not within 2 % of 3180"
+        );
+        assert_eq!(
+            compare(&ours, &theirs),
+            (1, BTreeSet::new()),
+            "equal trees exchange their roots only"
+        );
     }
 
     #[test]

@@ -43,9 +43,16 @@ impl<V> NodeMap<V> {
     #[inline]
     pub fn position(&self, node: NodeId) -> Result<usize, usize> {
         let is_at = |index: usize| self.0.get(index).is_some_and(|(other, _)| *other == node);
-        let distance = self.0.first().map_or(0, |(first, _)| node.0.wrapping_sub(first.0)) as usize;
+        let distance = self
+            .0
+            .first()
+            .map_or(0, |(first, _)| node.0.wrapping_sub(first.0)) as usize;
         let guess = distance.wrapping_sub(usize::from(!is_at(distance)));
-        if is_at(guess) { Ok(guess) } else { self.0.binary_search_by_key(&node, |(other, _)| *other) }
+        if is_at(guess) {
+            Ok(guess)
+        } else {
+            self.0.binary_search_by_key(&node, |(other, _)| *other)
+        }
     }
 }
 

@@ -90,8 +90,15 @@ impl Write {
     pub(crate) fn has_unknown_attempts(&self, state: &Siblings, policy: Policy) -> bool {
         let attempt = self.attempt();
         attempt > 1
-            && state.versions().iter().all(|version| version.past.attempt_of(self.request) < attempt - 1)
-            && state.visible(policy).versions().iter().any(|version| self.has_created(version))
+            && state
+                .versions()
+                .iter()
+                .all(|version| version.past.attempt_of(self.request) < attempt - 1)
+            && state
+                .visible(policy)
+                .versions()
+                .iter()
+                .any(|version| self.has_created(version))
     }
 
     /// Returns whether `state` shows that an earlier attempt was applied, even if its value has since expired.
@@ -108,7 +115,8 @@ impl Write {
         let is_known = |dot: &Dot| state.counter(dot.actor) >= dot.counter;
         let is_successor = |version: &&Version| version.past.attempt_of(self.request) > 0;
         let own = state.versions().iter().find(is_own).map(|version| version.dot);
-        own.or(earlier_dot.filter(is_known)).or_else(|| Some(state.versions().iter().find(is_successor)?.dot))
+        own.or(earlier_dot.filter(is_known))
+            .or_else(|| Some(state.versions().iter().find(is_successor)?.dot))
     }
 }
 
@@ -172,7 +180,10 @@ impl Hash for WriteContent {
 
 impl Record {
     fn merge(&mut self, siblings: &Siblings, policy: Policy) {
-        self.siblings = self.siblings.merge(siblings, policy).without_values_behind_tombstone(policy);
+        self.siblings = self
+            .siblings
+            .merge(siblings, policy)
+            .without_values_behind_tombstone(policy);
     }
 
     fn expire(&mut self, now: WallTime, policy: Policy) {

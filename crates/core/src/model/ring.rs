@@ -97,8 +97,14 @@ impl Ring {
         if members.is_empty() {
             return Err(RingError::NoMembers);
         }
-        let claimants: Vec<Claimant> =
-            members.iter().map(|&node| Claimant { node, weight: 1, zone: 0 }).collect();
+        let claimants: Vec<Claimant> = members
+            .iter()
+            .map(|&node| Claimant {
+                node,
+                weight: 1,
+                zone: 0,
+            })
+            .collect();
         Ok(Self::founded(&claimants, partitions, n))
     }
 
@@ -106,7 +112,10 @@ impl Ring {
     #[doc(hidden)]
     pub fn founded(claimants: &[Claimant], partitions: u32, n: u8) -> Self {
         let homes = claim_homes(&[], claimants, partitions, n);
-        Self::settled(RingEpoch::FIRST, Arc::new(Layout::new(homes, partitions as usize)))
+        Self::settled(
+            RingEpoch::FIRST,
+            Arc::new(Layout::new(homes, partitions as usize)),
+        )
     }
 
     /// Returns all nodes that are a home of some partition, now or after the current ring change, sorted by
@@ -173,7 +182,11 @@ impl Ring {
     #[doc(hidden)]
     #[inline]
     pub fn write_home_sets(&self, partition: Partition, n: u8) -> impl Iterator<Item = &[NodeId]> {
-        let next = self.0.next.as_ref().map(|(_, next)| self.homes_in(next, partition, n));
+        let next = self
+            .0
+            .next
+            .as_ref()
+            .map(|(_, next)| self.homes_in(next, partition, n));
         core::iter::once(self.homes_in(&self.0.now, partition, n)).chain(next)
     }
 
@@ -206,7 +219,13 @@ impl core::hash::Hash for Ring {
 
 impl fmt::Debug for Ring {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Ring({} of {} partitions on {:?})", self.0.version, self.partitions(), self.members())
+        write!(
+            f,
+            "Ring({} of {} partitions on {:?})",
+            self.0.version,
+            self.partitions(),
+            self.members()
+        )
     }
 }
 
@@ -241,11 +260,23 @@ impl Ring {
         if self.0.founding_n == Some(n) {
             return self.clone();
         }
-        let Table { version, members, now, next, .. } = &*self.0;
+        let Table {
+            version,
+            members,
+            now,
+            next,
+            ..
+        } = &*self.0;
         let members = members.clone();
         let now = Arc::clone(now);
         let next = next.clone();
-        Self(Arc::new(Table { version: *version, members, now, next, founding_n: Some(n) }))
+        Self(Arc::new(Table {
+            version: *version,
+            members,
+            now,
+            next,
+            founding_n: Some(n),
+        }))
     }
 
     /// Returns the N of each set of homes, in the order of [`Ring::write_home_sets`]. They are equal unless a
@@ -259,7 +290,11 @@ impl Ring {
     /// Returns the N of the homes that gets read from, and then that of the other set.
     pub(crate) fn n_of_read_and_joint(&self) -> [u8; 2] {
         let [now, next] = self.n_of_sets();
-        if self.phase() == Some(Phase::Switching) { [next, now] } else { [now, next] }
+        if self.phase() == Some(Phase::Switching) {
+            [next, now]
+        } else {
+            [now, next]
+        }
     }
 
     /// Returns the number of homes that a put goes to, or `None` if the ring belongs to no cluster.

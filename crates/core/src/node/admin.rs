@@ -13,11 +13,16 @@ impl Machines {
         if !self.gossip.serves(cx.env, cx.startup) {
             return admin_reply(cx, call, Err(PlanError::NotAMember));
         }
-        let must_be_saved =
-            !matches!(op, AdminOp::Stage { .. } | AdminOp::StageN { .. } | AdminOp::Clear | AdminOp::Plan);
+        let must_be_saved = !matches!(
+            op,
+            AdminOp::Stage { .. } | AdminOp::StageN { .. } | AdminOp::Clear | AdminOp::Plan
+        );
         let me = cx.me();
         let flaw = cx.env.config.flaw;
-        match self.gossip.change(cx, |cluster| administer(cluster, me, op, flaw)) {
+        match self
+            .gossip
+            .change(cx, |cluster| administer(cluster, me, op, flaw))
+        {
             Ok(plan) if must_be_saved => self.gossip.answer_when_saved(cx, call, plan),
             result => admin_reply(cx, call, result),
         }
@@ -52,7 +57,9 @@ fn administer(
         }
         AdminOp::ActivateType { name } => cluster.activate_type(&name).map_err(PlanError::Type)?,
         AdminOp::SetTypeProps { name, props } => {
-            cluster.set_type_props(me, &name, props).map_err(PlanError::Type)?;
+            cluster
+                .set_type_props(me, &name, props)
+                .map_err(PlanError::Type)?;
         }
         AdminOp::SetMetadata { changes } => {
             cluster.set_metadata(me, changes).map_err(PlanError::Metadata)?;

@@ -26,9 +26,13 @@ impl Machines {
     pub(super) fn admit(&self, cx: &Cx) -> Result<(), ClientError> {
         let config = &cx.env.config;
         if self.requests_running() >= config.requests_max as usize {
-            Err(ClientError::Overloaded { limit: config.requests_max })
+            Err(ClientError::Overloaded {
+                limit: config.requests_max,
+            })
         } else if !cx.storage_has_room() {
-            Err(ClientError::Overloaded { limit: config.storage_inflight_max })
+            Err(ClientError::Overloaded {
+                limit: config.storage_inflight_max,
+            })
         } else {
             Ok(())
         }
@@ -50,7 +54,10 @@ impl Machines {
     /// Times out the queued requests that have expired, and treats the others like new ones.
     pub(super) fn serve_waiting_clients(&mut self, cx: &mut Cx) {
         let now = cx.time();
-        for client in self.waiting_clients.extract_if(.., |client| client.expires_at <= now) {
+        for client in self
+            .waiting_clients
+            .extract_if(.., |client| client.expires_at <= now)
+        {
             cx.refuse(client.request.call, ClientError::Timeout { needed: 1, got: 0 });
         }
         for client in core::mem::take(&mut self.waiting_clients) {

@@ -27,13 +27,26 @@ impl Machines {
         if let Err(error) = self.admit(cx) {
             return cx.reply(request.call, Err(error));
         }
-        self.serve_or_queue(cx, ClientCall { request, sloppy_reads, expires_at });
+        self.serve_or_queue(
+            cx,
+            ClientCall {
+                request,
+                sloppy_reads,
+                expires_at,
+            },
+        );
     }
 
     /// Starts a request that has been admitted.
     pub(super) fn serve(&mut self, cx: &mut Cx, client: ClientCall) {
-        assert!(cx.startup.is_serving(), "a node serves a client from a disk that may be stale");
-        assert!(cx.env.cluster.is_active(cx.me()), "a node that is not a member serves a client");
+        assert!(
+            cx.startup.is_serving(),
+            "a node serves a client from a disk that may be stale"
+        );
+        assert!(
+            cx.env.cluster.is_active(cx.me()),
+            "a node that is not a member serves a client"
+        );
         let call = client.request.call;
         if let Err(error) = self.start_request(cx, client) {
             cx.reply(call, Err(error));
@@ -41,8 +54,18 @@ impl Machines {
     }
 
     fn start_request(&mut self, cx: &mut Cx, client: ClientCall) -> Result<(), ClientError> {
-        let ClientCall { request: ClientRequest { call, request, key, op, .. }, sloppy_reads, expires_at } =
-            client;
+        let ClientCall {
+            request:
+                ClientRequest {
+                    call,
+                    request,
+                    key,
+                    op,
+                    ..
+                },
+            sloppy_reads,
+            expires_at,
+        } = client;
         if !cx.env.cluster.has_type(key.bucket_type()) {
             return Err(ClientError::NoType);
         }
@@ -52,15 +75,23 @@ impl Machines {
             ClientOp::Get(options) => {
                 let needs = GetNeeds::of(&options, &cx.props_of_get(&key))?;
                 self.gets.admit(cx, &key, needs.needs)?;
-                self.gets.start(cx, GetCaller::Client(call, sloppy_reads), key, needs, expires_at);
+                self.gets
+                    .start(cx, GetCaller::Client(call, sloppy_reads), key, needs, expires_at);
                 return Ok(());
             }
-            ClientOp::Put { context, value, options } => {
+            ClientOp::Put {
+                context,
+                value,
+                options,
+            } => {
                 // A retry's attempt number becomes an entry in the causal history, so it is kept only if all
                 // members can prune such entries. They announce this with `NumberedAttempts` for plain
                 // values, and with `Leases` (one flag for several capabilities) for data types.
-                let feature =
-                    if props.datatype.is_some() { Feature::Leases } else { Feature::NumberedAttempts };
+                let feature = if props.datatype.is_some() {
+                    Feature::Leases
+                } else {
+                    Feature::NumberedAttempts
+                };
                 let ttl = options.ttl.unwrap_or(props.ttl);
                 (
                     write_of_value(
@@ -73,13 +104,16 @@ impl Machines {
                     options,
                 )
             }
-            ClientOp::Update { op, context, options } => {
-                (write_of_change(cx, request, context, op, options.ttl.unwrap_or(props.ttl)), options)
-            }
+            ClientOp::Update { op, context, options } => (
+                write_of_change(cx, request, context, op, options.ttl.unwrap_or(props.ttl)),
+                options,
+            ),
             ClientOp::Merge { siblings, options } => {
                 let import =
                     PutRequest::of_import(cx, request, key, Needs::of_write(&options, &props)?, expires_at);
-                return self.puts.merge(cx, caller, import.with_options(cx, options), siblings);
+                return self
+                    .puts
+                    .merge(cx, caller, import.with_options(cx, options), siblings);
             }
         };
         let needs = Needs::of_write(&options, &props)?;
@@ -119,18 +153,32 @@ impl Machines {
 fn write_of_value(cx: &Cx, request: RequestId, context: Context, value: Value, ttl: u32) -> Write {
     let written_at = context.write_time(cx.now.wall);
     let expiry = cx.expiry_after(if matches!(value, Value::Tombstone) { 0 } else { ttl });
-    Write { request, context, value: value.into(), written_at, expiry }
+    Write {
+        request,
+        context,
+        value: value.into(),
+        written_at,
+        expiry,
+    }
 }
 
 fn write_of_change(cx: &Cx, request: RequestId, context: Option<Context>, op: Op, ttl: u32) -> Write {
     let (context, attempt) = Context::split_attempt(context, request);
     // The feature flag of leases also says that all members can prune attempt numbers from causal histories.
-    let attempt = attempt.filter(|_| cx.env.cluster.has_feature(Feature::Leases)).unwrap_or_default();
+    let attempt = attempt
+        .filter(|_| cx.env.cluster.has_feature(Feature::Leases))
+        .unwrap_or_default();
     let value = WriteContent::Changed(Arc::new(Mutation { op, context }));
     // If the put is forwarded to an earlier release, that node uses `written_at` to decide whether the stored
     // value has expired. So this must be the cluster's time, not this node's.
     let written_at = cx.cluster_time().for_reads;
-    Write { request, context: attempt, value, written_at, expiry: cx.expiry_after(ttl) }
+    Write {
+        request,
+        context: attempt,
+        value,
+        written_at,
+        expiry: cx.expiry_after(ttl),
+    }
 }
 
 /// Removes the attempt number from `context`, unless all members support `feature`.

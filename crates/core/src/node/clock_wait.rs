@@ -31,8 +31,9 @@ impl Machines {
         if !cx.env.awaits_clocks(cx.now) {
             return false;
         }
-        let timeout =
-            cx.deadline_after(request.timeout.unwrap_or(cx.env.config.request_timeout)).since(cx.time());
+        let timeout = cx
+            .deadline_after(request.timeout.unwrap_or(cx.env.config.request_timeout))
+            .since(cx.time());
         let mut ends_at = cx.env.clocks.wait_ends_at.min(expires_at);
         if cx.env.cluster_time(cx.now).has_majority {
             ends_at = ends_at.min(cx.time() + expires_at.since(cx.time()).saturating_sub(timeout / 4 * 3));

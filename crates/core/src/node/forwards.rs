@@ -23,8 +23,26 @@ impl Machines {
     pub(super) fn on_forward(&mut self, cx: &mut Cx, from: NodeId, message: ForwardMessage) {
         let is_offer = matches!(message, ForwardMessage::Offer { .. });
         match message {
-            ForwardMessage::Offer { op, request, key, context, value, needs, time_left, expiry }
-            | ForwardMessage::Request { op, request, key, context, value, needs, time_left, expiry } => {
+            ForwardMessage::Offer {
+                op,
+                request,
+                key,
+                context,
+                value,
+                needs,
+                time_left,
+                expiry,
+            }
+            | ForwardMessage::Request {
+                op,
+                request,
+                key,
+                context,
+                value,
+                needs,
+                time_left,
+                expiry,
+            } => {
                 let write = Arc::new(forwarded_write(cx, request, context, value, expiry));
                 let mut put = PutRequest::new(key, write, needs, cx.deadline_after(time_left));
                 put.offered_until = Some(put.expires_at);
@@ -105,7 +123,17 @@ fn forwarded_write(
     value: WriteContent,
     expiry: Expiry,
 ) -> Write {
-    let context = if cx.has(Flaw::LateForwardIsNew) { planted_bugs::without_time(context) } else { context };
+    let context = if cx.has(Flaw::LateForwardIsNew) {
+        planted_bugs::without_time(context)
+    } else {
+        context
+    };
     let written_at = context.forwarded_time().map_or(cx.now.wall, |time| time.0);
-    Write { request, context, value, written_at, expiry }
+    Write {
+        request,
+        context,
+        value,
+        written_at,
+        expiry,
+    }
 }

@@ -22,9 +22,15 @@ impl Node {
         }
         self.env.check_invariants();
         if self.startup.is_serving() {
-            assert!(self.machines.postponed.is_empty(), "a serving node postpones timers");
+            assert!(
+                self.machines.postponed.is_empty(),
+                "a serving node postpones timers"
+            );
         }
-        self.machines.check_invariants(&Inspection { env: &self.env, postponed: &self.machines.postponed });
+        self.machines.check_invariants(&Inspection {
+            env: &self.env,
+            postponed: &self.machines.postponed,
+        });
     }
 }
 
@@ -50,13 +56,22 @@ impl Machines {
             "the waiting clients exceed requests_max"
         );
         if self.requests_running() == 0 {
-            assert!(node.env.waiting_forwarders.is_empty(), "a forwarded put has ended without a reply");
+            assert!(
+                node.env.waiting_forwarders.is_empty(),
+                "a forwarded put has ended without a reply"
+            );
         }
         if let Some(&(_, timer)) = node.env.deadlines.first() {
-            assert!(self.may_await_timer(timer), "the timer {timer:?} outlives its operation");
+            assert!(
+                self.may_await_timer(timer),
+                "the timer {timer:?} outlives its operation"
+            );
         }
         if let Some((op, requester)) = node.env.peer_requests.oldest() {
-            assert!(self.may_await_reply(op, requester), "a request of {requester:?} outlives its operation");
+            assert!(
+                self.may_await_reply(op, requester),
+                "a request of {requester:?} outlives its operation"
+            );
         }
     }
 
@@ -100,7 +115,10 @@ mod tests {
 
     fn check_after(change: impl FnOnce(&mut Env)) {
         let TestNode { env, now, .. } = TestNode::new();
-        let now = Now { monotonic: now, wall: WallTime(0) };
+        let now = Now {
+            monotonic: now,
+            wall: WallTime(0),
+        };
         let mut node = Node::start(env.config, env.boot, now, &mut Outbox::new());
         change(&mut node.env);
         node.check_invariants();

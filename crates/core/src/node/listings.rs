@@ -13,7 +13,10 @@ impl Machines {
         match op {
             ListingOp::Begin(listing) => match self.check_listing(cx, &listing.query) {
                 Ok(()) => self.listings.begin(cx, call, *listing, self.lags(cx)),
-                Err(error) => cx.out.push(Output::Coverage(ListingReply { call, result: Err(error) })),
+                Err(error) => cx.out.push(Output::Coverage(ListingReply {
+                    call,
+                    result: Err(error),
+                })),
             },
             ListingOp::Next => self.listings.next(cx, call),
             ListingOp::Cancel => self.listings.cancel(cx, call),
@@ -28,7 +31,9 @@ impl Machines {
         } else if cx.storage_has_room() {
             Ok(())
         } else {
-            Err(ListingError::Overloaded { limit: cx.env.config.storage_inflight_max })
+            Err(ListingError::Overloaded {
+                limit: cx.env.config.storage_inflight_max,
+            })
         }
     }
 

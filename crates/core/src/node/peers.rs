@@ -68,7 +68,10 @@ impl Machines {
     fn on_membership(&mut self, cx: &mut Cx, from: NodeId, message: MembershipMessage) {
         let known = Arc::clone(&cx.env.cluster);
         let was_compared = cx.startup.is_compared_with(cx.env, from);
-        let held = self.inventory.as_mut().and_then(|inventory| inventory.on_gossip(cx.env, from, &message));
+        let held = self
+            .inventory
+            .as_mut()
+            .and_then(|inventory| inventory.on_gossip(cx.env, from, &message));
         self.gossip.on_message(cx, from, message);
         if let Some(question) = held
             && cx.startup.is_serving()
@@ -92,7 +95,12 @@ impl Machines {
             ReportMessage::Grant { op } => {
                 Reports::on_report(cx, from, op, true, Lags::new(), Duration::ZERO);
             }
-            ReportMessage::Report { op, has_open_delete, lags, put_time } => {
+            ReportMessage::Report {
+                op,
+                has_open_delete,
+                lags,
+                put_time,
+            } => {
                 Reports::on_report(cx, from, op, has_open_delete, lags, put_time);
                 self.listings.on_report(cx);
             }
@@ -115,7 +123,9 @@ impl Machines {
             Some(inventory) => inventory.admit(cx.env, from, message),
             None => Some(message),
         };
-        let Some(message) = admitted else { return self.gossip.swap_states(cx, from) };
+        let Some(message) = admitted else {
+            return self.gossip.swap_states(cx, from);
+        };
 
         match message {
             AntiEntropyMessage::Differ { op, nodes } => self.exchanges.on_differ(cx, from, op, &nodes),

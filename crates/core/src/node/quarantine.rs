@@ -28,12 +28,16 @@ impl Machines {
                 return;
             }
         }
-        cx.startup.assert_justified(cx.env, cx.time(), Verdict::Quarantine);
+        cx.startup
+            .assert_justified(cx.env, cx.time(), Verdict::Quarantine);
         if cx.startup.has_unreplicated_writes() && !cx.has(Flaw::OldCopyDropsNewWrites) {
             self.rescue.assert_complete(cx);
         }
         let seen = cx.startup.stop();
-        cx.out.push(Output::StartOver { seen, number: cx.env.boot.number });
+        cx.out.push(Output::StartOver {
+            seen,
+            number: cx.env.boot.number,
+        });
     }
 
     pub(super) fn on_rescue_page(&mut self, cx: &mut Cx, result: Result<Page, StorageError>) {

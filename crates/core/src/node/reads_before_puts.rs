@@ -26,7 +26,9 @@ impl Machines {
     /// Reads the key before a data type operation, because this node's copy may lack acknowledged writes.
     /// Returns `true` if the put now waits for that read.
     pub(super) fn catch_up_before_change(&mut self, cx: &mut Cx, caller: Caller, put: &PutRequest) -> bool {
-        let WriteContent::Changed(mutation) = &put.write.value else { return false };
+        let WriteContent::Changed(mutation) = &put.write.value else {
+            return false;
+        };
         if cx.has(Flaw::AssignmentIgnoresContext) && matches!(&mutation.op, Op::Map(op) if op.only_assigns())
         {
             return false;
@@ -42,7 +44,9 @@ impl Machines {
         match message {
             DotsMessage::Ask { op, key } => CopyChecks::on_ask(cx, from, op, key, is_trusted),
             DotsMessage::Reply { op, dots } => {
-                let checked = self.copy_checks.on_reply(cx, from, op, dots.filter(|_| is_trusted));
+                let checked = self
+                    .copy_checks
+                    .on_reply(cx, from, op, dots.filter(|_| is_trusted));
                 self.on_copy_checked(cx, checked);
             }
         }
@@ -54,7 +58,14 @@ impl Machines {
     }
 
     pub(super) fn on_copy_checked(&mut self, cx: &mut Cx, checked: Option<CheckedCopy>) {
-        let Some(CheckedCopy { caller, put, is_current }) = checked else { return };
+        let Some(CheckedCopy {
+            caller,
+            put,
+            is_current,
+        }) = checked
+        else {
+            return;
+        };
         if is_current || !self.read_before_change(cx, caller, &put) {
             self.puts.start(cx, caller, put);
         }
@@ -79,7 +90,11 @@ impl Machines {
     /// conclude that there is nothing to remove.
     fn fail_unread_change(&self, cx: &mut Cx, caller: Caller, put: &PutRequest, error: ClientError) {
         let may_be_applied = put.may_be_applied || self.puts.knows(put);
-        PutRequest { may_be_applied, ..put.clone() }.refuse(cx, caller, error);
+        PutRequest {
+            may_be_applied,
+            ..put.clone()
+        }
+        .refuse(cx, caller, error);
     }
 
     /// Starts the get that must come before a put. It uses the default R.
@@ -92,16 +107,27 @@ impl Machines {
         let key = put.put.key.clone();
         // While N is being raised, a get has fewer homes than a put.
         let n = put.put.needs.n.min(cx.props_of_get(&key).n);
-        let options = ReadOptions { n: Some(n), ..ReadOptions::default() };
+        let options = ReadOptions {
+            n: Some(n),
+            ..ReadOptions::default()
+        };
         let needs = GetNeeds::of(&options, &cx.props_of_get(&key))?;
         self.gets.admit(cx, &key, needs.needs)?;
-        self.gets.start(cx, GetCaller::Put(Box::new(put)), key, needs, expires_at);
+        self.gets
+            .start(cx, GetCaller::Put(Box::new(put)), key, needs, expires_at);
         Ok(())
     }
 
     pub(super) fn on_put_checked(&mut self, cx: &mut Cx, checked: CheckedPut) {
-        let Some((conditional, result)) = checked else { return };
-        let ConditionalPut { caller, purpose, put, is_applied } = *conditional;
+        let Some((conditional, result)) = checked else {
+            return;
+        };
+        let ConditionalPut {
+            caller,
+            purpose,
+            put,
+            is_applied,
+        } = *conditional;
         match (purpose, result) {
             (ReadPurpose::Condition(_), Ok(_)) if is_applied => self.coordinate_or_forward(cx, caller, put),
             (ReadPurpose::Condition(condition), Ok(read)) => self.put_if(cx, caller, put, &condition, read),
@@ -112,10 +138,18 @@ impl Machines {
                     cx.merge(put.key.clone(), read.siblings, None, Waiter::Ignored);
                     if !cx.is_home(&put.key) {
                         // If the operation is rejected, this copy gets no hint.
-                        self.handoff.schedule_check(cx, cx.env.cluster.ring.partition(put.key.token()));
+                        self.handoff
+                            .schedule_check(cx, cx.env.cluster.ring.partition(put.key.token()));
                     }
                 }
-                self.puts.start(cx, caller, PutRequest { has_read: true, ..put });
+                self.puts.start(
+                    cx,
+                    caller,
+                    PutRequest {
+                        has_read: true,
+                        ..put
+                    },
+                );
             }
             (ReadPurpose::Refused, Err(error)) => self.fail_unread_change(cx, caller, &put, error),
             // This node was cut off, so its copy is stale, and the homes are about to be reachable again.
@@ -123,7 +157,14 @@ impl Machines {
             (ReadPurpose::CatchUp { began_at }, Err(_))
                 if cx.was_cut_off_since(began_at) && !put.has_repeated_read =>
             {
-                self.coordinate(cx, caller, PutRequest { has_repeated_read: true, ..put });
+                self.coordinate(
+                    cx,
+                    caller,
+                    PutRequest {
+                        has_repeated_read: true,
+                        ..put
+                    },
+                );
             }
             (ReadPurpose::CatchUp { .. }, Err(_)) => self.change_without_read(cx, caller, put),
         }
@@ -154,11 +195,19 @@ impl Machines {
     /// would then retry it elsewhere, and the other nodes would not learn for a long time that this one has
     /// applied it too.
     fn change_without_read(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
-        let reachable =
-            cx.env.cluster.active().filter(|member| !cx.env.liveness.ignores_pings(*member)).count();
+        let reachable = cx
+            .env
+            .cluster
+            .active()
+            .filter(|member| !cx.env.liveness.ignores_pings(*member))
+            .count();
         match u8::try_from(reachable) {
             Ok(got) if got < put.needs.total => {
-                let error = ClientError::QuorumUnmet { quorum: QuorumKind::W, needed: put.needs.total, got };
+                let error = ClientError::QuorumUnmet {
+                    quorum: QuorumKind::W,
+                    needed: put.needs.total,
+                    got,
+                };
                 put.refuse(cx, caller, error);
             }
             _ => self.puts.start(cx, caller, put),
@@ -174,6 +223,11 @@ fn time_for_read(cx: &Cx, put: &PutRequest) -> Duration {
         return left / 2;
     }
     // The write will wait once more for each node that has ignored the offer of this put.
-    let for_write = cx.env.config.replica_timeout.saturating_mul(cx.env.liveness.silent_peers());
-    left.checked_sub(for_write).map_or(left / 2, |spare| (spare * 3 / 4).min(left / 2))
+    let for_write = cx
+        .env
+        .config
+        .replica_timeout
+        .saturating_mul(cx.env.liveness.silent_peers());
+    left.checked_sub(for_write)
+        .map_or(left / 2, |spare| (spare * 3 / 4).min(left / 2))
 }

@@ -14,15 +14,26 @@ impl Machines {
     pub(super) fn on_replica(&mut self, cx: &mut Cx, from: NodeId, message: ReplicaMessage) {
         // Anti-entropy sends `Read`, and handoff sends `Confirm`. A client's write cannot be distinguished
         // from a hint or a repair.
-        if matches!(message, ReplicaMessage::ReadDigest { .. } | ReplicaMessage::Write { .. }) {
+        if matches!(
+            message,
+            ReplicaMessage::ReadDigest { .. } | ReplicaMessage::Write { .. }
+        ) {
             cx.foreground_request();
             // A node that others avoid as a coordinator must notice when it is fast again.
             cx.watch(from, core::time::Duration::ZERO);
         }
-        if let ReplicaMessage::ReadReply { result: Err(ReplicaError::Overloaded), .. }
-        | ReplicaMessage::WriteReply { result: Err(ReplicaError::Overloaded), .. } = message
+        if let ReplicaMessage::ReadReply {
+            result: Err(ReplicaError::Overloaded),
+            ..
+        }
+        | ReplicaMessage::WriteReply {
+            result: Err(ReplicaError::Overloaded),
+            ..
+        } = message
         {
-            cx.env.retry_budget.on_refusal(cx.now.monotonic, cx.env.config.storage_wait_max);
+            cx.env
+                .retry_budget
+                .on_refusal(cx.now.monotonic, cx.env.config.storage_wait_max);
         }
         let is_serving = cx.startup.is_serving();
         match message {
@@ -38,7 +49,11 @@ impl Machines {
                 ReplicaServer::write_reply(cx, from, op, Err(ReplicaError::Overloaded));
             }
             ReplicaMessage::Read { op, key } => ReplicaServer::on_read(cx, from, op, key, None),
-            ReplicaMessage::ReadDigest { op, key, digest_reply_bytes_min } => {
+            ReplicaMessage::ReadDigest {
+                op,
+                key,
+                digest_reply_bytes_min,
+            } => {
                 // Earlier releases lack this setting and treat the message as a `Read`. Their recordings must
                 // replay with the same outputs.
                 let sends_digests = cx.env.config.digest_reply_bytes_min.is_some();
@@ -47,9 +62,16 @@ impl Machines {
             }
             // The *fence* is a cluster-wide number that rises before tombstones are *reaped* (removed for
             // good). A write with a lower one could restore a deleted value.
-            ReplicaMessage::Write { op, ref key, fence, .. }
-                if ReplicaServer::is_fenced(cx, from, op, key, fence) => {}
-            ReplicaMessage::Write { op, key, siblings, owed: hint_home, fence } => {
+            ReplicaMessage::Write {
+                op, ref key, fence, ..
+            } if ReplicaServer::is_fenced(cx, from, op, key, fence) => {}
+            ReplicaMessage::Write {
+                op,
+                key,
+                siblings,
+                owed: hint_home,
+                fence,
+            } => {
                 if fence != UNFENCED {
                     self.gossip.adopt_fence_of_request(cx, from, fence);
                 }
@@ -90,7 +112,9 @@ impl Machines {
                 self.on_put_checked(cx, checked);
             }
             Some(Requester::Forwards) => {
-                let orphan = result.ok().and_then(|state| self.forwards.on_read_reply(cx, from, op, state));
+                let orphan = result
+                    .ok()
+                    .and_then(|state| self.forwards.on_read_reply(cx, from, op, state));
                 if let Some((caller, put, state, dot)) = orphan {
                     self.puts.adopt(cx, caller, put, state, dot);
                 }

@@ -43,7 +43,11 @@ impl<'a> Status<'a> {
 
     /// Returns whether the request `call` is queued until the node is ready, or has its clock readings.
     pub fn is_waiting(&self, call: crate::model::id::CallId) -> bool {
-        self.node.machines.waiting_clients.iter().any(|waiting| waiting.request.call == call)
+        self.node
+            .machines
+            .waiting_clients
+            .iter()
+            .any(|waiting| waiting.request.call == call)
     }
 
     /// Returns this node's view of the cluster: members, ring, staged changes and properties.
@@ -59,18 +63,21 @@ impl<'a> Status<'a> {
 
     /// Returns the properties that apply in `bucket`, unless a request overrides them.
     pub fn effective_props(&self, bucket: &Bucket) -> EffectiveProps {
-        self.cluster().effective_props_of(bucket, &self.node.env.config.effective_props())
+        self.cluster()
+            .effective_props_of(bucket, &self.node.env.config.effective_props())
     }
 
     /// Returns the properties that apply to `key`: its bucket's, or else its type's, or else the node's
     /// settings.
     pub fn effective_props_of_key(&self, key: &Key) -> EffectiveProps {
-        self.cluster().effective_props(key, &self.node.env.config.effective_props())
+        self.cluster()
+            .effective_props(key, &self.node.env.config.effective_props())
     }
 
     /// Returns the effective properties of the buckets of type `name` that override none.
     pub fn effective_props_of_type(&self, name: &[u8]) -> EffectiveProps {
-        self.cluster().effective_props_of_type(name, &self.node.env.config.effective_props())
+        self.cluster()
+            .effective_props_of_type(name, &self.node.env.config.effective_props())
     }
 
     /// Returns what an import needs to know about the cluster to write `key`.
@@ -98,9 +105,15 @@ impl<'a> Status<'a> {
 
     /// Counts the homes of `key` among `nodes`, such as those of [`Answer::by`](crate::Answer::by).
     pub fn homes_among(&self, key: &Key, nodes: &[NodeId]) -> u8 {
-        let n = self.effective_props_of_key(key).n.min(self.cluster().homes_per_get());
+        let n = self
+            .effective_props_of_key(key)
+            .n
+            .min(self.cluster().homes_per_get());
         let list = self.cluster().ring.preference_list(key.token(), n);
-        list.homes().iter().map(|home| u8::from(nodes.contains(home))).sum()
+        list.homes()
+            .iter()
+            .map(|home| u8::from(nodes.contains(home)))
+            .sum()
     }
 
     /// Returns why this node has just sent the read or write `op` to a replica.
@@ -111,7 +124,10 @@ impl<'a> Status<'a> {
     /// Returns whether this node accepts client requests: it has [finished starting](Self::held_back), and is
     /// an active member.
     pub fn serves(&self) -> bool {
-        self.node.machines.gossip.serves(&self.node.env, &self.node.startup)
+        self.node
+            .machines
+            .gossip
+            .serves(&self.node.env, &self.node.startup)
     }
 
     /// Returns why this node is not ready to serve at `now`, or `None` if it is. A node can be ready without
@@ -123,13 +139,19 @@ impl<'a> Status<'a> {
     /// Returns the boot ID that the driver must send when it connects to a peer. It changes with each start
     /// of the node.
     pub fn boot_id(&self) -> BootId {
-        BootId { store: self.node.env.boot.store, life: self.node.env.boot.life() }
+        BootId {
+            store: self.node.env.boot.store,
+            life: self.node.env.boot.life(),
+        }
     }
 
     /// Returns the oldest ring version that this node or one of its unanswered requests uses.
     pub fn oldest_ring(&self) -> RingVersion {
         let current = self.cluster().ring.version();
-        self.node.machines.oldest_ring().map_or(current, |oldest| oldest.min(current))
+        self.node
+            .machines
+            .oldest_ring()
+            .map_or(current, |oldest| oldest.min(current))
     }
 
     /// Returns the number of client requests that this node coordinates or forwards.
@@ -242,7 +264,10 @@ impl<'a> Status<'a> {
 
     /// Returns whether no membership or ring change is in progress, as far as this node knows.
     pub fn membership_idle(&self) -> bool {
-        self.node.machines.gossip.is_idle(&self.node.env.cluster, self.node())
+        self.node
+            .machines
+            .gossip
+            .is_idle(&self.node.env.cluster, self.node())
     }
 }
 
@@ -253,6 +278,9 @@ impl Status<'_> {
         let cluster = self.cluster();
         let silent = [self.down(), self.suspected()].concat();
         let is_silent = |node| silent.contains(&node) && cluster.status(node) != Some(MemberStatus::Joining);
-        cluster.remaining_nodes().filter(|node| is_silent(*node) || has_failed(*node)).collect()
+        cluster
+            .remaining_nodes()
+            .filter(|node| is_silent(*node) || has_failed(*node))
+            .collect()
     }
 }

@@ -30,7 +30,10 @@ impl Machines {
         }
         match completion {
             StorageCompletion::Applied { ticket, result } => {
-                cx.env.pending_storage.updates.on_completion(cx.now.monotonic, &result);
+                cx.env
+                    .pending_storage
+                    .updates
+                    .on_completion(cx.now.monotonic, &result);
                 self.on_applied(cx, ticket, result);
             }
             StorageCompletion::Synced { through } => {
@@ -40,7 +43,10 @@ impl Machines {
             }
             // Peers remember this count, so that a disk that has lost commits is noticed after a restart.
             StorageCompletion::Holds { commits } => cx.startup.on_commits(&cx.env.boot, commits),
-            StorageCompletion::Damaged { partitions, may_hold_reaped } => {
+            StorageCompletion::Damaged {
+                partitions,
+                may_hold_reaped,
+            } => {
                 if let Some(inventory) = &mut self.inventory {
                     inventory.on_damage(cx.env, &partitions);
                 }
@@ -52,9 +58,14 @@ impl Machines {
             StorageCompletion::SyncFailed => self.on_sync_failed(cx),
             request => {
                 if let StorageCompletion::Read { result, .. } = &request {
-                    cx.env.pending_storage.reads.on_completion(cx.now.monotonic, result);
+                    cx.env
+                        .pending_storage
+                        .reads
+                        .on_completion(cx.now.monotonic, result);
                 }
-                let waiter = request.ticket().and_then(|ticket| cx.env.pending_storage.complete(ticket));
+                let waiter = request
+                    .ticket()
+                    .and_then(|ticket| cx.env.pending_storage.complete(ticket));
                 self.on_completed(cx, waiter, request);
             }
         }
@@ -71,7 +82,16 @@ impl Machines {
                 let checked = self.gets.on_read_reply(cx, cx.me(), op, result);
                 self.on_put_checked(cx, checked);
             }
-            (Read { result, .. }, Some(Waiter::Read { from, op, key, digest_reply_bytes_min, began })) => {
+            (
+                Read { result, .. },
+                Some(Waiter::Read {
+                    from,
+                    op,
+                    key,
+                    digest_reply_bytes_min,
+                    began,
+                }),
+            ) => {
                 self.rebuild_if_damaged(cx, &key, &result);
                 let result = ReplicaServer::unless_recovering(cx, &key, began, result);
                 ReplicaServer::on_read_done(cx, from, op, digest_reply_bytes_min, result);
@@ -202,16 +222,24 @@ impl Machines {
             }
             (Ok(result), Waiter::HintDelete { home, delivered }) => {
                 let change = result.ok();
-                self.hints.on_delete_result(cx, home, key.clone(), delivered, ticket, change.as_ref());
+                self.hints
+                    .on_delete_result(cx, home, key.clone(), delivered, ticket, change.as_ref());
                 if cx.env.may_lack_hints && !cx.is_home(&key) {
-                    self.handoff.schedule_check(cx, cx.env.cluster.ring.partition(key.token()));
+                    self.handoff
+                        .schedule_check(cx, cx.env.cluster.ring.partition(key.token()));
                 }
                 if change.is_some() {
                     let waiter = Waiter::Ignored;
                     let homes_added = Vec::new();
-                    cx.env
-                        .pending_storage
-                        .await_sync(ticket, UnsyncedUpdate { waiter, homes_added, bytes: 0, key });
+                    cx.env.pending_storage.await_sync(
+                        ticket,
+                        UnsyncedUpdate {
+                            waiter,
+                            homes_added,
+                            bytes: 0,
+                            key,
+                        },
+                    );
                 }
             }
             (Ok(Ok(change)), Waiter::Confirm { from, op, digest }) if change.siblings.digest() != digest => {
@@ -225,14 +253,27 @@ impl Machines {
             }
             (Ok(result), Waiter::Expiry) => self.sweeper.on_applied(cx, result.is_ok()),
             (Ok(Ok(change)), waiter) => {
-                let put = if let Waiter::Put(op) = waiter { Some(op) } else { None };
+                let put = if let Waiter::Put(op) = waiter {
+                    Some(op)
+                } else {
+                    None
+                };
                 // Such a put can store its copy here without a hint, and then only a handoff removes it.
                 if put.is_some_and(|op| self.puts.has_more_homes_than(op, cx.n())) && !cx.is_home(&key) {
-                    self.handoff.schedule_check(cx, cx.env.cluster.ring.partition(key.token()));
+                    self.handoff
+                        .schedule_check(cx, cx.env.cluster.ring.partition(key.token()));
                 }
                 let homes_added = change.newly_owed.clone();
                 let bytes = change.siblings.value_bytes();
-                cx.env.pending_storage.await_sync(ticket, UnsyncedUpdate { waiter, homes_added, bytes, key });
+                cx.env.pending_storage.await_sync(
+                    ticket,
+                    UnsyncedUpdate {
+                        waiter,
+                        homes_added,
+                        bytes,
+                        key,
+                    },
+                );
                 if let Some(op) = put {
                     self.puts.on_applied(cx, op, &change);
                 }
@@ -256,7 +297,12 @@ impl Machines {
 
     /// Handles an update that has been synced to disk.
     fn on_durable(&mut self, cx: &mut Cx, update: UnsyncedUpdate) {
-        let UnsyncedUpdate { waiter, homes_added, bytes, key } = update;
+        let UnsyncedUpdate {
+            waiter,
+            homes_added,
+            bytes,
+            key,
+        } = update;
         if let Waiter::HintRedirect { home } = waiter {
             return self.hints.on_redirected(cx, home, homes_added, key, bytes);
         }

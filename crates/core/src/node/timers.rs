@@ -103,7 +103,10 @@ impl Machines {
 
     /// Returns the oldest ring version that an unanswered request uses.
     pub(super) fn oldest_ring(&self) -> Option<RingVersion> {
-        [self.gets.oldest_ring(), self.puts.oldest_ring()].into_iter().flatten().min()
+        [self.gets.oldest_ring(), self.puts.oldest_ring()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Returns whether an unanswered put computed its quorum for a different N. A put keeps its quorum when
@@ -115,6 +118,10 @@ impl Machines {
             .chain(self.forwards.requests())
             .chain(self.gets.conditional_puts())
             .chain(self.copy_checks.requests());
-        puts.any(|put| put.quorum_source.as_ref().is_some_and(|source| source.cluster_n != cx.n()))
+        puts.any(|put| {
+            put.quorum_source
+                .as_ref()
+                .is_some_and(|source| source.cluster_n != cx.n())
+        })
     }
 }

@@ -33,7 +33,12 @@ fn attempts_are_numbered_only_when_all_members_know_the_rule() {
         cluster.announces_features = announces;
         cluster.restart(3);
         cluster.advance(LONG);
-        let put = cluster.put_as(1, request, "milk", Context::EMPTY.with_attempt(RequestId(request), 1));
+        let put = cluster.put_as(
+            1,
+            request,
+            "milk",
+            Context::EMPTY.with_attempt(RequestId(request), 1),
+        );
         let context = cluster.reply(put).unwrap().as_ref().unwrap().context();
         assert_eq!(context.0.attempt_of(RequestId(request)), u64::from(announces));
     }
@@ -43,7 +48,11 @@ fn attempts_are_numbered_only_when_all_members_know_the_rule() {
 fn a_busy_node_still_recognizes_a_retry() {
     let mut cluster = TestCluster::new(3);
     let first = cluster.put_as(1, 1 << 64, "milk", Context::EMPTY);
-    cluster.delete_key(1, key(), cluster.reply(first).unwrap().as_ref().unwrap().context());
+    cluster.delete_key(
+        1,
+        key(),
+        cluster.reply(first).unwrap().as_ref().unwrap().context(),
+    );
     for other in 0..4_200_u32 {
         cluster.delete_key(1, Key::new(b"other", &other.to_le_bytes()), Context::EMPTY);
     }
@@ -61,5 +70,8 @@ fn a_write_that_still_waits_for_the_disk_at_its_deadline_is_cancelled() {
     cluster.timeout = Some(SHORT);
     cluster.put(1, "milk", Context::EMPTY);
     cluster.advance(2 * SHORT);
-    assert_eq!(cluster.count_events(|event| matches!(event, Event::StoreStalled { .. })), 1);
+    assert_eq!(
+        cluster.count_events(|event| matches!(event, Event::StoreStalled { .. })),
+        1
+    );
 }

@@ -11,8 +11,19 @@ use crate::lab::{TestCluster, key};
 use crate::{LONG, SHORT};
 
 fn increment_with(cluster: &mut TestCluster, node: u64, request: u128, amount: i64, w: Quorum) -> CallId {
-    let options = WriteOptions { w, ..WriteOptions::default() };
-    cluster.ask(node, request, ClientOp::Update { op: Op::Counter(amount), context: None, options })
+    let options = WriteOptions {
+        w,
+        ..WriteOptions::default()
+    };
+    cluster.ask(
+        node,
+        request,
+        ClientOp::Update {
+            op: Op::Counter(amount),
+            context: None,
+            options,
+        },
+    )
 }
 
 fn increment(cluster: &mut TestCluster, node: u64, amount: i64) {
@@ -21,7 +32,11 @@ fn increment(cluster: &mut TestCluster, node: u64, amount: i64) {
     if cluster.reply(call).is_none() && !cluster.cut.is_empty() {
         cluster.advance(SHORT);
     }
-    assert!(cluster.reply(call).is_some_and(Result::is_ok), "{:?}", cluster.reply(call));
+    assert!(
+        cluster.reply(call).is_some_and(Result::is_ok),
+        "{:?}",
+        cluster.reply(call)
+    );
 }
 
 fn delete(cluster: &mut TestCluster, node: u64) -> CallId {
@@ -33,7 +48,9 @@ fn delete(cluster: &mut TestCluster, node: u64) -> CallId {
 fn sum(cluster: &mut TestCluster) -> i128 {
     let read = cluster.get(1, Quorum::All);
     let value = MergedValue::of_any(&cluster.reply(read).unwrap().as_ref().unwrap().siblings).unwrap();
-    let State::Counter(counter) = value.state() else { panic!("{value:?}") };
+    let State::Counter(counter) = value.state() else {
+        panic!("{value:?}")
+    };
     counter.value()
 }
 
@@ -68,8 +85,15 @@ fn homes_that_have_all_missed_a_delete_do_not_trust_each_other() {
     for missed in [2, 3] {
         let mut cluster = settled_cluster(5);
         let call = increment_with(&mut cluster, 1, 1, 1, Quorum::All);
-        let homes: Vec<u64> =
-            cluster.reply(call).unwrap().as_ref().unwrap().by.iter().map(|node| node.0).collect();
+        let homes: Vec<u64> = cluster
+            .reply(call)
+            .unwrap()
+            .as_ref()
+            .unwrap()
+            .by
+            .iter()
+            .map(|node| node.0)
+            .collect();
         let context = cluster.reply(call).unwrap().as_ref().unwrap().context();
         let other = (1..=5).find(|node| !homes.contains(node)).unwrap();
         cluster.cut.extend(&homes[..missed]);
@@ -110,8 +134,19 @@ fn delete_alone(cluster: &mut TestCluster) -> CallId {
     let read = cluster.get(1, Quorum::Default);
     let context = cluster.reply(read).unwrap().as_ref().unwrap().context();
     cluster.is_delayed = |_, _, message| matches!(message, Message::Replica(ReplicaMessage::Write { .. }));
-    let options = WriteOptions { w: Quorum::One, ..WriteOptions::default() };
-    cluster.ask(1, 1_000, ClientOp::Put { context, value: Value::Tombstone, options })
+    let options = WriteOptions {
+        w: Quorum::One,
+        ..WriteOptions::default()
+    };
+    cluster.ask(
+        1,
+        1_000,
+        ClientOp::Put {
+            context,
+            value: Value::Tombstone,
+            options,
+        },
+    )
 }
 
 #[test]
@@ -174,7 +209,10 @@ fn a_node_that_is_cut_off_counts_only_what_it_can_acknowledge() {
         .map(|(amount, w)| increment_with(&mut cluster, 3, amount as u128, amount, w));
     cluster.advance(SHORT);
     assert!(cluster.reply(calls[0]).is_some_and(Result::is_ok));
-    assert!(matches!(cluster.reply(calls[1]), Some(Err(ClientError::QuorumUnmet { .. }))));
+    assert!(matches!(
+        cluster.reply(calls[1]),
+        Some(Err(ClientError::QuorumUnmet { .. }))
+    ));
     cluster.cut.clear();
     cluster.advance(LONG);
     assert_eq!(sum(&mut cluster), 1);

@@ -39,7 +39,10 @@ fn restart(cluster: &mut TestCluster, node: u64, lead: Duration) {
 
 /// The value outlives one `LONG`, but not two.
 fn with_ttl() -> WriteOptions {
-    WriteOptions { ttl: Some(15), ..WriteOptions::default() }
+    WriteOptions {
+        ttl: Some(15),
+        ..WriteOptions::default()
+    }
 }
 
 fn is_found(cluster: &mut TestCluster, node: u64) -> bool {
@@ -52,11 +55,17 @@ fn increment(cluster: &mut TestCluster, node: u64) -> String {
     let call = cluster.ask_key(
         node,
         key(),
-        ClientOp::Update { op: Op::Counter(1), context: None, options: with_ttl() },
+        ClientOp::Update {
+            op: Op::Counter(1),
+            context: None,
+            options: with_ttl(),
+        },
     );
     cluster.advance(SHORT);
     let value = MergedValue::of_any(&cluster.reply(call).unwrap().as_ref().unwrap().siblings).unwrap();
-    let State::Counter(counter) = value.state() else { panic!("{value:?} is not a counter") };
+    let State::Counter(counter) = value.state() else {
+        panic!("{value:?} is not a counter")
+    };
     counter.value().to_string()
 }
 
@@ -88,8 +97,14 @@ fn old_readings_outvote_a_jump_in_sweeps_gets_and_conditions() {
     cluster.advance(LONG);
     assert_eq!(cluster.status(1).clock_jumps(), 1);
     assert!(is_found(&mut cluster, 1));
-    let put =
-        cluster.put_with(1, "eggs", WriteOptions { condition: Some(Condition::NoneMatch), ..with_ttl() });
+    let put = cluster.put_with(
+        1,
+        "eggs",
+        WriteOptions {
+            condition: Some(Condition::NoneMatch),
+            ..with_ttl()
+        },
+    );
     assert!(matches!(cluster.reply(put), Some(Err(ClientError::Unfit(_)))));
 }
 
@@ -135,11 +150,27 @@ fn a_listing_right_after_a_start_with_a_clock_that_is_ahead_finds_the_value() {
         let mut cluster = cluster();
         cluster.put_with(2, "milk", with_ttl());
         restart(&mut cluster, 1, AHEAD);
-        let query = Query::Keys { bucket: Bucket::of(&key()), span: Span::default() };
-        let call = cluster.list(coordinator, Listing { query, after: None, limit: None, timeout: None });
+        let query = Query::Keys {
+            bucket: Bucket::of(&key()),
+            span: Span::default(),
+        };
+        let call = cluster.list(
+            coordinator,
+            Listing {
+                query,
+                after: None,
+                limit: None,
+                timeout: None,
+            },
+        );
         cluster.read_clocks(1);
         cluster.advance(SHORT);
-        assert_eq!(cluster.collect_listing(coordinator, call).map(|entries| entries.len()), Ok(1));
+        assert_eq!(
+            cluster
+                .collect_listing(coordinator, call)
+                .map(|entries| entries.len()),
+            Ok(1)
+        );
     }
 }
 
@@ -152,7 +183,10 @@ fn a_retry_of_a_conditional_put_succeeds_after_its_value_has_expired() {
     let put = |request, attempt| ClientOp::Put {
         context: context.clone().with_attempt(RequestId(request), attempt),
         value: Value::Data("eggs".into()),
-        options: WriteOptions { condition: Some(Condition::NotModified(context.clone())), ..with_ttl() },
+        options: WriteOptions {
+            condition: Some(Condition::NotModified(context.clone())),
+            ..with_ttl()
+        },
     };
     cluster.ask(1, 77, put(77, 0));
     // A partition keeps the tombstone from being reaped.
@@ -163,5 +197,9 @@ fn a_retry_of_a_conditional_put_succeeds_after_its_value_has_expired() {
     let retry = cluster.ask(2, 77, put(77, 1));
     cluster.advance(SHORT);
     assert!(matches!(cluster.reply(other), Some(Err(ClientError::Unfit(_)))));
-    assert!(matches!(cluster.reply(retry), Some(Ok(_))), "{:?}", cluster.reply(retry));
+    assert!(
+        matches!(cluster.reply(retry), Some(Ok(_))),
+        "{:?}",
+        cluster.reply(retry)
+    );
 }

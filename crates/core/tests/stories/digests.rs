@@ -55,12 +55,20 @@ fn repairs(cluster: &TestCluster) -> usize {
 #[test]
 fn a_large_value_is_sent_at_most_once() {
     let (mut cluster, _) = cluster_with_large_value(5);
-    assert_eq!(get_from_all(&mut cluster, 1), ("a".into(), (2, 0)), "n1 has a copy");
+    assert_eq!(
+        get_from_all(&mut cluster, 1),
+        ("a".into(), (2, 0)),
+        "n1 has a copy"
+    );
     assert_eq!(get_from_all(&mut cluster, 4), ("a".into(), (2, 1)), "n4 has none");
     assert_eq!(repairs(&cluster), 0);
     cluster.wipe(2);
     cluster.wipe(3);
-    assert_eq!(get_from_all(&mut cluster, 2), ("a".into(), (1, 2)), "n3 has no state, so it sends no digest");
+    assert_eq!(
+        get_from_all(&mut cluster, 2),
+        ("a".into(), (1, 2)),
+        "n3 has no state, so it sends no digest"
+    );
     assert_eq!(repairs(&cluster), 2);
 }
 
@@ -70,14 +78,22 @@ fn homes_that_differ_send_their_states_and_are_repaired() {
     cluster.cut = [2].into();
     cluster.put(1, large("b"), context);
     cluster.cut.clear();
-    assert_eq!(get_from_all(&mut cluster, 2), ("b".into(), (2, 1)), "n1 and n3 hold the same");
+    assert_eq!(
+        get_from_all(&mut cluster, 2),
+        ("b".into(), (2, 1)),
+        "n1 and n3 hold the same"
+    );
 
     cluster.cut = [1].into();
     cluster.put(2, large("c"), Context::EMPTY);
     cluster.cut = [3].into();
     cluster.put(1, large("d"), Context::EMPTY);
     cluster.cut.clear();
-    assert_eq!(get_from_all(&mut cluster, 1), ("bcd".into(), (2, 2)), "all homes differ");
+    assert_eq!(
+        get_from_all(&mut cluster, 1),
+        ("bcd".into(), (2, 2)),
+        "all homes differ"
+    );
     assert_eq!(repairs(&cluster), 1 + 2, "n2 held all values already");
     assert_eq!(get_from_all(&mut cluster, 1), ("bcd".into(), (2, 0)));
 }
@@ -92,17 +108,31 @@ fn a_get_does_not_wait_for_a_slow_home() {
         cluster.advance(SOON);
         assert_eq!(first_letters(&cluster, get), "a");
     }
-    assert_eq!(replies(&cluster), (4, 2), "only one of the others is asked for its state");
+    assert_eq!(
+        replies(&cluster),
+        (4, 2),
+        "only one of the others is asked for its state"
+    );
     // n2 fails too, after sending its digest.
     let get = cluster.get(4, Quorum::Default);
     cluster.cut.insert(2);
     cluster.advance(SOON);
     assert_eq!(first_letters(&cluster, get), "a");
     cluster.cut.remove(&2);
-    let get = cluster
-        .get_with(4, cartwheel_core::ReadOptions { r: Quorum::All, sloppy: false, ..Default::default() });
+    let get = cluster.get_with(
+        4,
+        cartwheel_core::ReadOptions {
+            r: Quorum::All,
+            sloppy: false,
+            ..Default::default()
+        },
+    );
     cluster.advance(LONG);
-    let unmet = ClientError::QuorumUnmet { quorum: QuorumKind::R, needed: 3, got: 2 };
+    let unmet = ClientError::QuorumUnmet {
+        quorum: QuorumKind::R,
+        needed: 3,
+        got: 2,
+    };
     assert_eq!(cluster.reply(get), Some(&Err(unmet)));
 }
 
@@ -126,7 +156,11 @@ fn a_state_may_be_newer_than_its_digest() {
     cluster.put(2, large("b"), context);
     cluster.advance(SOON);
     assert_eq!(first_letters(&cluster, get), "b");
-    assert_eq!(replies(&cluster), (2, 2), "no node has sent the state with the other digest");
+    assert_eq!(
+        replies(&cluster),
+        (2, 2),
+        "no node has sent the state with the other digest"
+    );
 }
 
 /// n2 and n3 have lost the key, and their replies meet the quorum before n1 sends its state.
@@ -145,6 +179,10 @@ fn nodes_of_an_earlier_release_send_and_get_states() {
     cluster.digest_reply_bytes_min = None;
     cluster.restart(2);
     cluster.advance(LONG);
-    assert_eq!(get_from_all(&mut cluster, 1), ("a".into(), (1, 1)), "n3 sends a digest, and n2 its state");
+    assert_eq!(
+        get_from_all(&mut cluster, 1),
+        ("a".into(), (1, 1)),
+        "n3 sends a digest, and n2 its state"
+    );
     assert_eq!(get_from_all(&mut cluster, 2), ("a".into(), (0, 2)));
 }

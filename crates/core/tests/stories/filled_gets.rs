@@ -28,7 +28,13 @@ fn a_fallback_completes_the_quorum_of_the_last_home_without_delay_once_the_other
     cluster.advance(SECOND);
     assert_eq!(cluster.values(first), ["milk"]);
     cluster.advance(LONG);
-    let later = cluster.get_with(5, ReadOptions { pr: Some(Quorum::One), ..ReadOptions::default() });
+    let later = cluster.get_with(
+        5,
+        ReadOptions {
+            pr: Some(Quorum::One),
+            ..ReadOptions::default()
+        },
+    );
     assert_eq!(cluster.values(later), ["milk"]);
 }
 
@@ -50,17 +56,41 @@ fn stricter_requests_do_not_use_sloppy_reads() {
     cluster.cut.extend([2, 3]);
     let calls = [
         cluster.get(1, Quorum::Default),
-        cluster.get_with(1, ReadOptions { pr: Some(Quorum::Count(2)), ..ReadOptions::default() }),
-        cluster.get_with(1, ReadOptions { sloppy: false, ..ReadOptions::default() }),
-        cluster.get_with(1, ReadOptions { notfound_ok: Some(false), ..ReadOptions::default() }),
+        cluster.get_with(
+            1,
+            ReadOptions {
+                pr: Some(Quorum::Count(2)),
+                ..ReadOptions::default()
+            },
+        ),
+        cluster.get_with(
+            1,
+            ReadOptions {
+                sloppy: false,
+                ..ReadOptions::default()
+            },
+        ),
+        cluster.get_with(
+            1,
+            ReadOptions {
+                notfound_ok: Some(false),
+                ..ReadOptions::default()
+            },
+        ),
         cluster.put_with(
             1,
             "milk",
-            WriteOptions { condition: Some(Condition::NoneMatch), ..WriteOptions::default() },
+            WriteOptions {
+                condition: Some(Condition::NoneMatch),
+                ..WriteOptions::default()
+            },
         ),
     ];
     cluster.advance(LONG);
-    assert_eq!(calls.map(|call| cluster.reply(call).unwrap().is_ok()), [true, false, false, false, false]);
+    assert_eq!(
+        calls.map(|call| cluster.reply(call).unwrap().is_ok()),
+        [true, false, false, false, false]
+    );
 }
 
 #[test]
@@ -97,7 +127,9 @@ fn gets_repair_a_home_whose_replies_are_always_late() {
         cluster.is_delayed = |from, _, message| from == 3 || matches!(message, Message::AntiEntropy(_));
         cluster.get(1, Quorum::Default);
         cluster.advance(crate::SHORT);
-        cluster.delayed.retain(|(.., message)| !matches!(message, Message::AntiEntropy(_)));
+        cluster
+            .delayed
+            .retain(|(.., message)| !matches!(message, Message::AntiEntropy(_)));
         cluster.end_delays();
     }
     assert_eq!(cluster.disk(3).0, ["milk"]);
@@ -108,13 +140,26 @@ fn a_remove_reports_a_missing_element_only_if_enough_homes_agree() {
     for cut in [&[2, 3][..], &[1, 2, 3]] {
         let mut cluster = TestCluster::new(5);
         cluster.cut.extend(cut);
-        let op = Op::Set(SetOp { removes: vec!["milk".into()], ..SetOp::default() });
-        let remove =
-            cluster.ask(4, 1, ClientOp::Update { op, context: None, options: WriteOptions::default() });
+        let op = Op::Set(SetOp {
+            removes: vec!["milk".into()],
+            ..SetOp::default()
+        });
+        let remove = cluster.ask(
+            4,
+            1,
+            ClientOp::Update {
+                op,
+                context: None,
+                options: WriteOptions::default(),
+            },
+        );
         cluster.advance(LONG);
         let reply = cluster.reply(remove);
         assert!(
-            matches!(reply, Some(Err(ClientError::QuorumUnmet { .. } | ClientError::Timeout { .. }))),
+            matches!(
+                reply,
+                Some(Err(ClientError::QuorumUnmet { .. } | ClientError::Timeout { .. }))
+            ),
             "{reply:?}"
         );
     }

@@ -32,7 +32,11 @@ fn an_abandoned_coordinator_does_not_execute_the_put_later() {
     cluster.end_delays();
     cluster.advance(SHORT);
     assert!(!is_found(&mut cluster));
-    assert_eq!(cluster.status(1).requests_running(), 0, "n1 has forgotten the offer");
+    assert_eq!(
+        cluster.status(1).requests_running(),
+        0,
+        "n1 has forgotten the offer"
+    );
 }
 
 #[test]
@@ -49,7 +53,9 @@ fn messages_that_arrive_again_after_a_restart_execute_nothing() {
     cluster.end_delays();
     delete(&mut cluster, 2);
     cluster.restart(1);
-    copies.into_iter().for_each(|(from, to, message)| cluster.deliver(from, to, message));
+    copies
+        .into_iter()
+        .for_each(|(from, to, message)| cluster.deliver(from, to, message));
     assert!(!is_found(&mut cluster));
 }
 
@@ -77,7 +83,10 @@ fn the_forwarder_finishes_the_put_of_a_dead_coordinator_under_the_same_dot() {
     cluster.cut.insert(1);
     cluster.advance(2 * SHORT);
     let answer = cluster.reply(put).unwrap().as_ref().unwrap();
-    assert_eq!((answer.dot.unwrap().actor.node.0, answer.siblings.versions().len()), (1, 1));
+    assert_eq!(
+        (answer.dot.unwrap().actor.node.0, answer.siblings.versions().len()),
+        (1, 1)
+    );
     assert!(!answer.by.iter().any(|node| node.0 == 1));
 }
 
@@ -89,8 +98,14 @@ fn a_coordinator_that_dies_before_it_sends_the_write_fails_the_put_before_the_fu
     let put = cluster.put(5, "milk", Context::EMPTY);
     cluster.cut.insert(1);
     cluster.advance(10 * SHORT);
-    assert!(matches!(cluster.reply(put), Some(Err(ClientError::Timeout { .. }))));
-    assert!((2..=5).all(|node| cluster.records(node) == 0), "no other node may execute it");
+    assert!(matches!(
+        cluster.reply(put),
+        Some(Err(ClientError::Timeout { .. }))
+    ));
+    assert!(
+        (2..=5).all(|node| cluster.records(node) == 0),
+        "no other node may execute it"
+    );
 }
 
 #[test]
@@ -114,7 +129,15 @@ fn a_coordinator_of_an_earlier_release_executes_the_offer_and_is_believed() {
     let Some((
         5,
         1,
-        Message::Forward(ForwardMessage::Offer { op, key, context, value, needs, time_left, .. }),
+        Message::Forward(ForwardMessage::Offer {
+            op,
+            key,
+            context,
+            value,
+            needs,
+            time_left,
+            ..
+        }),
     )) = cluster.delayed.pop()
     else {
         panic!("n5 offers the put to n1");
@@ -131,7 +154,11 @@ fn a_coordinator_of_an_earlier_release_executes_the_offer_and_is_believed() {
     };
     cluster.deliver(5, 1, Message::Forward(request));
     cluster.advance(10 * SHORT);
-    assert_eq!((cluster.reply(put), &cluster.delayed), (None, &Vec::new()), "no other node gets an offer");
+    assert_eq!(
+        (cluster.reply(put), &cluster.delayed),
+        (None, &Vec::new()),
+        "no other node gets an offer"
+    );
     (1..=5).for_each(|node| cluster.sync(node));
     assert_eq!(cluster.values(put), ["milk"]);
 }

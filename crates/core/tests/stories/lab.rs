@@ -109,7 +109,9 @@ fn ring_with_n(nodes: u64, n: u8) -> Ring {
 }
 
 fn ring_of_earlier_release(nodes: u64) -> Ring {
-    let owners = (0..u64::from(PARTITIONS)).map(|index| NodeId(index % nodes + 1)).collect();
+    let owners = (0..u64::from(PARTITIONS))
+        .map(|index| NodeId(index % nodes + 1))
+        .collect();
     Ring::from_parts(RingEpoch::FIRST, owners, None).unwrap()
 }
 
@@ -122,7 +124,10 @@ pub struct DiskCopy {
 impl DiskCopy {
     /// Modifies the copy as `cartwheel restore` does.
     pub fn restored(self) -> Self {
-        Self { cluster: Arc::new(self.cluster.restored(NodeId(self.node))), ..self }
+        Self {
+            cluster: Arc::new(self.cluster.restored(NodeId(self.node))),
+            ..self
+        }
     }
 }
 
@@ -218,7 +223,10 @@ impl TestCluster {
 
     pub fn administer(&mut self, node: u64, op: AdminOp) {
         self.calls += 1;
-        let request = AdminRequest { call: CallId(self.calls), op };
+        let request = AdminRequest {
+            call: CallId(self.calls),
+            op,
+        };
         self.handle(node, Input::Admin(request));
         self.deliver_messages();
     }
@@ -227,9 +235,20 @@ impl TestCluster {
     pub fn show_cluster(&self, node: u64) -> String {
         let cluster = self.nodes[&node].status().cluster().clone();
         let mut shares: BTreeMap<NodeId, usize> = BTreeMap::new();
-        cluster.ring.owners().iter().for_each(|owner| *shares.entry(*owner).or_default() += 1);
-        let shares: Vec<String> = shares.iter().map(|(node, share)| format!("{node}:{share}")).collect();
-        format!("n{node} is {}; partitions {}\n", describe::cluster(&cluster), shares.join(" "))
+        cluster
+            .ring
+            .owners()
+            .iter()
+            .for_each(|owner| *shares.entry(*owner).or_default() += 1);
+        let shares: Vec<String> = shares
+            .iter()
+            .map(|(node, share)| format!("{node}:{share}"))
+            .collect();
+        format!(
+            "n{node} is {}; partitions {}\n",
+            describe::cluster(&cluster),
+            shares.join(" ")
+        )
     }
 
     pub fn status(&self, node: u64) -> Status<'_> {
@@ -249,7 +268,10 @@ impl TestCluster {
             data_type_bytes_max: self.data_type_bytes_max,
             digest_reply_bytes_min: self.digest_reply_bytes_min,
             expiry_interval: self.expiry_interval,
-            contact: Contact { address: self.address.into(), ..Contact::default() },
+            contact: Contact {
+                address: self.address.into(),
+                ..Contact::default()
+            },
             ..Config::new(NodeId(node), self.founding_ring.clone())
         };
         let boot = Boot {
@@ -296,7 +318,9 @@ impl TestCluster {
         let ring = ring_of_earlier_release(founders.len() as u64);
         let mut assumed = Cluster::founded(founders, ring, 3, &BTreeMap::new());
         let store = self.store_id(node);
-        assumed.members.update(NodeId(node), |own| _ = own.boots.insert(store, LastBoot::new(1, 1)));
+        assumed.members.update(NodeId(node), |own| {
+            _ = own.boots.insert(store, LastBoot::new(1, 1))
+        });
         self.clusters.insert(node, Arc::new(assumed));
         self.start(node);
         self.handle(node, Input::Storage(StorageCompletion::Holds { commits: 1 }));
@@ -317,18 +341,30 @@ impl TestCluster {
     pub fn damage_partition(&mut self, node: u64, partition: Partition) {
         *self.disks_lost.entry(node).or_default() += 1;
         self.start(node);
-        let damage = StorageCompletion::Damaged { partitions: vec![partition], may_hold_reaped: false };
+        let damage = StorageCompletion::Damaged {
+            partitions: vec![partition],
+            may_hold_reaped: false,
+        };
         self.handle(node, Input::Storage(damage));
         self.deliver_messages();
     }
 
     pub fn copy_disk(&self, node: u64) -> DiskCopy {
-        DiskCopy { node, records: self.disks[&node].clone(), cluster: Arc::clone(&self.clusters[&node]) }
+        DiskCopy {
+            node,
+            records: self.disks[&node].clone(),
+            cluster: Arc::clone(&self.clusters[&node]),
+        }
     }
 
     /// Restarts all nodes simultaneously, first replacing the disks for which there are `copies`.
     pub fn restart_all(&mut self, copies: Vec<DiskCopy>) {
-        for DiskCopy { node, records, cluster } in copies {
+        for DiskCopy {
+            node,
+            records,
+            cluster,
+        } in copies
+        {
             self.disks.insert(node, records);
             self.clusters.insert(node, cluster);
         }
@@ -370,7 +406,10 @@ impl TestCluster {
 
     fn clock(&self, node: u64) -> Now {
         let lead = self.clock_leads.get(&node).copied().unwrap_or_default();
-        Now { monotonic: self.now, wall: WallTime((self.now + lead).0 / 1_000) }
+        Now {
+            monotonic: self.now,
+            wall: WallTime((self.now + lead).0 / 1_000),
+        }
     }
 
     /// Gives `node` a reading of every other node's clock.
@@ -391,7 +430,13 @@ impl TestCluster {
     }
 
     pub fn get(&mut self, node: u64, r: Quorum) -> CallId {
-        self.get_with(node, ReadOptions { r, ..ReadOptions::default() })
+        self.get_with(
+            node,
+            ReadOptions {
+                r,
+                ..ReadOptions::default()
+            },
+        )
     }
 
     pub fn get_with(&mut self, node: u64, options: ReadOptions) -> CallId {
@@ -409,7 +454,13 @@ impl TestCluster {
     pub fn ask_for(&mut self, node: u64, request: u128, key: Key, op: ClientOp) -> CallId {
         self.calls += 1;
         let call = CallId(self.calls);
-        let request = ClientRequest { call, request: RequestId(request), key, op, timeout: self.timeout };
+        let request = ClientRequest {
+            call,
+            request: RequestId(request),
+            key,
+            op,
+            timeout: self.timeout,
+        };
         self.handle(node, Input::Client(request));
         self.deliver_messages();
         call
@@ -417,7 +468,11 @@ impl TestCluster {
 
     /// Writes with an empty context.
     pub fn put_key(&mut self, node: u64, key: Key, value: Value) -> CallId {
-        let op = ClientOp::Put { context: Context::EMPTY, value, options: WriteOptions::default() };
+        let op = ClientOp::Put {
+            context: Context::EMPTY,
+            value,
+            options: WriteOptions::default(),
+        };
         self.ask_key(node, key, op)
     }
 
@@ -426,7 +481,11 @@ impl TestCluster {
     }
 
     pub fn delete_key(&mut self, node: u64, key: Key, context: Context) -> CallId {
-        let op = ClientOp::Put { context, value: Value::Tombstone, options: WriteOptions::default() };
+        let op = ClientOp::Put {
+            context,
+            value: Value::Tombstone,
+            options: WriteOptions::default(),
+        };
         self.ask_key(node, key, op)
     }
 
@@ -434,7 +493,16 @@ impl TestCluster {
         self.calls += 1;
         let call = CallId(self.calls);
         let request = RequestId(u128::from(self.calls));
-        self.handle(node, Input::Client(ClientRequest { call, request, key, op, timeout: self.timeout }));
+        self.handle(
+            node,
+            Input::Client(ClientRequest {
+                call,
+                request,
+                key,
+                op,
+                timeout: self.timeout,
+            }),
+        );
         self.deliver_messages();
         call
     }
@@ -484,13 +552,21 @@ impl TestCluster {
     }
 
     pub fn hint_count(&self, node: u64) -> u64 {
-        self.nodes[&node].status().hints().iter().map(|(_, total)| total.keys).sum()
+        self.nodes[&node]
+            .status()
+            .hints()
+            .iter()
+            .map(|(_, total)| total.keys)
+            .sum()
     }
 
     /// Returns the values of [`key`] on the disk of a node, and the homes that the node has hints for.
     pub fn disk(&self, node: u64) -> (Vec<String>, Vec<u64>) {
         let record = self.disks[&node].get(&key()).cloned().unwrap_or_default();
-        (values(&record.siblings), record.hints.iter().map(|home| home.0).collect())
+        (
+            values(&record.siblings),
+            record.hints.iter().map(|home| home.0).collect(),
+        )
     }
 
     pub fn count_events(&self, event: impl Fn(&Event) -> bool) -> usize {
@@ -504,7 +580,11 @@ impl TestCluster {
 
     /// Syncs the updates of a disk in `unsynced`.
     pub fn sync(&mut self, node: u64) {
-        if let Some(through) = self.unsynced.remove(&node).and_then(|tickets| tickets.last().copied()) {
+        if let Some(through) = self
+            .unsynced
+            .remove(&node)
+            .and_then(|tickets| tickets.last().copied())
+        {
             self.handle(node, Input::Storage(StorageCompletion::Synced { through }));
         }
         self.deliver_messages();
@@ -512,7 +592,11 @@ impl TestCluster {
 
     /// Syncs the pending updates of a disk in `unsynced`, and keeps holding back later ones.
     pub fn sync_once(&mut self, node: u64) {
-        let tickets = self.unsynced.get_mut(&node).map(std::mem::take).unwrap_or_default();
+        let tickets = self
+            .unsynced
+            .get_mut(&node)
+            .map(std::mem::take)
+            .unwrap_or_default();
         if let Some(through) = tickets.last().copied() {
             self.handle(node, Input::Storage(StorageCompletion::Synced { through }));
         }
@@ -533,7 +617,13 @@ impl TestCluster {
 
     /// Delivers a message to a node, like a network that has delayed it for a long time.
     pub fn deliver(&mut self, from: u64, to: u64, message: Message) {
-        self.handle(to, Input::Peer { from: NodeId(from), message });
+        self.handle(
+            to,
+            Input::Peer {
+                from: NodeId(from),
+                message,
+            },
+        );
         self.deliver_messages();
     }
 
@@ -547,7 +637,11 @@ impl TestCluster {
     pub fn advance(&mut self, time: Duration) {
         let end = self.now + time;
         loop {
-            let due = self.nodes.iter().filter_map(|(id, node)| Some((node.next_timeout()?, *id))).min();
+            let due = self
+                .nodes
+                .iter()
+                .filter_map(|(id, node)| Some((node.next_timeout()?, *id)))
+                .min();
             match due {
                 Some((at, node)) if at <= end => {
                     self.now = self.now.max(at);
@@ -564,9 +658,18 @@ impl TestCluster {
         let mut carried = 0;
         while let Some((from, to, message)) = self.messages.pop_front() {
             carried += 1;
-            assert!(carried < 1_000_000, "n{from} and n{to} answer each other forever: {message:?}");
+            assert!(
+                carried < 1_000_000,
+                "n{from} and n{to} answer each other forever: {message:?}"
+            );
             if !self.cut.contains(&from) && !self.cut.contains(&to) {
-                self.handle(to, Input::Peer { from: NodeId(from), message });
+                self.handle(
+                    to,
+                    Input::Peer {
+                        from: NodeId(from),
+                        message,
+                    },
+                );
             }
         }
     }
@@ -613,7 +716,10 @@ impl TestCluster {
                 }
                 Output::Event(Event::StoreStalled { ticket }) if self.can_cancel => {
                     let result = Err(StorageError::Failed);
-                    self.handle(node, Input::Storage(StorageCompletion::Applied { ticket, result }));
+                    self.handle(
+                        node,
+                        Input::Storage(StorageCompletion::Applied { ticket, result }),
+                    );
                 }
                 Output::Event(event) => {
                     self.log.extend(describe::event(node, &event));
@@ -627,7 +733,11 @@ impl TestCluster {
 }
 
 fn put(value: &'static str, context: Context, options: WriteOptions) -> ClientOp {
-    ClientOp::Put { context, value: Value::Data(value.into()), options }
+    ClientOp::Put {
+        context,
+        value: Value::Data(value.into()),
+        options,
+    }
 }
 
 fn values(siblings: &Siblings) -> Vec<String> {
@@ -636,5 +746,9 @@ fn values(siblings: &Siblings) -> Vec<String> {
         Value::Tombstone => "deleted".into(),
         Value::DataType(value) => format!("{:?}", value.state()),
     };
-    siblings.versions().iter().map(|version| text(&version.value)).collect()
+    siblings
+        .versions()
+        .iter()
+        .map(|version| text(&version.value))
+        .collect()
 }

@@ -11,7 +11,13 @@ use crate::lab::TestCluster;
 #[test]
 fn a_member_leaves_while_clients_keep_sending_requests() {
     let mut cluster = TestCluster::new(5);
-    cluster.administer(1, AdminOp::Stage { node: NodeId(5), change: Change::Leave });
+    cluster.administer(
+        1,
+        AdminOp::Stage {
+            node: NodeId(5),
+            change: Change::Leave,
+        },
+    );
     cluster.administer(1, AdminOp::Commit { shown: None });
     while cluster.status(5).cluster().ring.members().contains(&NodeId(5)) {
         cluster.advance(Duration::from_millis(10));
@@ -35,7 +41,13 @@ fn a_member_leaves_while_clients_keep_sending_requests() {
 #[test]
 fn a_starting_node_rejects_its_queued_requests_when_it_learns_that_it_has_left() {
     let mut cluster = TestCluster::new(5);
-    cluster.administer(1, AdminOp::Stage { node: NodeId(5), change: Change::Leave });
+    cluster.administer(
+        1,
+        AdminOp::Stage {
+            node: NodeId(5),
+            change: Change::Leave,
+        },
+    );
     cluster.administer(1, AdminOp::Commit { shown: None });
     while cluster.status(1).cluster().status(NodeId(5)) != Some(MemberStatus::Left) {
         cluster.advance(Duration::from_millis(100));

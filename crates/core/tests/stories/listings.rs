@@ -14,15 +14,26 @@ use crate::lab::TestCluster;
 use crate::{LONG, SHORT};
 
 fn bucket(name: &str) -> Bucket {
-    Bucket { bucket_type: Key::DEFAULT_TYPE.to_vec(), name: name.into() }
+    Bucket {
+        bucket_type: Key::DEFAULT_TYPE.to_vec(),
+        name: name.into(),
+    }
 }
 
 fn unlimited_listing(query: Query) -> Listing {
-    Listing { query, after: None, limit: None, timeout: None }
+    Listing {
+        query,
+        after: None,
+        limit: None,
+        timeout: None,
+    }
 }
 
 fn keys_of(name: &str) -> Listing {
-    unlimited_listing(Query::Keys { bucket: bucket(name), span: Span::default() })
+    unlimited_listing(Query::Keys {
+        bucket: bucket(name),
+        span: Span::default(),
+    })
 }
 
 fn name(number: u32) -> String {
@@ -42,18 +53,35 @@ fn fill(cluster: &mut TestCluster, count: u32) {
 /// Sets a bucket's `n_val` on every node, so that it takes effect immediately.
 fn set_n_val(cluster: &mut TestCluster, name: &str, n_val: u8) {
     for node in 1..=5 {
-        let props = Props { n_val: Some(n_val), ..Props::default() };
-        cluster.administer(node, AdminOp::SetProps { bucket: bucket(name), props });
+        let props = Props {
+            n_val: Some(n_val),
+            ..Props::default()
+        };
+        cluster.administer(
+            node,
+            AdminOp::SetProps {
+                bucket: bucket(name),
+                props,
+            },
+        );
     }
 }
 
 fn buckets(cluster: &mut TestCluster, node: u64) -> Vec<String> {
-    let call = cluster.list(node, unlimited_listing(Query::Buckets { bucket_type: "default".into() }));
+    let call = cluster.list(
+        node,
+        unlimited_listing(Query::Buckets {
+            bucket_type: "default".into(),
+        }),
+    );
     key_texts(&cluster.collect_listing(node, call).unwrap())
 }
 
 fn key_texts(entries: &[Entry]) -> Vec<String> {
-    entries.iter().map(|entry| String::from_utf8_lossy(&entry.key).into_owned()).collect()
+    entries
+        .iter()
+        .map(|entry| String::from_utf8_lossy(&entry.key).into_owned())
+        .collect()
 }
 
 fn even_names(count: u32) -> Vec<String> {
@@ -61,7 +89,11 @@ fn even_names(count: u32) -> Vec<String> {
 }
 
 fn scans_sent(cluster: &TestCluster) -> usize {
-    cluster.log.iter().filter(|line| line.contains("what do you hold")).count()
+    cluster
+        .log
+        .iter()
+        .filter(|line| line.contains("what do you hold"))
+        .count()
 }
 
 #[test]
@@ -109,8 +141,15 @@ fn a_listing_waits_until_the_client_has_taken_the_last_part() {
     cluster.advance(SHORT);
     let before = scans_sent(&cluster);
     cluster.advance(LONG);
-    assert_eq!(scans_sent(&cluster), before, "no scans until the caller asks for the next part");
-    assert_eq!(key_texts(&cluster.collect_listing(1, call).unwrap()), even_names(5_000));
+    assert_eq!(
+        scans_sent(&cluster),
+        before,
+        "no scans until the caller asks for the next part"
+    );
+    assert_eq!(
+        key_texts(&cluster.collect_listing(1, call).unwrap()),
+        even_names(5_000)
+    );
     assert!(scans_sent(&cluster) > before);
 }
 
@@ -120,12 +159,16 @@ fn other_homes_replace_a_node_that_stops_answering_during_a_listing() {
     let mut cluster = TestCluster::new(5);
     fill(&mut cluster, 6_000);
     let call = cluster.list(1, keys_of("carts"));
-    let plan: BTreeSet<u64> =
-        (2..=5).filter(|node| cluster.log.iter().any(|line| is_scan_request(line, *node))).collect();
+    let plan: BTreeSet<u64> = (2..=5)
+        .filter(|node| cluster.log.iter().any(|line| is_scan_request(line, *node)))
+        .collect();
     assert!(!plan.is_empty(), "another node is asked too");
     // Cut the links of these nodes after they have sent their first page.
     cluster.cut.extend(plan);
-    assert_eq!(key_texts(&cluster.collect_listing(1, call).unwrap()), even_names(6_000));
+    assert_eq!(
+        key_texts(&cluster.collect_listing(1, call).unwrap()),
+        even_names(6_000)
+    );
 }
 
 /// During the listing, each node that has sent a page to n1 fails before the next one. It comes back once
@@ -176,9 +219,18 @@ fn a_message_that_gets_lost_is_sent_again() {
     cluster.silent.insert(1);
     let call = cluster.list(1, keys_of("carts"));
     cluster.silent.clear();
-    assert_eq!(key_texts(&cluster.collect_listing(1, call).unwrap()), even_names(40));
-    let nodes = (2..=5).filter(|node| cluster.log.iter().any(|line| is_scan_request(line, *node))).count();
-    assert_eq!(scans_sent(&cluster), nodes, "each node is asked again, and none is replaced");
+    assert_eq!(
+        key_texts(&cluster.collect_listing(1, call).unwrap()),
+        even_names(40)
+    );
+    let nodes = (2..=5)
+        .filter(|node| cluster.log.iter().any(|line| is_scan_request(line, *node)))
+        .count();
+    assert_eq!(
+        scans_sent(&cluster),
+        nodes,
+        "each node is asked again, and none is replaced"
+    );
 }
 
 #[test]
@@ -202,7 +254,10 @@ fn a_listing_avoids_a_node_whose_disk_fails() {
     fill(&mut cluster, 40);
     cluster.broken.insert(1);
     let call = cluster.list(1, keys_of("carts"));
-    assert_eq!(key_texts(&cluster.collect_listing(1, call).unwrap()), even_names(40));
+    assert_eq!(
+        key_texts(&cluster.collect_listing(1, call).unwrap()),
+        even_names(40)
+    );
 }
 
 #[test]
@@ -216,7 +271,11 @@ fn a_listing_avoids_a_home_that_has_not_recovered_all_its_data() {
     assert!(cluster.recovering(2) > 0);
     for node in [1, 2, 4, 5] {
         let call = cluster.list(node, keys_of("carts"));
-        assert_eq!(key_texts(&cluster.collect_listing(node, call).unwrap()), even_names(40), "asked n{node}");
+        assert_eq!(
+            key_texts(&cluster.collect_listing(node, call).unwrap()),
+            even_names(40),
+            "asked n{node}"
+        );
     }
 }
 
@@ -226,7 +285,11 @@ fn after_a_bucket_gets_more_homes_listings_find_the_keys_that_only_the_first_hom
     set_n_val(&mut cluster, "carts", 1);
     fill(&mut cluster, 400);
     set_n_val(&mut cluster, "carts", 3);
-    let index = Query::Index { bucket: bucket("carts"), field: "value".into(), span: Span::default() };
+    let index = Query::Index {
+        bucket: bucket("carts"),
+        field: "value".into(),
+        span: Span::default(),
+    };
     for node in 1..=5 {
         for listing in [keys_of("carts"), unlimited_listing(index.clone())] {
             let call = cluster.list(node, listing);
@@ -240,7 +303,11 @@ fn after_a_bucket_gets_more_homes_listings_find_the_keys_that_only_the_first_hom
     for is_suspected in [false, true] {
         let call = cluster.list(1, keys_of("carts"));
         let found = cluster.collect_listing(1, call).unwrap();
-        assert_eq!(key_texts(&found), even_names(400), "n3 is down, suspected: {is_suspected}");
+        assert_eq!(
+            key_texts(&found),
+            even_names(400),
+            "n3 is down, suspected: {is_suspected}"
+        );
         cluster.advance(LONG);
     }
 }
@@ -253,9 +320,17 @@ fn a_bucket_with_one_home_does_not_make_the_list_of_buckets_depend_on_every_node
     for down in 1..=5 {
         cluster.cut = [down].into();
         let node = 1 + down % 5;
-        assert_eq!(buckets(&mut cluster, node), ["carts", "orders"], "n{down} does not answer");
+        assert_eq!(
+            buckets(&mut cluster, node),
+            ["carts", "orders"],
+            "n{down} does not answer"
+        );
         cluster.advance(LONG);
-        assert_eq!(buckets(&mut cluster, node), ["carts", "orders"], "n{down} is suspected");
+        assert_eq!(
+            buckets(&mut cluster, node),
+            ["carts", "orders"],
+            "n{down} is suspected"
+        );
     }
 }
 
@@ -278,8 +353,15 @@ fn pages_of_an_index_have_no_gaps_and_no_duplicates() {
         let key = Key::new(b"carts", format!("same-{number}").as_bytes());
         cluster.put_key(1, key, Value::Data(name(20).into()));
     }
-    let span = Span { from: name(10).into(), to: Some(name(30).into()) };
-    let query = Query::Index { bucket: bucket("carts"), field: "value".into(), span };
+    let span = Span {
+        from: name(10).into(),
+        to: Some(name(30).into()),
+    };
+    let query = Query::Index {
+        bucket: bucket("carts"),
+        field: "value".into(),
+        span,
+    };
     let call = cluster.list(3, unlimited_listing(query.clone()));
     let whole = cluster.collect_listing(3, call).unwrap();
     assert_eq!(whole.len(), 11 + 10);
@@ -287,7 +369,12 @@ fn pages_of_an_index_have_no_gaps_and_no_duplicates() {
     let mut pages = Vec::new();
     let mut after = None;
     loop {
-        let listing = Listing { query: query.clone(), after, limit: Some(4), timeout: None };
+        let listing = Listing {
+            query: query.clone(),
+            after,
+            limit: Some(4),
+            timeout: None,
+        };
         let call = cluster.list(3, listing);
         let page = cluster.collect_listing(3, call).unwrap();
         assert!(page.len() <= 4);
@@ -305,7 +392,10 @@ fn pages_of_an_index_have_no_gaps_and_no_duplicates() {
 fn a_listing_times_out_even_if_the_client_takes_no_more_parts() {
     let mut cluster = TestCluster::new(5);
     fill(&mut cluster, 5_000);
-    let listing = Listing { timeout: Some(Duration::from_millis(500)), ..keys_of("carts") };
+    let listing = Listing {
+        timeout: Some(Duration::from_millis(500)),
+        ..keys_of("carts")
+    };
     let call = cluster.list(1, listing.clone());
     cluster.advance(LONG);
     assert_eq!(cluster.parts[&call].last(), Some(&Err(ListingError::Timeout)));
@@ -332,17 +422,35 @@ fn a_cancelled_listing_leaves_no_state() {
 fn a_node_refuses_to_scan_partitions_that_it_does_not_hold() {
     let mut cluster = TestCluster::new(5);
     let partitions: Vec<Partition> = (0..65).map(Partition).collect();
-    let query = Query::Buckets { bucket_type: "default".into() };
+    let query = Query::Buckets {
+        bucket_type: "default".into(),
+    };
     let scan = Box::new(Scan::new(query, partitions.into(), None, 10));
-    cluster.deliver(2, 1, Message::Coverage(ListingMessage::Ask { op: OpId(1), n: 3, scan }));
-    let line =
-        cluster.log.iter().find(|line| line.starts_with("n1 > n2: NotHere")).expect("n1 refuses the scan");
-    assert!(line.contains("Partition(64)"), "the ring has only 64 partitions: {line}");
+    cluster.deliver(
+        2,
+        1,
+        Message::Coverage(ListingMessage::Ask {
+            op: OpId(1),
+            n: 3,
+            scan,
+        }),
+    );
+    let line = cluster
+        .log
+        .iter()
+        .find(|line| line.starts_with("n1 > n2: NotHere"))
+        .expect("n1 refuses the scan");
+    assert!(
+        line.contains("Partition(64)"),
+        "the ring has only 64 partitions: {line}"
+    );
 }
 
 fn carts_at(cluster: &mut TestCluster, node: u64) -> Result<Vec<String>, ListingError> {
     let call = cluster.list(node, keys_of("carts"));
-    cluster.collect_listing(node, call).map(|entries| key_texts(&entries))
+    cluster
+        .collect_listing(node, call)
+        .map(|entries| key_texts(&entries))
 }
 
 fn is_write_to<const NODE: u64>(_: u64, to: u64, message: &Message) -> bool {
@@ -374,10 +482,22 @@ fn a_node_without_a_quorum_lists_only_buckets_that_read_one_replica() {
     fill(&mut cluster, 4);
     cluster.cut.insert(3);
     cluster.advance(LONG);
-    assert!(matches!(carts_at(&mut cluster, 3), Err(ListingError::Uncovered { .. })));
+    assert!(matches!(
+        carts_at(&mut cluster, 3),
+        Err(ListingError::Uncovered { .. })
+    ));
     assert_eq!(carts_at(&mut cluster, 1), Ok(even_names(4)));
-    let props = Props { r: Some(Quorum::One), ..Props::default() };
-    cluster.administer(3, AdminOp::SetProps { bucket: bucket("carts"), props });
+    let props = Props {
+        r: Some(Quorum::One),
+        ..Props::default()
+    };
+    cluster.administer(
+        3,
+        AdminOp::SetProps {
+            bucket: bucket("carts"),
+            props,
+        },
+    );
     assert_eq!(carts_at(&mut cluster, 3), Ok(even_names(4)));
 }
 

@@ -18,7 +18,13 @@ fn after_the_loss_of_its_disk() -> TestCluster {
     cluster.put(1, "milk", Context::EMPTY);
     for node in [2, 3] {
         cluster.start_new_node(node);
-        cluster.administer(1, AdminOp::Stage { node: NodeId(node), change: Change::Join(Share::default()) });
+        cluster.administer(
+            1,
+            AdminOp::Stage {
+                node: NodeId(node),
+                change: Change::Join(Share::default()),
+            },
+        );
     }
     cluster.administer(1, AdminOp::StageN { n: 3 });
     cluster.administer(1, AdminOp::Commit { shown: None });

@@ -11,7 +11,10 @@ use crate::lab::TestCluster;
 use crate::{LONG, SHORT};
 
 fn all() -> WriteOptions {
-    WriteOptions { w: Quorum::All, ..WriteOptions::default() }
+    WriteOptions {
+        w: Quorum::All,
+        ..WriteOptions::default()
+    }
 }
 
 fn patient_cluster() -> TestCluster {
@@ -41,11 +44,18 @@ fn a_retry_with_a_smaller_quorum_outlives_the_first_attempt() {
         cluster.ask(
             1,
             77,
-            ClientOp::Put { context: Context::EMPTY, value: Value::Data("milk".into()), options },
+            ClientOp::Put {
+                context: Context::EMPTY,
+                value: Value::Data("milk".into()),
+                options,
+            },
         )
     });
     cluster.advance(2 * LONG);
-    assert_eq!(cluster.reply(first), Some(&Err(ClientError::Timeout { needed: 3, got: 2 })));
+    assert_eq!(
+        cluster.reply(first),
+        Some(&Err(ClientError::Timeout { needed: 3, got: 2 }))
+    );
     assert_eq!(cluster.values(again), ["milk"]);
     assert_eq!(cluster.disk(1).0, ["milk"], "the write has one dot");
 }
@@ -67,12 +77,21 @@ fn a_put_that_waits_does_not_hold_up_a_ring_change() {
     let mut cluster = patient_cluster();
     cluster.start_new_node(4);
     cluster.is_delayed = |_, _, message| {
-        matches!(message, Message::Replica(ReplicaMessage::Held { .. } | ReplicaMessage::WriteReply { .. }))
+        matches!(
+            message,
+            Message::Replica(ReplicaMessage::Held { .. } | ReplicaMessage::WriteReply { .. })
+        )
     };
     let put = cluster.put_with(1, "milk", all());
     cluster.advance(LONG);
     let before = cluster.status(1).cluster().ring.version();
-    cluster.administer(1, AdminOp::Stage { node: NodeId(4), change: Change::Join(Share::default()) });
+    cluster.administer(
+        1,
+        AdminOp::Stage {
+            node: NodeId(4),
+            change: Change::Join(Share::default()),
+        },
+    );
     cluster.administer(1, AdminOp::Commit { shown: None });
     cluster.advance(LONG);
     assert!(cluster.status(1).oldest_ring() > before);
@@ -88,5 +107,8 @@ fn no_request_runs_longer_than_ten_minutes() {
     cluster.cut.insert(3);
     let put = cluster.put_with(1, "milk", all());
     cluster.advance(60 * LONG + SHORT);
-    assert_eq!(cluster.reply(put), Some(&Err(ClientError::Timeout { needed: 3, got: 2 })));
+    assert_eq!(
+        cluster.reply(put),
+        Some(&Err(ClientError::Timeout { needed: 3, got: 2 }))
+    );
 }

@@ -34,7 +34,11 @@ fn reported(cluster: &mut TestCluster) -> Vec<Partition> {
     cluster.advance(3 * LONG);
     let state = cluster.status(WITNESS).cluster();
     for node in state.active() {
-        assert_eq!(cluster.status(node.0).cluster().lost_partitions(), state.lost_partitions(), "{node}");
+        assert_eq!(
+            cluster.status(node.0).cluster().lost_partitions(),
+            state.lost_partitions(),
+            "{node}"
+        );
         assert_eq!(cluster.status(node.0).fetches(), 0, "{node}");
     }
     state.lost_partitions()
@@ -64,7 +68,13 @@ fn lose_disks(cluster: &mut TestCluster, nodes: &[u64]) {
 
 fn commit(cluster: &mut TestCluster, changes: impl IntoIterator<Item = (u64, Change)>) {
     for (node, change) in changes {
-        cluster.administer(WITNESS, AdminOp::Stage { node: NodeId(node), change });
+        cluster.administer(
+            WITNESS,
+            AdminOp::Stage {
+                node: NodeId(node),
+                change,
+            },
+        );
     }
     cluster.administer(WITNESS, AdminOp::Commit { shown: None });
     assert!(cluster.status(WITNESS).cluster().ring.phase().is_some());
@@ -177,8 +187,14 @@ fn declaring_all_homes_dead_is_a_loss_that_can_be_accepted_at_once() {
         cluster.start_new_node(6);
         cluster.advance(LONG);
         cluster.cut.extend([1, 2, 3]);
-        let replace = Change::Replace { with: NodeId(6), departure: Departure::Dead };
-        commit(&mut cluster, [(1, replace), (2, Change::Remove), (3, Change::Remove)]);
+        let replace = Change::Replace {
+            with: NodeId(6),
+            departure: Departure::Dead,
+        };
+        commit(
+            &mut cluster,
+            [(1, replace), (2, Change::Remove), (3, Change::Remove)],
+        );
 
         if is_accepted {
             accept(&mut cluster);
@@ -232,7 +248,10 @@ fn no_loss_goes_unreported() {
         let reported = reported(&mut cluster);
         for (partition, key) in key_of_each_partition(&cluster) {
             let get = cluster.get_key(WITNESS, key);
-            assert!(!cluster.values(get).is_empty() || reported.contains(&partition), "seed {seed}");
+            assert!(
+                !cluster.values(get).is_empty() || reported.contains(&partition),
+                "seed {seed}"
+            );
         }
         outcomes.insert(reported.is_empty());
     }

@@ -48,9 +48,21 @@ fn a_put_is_acknowledged_only_after_w_copies_are_durable() {
     let put = cluster.put(1, "milk", Context::EMPTY);
     assert_eq!(cluster.reply(put), None, "applied everywhere, durable nowhere");
     cluster.sync(3);
-    assert_eq!(cluster.reply(put), None, "durable on only one of the two required nodes");
+    assert_eq!(
+        cluster.reply(put),
+        None,
+        "durable on only one of the two required nodes"
+    );
     cluster.sync(1);
-    let by: Vec<u64> = cluster.reply(put).unwrap().as_ref().unwrap().by.iter().map(|node| node.0).collect();
+    let by: Vec<u64> = cluster
+        .reply(put)
+        .unwrap()
+        .as_ref()
+        .unwrap()
+        .by
+        .iter()
+        .map(|node| node.0)
+        .collect();
     assert_eq!(by, [3, 1]);
 }
 
@@ -79,12 +91,23 @@ fn a_fallback_keeps_a_hint_for_a_silent_home_and_delivers_it() {
     assert!(cluster.reply(put).unwrap().is_ok(), "two homes suffice");
     assert_eq!(cluster.disk(4), (vec![], vec![]));
     cluster.advance(SHORT);
-    assert_eq!(cluster.disk(4), (vec!["milk".into()], vec![2]), "n4 is the fallback for n2");
+    assert_eq!(
+        cluster.disk(4),
+        (vec!["milk".into()], vec![2]),
+        "n4 is the fallback for n2"
+    );
     cluster.cut.clear();
     cluster.advance(LONG);
     assert_eq!(cluster.disk(2), (vec!["milk".into()], vec![]));
-    assert_eq!(cluster.disk(4), (vec![], vec![]), "n4 is not a home: it drops what it delivered");
-    assert_eq!(cluster.count_events(|event| matches!(event, Event::HintDelivered { .. })), 1);
+    assert_eq!(
+        cluster.disk(4),
+        (vec![], vec![]),
+        "n4 is not a home: it drops what it delivered"
+    );
+    assert_eq!(
+        cluster.count_events(|event| matches!(event, Event::HintDelivered { .. })),
+        1
+    );
 }
 
 #[test]
@@ -110,7 +133,11 @@ fn without_a_fallback_the_coordinator_stores_the_hint() {
     cluster.cut.clear();
     cluster.advance(LONG);
     assert_eq!(cluster.disk(2), (vec!["milk".into()], vec![]));
-    assert_eq!(cluster.disk(1), (vec!["milk".into()], vec![]), "n1 is a home: it keeps the record");
+    assert_eq!(
+        cluster.disk(1),
+        (vec!["milk".into()], vec![]),
+        "n1 is a home: it keeps the record"
+    );
 }
 
 #[test]
@@ -135,14 +162,20 @@ fn a_forged_context_does_not_block_later_writes() {
     let dot = |cluster: &TestCluster, call| cluster.reply(call).unwrap().as_ref().unwrap().dot.unwrap();
     let first = cluster.put(1, "milk", Context::EMPTY);
     let actor = dot(&cluster, first).actor;
-    let next_ones = (1..=100).map(|after| Actor { sequence: actor.sequence + after, ..actor });
+    let next_ones = (1..=100).map(|after| Actor {
+        sequence: actor.sequence + after,
+        ..actor
+    });
     let claimed = |counter| next_ones.clone().map(move |actor| Dot { actor, counter });
     // This context also contains a dot of n1's current actor. It looks as if n1 had forgotten that dot, so n1
     // has to retire the actor.
     let seen = |counter| Context(claimed(counter).chain([Dot { actor, counter }]).collect());
     for counter in [u64::MAX, u64::MAX - 1, Dot::COUNTER_MAX, Dot::COUNTER_MAX - 1] {
         let forged = cluster.put(1, "forged", seen(counter));
-        assert!(cluster.reply(forged).unwrap().is_ok(), "n1 or another home has an actor for it");
+        assert!(
+            cluster.reply(forged).unwrap().is_ok(),
+            "n1 or another home has an actor for it"
+        );
         for node in 1..=5 {
             let read = cluster.get(node, Quorum::All);
             let context = cluster.reply(read).unwrap().as_ref().unwrap().context();
@@ -163,8 +196,16 @@ fn not_found_from_an_empty_fallback_is_no_vote_if_fallbacks_do_not_fill_reads() 
     cluster.cut.extend([2, 3]);
     let read = cluster.get(1, Quorum::Default);
     cluster.advance(LONG);
-    let unmet = Err(ClientError::QuorumUnmet { quorum: cartwheel_core::QuorumKind::R, needed: 2, got: 1 });
-    assert_eq!(cluster.reply(read), Some(&unmet), "not found from the fallbacks n4 and n5 does not count");
+    let unmet = Err(ClientError::QuorumUnmet {
+        quorum: cartwheel_core::QuorumKind::R,
+        needed: 2,
+        got: 1,
+    });
+    assert_eq!(
+        cluster.reply(read),
+        Some(&unmet),
+        "not found from the fallbacks n4 and n5 does not count"
+    );
 }
 
 #[test]
@@ -192,7 +233,10 @@ fn a_deleted_key_reads_as_not_found_and_still_has_a_context() {
     let delete = cartwheel_core::ClientOp::Put {
         context,
         value: cartwheel_core::version::Value::Tombstone,
-        options: WriteOptions { w: Quorum::All, ..WriteOptions::default() },
+        options: WriteOptions {
+            w: Quorum::All,
+            ..WriteOptions::default()
+        },
     };
     cluster.ask(2, 99, delete);
     let read = cluster.get(3, Quorum::All);
@@ -209,7 +253,10 @@ fn a_node_that_does_not_answer_is_suspected_and_no_longer_waited_for() {
         cluster.put(1, "milk", Context::EMPTY);
         cluster.advance(SHORT);
     }
-    assert_eq!(cluster.count_events(|event| matches!(event, Event::Suspected { node } if node.0 == 2)), 1);
+    assert_eq!(
+        cluster.count_events(|event| matches!(event, Event::Suspected { node } if node.0 == 2)),
+        1
+    );
     cluster.put(1, "milk", Context::EMPTY);
     assert_eq!(cluster.disk(4).1, [2], "the fallback is asked immediately");
     cluster.cut.clear();
@@ -227,7 +274,11 @@ fn answers_to_an_earlier_boot_are_ignored() {
     let put = cluster.put(1, "milk", Context::EMPTY);
     for op in 0..1_000 {
         let op = cartwheel_core::id::OpId(op);
-        cluster.deliver(2, 1, Message::Replica(ReplicaMessage::WriteReply { op, result: Ok(()) }));
+        cluster.deliver(
+            2,
+            1,
+            Message::Replica(ReplicaMessage::WriteReply { op, result: Ok(()) }),
+        );
         cluster.deliver(2, 1, Message::Forward(ForwardMessage::Accepted { op }));
     }
     assert_eq!(cluster.reply(put), None);
@@ -238,7 +289,10 @@ fn impossible_quorums_are_refused_with_the_numbers() {
     let mut cluster = TestCluster::new(5);
     let read = cluster.get(1, Quorum::Count(4));
     let error = cluster.reply(read).unwrap().as_ref().unwrap_err();
-    assert_eq!(error.to_string(), "quorum 4 is not within 1..=3; nothing was done");
+    assert_eq!(
+        error.to_string(),
+        "quorum 4 is not within 1..=3; nothing was done"
+    );
 }
 
 #[test]
@@ -278,21 +332,33 @@ fn anti_entropy_merges_different_siblings() {
 #[test]
 fn conditional_puts_are_applied_only_if_the_condition_holds() {
     let mut cluster = TestCluster::new(5);
-    let if_none = || WriteOptions { condition: Some(Condition::NoneMatch), ..WriteOptions::default() };
+    let if_none = || WriteOptions {
+        condition: Some(Condition::NoneMatch),
+        ..WriteOptions::default()
+    };
     let if_same = |context| WriteOptions {
         condition: Some(Condition::NotModified(context)),
         ..WriteOptions::default()
     };
     let early = cluster.put_with(5, "early", if_same(Context::EMPTY));
-    assert_eq!(cluster.reply(early), Some(&Err(ClientError::Unfit(UnmetCondition::NotFound))));
+    assert_eq!(
+        cluster.reply(early),
+        Some(&Err(ClientError::Unfit(UnmetCondition::NotFound)))
+    );
     let first = cluster.put_with(5, "first", if_none());
     let context = cluster.reply(first).unwrap().as_ref().unwrap().context();
     let second = cluster.put_with(5, "second", if_none());
-    assert_eq!(cluster.reply(second), Some(&Err(ClientError::Unfit(UnmetCondition::Found))));
+    assert_eq!(
+        cluster.reply(second),
+        Some(&Err(ClientError::Unfit(UnmetCondition::Found)))
+    );
     let third = cluster.put_with(1, "third", if_same(context.clone()));
     assert!(cluster.reply(third).unwrap().is_ok());
     let fourth = cluster.put_with(1, "fourth", if_same(context));
-    assert_eq!(cluster.reply(fourth), Some(&Err(ClientError::Unfit(UnmetCondition::Modified))));
+    assert_eq!(
+        cluster.reply(fourth),
+        Some(&Err(ClientError::Unfit(UnmetCondition::Modified)))
+    );
 }
 
 #[test]
@@ -301,7 +367,10 @@ fn a_retried_conditional_put_does_not_fail_because_of_itself() {
     let op = || ClientOp::Put {
         context: Context::EMPTY,
         value: Value::Data("milk".into()),
-        options: WriteOptions { condition: Some(Condition::NoneMatch), ..WriteOptions::default() },
+        options: WriteOptions {
+            condition: Some(Condition::NoneMatch),
+            ..WriteOptions::default()
+        },
     };
     cluster.ask(1, 77, op());
     for node in [1, 2, 5] {
@@ -310,10 +379,17 @@ fn a_retried_conditional_put_does_not_fail_because_of_itself() {
         assert_eq!(cluster.values(again), ["milk"], "n{node}");
     }
     let other = cluster.ask(1, 78, op());
-    assert_eq!(cluster.reply(other), Some(&Err(ClientError::Unfit(UnmetCondition::Found))));
+    assert_eq!(
+        cluster.reply(other),
+        Some(&Err(ClientError::Unfit(UnmetCondition::Found)))
+    );
     // The coordinator still recognizes the request after its value was overwritten.
     let read = cluster.get(1, Quorum::All);
-    cluster.put(1, "milk bread", cluster.reply(read).unwrap().as_ref().unwrap().context());
+    cluster.put(
+        1,
+        "milk bread",
+        cluster.reply(read).unwrap().as_ref().unwrap().context(),
+    );
     let again = cluster.ask(1, 77, op());
     assert!(cluster.reply(again).unwrap().is_ok());
     let read = cluster.get(2, Quorum::All);
@@ -323,7 +399,10 @@ fn a_retried_conditional_put_does_not_fail_because_of_itself() {
 #[test]
 fn a_refusal_is_certain_because_silent_nodes_have_only_had_an_offer() {
     let remove = || ClientOp::Update {
-        op: Op::Set(SetOp { adds: vec![], removes: vec!["milk".into()] }),
+        op: Op::Set(SetOp {
+            adds: vec![],
+            removes: vec!["milk".into()],
+        }),
         context: None,
         options: WriteOptions::default(),
     };
@@ -342,11 +421,28 @@ fn a_refusal_is_certain_because_silent_nodes_have_only_had_an_offer() {
     cluster.data_type_bytes_max = Some(1);
     cluster.restart(5);
     cluster.cut.extend(1..=4);
-    let op = Op::Set(SetOp { adds: vec!["milk".into()], removes: vec![] });
-    let options = WriteOptions { w: Quorum::One, ..WriteOptions::default() };
-    let own = cluster.ask(5, 79, ClientOp::Update { op, context: None, options });
+    let op = Op::Set(SetOp {
+        adds: vec!["milk".into()],
+        removes: vec![],
+    });
+    let options = WriteOptions {
+        w: Quorum::One,
+        ..WriteOptions::default()
+    };
+    let own = cluster.ask(
+        5,
+        79,
+        ClientOp::Update {
+            op,
+            context: None,
+            options,
+        },
+    );
     cluster.advance(LONG);
-    assert!(matches!(cluster.reply(own), Some(Err(ClientError::Refused(_)))), "n5 itself refuses");
+    assert!(
+        matches!(cluster.reply(own), Some(Err(ClientError::Refused(_)))),
+        "n5 itself refuses"
+    );
 }
 
 #[test]
@@ -381,7 +477,10 @@ fn hints_are_limited_and_anti_entropy_delivers_the_rest() {
             options: WriteOptions::default(),
         },
     );
-    assert!(cluster.reply(second).unwrap().is_ok(), "a full budget refuses no write");
+    assert!(
+        cluster.reply(second).unwrap().is_ok(),
+        "a full budget refuses no write"
+    );
     assert_eq!(cluster.hint_count(1), 1);
     cluster.cut.clear();
     cluster.advance(Duration::from_secs(200));
@@ -413,8 +512,10 @@ fn writes_that_need_a_fallback_succeed_beyond_the_hint_limit() {
 #[test]
 fn the_cluster_behaves_as_in_the_golden_scripts() {
     let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");
-    let mut scripts: Vec<_> =
-        std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).collect();
+    let mut scripts: Vec<_> = std::fs::read_dir(directory)
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+        .collect();
     scripts.sort();
     assert!(scripts.len() >= 5, "scripts are missing");
     for script in scripts {

@@ -23,7 +23,12 @@ fn delete_and_reap(cluster: &mut TestCluster) {
 }
 
 fn nodes_that_started_over(cluster: &TestCluster) -> Vec<&str> {
-    cluster.log.iter().filter(|line| line.ends_with("it starts over")).map(|line| &line[..2]).collect()
+    cluster
+        .log
+        .iter()
+        .filter(|line| line.ends_with("it starts over"))
+        .map(|line| &line[..2])
+        .collect()
 }
 
 #[test]
@@ -49,7 +54,10 @@ fn a_stale_copy_that_starts_before_its_peers_spreads_nothing() {
     cluster.cut.insert(1);
     cluster.restart_all(vec![copy.restored()]);
     cluster.advance(LONG);
-    assert!(cluster.status(1).serves(), "no peer has told n1 that its disk is stale");
+    assert!(
+        cluster.status(1).serves(),
+        "no peer has told n1 that its disk is stale"
+    );
     cluster.cut.clear();
     let read = cluster.get(2, Quorum::All);
     cluster.advance(LONG);
@@ -71,11 +79,24 @@ fn a_late_request_from_before_a_rollback_does_not_hide_that_a_disk_is_stale() {
     cluster.cut.extend([3, 4, 5]);
     cluster.restart_all(copies);
     cluster.advance(LONG);
-    cluster.deliver(2, 1, Message::Reap(ReapMessage::Ask { op: OpId(1), keys: Vec::new(), fence }));
+    cluster.deliver(
+        2,
+        1,
+        Message::Reap(ReapMessage::Ask {
+            op: OpId(1),
+            keys: Vec::new(),
+            fence,
+        }),
+    );
     cluster.advance(LONG);
     cluster.cut.clear();
     cluster.advance(LONG);
-    assert!(cluster.events.iter().any(|(node, event)| *node == 1 && matches!(event, Event::OldCopy { .. })));
+    assert!(
+        cluster
+            .events
+            .iter()
+            .any(|(node, event)| *node == 1 && matches!(event, Event::OldCopy { .. }))
+    );
 }
 
 #[test]
@@ -88,7 +109,14 @@ fn a_write_that_only_a_stale_copy_holds_outlives_it_and_brings_nothing_back() {
         cluster.cut.insert(1);
         cluster.restart_all(vec![copy]);
         cluster.advance(LONG);
-        let put = cluster.put_with(1, "bread", WriteOptions { w: Quorum::One, ..WriteOptions::default() });
+        let put = cluster.put_with(
+            1,
+            "bread",
+            WriteOptions {
+                w: Quorum::One,
+                ..WriteOptions::default()
+            },
+        );
         assert!(cluster.reply(put).unwrap().is_ok());
         for _ in 0..restarts {
             cluster.restart_with_silent_peers(1);
@@ -111,7 +139,10 @@ fn backups_from_before_and_after_a_reaping_are_restored_together() {
     let backups = [earlier, cluster.copy_disk(2), cluster.copy_disk(3)];
     cluster.restart_all(backups.map(|backup| backup.restored()).into());
     cluster.advance(LONG);
-    assert_eq!(cluster.count_events(|event| matches!(event, Event::OldCopy { .. })), 0);
+    assert_eq!(
+        cluster.count_events(|event| matches!(event, Event::OldCopy { .. })),
+        0
+    );
     assert!((1..=3).all(|node| cluster.status(node).serves()));
 }
 
@@ -125,7 +156,11 @@ fn several_stale_copies_keep_what_only_they_have() {
         delete_and_reap(&mut cluster);
         cluster.restart_all(copies);
         cluster.advance(3 * LONG);
-        assert_eq!(cluster.count_events(|event| *event == Event::OldDataKept), old.len(), "{old:?}");
+        assert_eq!(
+            cluster.count_events(|event| *event == Event::OldDataKept),
+            old.len(),
+            "{old:?}"
+        );
         assert_eq!(nodes_that_started_over(&cluster), [""; 0]);
         assert!((1..=nodes).all(|node| cluster.status(node).serves() && cluster.recovering(node) == 0));
         let read = cluster.get(1, Quorum::All);
@@ -134,7 +169,11 @@ fn several_stale_copies_keep_what_only_they_have() {
         cluster.events.clear();
         cluster.restart_all(Vec::new());
         cluster.advance(LONG);
-        assert_eq!(cluster.count_events(|event| matches!(event, Event::OldCopy { .. })), 0, "{old:?}");
+        assert_eq!(
+            cluster.count_events(|event| matches!(event, Event::OldCopy { .. })),
+            0,
+            "{old:?}"
+        );
     }
 }
 
@@ -146,7 +185,9 @@ fn an_empty_member_of_a_restored_cluster_fetches_its_data() {
         cluster.put(1, "milk", Context::EMPTY);
         let mut backups = [1, 2].map(|node| cluster.copy_disk(node).restored());
         for backup in backups.iter_mut().filter(|_| are_stores_forgotten) {
-            Arc::make_mut(&mut backup.cluster).members.update(NodeId(3), |member| member.boots.clear());
+            Arc::make_mut(&mut backup.cluster)
+                .members
+                .update(NodeId(3), |member| member.boots.clear());
         }
         cluster.cut.insert(3);
         cluster.lose_disk(3);
@@ -154,7 +195,10 @@ fn an_empty_member_of_a_restored_cluster_fetches_its_data() {
         cluster.advance(LONG);
         cluster.cut.clear();
         cluster.advance(LONG);
-        assert_eq!(cluster.count_events(|event| matches!(event, Event::PartitionRecovered { .. })), 64);
+        assert_eq!(
+            cluster.count_events(|event| matches!(event, Event::PartitionRecovered { .. })),
+            64
+        );
         assert_eq!(cluster.disk(3).0, ["milk"]);
     }
 }
@@ -163,15 +207,29 @@ fn an_empty_member_of_a_restored_cluster_fetches_its_data() {
 fn a_bucket_that_had_one_home_keeps_only_its_own_keys_of_a_stale_copy() {
     let mut cluster = TestCluster::new(3);
     let single = key_in(b"default", b"single");
-    let props = Props { n_val: Some(1), ..Props::default() };
-    cluster.administer(1, AdminOp::SetProps { bucket: Bucket::of(&single), props });
+    let props = Props {
+        n_val: Some(1),
+        ..Props::default()
+    };
+    cluster.administer(
+        1,
+        AdminOp::SetProps {
+            bucket: Bucket::of(&single),
+            props,
+        },
+    );
     cluster.advance(LONG);
     cluster.put(1, "milk", Context::EMPTY);
     cluster.put_key(1, single.clone(), Value::Data("tea".into()));
     assert_eq!([1, 2, 3].map(|node| cluster.records(node)), [1, 2, 1]);
     let copy = cluster.copy_disk(2);
     cluster.lose_disk(2);
-    cluster.administer(1, AdminOp::ResetProps { bucket: Bucket::of(&single) });
+    cluster.administer(
+        1,
+        AdminOp::ResetProps {
+            bucket: Bucket::of(&single),
+        },
+    );
     cluster.advance(LONG);
     delete_and_reap(&mut cluster);
     cluster.restart_all(vec![copy]);

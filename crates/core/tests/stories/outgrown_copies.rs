@@ -50,19 +50,34 @@ fn ask(cluster: &mut TestCluster, node: u64, name: &str, op: ClientOp) -> Answer
     while cluster.reply(call).is_none() {
         cluster.advance(Duration::from_millis(100));
     }
-    cluster.reply(call).unwrap().clone().unwrap_or_else(|error| panic!("{name} at n{node}: {error}"))
+    cluster
+        .reply(call)
+        .unwrap()
+        .clone()
+        .unwrap_or_else(|error| panic!("{name} at n{node}: {error}"))
 }
 
 fn with_w(w: Quorum) -> WriteOptions {
-    WriteOptions { w, ..WriteOptions::default() }
+    WriteOptions {
+        w,
+        ..WriteOptions::default()
+    }
 }
 
 fn put(w: Quorum) -> ClientOp {
-    ClientOp::Put { context: Context::EMPTY, value: Value::Data("milk".into()), options: with_w(w) }
+    ClientOp::Put {
+        context: Context::EMPTY,
+        value: Value::Data("milk".into()),
+        options: with_w(w),
+    }
 }
 
 fn delete(written: &Answer, w: Quorum) -> ClientOp {
-    ClientOp::Put { context: written.context(), value: Value::Tombstone, options: with_w(w) }
+    ClientOp::Put {
+        context: written.context(),
+        value: Value::Tombstone,
+        options: with_w(w),
+    }
 }
 
 impl Story {
@@ -70,14 +85,25 @@ impl Story {
         for node in self.founders + 1..=4 {
             cluster.start_new_node(node);
             cluster.advance(Duration::from_secs(1));
-            cluster
-                .administer(1, AdminOp::Stage { node: NodeId(node), change: Change::Join(Share::default()) });
+            cluster.administer(
+                1,
+                AdminOp::Stage {
+                    node: NodeId(node),
+                    change: Change::Join(Share::default()),
+                },
+            );
         }
         cluster.administer(1, AdminOp::StageN { n: 3 });
         cluster.administer(1, AdminOp::Commit { shown: None });
         cluster.advance(3 * LONG);
         if let Some(node) = self.leaving {
-            cluster.administer(3, AdminOp::Stage { node: NodeId(node), change: Change::Leave });
+            cluster.administer(
+                3,
+                AdminOp::Stage {
+                    node: NodeId(node),
+                    change: Change::Leave,
+                },
+            );
             cluster.administer(3, AdminOp::Commit { shown: None });
             cluster.advance(3 * LONG);
             assert!(cluster.status(3).cluster().is_gone(NodeId(node)));
@@ -87,7 +113,11 @@ impl Story {
     /// Returns the keys that exist in the end.
     fn play(self) -> Vec<&'static str> {
         let writer = *self.returning.last().unwrap();
-        let w = if self.returning.len() > 1 { Quorum::All } else { Quorum::One };
+        let w = if self.returning.len() > 1 {
+            Quorum::All
+        } else {
+            Quorum::One
+        };
         let mut cluster = TestCluster::with_n(self.founders, self.n);
         cluster.tombstone_retention = self.retention;
         cluster.restart_all(Vec::new());
@@ -95,16 +125,27 @@ impl Story {
         let [_, deleted_by_cluster, deleted_on_copy] =
             ["old", "deleted by the cluster", "deleted on the copy"]
                 .map(|name| ask(&mut cluster, writer, name, put(Quorum::All)));
-        let copies = self.returning.iter().map(|node| cluster.copy_disk(*node)).collect();
+        let copies = self
+            .returning
+            .iter()
+            .map(|node| cluster.copy_disk(*node))
+            .collect();
         cluster.restart(writer);
         self.grow(&mut cluster);
-        ask(&mut cluster, 3, "deleted by the cluster", delete(&deleted_by_cluster, Quorum::All));
+        ask(
+            &mut cluster,
+            3,
+            "deleted by the cluster",
+            delete(&deleted_by_cluster, Quorum::All),
+        );
         cluster.advance(REAPING);
 
         if self.lists_all_members {
             cluster.list_members(4);
         }
-        cluster.cut.extend((1..=4).filter(|node| !self.returning.contains(node)));
+        cluster
+            .cut
+            .extend((1..=4).filter(|node| !self.returning.contains(node)));
         cluster.restart_all(copies);
         cluster.advance(LONG);
         ask(&mut cluster, writer, "new", put(w));
@@ -112,9 +153,18 @@ impl Story {
             &mut cluster,
             writer,
             "counter",
-            ClientOp::Update { op: Op::Counter(1), context: None, options: with_w(w) },
+            ClientOp::Update {
+                op: Op::Counter(1),
+                context: None,
+                options: with_w(w),
+            },
         );
-        ask(&mut cluster, writer, "deleted on the copy", delete(&deleted_on_copy, w));
+        ask(
+            &mut cluster,
+            writer,
+            "deleted on the copy",
+            delete(&deleted_on_copy, w),
+        );
         cluster.advance(self.pause);
         for _ in 0..self.restarts {
             cluster.restart_with_silent_peers(writer);
@@ -123,9 +173,23 @@ impl Story {
         cluster.cut.clear();
         cluster.advance(REAPING);
 
-        let get = || ClientOp::Get(ReadOptions { r: Quorum::All, ..ReadOptions::default() });
-        let names = ["old", "new", "counter", "deleted by the cluster", "deleted on the copy"];
-        names.into_iter().filter(|name| ask(&mut cluster, 3, name, get()).siblings.is_found()).collect()
+        let get = || {
+            ClientOp::Get(ReadOptions {
+                r: Quorum::All,
+                ..ReadOptions::default()
+            })
+        };
+        let names = [
+            "old",
+            "new",
+            "counter",
+            "deleted by the cluster",
+            "deleted on the copy",
+        ];
+        names
+            .into_iter()
+            .filter(|name| ask(&mut cluster, 3, name, get()).siblings.is_found())
+            .collect()
     }
 
     fn check(self) {
@@ -139,42 +203,78 @@ impl Story {
 #[test]
 fn writes_on_a_copy_from_when_the_node_was_alone_survive_and_bring_nothing_back() {
     LONE.check();
-    Story { lists_all_members: true, ..LONE }.check();
+    Story {
+        lists_all_members: true,
+        ..LONE
+    }
+    .check();
 }
 
 #[test]
 fn a_lone_copy_keeps_its_tombstones_while_it_has_not_heard_of_listed_members() {
-    Story { lists_all_members: true, pause: REAPING, ..LONE }.check();
+    Story {
+        lists_all_members: true,
+        pause: REAPING,
+        ..LONE
+    }
+    .check();
 }
 
 #[test]
 fn a_lone_copy_that_is_younger_than_the_tombstones_is_merged() {
-    Story { retention: Some(Duration::from_secs(86_400)), pause: REAPING, ..LONE }.check();
+    Story {
+        retention: Some(Duration::from_secs(86_400)),
+        pause: REAPING,
+        ..LONE
+    }
+    .check();
 }
 
 /// The delete is undone, because the copy had no reason to keep its tombstone.
 #[test]
 fn a_lone_copy_does_not_pass_as_young_by_its_own_reapings() {
-    let found = Story { pause: REAPING, restarts: 1, ..LONE }.play();
+    let found = Story {
+        pause: REAPING,
+        restarts: 1,
+        ..LONE
+    }
+    .play();
     assert_eq!(found, ["old", "new", "counter", "deleted on the copy"]);
 }
 
 #[test]
 fn a_lone_founder_that_has_left_passes_on_its_writes() {
-    Story { leaving: Some(1), lists_all_members: true, ..LONE }.check();
+    Story {
+        leaving: Some(1),
+        lists_all_members: true,
+        ..LONE
+    }
+    .check();
 }
 
 #[test]
 fn writes_on_a_copy_from_when_there_were_two_nodes_survive() {
     for n in [1, 2] {
-        Story { founders: 2, n, ..LONE }.check();
+        Story {
+            founders: 2,
+            n,
+            ..LONE
+        }
+        .check();
     }
 }
 
 #[test]
 fn writes_survive_that_a_stale_copy_and_a_former_member_have_acknowledged_together() {
     for returning in [&[1, 2], &[2, 1]] {
-        Story { founders: 2, n: 2, returning, leaving: Some(2), ..LONE }.check();
+        Story {
+            founders: 2,
+            n: 2,
+            returning,
+            leaving: Some(2),
+            ..LONE
+        }
+        .check();
     }
 }
 
@@ -195,5 +295,12 @@ fn a_put_that_began_on_a_lone_copy_succeeds_with_the_quorum_of_the_higher_n() {
     cluster.advance(LONG);
     assert_eq!(cluster.status(1).cluster().homes_per_get(), 3);
     cluster.sync(1);
-    assert_eq!(cluster.reply(call).unwrap().as_ref().map(|answer| answer.by.len()), Ok(2));
+    assert_eq!(
+        cluster
+            .reply(call)
+            .unwrap()
+            .as_ref()
+            .map(|answer| answer.by.len()),
+        Ok(2)
+    );
 }

@@ -11,12 +11,22 @@ use crate::{LONG, SHORT};
 /// Sets the properties on each of these nodes, so that they take effect immediately.
 fn set(cluster: &mut TestCluster, nodes: &[u64], props: &Props) {
     for node in nodes {
-        cluster.administer(*node, AdminOp::SetProps { bucket: Bucket::of(&key()), props: props.clone() });
+        cluster.administer(
+            *node,
+            AdminOp::SetProps {
+                bucket: Bucket::of(&key()),
+                props: props.clone(),
+            },
+        );
     }
 }
 
 fn policy(allow_mult: bool, last_write_wins: bool) -> Props {
-    Props { allow_mult: Some(allow_mult), last_write_wins: Some(last_write_wins), ..Props::default() }
+    Props {
+        allow_mult: Some(allow_mult),
+        last_write_wins: Some(last_write_wins),
+        ..Props::default()
+    }
 }
 
 fn read(cluster: &mut TestCluster, node: u64) -> (bool, Context) {
@@ -27,9 +37,26 @@ fn read(cluster: &mut TestCluster, node: u64) -> (bool, Context) {
 
 fn is_listed(cluster: &mut TestCluster, node: u64) -> bool {
     let bucket = Bucket::of(&key());
-    let buckets = Query::Buckets { bucket_type: bucket.bucket_type.clone().into() };
-    let [has_bucket, has_key] = [buckets, Query::Keys { bucket, span: Span::default() }].map(|query| {
-        let call = cluster.list(node, Listing { query, after: None, limit: None, timeout: None });
+    let buckets = Query::Buckets {
+        bucket_type: bucket.bucket_type.clone().into(),
+    };
+    let [has_bucket, has_key] = [
+        buckets,
+        Query::Keys {
+            bucket,
+            span: Span::default(),
+        },
+    ]
+    .map(|query| {
+        let call = cluster.list(
+            node,
+            Listing {
+                query,
+                after: None,
+                limit: None,
+                timeout: None,
+            },
+        );
         !cluster.collect_listing(node, call).unwrap().is_empty()
     });
     assert_eq!(has_bucket, has_key);
@@ -93,7 +120,14 @@ fn a_get_finds_what_was_written_before_the_bucket_got_fewer_homes() {
     let (_, context) = read(&mut cluster, 1);
     cluster.cut.insert(1);
     cluster.put(2, "bread", context);
-    set(&mut cluster, &[1, 2, 3], &Props { n_val: Some(1), ..Props::default() });
+    set(
+        &mut cluster,
+        &[1, 2, 3],
+        &Props {
+            n_val: Some(1),
+            ..Props::default()
+        },
+    );
     cluster.cut.clear();
     let read = cluster.get(1, Quorum::Default);
     assert_eq!(cluster.values(read), ["bread"]);

@@ -14,12 +14,26 @@ fn writes_continue_with_two_of_three_homes_down() {
     let put = cluster.put(1, "milk", Context::EMPTY);
     assert_eq!(cluster.reply(put), None);
     cluster.advance(SHORT + GRACE);
-    let by: Vec<u64> = cluster.reply(put).unwrap().as_ref().unwrap().by.iter().map(|node| node.0).collect();
+    let by: Vec<u64> = cluster
+        .reply(put)
+        .unwrap()
+        .as_ref()
+        .unwrap()
+        .by
+        .iter()
+        .map(|node| node.0)
+        .collect();
     assert_eq!(by, [1, 4, 5], "a fallback's vote counts");
-    assert_eq!(cluster.count_events(|event| matches!(event, Event::SloppyWrite { .. })), 1);
+    assert_eq!(
+        cluster.count_events(|event| matches!(event, Event::SloppyWrite { .. })),
+        1
+    );
     cluster.advance(2 * LONG);
     let put = cluster.put(1, "eggs", Context::EMPTY);
-    assert!(cluster.reply(put).unwrap().is_ok(), "nothing waits for homes that are known to be down");
+    assert!(
+        cluster.reply(put).unwrap().is_ok(),
+        "nothing waits for homes that are known to be down"
+    );
 }
 
 /// The fallbacks take longer than the replica timeout. By then, the coordinator has stored the hints itself.
@@ -33,7 +47,15 @@ fn a_fallback_that_is_late_still_counts_for_w() {
     assert_eq!((cluster.reply(put), cluster.disk(1).1), (None, vec![2, 3]));
     cluster.sync(5);
     cluster.advance(GRACE);
-    let by: Vec<u64> = cluster.reply(put).unwrap().as_ref().unwrap().by.iter().map(|node| node.0).collect();
+    let by: Vec<u64> = cluster
+        .reply(put)
+        .unwrap()
+        .as_ref()
+        .unwrap()
+        .by
+        .iter()
+        .map(|node| node.0)
+        .collect();
     assert_eq!(by, [1, 5]);
 }
 
@@ -43,12 +65,22 @@ fn a_fallback_for_a_home_that_was_only_slow_can_stand_in_for_one_that_is_down() 
     cluster.cut.extend([3, 5]);
     cluster.unsynced = [(2, vec![])].into();
     cluster.timeout = Some(LONG);
-    let put = cluster.put_with(1, "milk", WriteOptions { w: Quorum::All, ..WriteOptions::default() });
+    let put = cluster.put_with(
+        1,
+        "milk",
+        WriteOptions {
+            w: Quorum::All,
+            ..WriteOptions::default()
+        },
+    );
     cluster.advance(SHORT);
     assert_eq!(cluster.disk(4).1, [2]);
     cluster.sync(2);
     cluster.advance(LONG);
-    assert_eq!((cluster.values(put), cluster.disk(4).1), (vec!["milk".to_owned()], vec![3]));
+    assert_eq!(
+        (cluster.values(put), cluster.disk(4).1),
+        (vec!["milk".to_owned()], vec![3])
+    );
 }
 
 #[test]
@@ -57,13 +89,23 @@ fn a_put_succeeds_on_the_two_nodes_that_are_left_although_neither_is_a_home() {
     cluster.cut.extend([1, 2, 3]);
     let put = cluster.put(4, "milk", Context::EMPTY);
     cluster.advance(5 * SHORT);
-    let mut by: Vec<u64> =
-        cluster.reply(put).unwrap().as_ref().unwrap().by.iter().map(|node| node.0).collect();
+    let mut by: Vec<u64> = cluster
+        .reply(put)
+        .unwrap()
+        .as_ref()
+        .unwrap()
+        .by
+        .iter()
+        .map(|node| node.0)
+        .collect();
     by.sort_unstable();
     assert_eq!(by, [4, 5]);
     cluster.cut.clear();
     cluster.advance(LONG);
-    assert_eq!([1, 2, 3].map(|home| cluster.disk(home).0), [["milk"], ["milk"], ["milk"]]);
+    assert_eq!(
+        [1, 2, 3].map(|home| cluster.disk(home).0),
+        [["milk"], ["milk"], ["milk"]]
+    );
 }
 
 #[test]
@@ -72,7 +114,10 @@ fn a_put_that_reaches_too_few_nodes_reports_how_many() {
     cluster.cut.extend([2, 3]);
     let put = cluster.put(1, "milk", Context::EMPTY);
     cluster.advance(LONG);
-    assert_eq!(cluster.reply(put), Some(&Err(ClientError::Timeout { needed: 2, got: 1 })));
+    assert_eq!(
+        cluster.reply(put),
+        Some(&Err(ClientError::Timeout { needed: 2, got: 1 }))
+    );
 }
 
 #[test]
@@ -80,7 +125,15 @@ fn another_home_coordinates_if_the_disk_of_the_first_one_fails() {
     let mut cluster = TestCluster::new(5);
     cluster.broken.insert(1);
     let put = cluster.put(1, "milk", Context::EMPTY);
-    let by: Vec<u64> = cluster.reply(put).unwrap().as_ref().unwrap().by.iter().map(|node| node.0).collect();
+    let by: Vec<u64> = cluster
+        .reply(put)
+        .unwrap()
+        .as_ref()
+        .unwrap()
+        .by
+        .iter()
+        .map(|node| node.0)
+        .collect();
     assert_eq!(by, [2, 3]);
     assert_eq!(cluster.disk(1), (vec![], vec![]));
 }
@@ -103,7 +156,15 @@ fn a_fallback_replaces_a_coordinator_whose_sync_fails() {
     assert_eq!(cluster.disk(4), (vec!["milk".into()], vec![1]));
     cluster.sync(2);
     cluster.advance(GRACE);
-    let by: Vec<u64> = cluster.reply(put).unwrap().as_ref().unwrap().by.iter().map(|node| node.0).collect();
+    let by: Vec<u64> = cluster
+        .reply(put)
+        .unwrap()
+        .as_ref()
+        .unwrap()
+        .by
+        .iter()
+        .map(|node| node.0)
+        .collect();
     assert_eq!(by[..2], [4, 2]);
 }
 
@@ -112,7 +173,15 @@ fn a_fallback_replaces_a_home_whose_disk_fails() {
     let mut cluster = TestCluster::new(5);
     cluster.broken.extend([2, 3]);
     let put = cluster.put(1, "milk", Context::EMPTY);
-    let by: Vec<u64> = cluster.reply(put).unwrap().as_ref().unwrap().by.iter().map(|node| node.0).collect();
+    let by: Vec<u64> = cluster
+        .reply(put)
+        .unwrap()
+        .as_ref()
+        .unwrap()
+        .by
+        .iter()
+        .map(|node| node.0)
+        .collect();
     assert_eq!(by, [1, 4]);
     assert_eq!(cluster.disk(5), (vec!["milk".into()], vec![3]));
 }
@@ -128,7 +197,13 @@ fn a_forwarded_put_goes_to_another_coordinator_if_the_first_does_not_accept() {
     let forwarded: Vec<u64> = cluster
         .events
         .iter()
-        .filter_map(|(_, event)| if let Event::Forwarded { to, .. } = event { Some(to.0) } else { None })
+        .filter_map(|(_, event)| {
+            if let Event::Forwarded { to, .. } = event {
+                Some(to.0)
+            } else {
+                None
+            }
+        })
         .collect();
     assert_eq!(forwarded, [1, 2]);
 }
@@ -140,7 +215,15 @@ fn a_forwarded_put_goes_to_another_coordinator_if_the_disk_of_the_first_one_hang
     let put = cluster.put_as(5, 77, "milk", Context::EMPTY);
     assert_eq!(cluster.reply(put), None);
     cluster.advance(4 * SHORT);
-    let by: Vec<u64> = cluster.reply(put).unwrap().as_ref().unwrap().by.iter().map(|node| node.0).collect();
+    let by: Vec<u64> = cluster
+        .reply(put)
+        .unwrap()
+        .as_ref()
+        .unwrap()
+        .by
+        .iter()
+        .map(|node| node.0)
+        .collect();
     assert_eq!(by, [2, 3]);
     let retry = cluster.put_as(5, 77, "milk", Context::EMPTY);
     cluster.advance(4 * SHORT);
@@ -156,8 +239,15 @@ fn another_home_coordinates_if_the_disk_of_the_first_one_hangs() {
     for pause in [SHORT, LONG, SHORT] {
         let put = cluster.put_as(1, 77, "milk", Context::EMPTY);
         cluster.advance(4 * SHORT);
-        let by: Vec<u64> =
-            cluster.reply(put).unwrap().as_ref().unwrap().by.iter().map(|node| node.0).collect();
+        let by: Vec<u64> = cluster
+            .reply(put)
+            .unwrap()
+            .as_ref()
+            .unwrap()
+            .by
+            .iter()
+            .map(|node| node.0)
+            .collect();
         assert_eq!(by, [2, 3]);
         cluster.advance(pause);
     }
@@ -166,7 +256,10 @@ fn another_home_coordinates_if_the_disk_of_the_first_one_hangs() {
     cluster.advance(LONG);
     let put = cluster.put_as(1, 78, "bread", Context::EMPTY);
     cluster.advance(LONG);
-    assert!(matches!(cluster.reply(put), Some(Err(ClientError::Timeout { .. }))));
+    assert!(matches!(
+        cluster.reply(put),
+        Some(Err(ClientError::Timeout { .. }))
+    ));
 }
 
 #[test]
@@ -176,11 +269,17 @@ fn no_other_node_gets_a_put_that_the_hung_disk_may_still_apply() {
     cluster.can_cancel = false;
     let puts = [1, 5].map(|node| cluster.put(node, "milk", Context::EMPTY));
     cluster.advance(LONG);
-    assert!(puts.iter().all(|put| matches!(cluster.reply(*put), Some(Err(ClientError::Timeout { .. })))));
+    assert!(
+        puts.iter()
+            .all(|put| matches!(cluster.reply(*put), Some(Err(ClientError::Timeout { .. }))))
+    );
     assert!((2..=5).all(|node| cluster.records(node) == 0));
     for node in [1, 5] {
         let put = cluster.put(node, "bread", Context::EMPTY);
-        assert!(cluster.reply(put).unwrap().is_ok(), "the node has detected that its disk hangs");
+        assert!(
+            cluster.reply(put).unwrap().is_ok(),
+            "the node has detected that its disk hangs"
+        );
     }
 }
 
@@ -201,7 +300,10 @@ fn a_node_takes_no_more_puts_while_too_many_values_wait_for_its_disk() {
     let put = cluster.put(1, "bread", Context::EMPTY);
     cluster.advance(5 * SHORT);
     let reply = cluster.reply(put);
-    assert!(matches!(reply, Some(Err(ClientError::Overloaded { .. }))), "{reply:?}");
+    assert!(
+        matches!(reply, Some(Err(ClientError::Overloaded { .. }))),
+        "{reply:?}"
+    );
 }
 
 #[test]

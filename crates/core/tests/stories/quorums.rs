@@ -8,11 +8,25 @@ use crate::{LONG, SHORT};
 fn a_put_with_pw_needs_homes_and_reports_how_many_answered() {
     let mut cluster = TestCluster::new(5);
     cluster.broken.extend([2, 3]);
-    let put =
-        cluster.put_with(1, "milk", WriteOptions { pw: Some(Quorum::Majority), ..WriteOptions::default() });
-    let unmet = ClientError::QuorumUnmet { quorum: QuorumKind::Pw, needed: 2, got: 1 };
+    let put = cluster.put_with(
+        1,
+        "milk",
+        WriteOptions {
+            pw: Some(Quorum::Majority),
+            ..WriteOptions::default()
+        },
+    );
+    let unmet = ClientError::QuorumUnmet {
+        quorum: QuorumKind::Pw,
+        needed: 2,
+        got: 1,
+    };
     cluster.advance(LONG);
-    assert_eq!(cluster.reply(put), Some(&Err(unmet)), "n4 and n5 are fallbacks, not homes");
+    assert_eq!(
+        cluster.reply(put),
+        Some(&Err(unmet)),
+        "n4 and n5 are fallbacks, not homes"
+    );
 }
 
 #[test]
@@ -24,9 +38,19 @@ fn a_put_asks_suspected_homes_immediately_if_pw_needs_them() {
     }
     cluster.advance(SHORT);
     cluster.cut.clear();
-    let put =
-        cluster.put_with(1, "milk", WriteOptions { pw: Some(Quorum::Majority), ..WriteOptions::default() });
-    assert!(cluster.reply(put).is_some_and(Result::is_ok), "{:?}", cluster.reply(put));
+    let put = cluster.put_with(
+        1,
+        "milk",
+        WriteOptions {
+            pw: Some(Quorum::Majority),
+            ..WriteOptions::default()
+        },
+    );
+    assert!(
+        cluster.reply(put).is_some_and(Result::is_ok),
+        "{:?}",
+        cluster.reply(put)
+    );
 }
 
 #[test]
@@ -34,12 +58,19 @@ fn a_get_with_pr_needs_homes() {
     let mut cluster = TestCluster::new(5);
     cluster.broken.extend([2, 3]);
     cluster.put(1, "milk", Context::EMPTY);
-    let options = ReadOptions { pr: Some(Quorum::Majority), ..ReadOptions::default() };
+    let options = ReadOptions {
+        pr: Some(Quorum::Majority),
+        ..ReadOptions::default()
+    };
     let plain = cluster.get(1, Quorum::Default);
     let primary = cluster.get_with(1, options);
     cluster.advance(LONG);
     assert!(cluster.reply(plain).unwrap().is_ok(), "a fallback holds a copy");
-    let unmet = ClientError::QuorumUnmet { quorum: QuorumKind::Pr, needed: 2, got: 1 };
+    let unmet = ClientError::QuorumUnmet {
+        quorum: QuorumKind::Pr,
+        needed: 2,
+        got: 1,
+    };
     assert_eq!(cluster.reply(primary), Some(&Err(unmet)));
 }
 
@@ -47,22 +78,54 @@ fn a_get_with_pr_needs_homes() {
 fn a_strict_put_uses_only_homes() {
     let mut cluster = TestCluster::new(5);
     cluster.broken.extend([2, 3]);
-    let put = cluster.put_with(1, "milk", WriteOptions { sloppy: false, ..WriteOptions::default() });
-    let unmet = ClientError::QuorumUnmet { quorum: QuorumKind::W, needed: 2, got: 1 };
+    let put = cluster.put_with(
+        1,
+        "milk",
+        WriteOptions {
+            sloppy: false,
+            ..WriteOptions::default()
+        },
+    );
+    let unmet = ClientError::QuorumUnmet {
+        quorum: QuorumKind::W,
+        needed: 2,
+        got: 1,
+    };
     cluster.advance(LONG);
     assert_eq!(cluster.reply(put), Some(&Err(unmet)));
     assert_eq!((cluster.disk(4).0.len(), cluster.disk(5).0.len()), (0, 0));
-    assert_eq!(cluster.disk(1).1, [2, 3], "homes that miss the write still get hints");
+    assert_eq!(
+        cluster.disk(1).1,
+        [2, 3],
+        "homes that miss the write still get hints"
+    );
 }
 
 #[test]
 fn dw_and_node_confirms_apply_in_addition_to_w() {
     let mut cluster = TestCluster::new(5);
     cluster.unsynced = [(2, vec![]), (3, vec![])].into();
-    let one = WriteOptions { w: Quorum::One, ..WriteOptions::default() };
+    let one = WriteOptions {
+        w: Quorum::One,
+        ..WriteOptions::default()
+    };
     let plain = cluster.put_with(1, "a", one.clone());
-    let durable = cluster.put_with(1, "b", WriteOptions { dw: Some(Quorum::Count(2)), ..one.clone() });
-    let confirmed = cluster.put_with(1, "c", WriteOptions { node_confirms: Some(2), ..one });
+    let durable = cluster.put_with(
+        1,
+        "b",
+        WriteOptions {
+            dw: Some(Quorum::Count(2)),
+            ..one.clone()
+        },
+    );
+    let confirmed = cluster.put_with(
+        1,
+        "c",
+        WriteOptions {
+            node_confirms: Some(2),
+            ..one
+        },
+    );
     assert!(cluster.reply(plain).is_some());
     assert_eq!((cluster.reply(durable), cluster.reply(confirmed)), (None, None));
     cluster.sync(2);
@@ -76,10 +139,23 @@ fn with_notfound_ok_off_an_empty_home_does_not_outvote_one_that_holds_the_key() 
     cluster.wipe(1);
     cluster.cut.extend([2]);
     cluster.unsynced.insert(3, vec![]);
-    let one = ReadOptions { r: Quorum::One, ..ReadOptions::default() };
+    let one = ReadOptions {
+        r: Quorum::One,
+        ..ReadOptions::default()
+    };
     let hasty = cluster.get_with(1, one);
-    assert_eq!(cluster.values(hasty), Vec::<String>::new(), "the first home to reply lacks the key");
-    let patient = cluster.get_with(1, ReadOptions { notfound_ok: Some(false), ..one });
+    assert_eq!(
+        cluster.values(hasty),
+        Vec::<String>::new(),
+        "the first home to reply lacks the key"
+    );
+    let patient = cluster.get_with(
+        1,
+        ReadOptions {
+            notfound_ok: Some(false),
+            ..one
+        },
+    );
     assert_eq!(cluster.values(patient), ["milk"]);
 }
 
@@ -87,7 +163,10 @@ fn with_notfound_ok_off_an_empty_home_does_not_outvote_one_that_holds_the_key() 
 fn with_notfound_ok_off_a_missing_key_is_not_found_although_a_home_is_down() {
     let mut cluster = TestCluster::new(5);
     cluster.cut.insert(3);
-    let options = ReadOptions { notfound_ok: Some(false), ..ReadOptions::default() };
+    let options = ReadOptions {
+        notfound_ok: Some(false),
+        ..ReadOptions::default()
+    };
     let read = cluster.get_with(1, options);
     cluster.advance(SHORT);
     assert!(!cluster.reply(read).unwrap().as_ref().unwrap().siblings.is_found());
@@ -109,7 +188,11 @@ fn a_get_does_not_wait_for_suspected_nodes_if_its_quorum_cannot_be_met() {
     cluster.advance(LONG);
     let late = cluster.get(1, Quorum::Default);
     cluster.advance(SHORT);
-    let unmet = ClientError::QuorumUnmet { quorum: QuorumKind::R, needed: 2, got: 1 };
+    let unmet = ClientError::QuorumUnmet {
+        quorum: QuorumKind::R,
+        needed: 2,
+        got: 1,
+    };
     assert_eq!(cluster.reply(late), Some(&Err(unmet)));
 }
 
@@ -117,10 +200,17 @@ fn a_get_does_not_wait_for_suspected_nodes_if_its_quorum_cannot_be_met() {
 fn a_put_that_only_misses_homes_reports_that() {
     let mut cluster = TestCluster::new(3);
     cluster.cut.insert(3);
-    let options = WriteOptions { pw: Some(Quorum::All), ..WriteOptions::default() };
+    let options = WriteOptions {
+        pw: Some(Quorum::All),
+        ..WriteOptions::default()
+    };
     let put = cluster.put_with(1, "milk", options);
     cluster.advance(LONG);
-    let unmet = ClientError::QuorumUnmet { quorum: QuorumKind::Pw, needed: 3, got: 2 };
+    let unmet = ClientError::QuorumUnmet {
+        quorum: QuorumKind::Pw,
+        needed: 3,
+        got: 2,
+    };
     assert_eq!(cluster.reply(put), Some(&Err(unmet)));
 }
 
@@ -128,18 +218,42 @@ fn a_put_that_only_misses_homes_reports_that() {
 fn basic_quorum_returns_not_found_as_soon_as_most_homes_have_no_value() {
     let mut cluster = TestCluster::new(5);
     cluster.cut.insert(3);
-    let options = ReadOptions { notfound_ok: Some(false), ..ReadOptions::default() };
+    let options = ReadOptions {
+        notfound_ok: Some(false),
+        ..ReadOptions::default()
+    };
     let patient = cluster.get_with(1, options);
-    let basic = cluster.get_with(1, ReadOptions { basic_quorum: Some(true), ..options });
+    let basic = cluster.get_with(
+        1,
+        ReadOptions {
+            basic_quorum: Some(true),
+            ..options
+        },
+    );
     assert_eq!(cluster.reply(patient), None);
-    assert!(!cluster.reply(basic).unwrap().as_ref().unwrap().siblings.is_found());
+    assert!(
+        !cluster
+            .reply(basic)
+            .unwrap()
+            .as_ref()
+            .unwrap()
+            .siblings
+            .is_found()
+    );
 }
 
 #[test]
 fn a_put_that_needs_homes_waits_for_a_slow_one_although_its_fallback_has_replied() {
     let mut cluster = TestCluster::new(5);
     cluster.unsynced = [(3, vec![])].into();
-    let put = cluster.put_with(1, "milk", WriteOptions { pw: Some(Quorum::All), ..WriteOptions::default() });
+    let put = cluster.put_with(
+        1,
+        "milk",
+        WriteOptions {
+            pw: Some(Quorum::All),
+            ..WriteOptions::default()
+        },
+    );
     cluster.advance(2 * SHORT);
     assert_eq!((cluster.reply(put), cluster.disk(4).1), (None, vec![3]));
     cluster.sync(3);

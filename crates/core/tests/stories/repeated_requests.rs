@@ -21,14 +21,22 @@ fn a_retried_request_creates_no_sibling_at_any_coordinator() {
     }
     let read = cluster.get(3, Quorum::All);
     assert_eq!(cluster.values(read), ["milk"]);
-    assert_eq!(cluster.count_events(|event| matches!(event, Event::RequestRepeated { .. })), 2);
+    assert_eq!(
+        cluster.count_events(|event| matches!(event, Event::RequestRepeated { .. })),
+        2
+    );
 }
 
 #[test]
 fn a_retried_request_does_not_undo_a_later_write_at_another_home() {
     let mut cluster = TestCluster::new(5);
     let first = cluster.put_as(1, 77, "milk", Context::EMPTY);
-    cluster.put_as(1, 78, "bread", cluster.reply(first).unwrap().as_ref().unwrap().context());
+    cluster.put_as(
+        1,
+        78,
+        "bread",
+        cluster.reply(first).unwrap().as_ref().unwrap().context(),
+    );
     let again = cluster.put_as(2, 77, "milk", Context::EMPTY);
     assert_eq!(cluster.values(again), ["bread"]);
 }
@@ -37,18 +45,31 @@ fn put_milk(cluster: &mut TestCluster, node: u64, options: WriteOptions) -> Call
     cluster.ask(
         node,
         77,
-        ClientOp::Put { context: Context::EMPTY, value: Value::Data("milk".into()), options },
+        ClientOp::Put {
+            context: Context::EMPTY,
+            value: Value::Data("milk".into()),
+            options,
+        },
     )
 }
 
 fn with_w(w: Quorum) -> WriteOptions {
-    WriteOptions { w, ..WriteOptions::default() }
+    WriteOptions {
+        w,
+        ..WriteOptions::default()
+    }
 }
 
 #[test]
 fn a_retry_does_not_inherit_the_success_of_a_weaker_quorum() {
-    let two_homes = WriteOptions { pw: Some(Quorum::Count(2)), ..WriteOptions::default() };
-    let no_fallbacks = WriteOptions { sloppy: false, ..WriteOptions::default() };
+    let two_homes = WriteOptions {
+        pw: Some(Quorum::Count(2)),
+        ..WriteOptions::default()
+    };
+    let no_fallbacks = WriteOptions {
+        sloppy: false,
+        ..WriteOptions::default()
+    };
     for stricter in [with_w(Quorum::All), two_homes, no_fallbacks] {
         let mut cluster = TestCluster::new(5);
         cluster.cut.extend([2, 3, 5]);
@@ -58,7 +79,11 @@ fn a_retry_does_not_inherit_the_success_of_a_weaker_quorum() {
 
         let again = put_milk(&mut cluster, 1, stricter.clone());
         cluster.advance(LONG);
-        assert!(matches!(cluster.reply(again), Some(Err(_))), "{stricter:?}: {:?}", cluster.reply(again));
+        assert!(
+            matches!(cluster.reply(again), Some(Err(_))),
+            "{stricter:?}: {:?}",
+            cluster.reply(again)
+        );
 
         cluster.cut.clear();
         cluster.advance(LONG);
@@ -74,7 +99,10 @@ fn a_retry_of_a_running_put_waits_for_its_own_quorum() {
     let calls = [Quorum::One, Quorum::Majority, Quorum::All].map(|w| put_milk(&mut cluster, 1, with_w(w)));
     for copies in 1..=3 {
         cluster.sync(copies);
-        assert_eq!(calls.map(|call| cluster.reply(call).is_some()), [1, 2, 3].map(|w| w <= copies));
+        assert_eq!(
+            calls.map(|call| cluster.reply(call).is_some()),
+            [1, 2, 3].map(|w| w <= copies)
+        );
     }
     assert_eq!(calls.map(|call| cluster.values(call)), [["milk"]; 3]);
 }
@@ -88,7 +116,10 @@ fn a_retry_asks_again_while_the_failed_put_still_stores_its_hints() {
     cluster.timeout = Some(timeout);
     let first = put_milk(&mut cluster, 1, WriteOptions::default());
     cluster.advance(2 * timeout);
-    assert!(matches!(cluster.reply(first), Some(Err(ClientError::Timeout { .. }))));
+    assert!(matches!(
+        cluster.reply(first),
+        Some(Err(ClientError::Timeout { .. }))
+    ));
     cluster.cut.clear();
     let again = put_milk(&mut cluster, 1, WriteOptions::default());
     assert_eq!(cluster.values(again), ["milk"]);
@@ -96,7 +127,13 @@ fn a_retry_asks_again_while_the_failed_put_still_stores_its_hints() {
 
 #[test]
 fn a_retry_does_not_wait_for_a_stronger_quorum() {
-    for stricter in [with_w(Quorum::All), WriteOptions { sloppy: false, ..WriteOptions::default() }] {
+    for stricter in [
+        with_w(Quorum::All),
+        WriteOptions {
+            sloppy: false,
+            ..WriteOptions::default()
+        },
+    ] {
         let mut cluster = TestCluster::new(5);
         cluster.cut.extend([2, 3, 5]);
         cluster.timeout = Some(3 * LONG);
@@ -116,7 +153,11 @@ fn a_retry_keeps_its_quorum_when_another_node_takes_the_put_over() {
     let [first, again] = [Quorum::Majority, Quorum::All].map(|w| put_milk(&mut cluster, 1, with_w(w)));
     cluster.advance(LONG);
     assert_eq!(cluster.values(first), ["milk"]);
-    assert!(matches!(cluster.reply(again), Some(Err(_))), "{:?}", cluster.reply(again));
+    assert!(
+        matches!(cluster.reply(again), Some(Err(_))),
+        "{:?}",
+        cluster.reply(again)
+    );
 }
 
 #[test]
@@ -130,7 +171,11 @@ fn a_lost_failure_is_not_replaced_by_the_success_of_a_weaker_quorum() {
     let again = put_milk(&mut cluster, 1, with_w(Quorum::Majority));
     assert_eq!(cluster.values(again), ["milk"]);
     cluster.advance(LONG);
-    assert!(matches!(cluster.reply(forwarded), Some(Err(_))), "{:?}", cluster.reply(forwarded));
+    assert!(
+        matches!(cluster.reply(forwarded), Some(Err(_))),
+        "{:?}",
+        cluster.reply(forwarded)
+    );
 }
 
 #[test]
@@ -168,14 +213,21 @@ fn the_same_request_id_with_another_key_is_another_request() {
 #[test]
 fn a_retried_update_of_a_data_type_is_applied_once() {
     let mut cluster = TestCluster::new(3);
-    let add = || ClientOp::Update { op: Op::Counter(5), context: None, options: WriteOptions::default() };
+    let add = || ClientOp::Update {
+        op: Op::Counter(5),
+        context: None,
+        options: WriteOptions::default(),
+    };
     let first = cluster.ask(1, 77, add());
     let again = cluster.ask(1, 77, add());
     assert!(cluster.reply(first).unwrap().is_ok() && cluster.reply(again).unwrap().is_ok());
     assert_eq!(cluster.values(again), cluster.values(first));
     let [dot, same] = [first, again].map(|call| cluster.reply(call).unwrap().as_ref().unwrap().dot);
     assert_eq!(dot, same);
-    assert_eq!(cluster.count_events(|event| matches!(event, Event::RequestRepeated { .. })), 1);
+    assert_eq!(
+        cluster.count_events(|event| matches!(event, Event::RequestRepeated { .. })),
+        1
+    );
 }
 
 /// If the coordinator forgot a put that timed out, a retry would bring the overwritten value back as a
@@ -186,14 +238,25 @@ fn retrying_a_put_that_timed_out_does_not_undo_a_later_write() {
     cluster.cut.extend([2, 3]);
     let first = cluster.put_as(1, 77, "milk", Context::EMPTY);
     cluster.advance(LONG);
-    assert!(matches!(cluster.reply(first), Some(Err(ClientError::Timeout { .. }))));
+    assert!(matches!(
+        cluster.reply(first),
+        Some(Err(ClientError::Timeout { .. }))
+    ));
     cluster.cut.clear();
     cluster.advance(LONG);
     let read = cluster.get(1, Quorum::Default);
-    cluster.put(1, "milk bread", cluster.reply(read).unwrap().as_ref().unwrap().context());
+    cluster.put(
+        1,
+        "milk bread",
+        cluster.reply(read).unwrap().as_ref().unwrap().context(),
+    );
     let retry = cluster.put_as(1, 77, "milk", Context::EMPTY);
     let answer = cluster.reply(retry).unwrap().as_ref().unwrap();
-    assert_eq!(answer.by.len(), 2, "the write is in the causal history of the version that replaced it");
+    assert_eq!(
+        answer.by.len(),
+        2,
+        "the write is in the causal history of the version that replaced it"
+    );
     let read = cluster.get(2, Quorum::All);
     assert_eq!(cluster.values(read), ["milk bread"]);
 }
@@ -204,11 +267,20 @@ fn a_retry_that_finds_its_first_attempt_still_supersedes_the_second() {
     cluster.advance(LONG);
     cluster.cut.insert(3);
     for (attempt, node) in [(0, 1), (1, 3), (2, 1)] {
-        cluster.put_as(node, 77, "milk", Context::EMPTY.with_attempt(RequestId(77), attempt));
+        cluster.put_as(
+            node,
+            77,
+            "milk",
+            Context::EMPTY.with_attempt(RequestId(77), attempt),
+        );
     }
     assert_eq!(cluster.disk(3).0, ["milk"]);
     let read = cluster.get(1, Quorum::Default);
-    cluster.put(1, "eggs", cluster.reply(read).unwrap().as_ref().unwrap().context());
+    cluster.put(
+        1,
+        "eggs",
+        cluster.reply(read).unwrap().as_ref().unwrap().context(),
+    );
     cluster.cut.clear();
     cluster.advance(LONG);
     let read = cluster.get(3, Quorum::All);
@@ -238,5 +310,8 @@ fn a_retry_that_a_disk_rejects_is_in_doubt_but_no_timeout() {
     cluster.put_as(1, 77, "milk", Context::EMPTY);
     cluster.broken.insert(1);
     let retry = cluster.put_as(1, 77, "milk", Context::EMPTY);
-    assert!(matches!(cluster.reply(retry), Some(Err(ClientError::QuorumUnmet { .. }))));
+    assert!(matches!(
+        cluster.reply(retry),
+        Some(Err(ClientError::QuorumUnmet { .. }))
+    ));
 }

@@ -40,7 +40,11 @@ fn records(cluster: &TestCluster) -> [usize; 3] {
 }
 
 fn starts_over(cluster: &TestCluster) -> usize {
-    cluster.log.iter().filter(|line| line.ends_with("it starts over")).count()
+    cluster
+        .log
+        .iter()
+        .filter(|line| line.ends_with("it starts over"))
+        .count()
 }
 
 #[test]
@@ -50,7 +54,10 @@ fn a_tombstone_waits_without_rounds_and_across_restarts_and_is_then_reaped() {
     let fence = cluster.status(1).cluster().fence;
     cluster.advance(RETENTION / 2);
     restart(&mut cluster, Vec::new());
-    assert_eq!((records(&cluster), cluster.status(1).cluster().fence), ([1; 3], fence));
+    assert_eq!(
+        (records(&cluster), cluster.status(1).cluster().fence),
+        ([1; 3], fence)
+    );
     cluster.advance(RETENTION / 2 + AGREEMENT);
     assert_eq!(records(&cluster), [0; 3]);
 }
@@ -62,7 +69,17 @@ fn a_retained_tombstone_is_no_sibling_of_a_write_without_a_context() {
         delete_and_stamp(&mut cluster);
         cluster.put(node, "bread", Context::EMPTY);
         let read = cluster.get(1, Quorum::All);
-        assert_eq!(cluster.reply(read).unwrap().as_ref().unwrap().siblings.versions().len(), 1);
+        assert_eq!(
+            cluster
+                .reply(read)
+                .unwrap()
+                .as_ref()
+                .unwrap()
+                .siblings
+                .versions()
+                .len(),
+            1
+        );
         cluster.advance(RETENTION + AGREEMENT);
         assert_eq!(cluster.disk(node).0, ["bread"]);
     }
@@ -95,7 +112,18 @@ fn a_key_keeps_its_actor_while_its_tombstones_wait() {
         cluster.put(1, "milk", Context::EMPTY);
     }
     let read = cluster.get(1, Quorum::All);
-    assert_eq!(cluster.reply(read).unwrap().as_ref().unwrap().context().0.entries().len(), 1);
+    assert_eq!(
+        cluster
+            .reply(read)
+            .unwrap()
+            .as_ref()
+            .unwrap()
+            .context()
+            .0
+            .entries()
+            .len(),
+        1
+    );
 }
 
 #[test]
@@ -104,8 +132,17 @@ fn young_copies_are_merged_and_bring_nothing_back() {
     let copies = vec![cluster.copy_disk(1), cluster.copy_disk(2)];
     delete_and_stamp(&mut cluster);
     restart(&mut cluster, copies);
-    assert_eq!(cluster.count_events(|event| matches!(event, Event::OldCopy { .. })), 2);
-    assert_eq!((cluster.count_events(|event| *event == Event::OldDataKept), starts_over(&cluster)), (0, 0));
+    assert_eq!(
+        cluster.count_events(|event| matches!(event, Event::OldCopy { .. })),
+        2
+    );
+    assert_eq!(
+        (
+            cluster.count_events(|event| *event == Event::OldDataKept),
+            starts_over(&cluster)
+        ),
+        (0, 0)
+    );
     let read = cluster.get(1, Quorum::All);
     assert!(!cluster.reply(read).unwrap().as_ref().unwrap().siblings.is_found());
     cluster.advance(2 * (RETENTION + AGREEMENT));
@@ -115,7 +152,12 @@ fn young_copies_are_merged_and_bring_nothing_back() {
 #[test]
 fn a_merged_copy_voids_the_retention_timestamps_of_other_nodes() {
     let mut cluster = cluster_with_milk();
-    let last_home = cluster.status(1).cluster().ring.preference_list(key().token(), 3).homes()[2];
+    let last_home = cluster
+        .status(1)
+        .cluster()
+        .ring
+        .preference_list(key().token(), 3)
+        .homes()[2];
     let copy = cluster.copy_disk(last_home.0);
     delete_and_stamp(&mut cluster);
     restart(&mut cluster, vec![copy]);
@@ -129,7 +171,11 @@ fn after_a_reaping_only_a_copy_from_before_the_retention_timestamp_is_quarantine
         let mut cluster = cluster_with_milk();
         let before = cluster.copy_disk(2);
         delete_and_stamp(&mut cluster);
-        let copy = if is_from_before { before } else { cluster.copy_disk(2) };
+        let copy = if is_from_before {
+            before
+        } else {
+            cluster.copy_disk(2)
+        };
         cluster.advance(RETENTION + AGREEMENT);
         assert_eq!(records(&cluster), [0; 3]);
         restart(&mut cluster, vec![copy]);

@@ -20,25 +20,58 @@ use self::story::Action::*;
 use self::story::Line::*;
 use self::story::Story;
 
-const PUTS: Story = Story::new("puts", 3, &[Then(1, Put("milk")), Together(2, Put("eggs")), Then(3, Get)]);
-const RETURN: Story =
-    Story::new("return", 3, &[Given(1, Put("milk")), Then(1, Replace("eggs")), Recover, Then(1, Put("tea"))]);
+const PUTS: Story = Story::new(
+    "puts",
+    3,
+    &[Then(1, Put("milk")), Together(2, Put("eggs")), Then(3, Get)],
+);
+const RETURN: Story = Story::new(
+    "return",
+    3,
+    &[
+        Given(1, Put("milk")),
+        Then(1, Replace("eggs")),
+        Recover,
+        Then(1, Put("tea")),
+    ],
+);
 const DELETE: Story = Story::new("delete", 3, &[Then(1, Put("milk")), Then(2, Delete)]);
-const LATE_DELETE: Story =
-    Story::new("late delete", 3, &[Given(1, Put("milk")), Then(1, Delete), Meanwhile(2, Put("eggs"))]);
+const LATE_DELETE: Story = Story::new(
+    "late delete",
+    3,
+    &[Given(1, Put("milk")), Then(1, Delete), Meanwhile(2, Put("eggs"))],
+);
 const FORWARD: Story = Story::new("forward", 4, &[Then(4, Put("milk")), Then(2, Delete)]);
-const REAPING: Story =
-    Story::new("reaping", 4, &[Then(1, Put("milk")), Given(2, Delete), Wait(Duration::from_secs(35))]);
+const REAPING: Story = Story::new(
+    "reaping",
+    4,
+    &[
+        Then(1, Put("milk")),
+        Given(2, Delete),
+        Wait(Duration::from_secs(35)),
+    ],
+);
 /// n2 sends its write to n3 last, and n3 is where the client retries.
 const RETRY: Story = Story::new("retry", 3, &[Then(2, Put("milk")), Meanwhile(1, Delete)]);
-const COUNTER: Story =
-    Story::new("counter", 3, &[Then(1, Increment("1")), Meanwhile(2, Increment("10"))]).of(Datatype::Counter);
+const COUNTER: Story = Story::new(
+    "counter",
+    3,
+    &[Then(1, Increment("1")), Meanwhile(2, Increment("10"))],
+)
+.of(Datatype::Counter);
 const DELETED_COUNTER: Story =
     Story::new("deleted counter", 3, &[Then(1, Increment("1")), Given(2, Delete)]).of(Datatype::Counter);
 const SET: Story = Story::new("set", 3, &[Then(1, Add("milk")), Then(2, Remove("milk"))]).of(Datatype::Set);
-const SET_RACE: Story =
-    Story::new("set race", 3, &[Given(3, Add("eggs")), Then(1, Add("milk")), Together(2, Remove("eggs"))])
-        .of(Datatype::Set);
+const SET_RACE: Story = Story::new(
+    "set race",
+    3,
+    &[
+        Given(3, Add("eggs")),
+        Then(1, Add("milk")),
+        Together(2, Remove("eggs")),
+    ],
+)
+.of(Datatype::Set);
 const EXPIRY: Story = Story::new(
     "expiry",
     3,
@@ -64,7 +97,11 @@ fn check(story: Story, known: Option<Exemption>) {
         for (&(verdict, faults), finding) in &report.findings {
             let is_allowed =
                 matches!(verdict, Verdict::Exempt(case) if faults > 1 || faults == 1 && known == Some(case));
-            assert!(is_allowed, "{verdict:?} with {faults} fault(s):\n{}", finding.shortest);
+            assert!(
+                is_allowed,
+                "{verdict:?} with {faults} fault(s):\n{}",
+                finding.shortest
+            );
         }
     }
 }
@@ -143,13 +180,21 @@ fn values_expire_on_time() {
 
 #[test]
 fn the_docs_show_the_case_that_one_fault_causes() {
-    let page =
-        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/design/schedules.md"))
-            .unwrap();
+    let page = std::fs::read_to_string(concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../docs/design/schedules.md"
+    ))
+    .unwrap();
     let report = search(RETRY, Placement::EveryStep, 1);
-    let finding =
-        report.findings.get(&(Verdict::Exempt(Exemption::LaterAttempt), 1)).expect("the case still exists");
-    assert!(page.contains(&finding.shortest), "the page lacks:\n{}", finding.shortest);
+    let finding = report
+        .findings
+        .get(&(Verdict::Exempt(Exemption::LaterAttempt), 1))
+        .expect("the case still exists");
+    assert!(
+        page.contains(&finding.shortest),
+        "the page lacks:\n{}",
+        finding.shortest
+    );
     assert_eq!(finding.schedules, 1);
 }
 
@@ -160,8 +205,14 @@ fn first_failure(story: Story) -> Option<(Verdict, usize)> {
 
 #[test]
 fn one_fault_brings_a_deleted_value_back_if_attempts_have_no_numbers() {
-    let story = Story { has_numbered_attempts: false, ..DELETE };
-    assert_eq!(first_failure(story), Some((Verdict::Broken(Guarantee::StaysDeleted), 1)));
+    let story = Story {
+        has_numbered_attempts: false,
+        ..DELETE
+    };
+    assert_eq!(
+        first_failure(story),
+        Some((Verdict::Broken(Guarantee::StaysDeleted), 1))
+    );
 }
 
 #[test]
@@ -179,9 +230,17 @@ fn the_search_finds_planted_bugs() {
             1,
         ),
         (Flaw::ForwardWithoutHandshake, FORWARD, Guarantee::StaysDeleted, 2),
-        (Flaw::RepairTreatsMissingAsStale, REAPING, Guarantee::StaysDeleted, 2),
+        (
+            Flaw::RepairTreatsMissingAsStale,
+            REAPING,
+            Guarantee::StaysDeleted,
+            2,
+        ),
     ] {
-        let found = first_failure(Story { flaw: Some(flaw), ..story });
+        let found = first_failure(Story {
+            flaw: Some(flaw),
+            ..story
+        });
         assert_eq!(found, Some((Verdict::Broken(guarantee), faults)), "{flaw}");
     }
 }

@@ -47,12 +47,18 @@ pub fn check(path: &Path) {
 }
 
 fn run(script: &str) -> String {
-    let mut runner = ScriptRunner { cluster: None, calls: Vec::new() };
+    let mut runner = ScriptRunner {
+        cluster: None,
+        calls: Vec::new(),
+    };
     let mut out = String::new();
     for block in script.split("\n\n") {
         let commands: Vec<&str> = block.lines().take_while(|line| *line != "----").collect();
         let mut output = String::new();
-        for command in commands.iter().filter(|line| !line.starts_with('#') && !line.is_empty()) {
+        for command in commands
+            .iter()
+            .filter(|line| !line.starts_with('#') && !line.is_empty())
+        {
             output += &runner.execute(command);
         }
         out += &commands.join("\n");
@@ -78,7 +84,10 @@ impl ScriptRunner {
         }
         let cluster = self.cluster.as_mut().expect("a script begins with `nodes`");
         let node = |index: usize| {
-            words[index].strip_prefix('n').and_then(|n| n.parse().ok()).expect("a node, like n1")
+            words[index]
+                .strip_prefix('n')
+                .and_then(|n| n.parse().ok())
+                .expect("a node, like n1")
         };
         let mut state = String::new();
         match words[..] {
@@ -90,11 +99,19 @@ impl ScriptRunner {
             ["delete", _, "after", call] => {
                 let context = context(cluster, &self.calls, call);
                 let options = WriteOptions::default();
-                let delete = ClientOp::Put { context, value: Value::Tombstone, options };
-                self.calls.push(cluster.ask(node(1), 1_000 + self.calls.len() as u128, delete));
+                let delete = ClientOp::Put {
+                    context,
+                    value: Value::Tombstone,
+                    options,
+                };
+                self.calls
+                    .push(cluster.ask(node(1), 1_000 + self.calls.len() as u128, delete));
             }
             ["get", _, r] => {
-                let r = r.strip_prefix("r=").and_then(|r| r.parse().ok()).expect("r=NUMBER");
+                let r = r
+                    .strip_prefix("r=")
+                    .and_then(|r| r.parse().ok())
+                    .expect("r=NUMBER");
                 self.calls.push(cluster.get(node(1), Quorum::Count(r)));
             }
             ["cut", _] => drop(cluster.cut.insert(node(1))),
@@ -109,14 +126,20 @@ impl ScriptRunner {
             }
             ["wipe", _] => cluster.wipe(node(1)),
             ["pass", time] => {
-                let ms = time.strip_suffix("ms").and_then(|ms| ms.parse().ok()).expect("a time, like 300ms");
+                let ms = time
+                    .strip_suffix("ms")
+                    .and_then(|ms| ms.parse().ok())
+                    .expect("a time, like 300ms");
                 cluster.advance(Duration::from_millis(ms));
             }
             ["newcomer", _] => cluster.start_new_node(node(1)),
             ["stage", _, _, change] => {
                 cluster.administer(
                     node(1),
-                    AdminOp::Stage { node: NodeId(node(2)), change: self::change(change) },
+                    AdminOp::Stage {
+                        node: NodeId(node(2)),
+                        change: self::change(change),
+                    },
                 );
             }
             ["commit", _] => cluster.administer(node(1), AdminOp::Commit { shown: None }),
@@ -143,7 +166,12 @@ fn change(change: &str) -> Change {
 
 fn context(cluster: &TestCluster, calls: &[cartwheel_core::id::CallId], call: &str) -> Context {
     let number: usize = call.parse().expect("the number of a call");
-    cluster.reply(calls[number - 1]).expect("a response").as_ref().expect("success").context()
+    cluster
+        .reply(calls[number - 1])
+        .expect("a response")
+        .as_ref()
+        .expect("success")
+        .context()
 }
 
 fn leak(value: &str) -> &'static str {

@@ -19,7 +19,11 @@ fn cluster_with_sibling_limit(nodes: u64) -> TestCluster {
 }
 
 fn count(cluster: &TestCluster, is_counted: impl Fn(&Event) -> bool) -> usize {
-    cluster.events.iter().filter(|(_, event)| is_counted(event)).count()
+    cluster
+        .events
+        .iter()
+        .filter(|(_, event)| is_counted(event))
+        .count()
 }
 
 #[test]
@@ -29,21 +33,37 @@ fn a_put_without_context_is_refused_beyond_the_limit_and_one_with_context_is_acc
         let put = cluster.put(1, value, Context::EMPTY);
         assert!(cluster.reply(put).unwrap().is_ok(), "{value}");
     }
-    assert_eq!(count(&cluster, |event| matches!(event, Event::SiblingsLarge { bytes: 8 | 12, .. })), 2);
+    assert_eq!(
+        count(&cluster, |event| matches!(
+            event,
+            Event::SiblingsLarge { bytes: 8 | 12, .. }
+        )),
+        2
+    );
     // Node n5 is not a home of the key. It returns the error of the coordinator.
     for node in [1, 5] {
         let put = cluster.put(node, "salt", Context::EMPTY);
-        let refused = ClientError::SiblingsTooLarge { key: key(), bytes: 12, limit: 12 };
+        let refused = ClientError::SiblingsTooLarge {
+            key: key(),
+            bytes: 12,
+            limit: 12,
+        };
         assert_eq!(cluster.reply(put), Some(&Err(refused)), "n{node}");
     }
-    assert_eq!(count(&cluster, |event| matches!(event, Event::SiblingRefused { .. })), 2);
+    assert_eq!(
+        count(&cluster, |event| matches!(event, Event::SiblingRefused { .. })),
+        2
+    );
     cluster.advance(LONG);
     assert_eq!(cluster.disk(2).0.len(), 3, "no node stores a refused write");
 
     let read = cluster.get(2, Quorum::All);
     let context = cluster.reply(read).unwrap().as_ref().unwrap().context();
     let merged = cluster.put(5, "milk eggs rice salt, and more than there may be", context);
-    assert!(cluster.reply(merged).unwrap().is_ok(), "a single version is accepted, however large");
+    assert!(
+        cluster.reply(merged).unwrap().is_ok(),
+        "a single version is accepted, however large"
+    );
     cluster.advance(LONG);
     (1..=3).for_each(|home| assert_eq!(cluster.disk(home).0.len(), 1, "n{home}"));
 }
@@ -85,20 +105,34 @@ fn a_set_stops_growing_at_its_limit_but_merges_beyond_it_and_can_shrink() {
         let call = cluster.ask_key(
             node,
             key(),
-            ClientOp::Update { op, context: None, options: WriteOptions::default() },
+            ClientOp::Update {
+                op,
+                context: None,
+                options: WriteOptions::default(),
+            },
         );
         cluster.advance(6 * SHORT);
         cluster.reply(call).unwrap().clone().map(drop)
     };
-    for (node, cut, elements) in [(2, vec![1, 5], ["milk", "eggs"]), (1, vec![2, 3, 4], ["salt", "corn"])] {
+    for (node, cut, elements) in [
+        (2, vec![1, 5], ["milk", "eggs"]),
+        (1, vec![2, 3, 4], ["salt", "corn"]),
+    ] {
         cluster.cut = cut.into_iter().collect();
         cluster.advance(LONG);
-        assert_eq!(elements.map(|element| change(&mut cluster, node, element, &[])), [Ok(()), Ok(())]);
+        assert_eq!(
+            elements.map(|element| change(&mut cluster, node, element, &[])),
+            [Ok(()), Ok(())]
+        );
     }
     cluster.cut.clear();
     cluster.advance(LONG);
     let refused = Err(ClientError::Refused(Refusal::TooLarge { bytes: 140, max: 60 }));
     assert_eq!(change(&mut cluster, 5, "rice", &[]), refused);
-    assert_eq!(change(&mut cluster, 5, "milk", &[]), Ok(()), "the set does not grow");
+    assert_eq!(
+        change(&mut cluster, 5, "milk", &[]),
+        Ok(()),
+        "the set does not grow"
+    );
     assert_eq!(change(&mut cluster, 3, "rice", &["milk", "salt"]), Ok(()));
 }

@@ -24,12 +24,25 @@ fn a_node_that_reaches_no_quorum_refuses_a_put_immediately_and_stores_nothing() 
     let put = cluster.put(1, "eggs", Context::EMPTY);
     let result = cluster.reply(put);
     assert!(
-        matches!(result, Some(Err(ClientError::QuorumUnmet { quorum: QuorumKind::W, .. }))),
+        matches!(
+            result,
+            Some(Err(ClientError::QuorumUnmet {
+                quorum: QuorumKind::W,
+                ..
+            }))
+        ),
         "{result:?}"
     );
     assert_eq!(cluster.disk(1).0, ["milk"]);
 
-    let alone = cluster.put_with(1, "tea", WriteOptions { w: Quorum::One, ..WriteOptions::default() });
+    let alone = cluster.put_with(
+        1,
+        "tea",
+        WriteOptions {
+            w: Quorum::One,
+            ..WriteOptions::default()
+        },
+    );
     assert!(matches!(cluster.reply(alone), Some(Ok(_))));
 
     cluster.cut.clear();
@@ -49,7 +62,10 @@ fn a_node_that_hears_its_peers_but_cannot_connect_to_them_refuses_a_put_immediat
     report(&mut cluster, false);
     cluster.advance(LONG);
     let put = cluster.put(1, "milk", Context::EMPTY);
-    assert!(matches!(cluster.reply(put), Some(Err(ClientError::QuorumUnmet { .. }))));
+    assert!(matches!(
+        cluster.reply(put),
+        Some(Err(ClientError::QuorumUnmet { .. }))
+    ));
 
     report(&mut cluster, true);
     let put = cluster.put(1, "eggs", Context::EMPTY);
@@ -103,7 +119,10 @@ fn a_put_times_out_when_its_value_has_stopped_moving() {
     let mut cluster = TestCluster::new(3);
     let put = put_slowly(&mut cluster);
     cluster.advance(LONG);
-    assert!(matches!(cluster.reply(put), Some(Err(ClientError::Timeout { .. }))));
+    assert!(matches!(
+        cluster.reply(put),
+        Some(Err(ClientError::Timeout { .. }))
+    ));
 }
 
 #[test]
@@ -111,13 +130,19 @@ fn a_timeout_that_the_client_has_set_is_not_extended() {
     let mut cluster = TestCluster::new(3);
     cluster.timeout = Some(LONG);
     let put = put_slowly(&mut cluster);
-    assert!(matches!(cluster.reply(put), Some(Err(ClientError::Timeout { .. }))));
+    assert!(matches!(
+        cluster.reply(put),
+        Some(Err(ClientError::Timeout { .. }))
+    ));
 }
 
 /// Forwards an increment to n1, whose read of the counter then takes half a minute.
 fn increment_after_a_slow_read(cluster: &mut TestCluster) -> CallId {
-    let increment =
-        || ClientOp::Update { op: Op::Counter(1), context: None, options: WriteOptions::default() };
+    let increment = || ClientOp::Update {
+        op: Op::Counter(1),
+        context: None,
+        options: WriteOptions::default(),
+    };
     cluster.ask(2, 1, increment());
     cluster.wipe(1);
     cluster.is_delayed =
@@ -137,7 +162,13 @@ fn increment_after_a_slow_read(cluster: &mut TestCluster) -> CallId {
 fn last_request(cluster: &mut TestCluster) -> u128 {
     let get = cluster.get(2, Quorum::All);
     let answer = cluster.reply(get).unwrap().as_ref().unwrap();
-    answer.siblings.versions().iter().map(|version| version.request.0).max().unwrap()
+    answer
+        .siblings
+        .versions()
+        .iter()
+        .map(|version| version.request.0)
+        .max()
+        .unwrap()
 }
 
 #[test]
@@ -155,7 +186,10 @@ fn a_forwarded_put_does_not_start_after_the_timeout_of_its_client() {
     let mut cluster = TestCluster::new(5);
     cluster.timeout = Some(LONG);
     let call = increment_after_a_slow_read(&mut cluster);
-    assert!(matches!(cluster.reply(call), Some(Err(ClientError::Timeout { .. }))));
+    assert!(matches!(
+        cluster.reply(call),
+        Some(Err(ClientError::Timeout { .. }))
+    ));
     cluster.end_delays();
     assert_eq!(last_request(&mut cluster), 1);
 }
@@ -166,12 +200,21 @@ fn states_that_are_out_of_date_on_arrival_get_one_answer() {
     let old = Arc::new(cluster.status(2).cluster().clone());
     cluster.start_new_node(4);
     cluster.advance(LONG);
-    cluster.administer(1, AdminOp::Stage { node: NodeId(4), change: Change::Join(Share::default()) });
+    cluster.administer(
+        1,
+        AdminOp::Stage {
+            node: NodeId(4),
+            change: Change::Join(Share::default()),
+        },
+    );
     cluster.advance(LONG);
 
     cluster.is_delayed = |from, to, _| (from, to) == (1, 2);
     for _ in 0..10 {
-        let state = MembershipMessage::State { cluster: Arc::clone(&old), ready: true };
+        let state = MembershipMessage::State {
+            cluster: Arc::clone(&old),
+            ready: true,
+        };
         cluster.deliver(2, 1, Message::Membership(state));
     }
     assert_eq!(cluster.delayed.len(), 1);

@@ -23,7 +23,10 @@ fn two_nodes_with_new_disks_do_not_answer_each_other_forever() {
     cluster.cut.clear();
     cluster.advance(6 * LONG);
     assert_eq!((cluster.recovering(1), cluster.recovering(2)), (0, 0));
-    assert_eq!((cluster.disk(1).0, cluster.disk(2).0), (vec!["milk".into()], vec!["milk".into()]));
+    assert_eq!(
+        (cluster.disk(1).0, cluster.disk(2).0),
+        (vec!["milk".into()], vec!["milk".into()])
+    );
 }
 
 /// A founding member with an empty disk assumes the ring with which its own release would bootstrap the
@@ -41,12 +44,19 @@ fn founders_that_lost_their_disks_find_a_cluster_that_an_earlier_release_bootstr
         }
         cluster.lose_disk(2);
         cluster.advance(LONG);
-        assert_eq!(cluster.count_events(|event| matches!(event, Event::Foreign { .. })), 0);
+        assert_eq!(
+            cluster.count_events(|event| matches!(event, Event::Foreign { .. })),
+            0
+        );
         cluster.cut.clear();
         cluster.advance(6 * LONG);
         for node in [1, 2] {
             assert_eq!(cluster.status(node).cluster().ring, ring, "n{node}");
-            assert_eq!((cluster.recovering(node), cluster.disk(node).0), (0, vec!["milk".into()]), "n{node}");
+            assert_eq!(
+                (cluster.recovering(node), cluster.disk(node).0),
+                (0, vec!["milk".into()]),
+                "n{node}"
+            );
         }
     }
 }
@@ -61,7 +71,10 @@ fn a_node_that_ran_an_earlier_release_on_an_empty_disk_returns_to_its_cluster() 
     cluster.upgrade_after_lost_disk(1);
     cluster.advance(6 * LONG);
     assert_eq!(cluster.status(1).cluster().ring, ring);
-    assert_eq!((cluster.recovering(1), cluster.disk(1).0), (0, vec!["milk".into()]));
+    assert_eq!(
+        (cluster.recovering(1), cluster.disk(1).0),
+        (0, vec!["milk".into()])
+    );
 }
 
 #[test]
@@ -71,13 +84,20 @@ fn founders_that_waited_with_an_earlier_release_bootstrap_the_cluster_after_thei
     cluster.cut.extend(1..=3);
     (1..=3).for_each(|node| cluster.upgrade_after_lost_disk(node));
     cluster.advance(LONG);
-    assert!((1..=3).all(|node| !cluster.status(node).serves()), "none of them has heard from another");
+    assert!(
+        (1..=3).all(|node| !cluster.status(node).serves()),
+        "none of them has heard from another"
+    );
     cluster.cut.clear();
     cluster.advance(6 * LONG);
     let put = cluster.put(1, "milk", Context::EMPTY);
     assert!(cluster.reply(put).unwrap().is_ok());
     for node in 1..=3 {
-        assert_eq!((&cluster.status(node).cluster().ring, cluster.recovering(node)), (&ring, 0), "n{node}");
+        assert_eq!(
+            (&cluster.status(node).cluster().ring, cluster.recovering(node)),
+            (&ring, 0),
+            "n{node}"
+        );
     }
 }
 
@@ -90,7 +110,11 @@ fn new_nodes_that_list_themselves_as_members_do_not_bootstrap_another_cluster() 
         cluster.advance(LONG);
         for node in 4..=last {
             assert!(!cluster.status(node).serves(), "n{node} of {last}");
-            assert_eq!(cluster.status(node).cluster_digest(), cluster.status(1).cluster_digest(), "n{node}");
+            assert_eq!(
+                cluster.status(node).cluster_digest(),
+                cluster.status(1).cluster_digest(),
+                "n{node}"
+            );
             let status = cluster.status(1).cluster().status(NodeId(node));
             assert_eq!(status, Some(MemberStatus::Joining), "n{node} of {last}");
         }
@@ -170,16 +194,25 @@ fn the_data_of_a_damaged_store_is_quarantined_once_the_others_can_do_without_it(
     cluster.advance(LONG);
     assert_eq!(cluster.disk(1).0, ["milk"], "n3 may have lost data, too");
     let refused = cluster.get(1, Quorum::Default);
-    assert!(cluster.reply(refused).is_some_and(Result::is_err), "the node is not serving");
+    assert!(
+        cluster.reply(refused).is_some_and(Result::is_err),
+        "the node is not serving"
+    );
     cluster.cut.clear();
     cluster.advance(LONG);
     assert!(
-        cluster.log.iter().any(|line| line.starts_with("n1 ") && line.ends_with("it starts over")),
+        cluster
+            .log
+            .iter()
+            .any(|line| line.starts_with("n1 ") && line.ends_with("it starts over")),
         "{:?}",
         cluster.log
     );
     cluster.advance(6 * LONG);
-    assert_eq!((cluster.recovering(1), cluster.disk(1).0), (0, vec!["milk".into()]));
+    assert_eq!(
+        (cluster.recovering(1), cluster.disk(1).0),
+        (0, vec!["milk".into()])
+    );
 }
 
 #[test]
@@ -192,7 +225,11 @@ fn the_remaining_data_of_two_damaged_stores_is_used() {
     cluster.damage(2);
     cluster.cut.clear();
     cluster.advance(Duration::from_secs(200));
-    assert!(cluster.log.iter().all(|line| !line.ends_with("it starts over")), "{:?}", cluster.log);
+    assert!(
+        cluster.log.iter().all(|line| !line.ends_with("it starts over")),
+        "{:?}",
+        cluster.log
+    );
     let disks = [1, 2, 3].map(|node| cluster.disk(node).0);
     assert_eq!(disks, [["milk"], ["milk"], ["milk"]]);
     let shown = cluster.get(1, Quorum::All);

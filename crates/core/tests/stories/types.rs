@@ -12,11 +12,22 @@ use crate::lab::{TestCluster, key_in};
 use crate::{LONG, SHORT};
 
 fn create(cluster: &mut TestCluster, node: u64) {
-    cluster.administer(node, AdminOp::CreateType { name: b"carts".to_vec(), props: Props::default() });
+    cluster.administer(
+        node,
+        AdminOp::CreateType {
+            name: b"carts".to_vec(),
+            props: Props::default(),
+        },
+    );
 }
 
 fn activate(cluster: &mut TestCluster, node: u64) {
-    cluster.administer(node, AdminOp::ActivateType { name: b"carts".to_vec() });
+    cluster.administer(
+        node,
+        AdminOp::ActivateType {
+            name: b"carts".to_vec(),
+        },
+    );
 }
 
 fn get(cluster: &mut TestCluster, node: u64) -> CallId {
@@ -38,12 +49,18 @@ fn requests_for_a_bucket_type_are_refused_until_it_is_active() {
     cluster.advance(LONG);
     for node in 1..=5 {
         let found = get(&mut cluster, node);
-        assert!(cluster.reply(found).unwrap().is_ok(), "n{node} has learned of the type");
+        assert!(
+            cluster.reply(found).unwrap().is_ok(),
+            "n{node} has learned of the type"
+        );
     }
     cluster.restart(3);
     cluster.advance(LONG);
     let found = get(&mut cluster, 3);
-    assert!(cluster.reply(found).unwrap().is_ok(), "the bucket type is on the node's disk");
+    assert!(
+        cluster.reply(found).unwrap().is_ok(),
+        "the bucket type is on the node's disk"
+    );
 }
 
 #[test]
@@ -58,21 +75,36 @@ fn a_new_node_learns_the_bucket_types() {
 }
 
 fn change(cluster: &mut TestCluster, key: &Key, op: Op) {
-    let update = ClientOp::Update { op, context: None, options: WriteOptions::default() };
+    let update = ClientOp::Update {
+        op,
+        context: None,
+        options: WriteOptions::default(),
+    };
     let changed = cluster.ask_key(1, key.clone(), update);
     cluster.advance(SHORT);
     assert!(cluster.reply(changed).unwrap().is_ok());
 }
 
 fn add_element(cluster: &mut TestCluster, key: &Key, element: &'static str) {
-    change(cluster, key, Op::Set(SetOp { adds: vec![element.into()], removes: vec![] }));
+    change(
+        cluster,
+        key,
+        Op::Set(SetOp {
+            adds: vec![element.into()],
+            removes: vec![],
+        }),
+    );
 }
 
 /// Writes with the context of a get.
 fn replace_value(cluster: &mut TestCluster, key: &Key, value: Value) {
     let read = cluster.get_key(1, key.clone());
     let context = cluster.reply(read).unwrap().as_ref().unwrap().context();
-    let put = ClientOp::Put { context, value, options: WriteOptions::default() };
+    let put = ClientOp::Put {
+        context,
+        value,
+        options: WriteOptions::default(),
+    };
     let done = cluster.ask_key(1, key.clone(), put);
     assert!(cluster.reply(done).unwrap().is_ok());
 }
@@ -85,8 +117,17 @@ fn restart_home(cluster: &mut TestCluster) {
 
 fn cluster_with_type(datatype: Datatype) -> TestCluster {
     let mut cluster = TestCluster::new(5);
-    let props = Props { datatype: Some(datatype), ..Props::default() };
-    cluster.administer(1, AdminOp::CreateType { name: b"carts".to_vec(), props });
+    let props = Props {
+        datatype: Some(datatype),
+        ..Props::default()
+    };
+    cluster.administer(
+        1,
+        AdminOp::CreateType {
+            name: b"carts".to_vec(),
+            props,
+        },
+    );
     activate(&mut cluster, 1);
     cluster.advance(LONG);
     cluster
@@ -133,9 +174,17 @@ fn the_elements_of_a_deleted_gset_do_not_return_after_changes_by_many_actors() {
     cluster.advance(LONG);
     let read = cluster.get_key(3, key);
     assert_eq!(cluster.values(read), ["deleted", "GSet({b\"bread\"})"]);
-    let shown =
-        cluster.reply(read).unwrap().clone().unwrap().shown_to_client(cartwheel_core::id::RequestId(0));
-    assert_eq!(shown.siblings.versions().len(), 1, "the client does not get the tombstone");
+    let shown = cluster
+        .reply(read)
+        .unwrap()
+        .clone()
+        .unwrap()
+        .shown_to_client(cartwheel_core::id::RequestId(0));
+    assert_eq!(
+        shown.siblings.versions().len(),
+        1,
+        "the client does not get the tombstone"
+    );
 }
 
 #[test]
@@ -161,7 +210,11 @@ fn an_element_can_be_removed_at_a_home_that_has_missed_it() {
     let mut cluster = cluster_with_type(Datatype::Set);
     let key = key_in(b"carts", b"alice");
     let change = |cluster: &mut TestCluster, node, op| {
-        let update = ClientOp::Update { op: Op::Set(op), context: None, options: WriteOptions::default() };
+        let update = ClientOp::Update {
+            op: Op::Set(op),
+            context: None,
+            options: WriteOptions::default(),
+        };
         let changed = cluster.ask_key(node, key.clone(), update);
         if cluster.reply(changed).is_none() {
             cluster.advance(SHORT);
@@ -169,27 +222,41 @@ fn an_element_can_be_removed_at_a_home_that_has_missed_it() {
         cluster.reply(changed).cloned().unwrap().map(drop)
     };
     cluster.cut.insert(1);
-    let add = SetOp { adds: vec!["milk".into()], removes: vec![] };
+    let add = SetOp {
+        adds: vec!["milk".into()],
+        removes: vec![],
+    };
     assert_eq!(change(&mut cluster, 2, add), Ok(()));
     cluster.cut.clear();
-    let remove = SetOp { adds: vec![], removes: vec!["milk".into()] };
+    let remove = SetOp {
+        adds: vec![],
+        removes: vec!["milk".into()],
+    };
     assert_eq!(change(&mut cluster, 1, remove.clone()), Ok(()));
     let refused = Err(ClientError::Refused(Refusal::NoElement("milk".into())));
-    assert_eq!(change(&mut cluster, 1, remove), refused, "no home has the element");
+    assert_eq!(
+        change(&mut cluster, 1, remove),
+        refused,
+        "no home has the element"
+    );
 }
 
 #[test]
 fn a_driver_is_told_when_the_metadata_has_changed() {
     let mut cluster = TestCluster::new(5);
-    let keep =
-        |value: Option<MetadataValue>| AdminOp::SetMetadata { changes: vec![(b"user".to_vec(), value)] };
+    let keep = |value: Option<MetadataValue>| AdminOp::SetMetadata {
+        changes: vec![(b"user".to_vec(), value)],
+    };
     let metadata_changes =
         |cluster: &TestCluster| cluster.count_events(|event| *event == Event::MetadataChanged);
     cluster.administer(2, keep(Some(MetadataValue(b"alice".to_vec()))));
     cluster.advance(LONG);
     assert_eq!(metadata_changes(&cluster), 5, "each node reports the event once");
     for node in 1..=5 {
-        assert_eq!(cluster.status(node).cluster().metadata_of(b"user"), Some(&b"alice"[..]));
+        assert_eq!(
+            cluster.status(node).cluster().metadata_of(b"user"),
+            Some(&b"alice"[..])
+        );
     }
     cluster.administer(3, keep(Some(MetadataValue(b"alice".to_vec()))));
     cluster.advance(LONG);

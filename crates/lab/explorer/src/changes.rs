@@ -80,9 +80,23 @@ impl Request {
         let Self { node, key, .. } = self;
         let at = self.at(original);
         let client = original.workload.clients + 1;
-        let read = Some(RequestSpec { node, strict: false, primary: false, crash: None });
+        let read = Some(RequestSpec {
+            node,
+            strict: false,
+            primary: false,
+            crash: None,
+        });
         scenario.workload.clients = client;
-        scenario.visit.push(VisitSpec { at, client, cart: key, does, item: 0, reads: 1, read, write: None });
+        scenario.visit.push(VisitSpec {
+            at,
+            client,
+            cart: key,
+            does,
+            item: 0,
+            reads: 1,
+            read,
+            write: None,
+        });
         let name = if does == VisitAction::Read { "get" } else { "put" };
         Ok(format!("c{client} sends a {name} to n{node} at {}", seconds(at)))
     }
@@ -117,7 +131,14 @@ pub fn apply(original: &Scenario, changes: &[Change]) -> Result<Changed, Error> 
     let mut faults: Vec<Option<Fault>> = original.fault.iter().cloned().map(Some).collect();
     let time = |us: u64| {
         let at = Span::from_ns(us.saturating_mul(1_000));
-        if at < duration { Ok(at) } else { Err(Error::TooLate { at: seconds(at), end: duration }) }
+        if at < duration {
+            Ok(at)
+        } else {
+            Err(Error::TooLate {
+                at: seconds(at),
+                end: duration,
+            })
+        }
     };
     let span = |ms: u32| Span::from_ns(u64::from(ms) * 1_000_000);
     let added = |fault: Fault, lasts_ms| {
@@ -131,31 +152,77 @@ pub fn apply(original: &Scenario, changes: &[Change]) -> Result<Changed, Error> 
     };
     let mut descriptions = Vec::new();
     for change in changes {
-        let mut take = |index: usize| faults.get_mut(index).and_then(Option::take).ok_or(Error::NoSuchFault);
+        let mut take = |index: usize| {
+            faults
+                .get_mut(index)
+                .and_then(Option::take)
+                .ok_or(Error::NoSuchFault)
+        };
         let (new, description) = match *change {
             Change::Remove { fault } => {
                 let fault = take(fault)?;
-                (None, format!("without “{}” at {}", fault_name(&fault), seconds(fault.at())))
+                (
+                    None,
+                    format!("without “{}” at {}", fault_name(&fault), seconds(fault.at())),
+                )
             }
             Change::Move { fault, at_us } => {
                 let fault = take(fault)?;
                 let at = time(at_us)?;
-                let description =
-                    format!("“{}” at {} instead of {}", fault_name(&fault), seconds(at), seconds(fault.at()));
+                let description = format!(
+                    "“{}” at {} instead of {}",
+                    fault_name(&fault),
+                    seconds(at),
+                    seconds(fault.at())
+                );
                 (Some(fault.struck_at(at)), description)
             }
-            Change::Crash { node, at_us, lasts_ms } => {
-                added(Fault::Crash { at: time(at_us)?, lasts: span(lasts_ms), node }, lasts_ms)
-            }
-            Change::Pause { node, at_us, lasts_ms } => {
-                added(Fault::Pause { at: time(at_us)?, lasts: span(lasts_ms), node }, lasts_ms)
-            }
-            Change::Cut { node, at_us, lasts_ms } => added(
-                Fault::Partition { at: time(at_us)?, lasts: span(lasts_ms), side: vec![node] },
+            Change::Crash {
+                node,
+                at_us,
+                lasts_ms,
+            } => added(
+                Fault::Crash {
+                    at: time(at_us)?,
+                    lasts: span(lasts_ms),
+                    node,
+                },
                 lasts_ms,
             ),
-            Change::CutLink { nodes, at_us, lasts_ms } => added(
-                Fault::PartialPartition { at: time(at_us)?, lasts: span(lasts_ms), pairs: vec![nodes] },
+            Change::Pause {
+                node,
+                at_us,
+                lasts_ms,
+            } => added(
+                Fault::Pause {
+                    at: time(at_us)?,
+                    lasts: span(lasts_ms),
+                    node,
+                },
+                lasts_ms,
+            ),
+            Change::Cut {
+                node,
+                at_us,
+                lasts_ms,
+            } => added(
+                Fault::Partition {
+                    at: time(at_us)?,
+                    lasts: span(lasts_ms),
+                    side: vec![node],
+                },
+                lasts_ms,
+            ),
+            Change::CutLink {
+                nodes,
+                at_us,
+                lasts_ms,
+            } => added(
+                Fault::PartialPartition {
+                    at: time(at_us)?,
+                    lasts: span(lasts_ms),
+                    pairs: vec![nodes],
+                },
                 lasts_ms,
             ),
             Change::Get(request) => (None, request.add(VisitAction::Read, original, &mut scenario)?),
@@ -168,7 +235,10 @@ pub fn apply(original: &Scenario, changes: &[Change]) -> Result<Changed, Error> 
     scenario.fault = faults.into_iter().flatten().collect();
     scenario.museum = None;
     Scenario::parse("what-if.toml", &scenario.to_file()).map_err(Error::InvalidChange)?;
-    Ok(Changed { scenario, descriptions })
+    Ok(Changed {
+        scenario,
+        descriptions,
+    })
 }
 
 /// Returns a duration that includes the reader's requests, which often come after the run has played.

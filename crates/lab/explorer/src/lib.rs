@@ -67,7 +67,12 @@ impl Explorer {
     /// Takes a scenario and the report of its run.
     pub fn new(scenario: Scenario, report: Report) -> Result<Self, Error> {
         check_size(&report)?;
-        Ok(Self { scenario, report, listed: OnceLock::new(), cause: OnceLock::new() })
+        Ok(Self {
+            scenario,
+            report,
+            listed: OnceLock::new(),
+            cause: OnceLock::new(),
+        })
     }
 
     pub fn report(&self) -> &Report {
@@ -83,7 +88,9 @@ impl Explorer {
         use_page(&Page {
             window: &format!("{}, seed {}", report.scenario, report.seed),
             head: &PageHead::of_run(scenario, report),
-            cause: Cause::of_recording(report, &recording).filter(|_| !scenario.has_leader()).as_ref(),
+            cause: Cause::of_recording(report, &recording)
+                .filter(|_| !scenario.has_leader())
+                .as_ref(),
             explorer: Some(json!({
                 "faults": faults,
                 "outcome": outcome(report, &[]),
@@ -103,12 +110,21 @@ impl Explorer {
     ) -> Result<String, Error> {
         let seed = self.report.seed;
         if name == "cause" {
-            let effort = Effort { seeds: None, threads, may_continue: &|| true };
-            return Ok(
-                json!(self.cause.get_or_init(|| self.scenario.explain(&self.report, &effort))).to_string()
-            );
+            let effort = Effort {
+                seeds: None,
+                threads,
+                may_continue: &|| true,
+            };
+            return Ok(json!(
+                self.cause
+                    .get_or_init(|| self.scenario.explain(&self.report, &effort))
+            )
+            .to_string());
         }
-        let Changed { scenario, descriptions } = changes::apply(self.listed(), &question.changes)?;
+        let Changed {
+            scenario,
+            descriptions,
+        } = changes::apply(self.listed(), &question.changes)?;
         match name {
             "outcome" => {
                 let report = run(&scenario, seed, on_progress);
@@ -119,19 +135,31 @@ impl Explorer {
                 let (report, recording) = scenario.run_recorded(seed);
                 let cause =
                     json!(Cause::of_recording(&report, &recording).filter(|_| !scenario.has_leader()));
-                Ok(format!(r#"{{"cause":{cause},"events":{}}}"#, events_json(&recording)))
+                Ok(format!(
+                    r#"{{"cause":{cause},"events":{}}}"#,
+                    events_json(&recording)
+                ))
             }
-            "seed" => Ok(self.fails(&scenario.run(seed.wrapping_add(question.seed))).to_string()),
+            "seed" => Ok(self
+                .fails(&scenario.run(seed.wrapping_add(question.seed)))
+                .to_string()),
             _ => Err(Error::NoSuchRequest),
         }
     }
 
     /// Runs the changed scenario, in order to save it as a file.
     pub fn what_if(&self, question: &Question) -> Result<WhatIf, Error> {
-        let Changed { mut scenario, descriptions } = changes::apply(self.listed(), &question.changes)?;
+        let Changed {
+            mut scenario,
+            descriptions,
+        } = changes::apply(self.listed(), &question.changes)?;
         let report = scenario.run(self.report.seed);
-        scenario.about =
-            format!("Seed {} of {}, but {}.", report.seed, report.scenario, descriptions.join("; "));
+        scenario.about = format!(
+            "Seed {} of {}, but {}.",
+            report.seed,
+            report.scenario,
+            descriptions.join("; ")
+        );
         Ok(WhatIf { scenario, report })
     }
 
@@ -148,7 +176,9 @@ impl Explorer {
             // Minimums are chosen for the original faults. Those that the run missed stay, because they are
             // the failure that is being explored.
             let expect = &mut listed.expect;
-            expect.happened.retain(|counter, min| self.report.count_of(*counter) < *min);
+            expect
+                .happened
+                .retain(|counter, min| self.report.count_of(*counter) < *min);
             if self.report.availability >= expect.availability_min.value() {
                 expect.availability_min = Probability::default();
             }
@@ -166,7 +196,11 @@ pub struct WhatIf {
 impl WhatIf {
     /// Returns the command that replays the scenario from `path`, which must be quoted for a shell.
     pub fn replay_command(&self, path: &str) -> String {
-        let flaw = self.scenario.bug().map(|flaw| format!(" --flaw {flaw}")).unwrap_or_default();
+        let flaw = self
+            .scenario
+            .bug()
+            .map(|flaw| format!(" --flaw {flaw}"))
+            .unwrap_or_default();
         format!("cartwheel sim run {path}{flaw}")
     }
 
@@ -183,20 +217,48 @@ fn run(scenario: &Scenario, seed: u64, on_progress: OnProgress<'_>) -> Report {
 }
 
 fn check_size(report: &Report) -> Result<(), Error> {
-    if report.events <= EVENTS_MAX { Ok(()) } else { Err(Error::TooManyEvents { events: report.events }) }
+    if report.events <= EVENTS_MAX {
+        Ok(())
+    } else {
+        Err(Error::TooManyEvents {
+            events: report.events,
+        })
+    }
 }
 
 /// Returns the results that the page shows side by side.
 fn outcome(report: &Report, lines: &[String]) -> Value {
-    let guarantees = report.judgement.convictions().map(|(guarantee, _)| guarantee.to_string());
-    let oracles = report.oracles.iter().filter(|(_, ruling)| ruling.violations() > 0);
+    let guarantees = report
+        .judgement
+        .convictions()
+        .map(|(guarantee, _)| guarantee.to_string());
+    let oracles = report
+        .oracles
+        .iter()
+        .filter(|(_, ruling)| ruling.violations() > 0);
     let broken: Vec<String> = guarantees.chain(oracles.map(|(name, _)| name.clone())).collect();
     let rows = [
-        ("writes lost", format!("{} of {}", report.lost_writes, report.acked_writes)),
-        ("broken", if broken.is_empty() { "none".into() } else { broken.join(" ") }),
+        (
+            "writes lost",
+            format!("{} of {}", report.lost_writes, report.acked_writes),
+        ),
+        (
+            "broken",
+            if broken.is_empty() {
+                "none".into()
+            } else {
+                broken.join(" ")
+            },
+        ),
         ("stale reads", report.count_of(Counter::StaleReads).to_string()),
-        ("availability", percent(report.availability).replace(' ', "\u{a0}")),
-        ("put, p99", format!("{:.1} ms", report.puts.latency.p99_us as f64 / 1e3)),
+        (
+            "availability",
+            percent(report.availability).replace(' ', "\u{a0}"),
+        ),
+        (
+            "put, p99",
+            format!("{:.1} ms", report.puts.latency.p99_us as f64 / 1e3),
+        ),
         ("hints", report.count_of(Counter::HintsStored).to_string()),
         ("digest", report.trace_digest[..8].into()),
     ];

@@ -56,7 +56,9 @@ impl Setup {
     /// Returns the scenario with its planted bug, and the seed.
     pub fn parse(&self) -> Result<(Scenario, u64), SetupError> {
         if self.text.len() > SCENARIO_BYTES_MAX {
-            return Err(SetupError::TooLong { bytes: self.text.len() });
+            return Err(SetupError::TooLong {
+                bytes: self.text.len(),
+            });
         }
         let scenario = Scenario::parse("scenario", &self.text)?;
         if scenario.further.workload.file.is_some() {
@@ -120,7 +122,11 @@ impl Playground {
     }
 
     fn answer(&mut self, request: &[u8], on_progress: OnProgress<'_>) -> Result<String, RequestError> {
-        let Request { name, setup, question } = serde_json::from_slice(request)?;
+        let Request {
+            name,
+            setup,
+            question,
+        } = serde_json::from_slice(request)?;
         Ok(match name.as_str() {
             "page" => json!(empty_page()).to_string(),
             "catalog" => catalog(),
@@ -133,7 +139,11 @@ impl Playground {
             }
             "digest" => json!(self.explorer(setup, on_progress)?.report().trace_digest).to_string(),
             "open" => self.explorer(setup, on_progress)?.with_page(|page| {
-                format!(r#"{{"head":{},"events":{}}}"#, json!(page), events_json(page.recording))
+                format!(
+                    r#"{{"head":{},"events":{}}}"#,
+                    json!(page),
+                    events_json(page.recording)
+                )
             }),
             "save" => {
                 let mut what_if = self.explorer(setup, on_progress)?.what_if(&question)?;
@@ -142,7 +152,9 @@ impl Playground {
                 json!({ "file": "what-if.toml", "text": what_if.to_file(&replay), "replay": replay })
                     .to_string()
             }
-            name => self.explorer(setup, on_progress)?.answer(name, &question, 1, on_progress)?,
+            name => self
+                .explorer(setup, on_progress)?
+                .answer(name, &question, 1, on_progress)?,
         })
     }
 
@@ -160,7 +172,11 @@ impl Playground {
 }
 
 fn empty_page() -> String {
-    page::with_payload("Cartwheel playground", &json!({ "playground": { "pinned": null } }), SIMULATOR)
+    page::with_payload(
+        "Cartwheel playground",
+        &json!({ "playground": { "pinned": null } }),
+        SIMULATOR,
+    )
 }
 
 /// Returns the built-in scenarios, the names of those in the menu, and the names of the planted bugs.
@@ -168,9 +184,14 @@ fn catalog() -> String {
     let scenarios = cartwheel_scenarios::BUILT_IN
         .iter()
         .map(|scenario| json!({ "name": scenario.name, "folder": scenario.folder, "text": scenario.text }));
-    let flaws =
-        PlantedBug::shown().map(PlantedBug::name).chain(Flaw::NOT_SHOWN.iter().map(|flaw| flaw.name()));
-    let menu = Vec::from_iter(cartwheel_scenarios::for_users().iter().map(|scenario| scenario.name));
+    let flaws = PlantedBug::shown()
+        .map(PlantedBug::name)
+        .chain(Flaw::NOT_SHOWN.iter().map(|flaw| flaw.name()));
+    let menu = Vec::from_iter(
+        cartwheel_scenarios::for_users()
+            .iter()
+            .map(|scenario| scenario.name),
+    );
     json!({ "scenarios": Vec::from_iter(scenarios), "menu": menu, "flaws": Vec::from_iter(flaws), "build": cartwheel_sim::BUILD }).to_string()
 }
 

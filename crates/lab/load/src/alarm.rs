@@ -18,8 +18,10 @@ mod timer {
 
     impl Alarm {
         pub fn new(registry: &Registry, token: Token) -> io::Result<Self> {
-            let timer =
-                timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC)?;
+            let timer = timerfd_create(
+                TimerfdClockId::Monotonic,
+                TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC,
+            )?;
             registry.register(&mut SourceFd(&timer.as_raw_fd()), token, Interest::READABLE)?;
             Ok(Self(timer))
         }
@@ -29,8 +31,14 @@ mod timer {
             // Zero would disarm the timer.
             let after = after.max(Duration::from_nanos(1));
             let timer_spec = Itimerspec {
-                it_interval: Timespec { tv_sec: 0, tv_nsec: 0 },
-                it_value: Timespec { tv_sec: after.as_secs() as i64, tv_nsec: after.subsec_nanos().into() },
+                it_interval: Timespec {
+                    tv_sec: 0,
+                    tv_nsec: 0,
+                },
+                it_value: Timespec {
+                    tv_sec: after.as_secs() as i64,
+                    tv_nsec: after.subsec_nanos().into(),
+                },
             };
             timerfd_settime(&self.0, TimerfdTimerFlags::empty(), &timer_spec)?;
             Ok(None)

@@ -82,27 +82,45 @@ impl<'a> Bench<'a> {
         };
         node_check::check_nodes(target, &codec, watch)?;
         let values = Values::new(&plan.sizes, &mut SmallRng::seed_from_u64(plan.seed));
-        let pids =
-            if plan.pids.is_empty() { servers::listening_at(&target.addresses) } else { plan.pids.clone() };
+        let pids = if plan.pids.is_empty() {
+            servers::listening_at(&target.addresses)
+        } else {
+            plan.pids.clone()
+        };
         let records = Records::new(plan.records, run, plan.workload.has(Kind::Update));
-        let mut bench = Self { target, plan, codec, records, initial_records: 0, loaded: None, values, pids };
+        let mut bench = Self {
+            target,
+            plan,
+            codec,
+            records,
+            initial_records: 0,
+            loaded: None,
+            values,
+            pids,
+        };
         let count = match plan.load_time_max {
             None => plan.records,
             Some(duration) => {
                 let clients = plan.clients as u64;
                 let schedule = Schedule::new(Loop::Closed, clients, Duration::ZERO, duration, plan.records);
-                let work = Work::Load { may_exist: plan.bucket.is_some() };
+                let work = Work::Load {
+                    may_exist: plan.bucket.is_some(),
+                };
                 let loaded = bench.run_phase("load", &work, &schedule, watch)?;
                 if loaded.tally.succeeded() == 0 {
-                    return Err(Error::NothingLoaded { errors: loaded.tally.errors });
+                    return Err(Error::NothingLoaded {
+                        errors: loaded.tally.errors,
+                    });
                 }
                 bench.loaded = Some(loaded);
                 bench.records.count()
             }
         };
         if count < plan.records {
-            let note =
-                format!("{count} of {} records were loaded in time; the run uses only those", plan.records);
+            let note = format!(
+                "{count} of {} records were loaded in time; the run uses only those",
+                plan.records
+            );
             watch(Event::Note(note));
         }
         bench.records = bench.records.with_loaded(count);
@@ -112,7 +130,14 @@ impl<'a> Bench<'a> {
 
     /// Runs one burst, with the plan's duration and number of operations divided by `parts`.
     pub fn burst(&self, name: &str, parts: u32, watch: EventHandler<'_>) -> Result<Burst, Error> {
-        let Plan { pace, clients, warmup, duration, operations_max, .. } = *self.plan;
+        let Plan {
+            pace,
+            clients,
+            warmup,
+            duration,
+            operations_max,
+            ..
+        } = *self.plan;
         let operations_max = operations_max.div_ceil(parts.into());
         let schedule = Schedule::new(pace, clients as u64, warmup, duration / parts, operations_max);
         self.run_phase(name, &Work::Mix(self.plan.workload.clone()), &schedule, watch)
@@ -153,11 +178,16 @@ impl<'a> Bench<'a> {
             let threads: Vec<_> = (0..self.plan.threads).map(start_worker).collect();
             drop(running);
             let used = self.watch_progress(name, &context, &all_finished, watch);
-            let tallies = threads.into_iter().map(|thread| thread.join().expect("no worker panics"));
+            let tallies = threads
+                .into_iter()
+                .map(|thread| thread.join().expect("no worker panics"));
             (tallies.collect::<Result<Vec<_>, _>>(), used)
         });
         let mut tally = Tally::new(slice, slices);
-        tallies.map_err(Error::Machine)?.iter().for_each(|thread_tally| tally.add(thread_tally));
+        tallies
+            .map_err(Error::Machine)?
+            .iter()
+            .for_each(|thread_tally| tally.add(thread_tally));
         let never_sent = schedule.unsent();
         tally.failed += never_sent;
         if never_sent > 0 {
@@ -165,7 +195,11 @@ impl<'a> Bench<'a> {
         }
         // A burst that reached the operation limit ended with its last operation.
         let reached_maximum = tally.succeeded() + tally.failed >= schedule.operations_max;
-        let took = if reached_maximum { tally.last } else { tally.last.max(planned) };
+        let took = if reached_maximum {
+            tally.last
+        } else {
+            tally.last.max(planned)
+        };
         let cpu = CpuUsage::now(&self.pids).combine(&used, Duration::saturating_sub);
         Ok(Burst { tally, took, cpu })
     }
@@ -184,7 +218,12 @@ impl<'a> Bench<'a> {
         all_finished: &mpsc::Receiver<()>,
         watch: EventHandler<'_>,
     ) -> CpuUsage {
-        let Schedule { warmup, end, operations_max, .. } = *context.schedule;
+        let Schedule {
+            warmup,
+            end,
+            operations_max,
+            ..
+        } = *context.schedule;
         let mut used = None;
         let mut reported = Duration::ZERO;
         let mut reported_count = 0;
@@ -194,7 +233,11 @@ impl<'a> Bench<'a> {
                 used = Some(CpuUsage::now(&self.pids));
             }
             let next_report = reported + PROGRESS_INTERVAL;
-            let next = if used.is_none() { warmup.min(next_report) } else { next_report };
+            let next = if used.is_none() {
+                warmup.min(next_report)
+            } else {
+                next_report
+            };
             if all_finished.recv_timeout(next.saturating_sub(now)) == Err(RecvTimeoutError::Disconnected) {
                 return used.unwrap_or_else(|| CpuUsage::now(&self.pids));
             }
@@ -205,7 +248,10 @@ impl<'a> Bench<'a> {
             let count = context.succeeded.load(Ordering::Relaxed);
             let per_second = (count - reported_count) as f64 / (now - reported).as_secs_f64();
             let failed = context.failed.load(Ordering::Relaxed);
-            let share = now.div_duration_f64(end).max(count as f64 / operations_max as f64).min(1.0);
+            let share = now
+                .div_duration_f64(end)
+                .max(count as f64 / operations_max as f64)
+                .min(1.0);
             let percent = share * 100.0;
             let text =
                 format!("{name}: {percent:.0} %, {count} operations, {per_second:.0}/s, {failed} failed");

@@ -47,7 +47,10 @@ pub enum Response {
 }
 
 impl Response {
-    pub const DONE: Self = Self::Done { context: None, has_siblings: false };
+    pub const DONE: Self = Self::Done {
+        context: None,
+        has_siblings: false,
+    };
 }
 
 #[derive(Clone, Debug)]
@@ -65,8 +68,16 @@ impl Codec {
     pub fn open_session(&self, node: SocketAddr) -> Box<dyn Session> {
         let codec = self.clone();
         match self.protocol {
-            Protocol::Pb => Box::new(RiakSession { codec, encode: pb::encode, decode: pb::decode }),
-            Protocol::Http => Box::new(RiakSession { codec, encode: http::encode, decode: http::decode }),
+            Protocol::Pb => Box::new(RiakSession {
+                codec,
+                encode: pb::encode,
+                decode: pb::decode,
+            }),
+            Protocol::Http => Box::new(RiakSession {
+                codec,
+                encode: http::encode,
+                decode: http::decode,
+            }),
             Protocol::Custom(factory) => factory(node, &self.bucket),
         }
     }

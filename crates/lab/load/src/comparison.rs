@@ -27,8 +27,12 @@ type Measure = fn(&Burst) -> Option<f64>;
 const MEASURES: [(&str, Measure); 4] = [
     ("server CPU", |burst| Some(burst.server_cpu()?.as_secs_f64())),
     ("operations/s", |burst| Some(burst.rate())),
-    ("p50", |burst| Some(burst.tally.all_latencies().value_at_quantile(0.5) as f64)),
-    ("p99", |burst| Some(burst.tally.all_latencies().value_at_quantile(0.99) as f64)),
+    ("p50", |burst| {
+        Some(burst.tally.all_latencies().value_at_quantile(0.5) as f64)
+    }),
+    ("p99", |burst| {
+        Some(burst.tally.all_latencies().value_at_quantile(0.99) as f64)
+    }),
 ];
 
 impl Comparison {
@@ -43,10 +47,21 @@ impl Comparison {
         });
         let [a, b] = [0, 1].map(|cluster: usize| Report::new(&benches[cluster], &total[cluster]));
         let ratios = MEASURES.iter().filter_map(|(of, measure)| {
-            let rounds = bursts[0].iter().zip(&bursts[1]).map(|(a, b)| Some(measure(a)? / measure(b)?));
+            let rounds = bursts[0]
+                .iter()
+                .zip(&bursts[1])
+                .map(|(a, b)| Some(measure(a)? / measure(b)?));
             Ratio::new(of, rounds.collect::<Option<_>>()?)
         });
-        (Self { a, b, rounds: bursts[0].len(), ratios: ratios.collect() }, total)
+        (
+            Self {
+                a,
+                b,
+                rounds: bursts[0].len(),
+                ratios: ratios.collect(),
+            },
+            total,
+        )
     }
 }
 
@@ -59,7 +74,12 @@ impl Ratio {
         rounds.sort_by(f64::total_cmp);
         // If the number of rounds is odd, these two are the same round.
         let median = f64::midpoint(rounds[(rounds.len() - 1) / 2], rounds[rounds.len() / 2]);
-        Some(Self { of, median, lowest: *rounds.first()?, highest: *rounds.last()? })
+        Some(Self {
+            of,
+            median,
+            lowest: *rounds.first()?,
+            highest: *rounds.last()?,
+        })
     }
 }
 
@@ -71,9 +91,14 @@ impl fmt::Display for Comparison {
             "A / B             median    lowest   highest   of {}",
             counted(self.rounds as u64, "round")
         )?;
-        self.ratios.iter().try_for_each(|Ratio { of, median, lowest, highest }| {
-            write!(f, "\n{of:13} {median:>10.3} {lowest:>9.3} {highest:>9.3}")
-        })
+        self.ratios.iter().try_for_each(
+            |Ratio {
+                 of,
+                 median,
+                 lowest,
+                 highest,
+             }| { write!(f, "\n{of:13} {median:>10.3} {lowest:>9.3} {highest:>9.3}") },
+        )
     }
 }
 

@@ -97,7 +97,9 @@ impl Connection {
 
     pub fn next_response(&mut self) -> Result<Option<(SentRequest, Response)>, String> {
         let oldest = self.unanswered.front().map(|sent| &sent.request);
-        let response = self.session.receive(oldest, &mut self.incoming, &mut self.outgoing)?;
+        let response = self
+            .session
+            .receive(oldest, &mut self.incoming, &mut self.outgoing)?;
         Ok(response.and_then(|response| Some((self.unanswered.pop_front()?, response))))
     }
 

@@ -13,5 +13,9 @@ pub enum Error {
 }
 
 fn format_errors(errors: &BTreeMap<String, u64>) -> String {
-    errors.iter().map(|(why, times)| format!("{times} x {why}")).collect::<Vec<_>>().join(", ")
+    errors
+        .iter()
+        .map(|(why, times)| format!("{times} x {why}"))
+        .collect::<Vec<_>>()
+        .join(", ")
 }

@@ -16,23 +16,48 @@ pub(crate) fn draw(tallies: &[(&str, &Tally)]) -> Figure {
             .iter()
             .enumerate()
             .map(|(index, (name, tally))| Series::new(name, index, Style::Line, of(tally)));
-        Panel { title: title.into(), x_label: x_label.into(), x, y, series: series.collect() }
+        Panel {
+            title: title.into(),
+            x_label: x_label.into(),
+            x,
+            y,
+            series: series.collect(),
+        }
     };
-    let latency = panel("latency in ms", "percentile", (Scale::Nines, Scale::Logarithmic), percentiles);
-    let mut rate = panel("operations per second", "seconds", (Scale::Linear, Scale::Linear), |tally| {
-        over_time(tally, |slice| Some(per_second(tally, slice)))
-    });
+    let latency = panel(
+        "latency in ms",
+        "percentile",
+        (Scale::Nines, Scale::Logarithmic),
+        percentiles,
+    );
+    let mut rate = panel(
+        "operations per second",
+        "seconds",
+        (Scale::Linear, Scale::Linear),
+        |tally| over_time(tally, |slice| Some(per_second(tally, slice))),
+    );
     let failures = tallies.iter().flat_map(|(_, tally)| {
-        over_time(tally, |slice| (slice.failed > 0).then(|| per_second(tally, slice)))
-    });
-    let failures: Vec<_> = failures.filter(|(_, rate)| !rate.is_nan()).collect();
-    rate.series.extend((!failures.is_empty()).then(|| Series::new("some failed", 5, Style::Rings, failures)));
-    let p99 = panel("p99 latency in ms", "seconds", (Scale::Linear, Scale::Logarithmic), |tally| {
         over_time(tally, |slice| {
-            (!slice.latencies.is_empty()).then(|| slice.latencies.value_at_quantile(0.99) as f64 / 1e6)
+            (slice.failed > 0).then(|| per_second(tally, slice))
         })
     });
-    Figure { title: "cartwheel bench".into(), panels: vec![latency, rate, p99] }
+    let failures: Vec<_> = failures.filter(|(_, rate)| !rate.is_nan()).collect();
+    rate.series
+        .extend((!failures.is_empty()).then(|| Series::new("some failed", 5, Style::Rings, failures)));
+    let p99 = panel(
+        "p99 latency in ms",
+        "seconds",
+        (Scale::Linear, Scale::Logarithmic),
+        |tally| {
+            over_time(tally, |slice| {
+                (!slice.latencies.is_empty()).then(|| slice.latencies.value_at_quantile(0.99) as f64 / 1e6)
+            })
+        },
+    );
+    Figure {
+        title: "cartwheel bench".into(),
+        panels: vec![latency, rate, p99],
+    }
 }
 
 /// Returns latencies by percentile, up to the highest percentile for which there are enough operations.
@@ -40,12 +65,23 @@ fn percentiles(tally: &Tally) -> Vec<(f64, f64)> {
     let all = tally.all_latencies();
     let nines = (0..).map(|point| f64::from(point) / f64::from(POINTS));
     let points = nines.take_while(|nines| all.len() as f64 * 10_f64.powf(-nines) >= SLOWER_MIN);
-    points.map(|nines| (nines, all.value_at_quantile(1.0 - 10_f64.powf(-nines)) as f64 / 1e6)).collect()
+    points
+        .map(|nines| {
+            (
+                nines,
+                all.value_at_quantile(1.0 - 10_f64.powf(-nines)) as f64 / 1e6,
+            )
+        })
+        .collect()
 }
 
 fn over_time(tally: &Tally, of: impl Fn(&Slice) -> Option<f64>) -> Vec<(f64, f64)> {
-    let point =
-        |(index, slice)| ((index as f64 + 0.5) * tally.slice.as_secs_f64(), of(slice).unwrap_or(f64::NAN));
+    let point = |(index, slice)| {
+        (
+            (index as f64 + 0.5) * tally.slice.as_secs_f64(),
+            of(slice).unwrap_or(f64::NAN),
+        )
+    };
     tally.slices.iter().enumerate().map(point).collect()
 }
 
@@ -68,12 +104,19 @@ mod tests {
         let mut some = nothing.clone();
         (0..1_000).for_each(|ms| some.succeed(Kind::Read, ms * MS, (ms + 1) * MS));
         some.fail(350 * MS, "overload");
-        for tallies in [&[("", &nothing)][..], &[("A", &some), ("B", &nothing)], &[("", &some)]] {
+        for tallies in [
+            &[("", &nothing)][..],
+            &[("A", &some), ("B", &nothing)],
+            &[("", &some)],
+        ] {
             let svg = draw(tallies).to_string();
             assert!(svg.ends_with("</svg>\n"));
             assert!(!svg.contains("NaN") && !svg.contains("inf"), "{svg}");
         }
         let rate = &draw(&[("", &some)]).panels[1];
-        assert_eq!((rate.series[1].name.as_str(), rate.series[1].points.len()), ("some failed", 1));
+        assert_eq!(
+            (rate.series[1].name.as_str(), rate.series[1].points.len()),
+            ("some failed", 1)
+        );
     }
 }

@@ -28,10 +28,16 @@ impl FromStr for Popularity {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (name, exponent) =
-            text.split_once(':').map_or((text, None), |(name, exponent)| (name, Some(exponent)));
+        let (name, exponent) = text
+            .split_once(':')
+            .map_or((text, None), |(name, exponent)| (name, Some(exponent)));
         let given = exponent
-            .map(|digits| digits.parse().ok().filter(|value: &f64| (0.0..=100.0).contains(value)))
+            .map(|digits| {
+                digits
+                    .parse()
+                    .ok()
+                    .filter(|value: &f64| (0.0..=100.0).contains(value))
+            })
             .map(|parsed| parsed.ok_or_else(|| format!("{text:?}: the exponent must be from 0 to 100")))
             .transpose()?;
         let exponent = given.unwrap_or(EXPONENT);
@@ -72,7 +78,12 @@ pub(crate) struct Chooser {
 
 impl Chooser {
     pub fn new(popularity: Popularity, thread: usize, threads: usize) -> Self {
-        Self { popularity, next: thread as u64, threads: threads as u64, zipf: None }
+        Self {
+            popularity,
+            next: thread as u64,
+            threads: threads as u64,
+            zipf: None,
+        }
     }
 
     pub fn choose(&mut self, count: u64, rng: &mut impl Rng) -> u64 {
@@ -120,7 +131,11 @@ mod tests {
 
     #[test]
     fn uniform_choices_are_equally_frequent() {
-        assert!(count_choices(Popularity::Uniform, 100).iter().all(|times| (850..1_150).contains(times)));
+        assert!(
+            count_choices(Popularity::Uniform, 100)
+                .iter()
+                .all(|times| (850..1_150).contains(times))
+        );
     }
 
     #[test]
@@ -130,7 +145,10 @@ mod tests {
         for rank in [1, 2, 3, 10, 30] {
             let expected = 100_000.0 * f64::from(rank).powf(-EXPONENT) / all;
             let actual = f64::from(times[rank as usize - 1]);
-            assert!((actual / expected - 1.0).abs() < 0.15, "rank {rank}: {actual} instead of {expected}");
+            assert!(
+                (actual / expected - 1.0).abs() < 0.15,
+                "rank {rank}: {actual} instead of {expected}"
+            );
         }
     }
 
@@ -142,7 +160,9 @@ mod tests {
         let mut chooser = Chooser::new(Popularity::LATEST, 0, 1);
         let mut rng = SmallRng::seed_from_u64(1);
         for count in [1, 10, 5_000] {
-            let newest = (0..1_000).filter(|_| chooser.choose(count, &mut rng) == count - 1).count();
+            let newest = (0..1_000)
+                .filter(|_| chooser.choose(count, &mut rng) == count - 1)
+                .count();
             assert!(newest > 80, "{newest} of {count}");
         }
     }
@@ -151,7 +171,9 @@ mod tests {
     fn threads_share_a_sequence() {
         let mut rng = SmallRng::seed_from_u64(1);
         let mut choosers = [0, 1].map(|thread| Chooser::new(Popularity::Sequential, thread, 2));
-        let chosen: Vec<_> = (0..7).map(|turn| choosers[turn % 2].choose(5, &mut rng)).collect();
+        let chosen: Vec<_> = (0..7)
+            .map(|turn| choosers[turn % 2].choose(5, &mut rng))
+            .collect();
         assert_eq!(chosen, [0, 1, 2, 3, 4, 0, 1]);
     }
 
@@ -161,7 +183,15 @@ mod tests {
             assert_eq!(Popularity::from_str(text).expect(text).to_string(), text);
         }
         assert_eq!("zipfian".parse(), Ok(Popularity::ZIPFIAN));
-        for bad in ["", "zipf", "uniform:1", "zipfian:", "zipfian:-1", "latest:nan", "zipfian:101"] {
+        for bad in [
+            "",
+            "zipf",
+            "uniform:1",
+            "zipfian:",
+            "zipfian:-1",
+            "latest:nan",
+            "zipfian:101",
+        ] {
             assert!(Popularity::from_str(bad).is_err(), "{bad}");
         }
     }

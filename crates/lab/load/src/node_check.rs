@@ -20,7 +20,9 @@ pub(crate) fn check_nodes(target: &Target, codec: &Codec, watch: EventHandler<'_
     if failures.len() == target.addresses.len() {
         return Err(Error::NoNodeAnswers(failures));
     }
-    failures.into_iter().for_each(|why| watch(Event::Note(format!("no response from {why}"))));
+    failures
+        .into_iter()
+        .for_each(|why| watch(Event::Note(format!("no response from {why}"))));
     Ok(())
 }
 
@@ -39,7 +41,9 @@ fn ping(address: SocketAddr, codec: &Codec) -> Result<(), Box<dyn std::error::Er
             None => {}
         }
         stream.write_all(&outgoing.split())?;
-        let left = TIMEOUT.checked_sub(began.elapsed()).filter(|left| !left.is_zero());
+        let left = TIMEOUT
+            .checked_sub(began.elapsed())
+            .filter(|left| !left.is_zero());
         stream.set_read_timeout(Some(left.ok_or("timed out")?))?;
         match stream.read(&mut buffer)? {
             0 => return Err("the node closed the connection".into()),

@@ -42,7 +42,13 @@ pub(crate) struct RequestGenerator<'a> {
 
 impl<'a> RequestGenerator<'a> {
     pub fn new(work: Work, records: &'a Records, values: Values, chooser: Chooser, seed: u64) -> Self {
-        Self { work, records, values, chooser, rng: SmallRng::seed_from_u64(seed) }
+        Self {
+            work,
+            records,
+            values,
+            chooser,
+            rng: SmallRng::seed_from_u64(seed),
+        }
     }
 
     pub fn is_loading(&self) -> bool {
@@ -63,7 +69,10 @@ impl<'a> RequestGenerator<'a> {
             Kind::Insert if matches!(self.work, Work::Load { may_exist: true }) => Request::Head { key },
             Kind::Insert | Kind::Update => self.put(record, self.records.context(record)),
             Kind::Read | Kind::Modify => Request::Get { key },
-            Kind::Scan => Request::Scan { from: key, count: self.rng.random_range(1..=SCAN_MAX) },
+            Kind::Scan => Request::Scan {
+                from: key,
+                count: self.rng.random_range(1..=SCAN_MAX),
+            },
         };
         (Operation { kind, record, due }, request)
     }
@@ -77,7 +86,11 @@ impl<'a> RequestGenerator<'a> {
         response: &Response,
     ) -> Option<Request> {
         let record = operation.record;
-        if let Response::Done { context: Some(context), .. } = response {
+        if let Response::Done {
+            context: Some(context),
+            ..
+        } = response
+        {
             self.records.remember_context(record, context);
         }
         match (request, response) {
@@ -102,7 +115,12 @@ impl<'a> RequestGenerator<'a> {
     fn put(&mut self, record: u64, context: Option<bytes::Bytes>) -> Request {
         let key = self.records.key(record);
         let value = self.values.make(&mut self.rng);
-        Request::Put { key, value, context, wants_context: self.records.keeps_contexts() }
+        Request::Put {
+            key,
+            value,
+            context,
+            wants_context: self.records.keeps_contexts(),
+        }
     }
 }
 
@@ -112,8 +130,10 @@ mod tests {
 
     use super::*;
 
-    const DONE_WITH_CONTEXT: Response =
-        Response::Done { context: Some(Bytes::from_static(b"seen")), has_siblings: false };
+    const DONE_WITH_CONTEXT: Response = Response::Done {
+        context: Some(Bytes::from_static(b"seen")),
+        has_siblings: false,
+    };
 
     fn generator<'a>(work: &str, records: &'a Records) -> RequestGenerator<'a> {
         let workload: Workload = work.parse().expect("a workload");
@@ -123,7 +143,9 @@ mod tests {
     }
 
     fn context_of(request: &Request) -> Option<&[u8]> {
-        let Request::Put { context, .. } = request else { panic!("{request:?} is not a put") };
+        let Request::Put { context, .. } = request else {
+            panic!("{request:?} is not a put")
+        };
         context.as_deref()
     }
 
@@ -133,7 +155,9 @@ mod tests {
         let mut generator = generator("modify", &records);
         let (operation, get) = generator.begin_operation(Duration::ZERO);
         assert!(matches!(get, Request::Get { .. }));
-        let put = generator.next_request(&operation, &get, &DONE_WITH_CONTEXT).expect("a second request");
+        let put = generator
+            .next_request(&operation, &get, &DONE_WITH_CONTEXT)
+            .expect("a second request");
         assert_eq!(context_of(&put), Some(&b"seen"[..]));
         assert_eq!(generator.next_request(&operation, &put, &DONE_WITH_CONTEXT), None);
     }
@@ -145,7 +169,10 @@ mod tests {
         let (operation, put) = generator.begin_operation(Duration::ZERO);
         assert_eq!(context_of(&put), None);
         assert_eq!(generator.next_request(&operation, &put, &DONE_WITH_CONTEXT), None);
-        assert_eq!(context_of(&generator.begin_operation(Duration::ZERO).1), Some(&b"seen"[..]));
+        assert_eq!(
+            context_of(&generator.begin_operation(Duration::ZERO).1),
+            Some(&b"seen"[..])
+        );
     }
 
     #[test]
@@ -157,7 +184,9 @@ mod tests {
         assert!(matches!(head, Request::Head { .. }));
         assert_eq!(generator.next_request(&existing, &head, &DONE_WITH_CONTEXT), None);
         let (absent, head) = generator.begin_operation(Duration::ZERO);
-        let put = generator.next_request(&absent, &head, &Response::Missing).expect("a put");
+        let put = generator
+            .next_request(&absent, &head, &Response::Missing)
+            .expect("a put");
         assert_eq!(generator.next_request(&absent, &put, &DONE_WITH_CONTEXT), None);
         assert_eq!(records.count(), 2);
         assert_eq!(records.context(0).as_deref(), Some(&b"seen"[..]));

@@ -28,7 +28,12 @@ pub(crate) struct Records {
 impl Records {
     /// The first `loaded` records have the same keys in every run. Keys inserted later are unique to `run`.
     pub fn new(loaded: u64, run: u64, keeps_contexts: bool) -> Self {
-        Self { loaded, run, contexts: keeps_contexts.then(Mutex::default), ..Self::default() }
+        Self {
+            loaded,
+            run,
+            contexts: keeps_contexts.then(Mutex::default),
+            ..Self::default()
+        }
     }
 
     /// Ends the load phase with `count` records.
@@ -59,7 +64,11 @@ impl Records {
     /// Returns the record's key. Keys are hashes, so consecutive records are not adjacent in key order.
     pub fn key(&self, record: u64) -> Bytes {
         let run = if record < self.loaded { 0 } else { self.run };
-        format!("{KEYS_BEGIN}{:016x}", xxh3_64_with_seed(&record.to_be_bytes(), run)).into()
+        format!(
+            "{KEYS_BEGIN}{:016x}",
+            xxh3_64_with_seed(&record.to_be_bytes(), run)
+        )
+        .into()
     }
 
     pub fn keeps_contexts(&self) -> bool {
@@ -106,7 +115,10 @@ mod tests {
         assert_ne!(one.key(10), other.key(10));
         let keys: BTreeSet<_> = (0..10_000).map(|record| one.key(record)).collect();
         assert_eq!(keys.len(), 10_000);
-        assert!(keys.iter().all(|key| &key[..] >= KEYS_BEGIN.as_bytes() && &key[..] < KEYS_END));
+        assert!(
+            keys.iter()
+                .all(|key| &key[..] >= KEYS_BEGIN.as_bytes() && &key[..] < KEYS_END)
+        );
     }
 
     #[test]

@@ -123,7 +123,10 @@ impl Report {
             kinds: kinds.collect(),
             server_cpu_us: burst.server_cpu().map(|cpu| cpu.as_secs_f64() * 1e6),
             servers: servers
-                .map(|server| ServerReport { pid: server.pid, cpu_us: per_operation(server.cpu) })
+                .map(|server| ServerReport {
+                    pid: server.pid,
+                    cpu_us: per_operation(server.cpu),
+                })
                 .collect(),
             generator_busy: burst.cpu.own.map(|cpu| {
                 cpu.div_duration_f64(burst.took.max(Duration::from_nanos(1))) / plan.threads as f64
@@ -164,19 +167,47 @@ pub(crate) fn counted(number: u64, noun: &str) -> String {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { clients, pipeline, records, keys, value_bytes, .. } = self;
+        let Self {
+            clients,
+            pipeline,
+            records,
+            keys,
+            value_bytes,
+            ..
+        } = self;
         writeln!(f, "cluster       {}, bucket {}", self.target, self.bucket)?;
         let records = counted(*records, "record");
-        writeln!(f, "workload      {}; {records}, {keys}, of {value_bytes} bytes", self.workload)?;
-        let pace =
-            self.rate.map_or("closed loop".to_owned(), |rate| format!("open loop at {rate} operations/s"));
-        writeln!(f, "clients       {clients}, each with up to {pipeline} in flight; {pace}")?;
+        writeln!(
+            f,
+            "workload      {}; {records}, {keys}, of {value_bytes} bytes",
+            self.workload
+        )?;
+        let pace = self.rate.map_or("closed loop".to_owned(), |rate| {
+            format!("open loop at {rate} operations/s")
+        });
+        writeln!(
+            f,
+            "clients       {clients}, each with up to {pipeline} in flight; {pace}"
+        )?;
         if let Some(load) = &self.load {
-            writeln!(f, "load          {} in {:.1} s", counted(load.records, "record"), load.seconds)?;
+            writeln!(
+                f,
+                "load          {} in {:.1} s",
+                counted(load.records, "record"),
+                load.seconds
+            )?;
         }
-        let Self { operations, seconds, operations_per_second, .. } = self;
+        let Self {
+            operations,
+            seconds,
+            operations_per_second,
+            ..
+        } = self;
         let operations = counted(*operations, "operation");
-        writeln!(f, "run           {operations} in {seconds:.1} s, {operations_per_second:.0}/s\n")?;
+        writeln!(
+            f,
+            "run           {operations} in {seconds:.1} s, {operations_per_second:.0}/s\n"
+        )?;
         self.write_latencies(f)?;
         self.write_cpu(f)?;
         self.write_problems(f)
@@ -190,11 +221,22 @@ impl Report {
             "{:13} {:>10} {:>9} {:>9} {:>9} {:>9} {:>9} {:>9} {:>9}",
             "latency in ms", "operations", "mean", "p50", "p90", "p99", "p99.9", "p99.99", "max"
         )?;
-        let kinds = self.kinds.iter().map(|row| (row.kind.name(), row.operations, row.latency));
+        let kinds = self
+            .kinds
+            .iter()
+            .map(|row| (row.kind.name(), row.operations, row.latency));
         let all = (self.kinds.len() > 1).then_some(("all", self.operations, self.latency));
         for (name, operations, latency) in kinds.chain(all) {
             write!(f, "{name:13} {operations:>10}")?;
-            let Latency { mean_ms, p50_ms, p90_ms, p99_ms, p999_ms, p9999_ms, max_ms } = latency;
+            let Latency {
+                mean_ms,
+                p50_ms,
+                p90_ms,
+                p99_ms,
+                p999_ms,
+                p9999_ms,
+                max_ms,
+            } = latency;
             for ms in [mean_ms, p50_ms, p90_ms, p99_ms, p999_ms, p9999_ms, max_ms] {
                 write!(f, " {ms:>9.3}")?;
             }
@@ -211,7 +253,10 @@ impl Report {
                     .servers
                     .iter()
                     .map(|server| format!("{:.1} by process {}", server.cpu_us, server.pid));
-                format!("{cpu:.1} us per operation: {}", servers.collect::<Vec<_>>().join(", "))
+                format!(
+                    "{cpu:.1} us per operation: {}",
+                    servers.collect::<Vec<_>>().join(", ")
+                )
             }
             None => "unknown: the processes are not all on this machine, or one has exited".to_owned(),
         };
@@ -221,13 +266,25 @@ impl Report {
     fn write_problems(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(busy) = self.generator_busy.filter(|busy| *busy > BUSY_MAX) {
             let advice = "add --threads, or use a separate machine";
-            write!(f, "\ngenerator     busy for {:.0} % of the time: {advice}", busy * 100.0)?;
+            write!(
+                f,
+                "\ngenerator     busy for {:.0} % of the time: {advice}",
+                busy * 100.0
+            )?;
         }
         if self.missing > 0 {
-            write!(f, "\nmissing       {} found nothing", counted(self.missing, "read"))?;
+            write!(
+                f,
+                "\nmissing       {} found nothing",
+                counted(self.missing, "read")
+            )?;
         }
         if self.siblings > 0 {
-            write!(f, "\nsiblings      {} had more than one version", counted(self.siblings, "response"))?;
+            write!(
+                f,
+                "\nsiblings      {} had more than one version",
+                counted(self.siblings, "response")
+            )?;
         }
         write!(
             f,
@@ -235,6 +292,8 @@ impl Report {
             counted(self.failed, "operation"),
             self.failed_share() * 100.0
         )?;
-        self.errors.iter().try_for_each(|(why, times)| write!(f, "\n{times:>13} {why}"))
+        self.errors
+            .iter()
+            .try_for_each(|(why, times)| write!(f, "\n{times:>13} {why}"))
     }
 }

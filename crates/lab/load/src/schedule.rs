@@ -36,7 +36,14 @@ impl Schedule {
     /// Measurement starts after `warmup`, and lasts for `duration` or until `operations_max` requests have
     /// been sent.
     pub fn new(pace: Loop, clients: u64, warmup: Duration, duration: Duration, operations_max: u64) -> Self {
-        Self { pace, clients, warmup, end: warmup + duration, operations_max, sent: AtomicU64::new(0) }
+        Self {
+            pace,
+            clients,
+            warmup,
+            end: warmup + duration,
+            operations_max,
+            sent: AtomicU64::new(0),
+        }
     }
 
     /// Returns the due time of the zero-based request `number` of a client that is ready to send at `now`, or
@@ -79,7 +86,8 @@ impl Schedule {
     /// Returns the number of requests in an open loop that were not sent, including those that are not due
     /// yet.
     pub fn unsent(&self) -> u64 {
-        self.planned_requests().saturating_sub(self.sent.load(Ordering::Relaxed))
+        self.planned_requests()
+            .saturating_sub(self.sent.load(Ordering::Relaxed))
     }
 
     fn planned_requests(&self) -> u64 {
@@ -107,7 +115,9 @@ mod tests {
         let mut served = Vec::new();
         while let Some(due) = schedule.due(client, served.len() as u64, now) {
             now = now.max(due);
-            let Some(since) = schedule.take(due, now) else { break };
+            let Some(since) = schedule.take(due, now) else {
+                break;
+            };
             now += if served.len() == 100 { pause } else { MS };
             served.push((since, now - since));
         }
@@ -125,7 +135,11 @@ mod tests {
         assert_eq!(served.iter().map(|(_, took)| *took).max(), Some(SECOND));
         // After the one-second pause, the server drains one queued request per millisecond, while a new one
         // arrives every two.
-        assert!((990..=1_000).contains(&count_delayed(&served)), "{}", count_delayed(&served));
+        assert!(
+            (990..=1_000).contains(&count_delayed(&served)),
+            "{}",
+            count_delayed(&served)
+        );
     }
 
     #[test]
@@ -148,7 +162,11 @@ mod tests {
     fn due_times_are_evenly_distributed_over_all_clients() {
         let schedule = open(4.0, 2, Duration::ZERO, 2 * SECOND, u64::MAX);
         let requests = |client| (0..5).map(move |number| (client, number));
-        let ms = |(client, number)| schedule.due(client, number, 7 * SECOND).map(|due| due.as_millis());
+        let ms = |(client, number)| {
+            schedule
+                .due(client, number, 7 * SECOND)
+                .map(|due| due.as_millis())
+        };
         assert_eq!(
             requests(0).map(ms).collect::<Vec<_>>(),
             [Some(0), Some(500), Some(1_000), Some(1_500), None]
@@ -173,7 +191,13 @@ mod tests {
         let closed = Schedule::new(Loop::Closed, 1, SECOND, 10 * SECOND, 3);
         for schedule in [open(10.0, 1, SECOND, 10 * SECOND, 3), closed] {
             let served = simulate(&schedule, 0, MS);
-            assert_eq!(served.iter().filter(|(since, _)| schedule.is_measured(*since)).count(), 3);
+            assert_eq!(
+                served
+                    .iter()
+                    .filter(|(since, _)| schedule.is_measured(*since))
+                    .count(),
+                3
+            );
             assert!(schedule.is_over(SECOND));
         }
     }

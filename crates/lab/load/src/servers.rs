@@ -20,28 +20,52 @@ pub(crate) struct CpuUsage {
 impl CpuUsage {
     pub fn now(pids: &[i32]) -> Self {
         let own = system::cpu_time(std::process::id().cast_signed());
-        Self { servers: if pids.is_empty() { None } else { cpu_time(pids) }, own }
+        Self {
+            servers: if pids.is_empty() { None } else { cpu_time(pids) },
+            own,
+        }
     }
 
     /// Applies `operation` to the two times of each process.
     pub fn combine(&self, other: &Self, operation: fn(Duration, Duration) -> Duration) -> Self {
-        let server = |(a, b): (&Server, &Server)| Server { pid: a.pid, cpu: operation(a.cpu, b.cpu) };
+        let server = |(a, b): (&Server, &Server)| Server {
+            pid: a.pid,
+            cpu: operation(a.cpu, b.cpu),
+        };
         let servers = self.servers.as_ref().zip(other.servers.as_ref());
         let servers = servers.map(|(a, b)| a.iter().zip(b).map(server).collect());
-        Self { servers, own: self.own.zip(other.own).map(|(a, b)| operation(a, b)) }
+        Self {
+            servers,
+            own: self.own.zip(other.own).map(|(a, b)| operation(a, b)),
+        }
     }
 }
 
 /// Returns the IDs of the processes listening on `addresses`. Finds only this user's processes on this
 /// machine.
 pub(crate) fn listening_at(addresses: &[SocketAddr]) -> Vec<i32> {
-    let local: Vec<_> = addresses.iter().copied().filter(|address| is_local(address.ip())).collect();
-    if local.is_empty() { Vec::new() } else { system::listening_at(&local) }
+    let local: Vec<_> = addresses
+        .iter()
+        .copied()
+        .filter(|address| is_local(address.ip()))
+        .collect();
+    if local.is_empty() {
+        Vec::new()
+    } else {
+        system::listening_at(&local)
+    }
 }
 
 /// Returns `None` if one of the processes has exited.
 fn cpu_time(pids: &[i32]) -> Option<Vec<Server>> {
-    pids.iter().map(|pid| Some(Server { pid: *pid, cpu: system::cpu_time(*pid)? })).collect()
+    pids.iter()
+        .map(|pid| {
+            Some(Server {
+                pid: *pid,
+                cpu: system::cpu_time(*pid)?,
+            })
+        })
+        .collect()
 }
 
 /// Returns whether `ip` belongs to this machine, by trying to bind to it. Sends no data.
@@ -69,7 +93,10 @@ mod system {
         });
         let inodes: BTreeSet<u64> = sockets.map(|socket| socket.inode).collect();
         let processes = all_processes().into_iter().flatten().flatten();
-        processes.filter(|process| has_socket(process, &inodes)).map(|process| process.pid()).collect()
+        processes
+            .filter(|process| has_socket(process, &inodes))
+            .map(|process| process.pid())
+            .collect()
     }
 
     fn has_socket(process: &Process, inodes: &BTreeSet<u64>) -> bool {
@@ -79,7 +106,9 @@ mod system {
 
     pub fn cpu_time(pid: i32) -> Option<Duration> {
         let stat = Process::new(pid).ok()?.stat().ok()?;
-        Some(Duration::from_secs_f64((stat.utime + stat.stime) as f64 / procfs::ticks_per_second() as f64))
+        Some(Duration::from_secs_f64(
+            (stat.utime + stat.stime) as f64 / procfs::ticks_per_second() as f64,
+        ))
     }
 }
 

@@ -50,12 +50,19 @@ pub(crate) struct Tally {
 
 impl Tally {
     pub fn new(slice: Duration, slices_max: usize) -> Self {
-        Self { slice, slices_max, ..Self::default() }
+        Self {
+            slice,
+            slices_max,
+            ..Self::default()
+        }
     }
 
     pub fn succeed(&mut self, kind: Kind, at: Duration, took: Duration) {
         let ns = took.as_nanos() as u64;
-        self.kinds.entry(kind).or_insert_with(|| new_latencies(3)).saturating_record(ns);
+        self.kinds
+            .entry(kind)
+            .or_insert_with(|| new_latencies(3))
+            .saturating_record(ns);
         self.slice_at(at).latencies.saturating_record(ns);
         self.last = self.last.max(at);
     }
@@ -69,13 +76,19 @@ impl Tally {
 
     pub fn count_error(&mut self, why: &str, times: u64) {
         let is_known = self.errors.contains_key(why) || self.errors.len() < ERRORS_MAX;
-        *self.errors.entry(if is_known { why } else { OTHER_ERRORS }.to_owned()).or_default() += times;
+        *self
+            .errors
+            .entry(if is_known { why } else { OTHER_ERRORS }.to_owned())
+            .or_default() += times;
     }
 
     fn slice_at(&mut self, at: Duration) -> &mut Slice {
         let index = ((at.as_nanos() / self.slice.as_nanos()) as usize).min(self.slices_max.saturating_sub(1));
         if self.slices.len() <= index {
-            self.slices.resize_with(index + 1, || Slice { latencies: new_latencies(2), failed: 0 });
+            self.slices.resize_with(index + 1, || Slice {
+                latencies: new_latencies(2),
+                failed: 0,
+            });
         }
         &mut self.slices[index]
     }
@@ -99,17 +112,25 @@ impl Tally {
 
     fn add_counts(&mut self, other: &Self) {
         for (kind, latencies) in &other.kinds {
-            add_latencies(self.kinds.entry(*kind).or_insert_with(|| self::new_latencies(3)), latencies);
+            add_latencies(
+                self.kinds.entry(*kind).or_insert_with(|| self::new_latencies(3)),
+                latencies,
+            );
         }
         self.failed += other.failed;
         self.missing += other.missing;
         self.siblings += other.siblings;
-        other.errors.iter().for_each(|(why, times)| self.count_error(why, *times));
+        other
+            .errors
+            .iter()
+            .for_each(|(why, times)| self.count_error(why, *times));
     }
 
     pub fn all_latencies(&self) -> Latencies {
         let mut all = new_latencies(3);
-        self.kinds.values().for_each(|latencies| add_latencies(&mut all, latencies));
+        self.kinds
+            .values()
+            .for_each(|latencies| add_latencies(&mut all, latencies));
         all
     }
 

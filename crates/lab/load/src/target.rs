@@ -53,18 +53,25 @@ impl FromStr for Target {
             .map(|node| node.trim().trim_start_matches(scheme).trim_end_matches('/'))
             .collect();
         if nodes.iter().any(|node| node.contains("://")) {
-            return Err(format!("{text:?} mixes protocols; use the same one for all nodes"));
+            return Err(format!(
+                "{text:?} mixes protocols; use the same one for all nodes"
+            ));
         }
         let address = |node: &str| {
-            let mut resolved =
-                node.to_socket_addrs().map_err(|error| format!("{node:?} is not HOST:PORT: {error}"))?;
+            let mut resolved = node
+                .to_socket_addrs()
+                .map_err(|error| format!("{node:?} is not HOST:PORT: {error}"))?;
             resolved.next().ok_or_else(|| format!("{node:?} has no address"))
         };
         let addresses = nodes.iter().copied().map(address).collect::<Result<_, _>>()?;
         Ok(Self {
             protocol,
             addresses,
-            text: if text.starts_with(scheme) { text.to_owned() } else { format!("{scheme}{text}") },
+            text: if text.starts_with(scheme) {
+                text.to_owned()
+            } else {
+                format!("{scheme}{text}")
+            },
         })
     }
 }
@@ -85,7 +92,11 @@ mod tests {
         assert!(matches!(target.protocol, Protocol::Pb));
         assert_eq!(target.host(), "127.0.0.1:1");
         assert_eq!(
-            target.addresses.iter().map(ToString::to_string).collect::<Vec<_>>(),
+            target
+                .addresses
+                .iter()
+                .map(ToString::to_string)
+                .collect::<Vec<_>>(),
             ["127.0.0.1:1", "[::1]:2"]
         );
         let target: Target = "http://127.0.0.1:1/".parse().expect("a target");

@@ -38,13 +38,19 @@ impl FromStr for Sizes {
         for part in text.split(',') {
             let (size, weight) = part.split_once(':').unwrap_or((part, "1"));
             let (from, to) = size.split_once("..=").unwrap_or((size, size));
-            let range =
-                bytes(from).zip(bytes(to)).filter(|(from, to)| from <= to).ok_or_else(|| bad(part))?;
+            let range = bytes(from)
+                .zip(bytes(to))
+                .filter(|(from, to)| from <= to)
+                .ok_or_else(|| bad(part))?;
             ranges.push(range.0..=range.1);
             weights.push(weight.trim().parse::<f64>().map_err(|_| bad(part))?);
         }
         let weights = WeightedIndex::new(weights).map_err(|error| format!("sizes {text:?}: {error}"))?;
-        Ok(Self { text: text.to_owned(), ranges, weights })
+        Ok(Self {
+            text: text.to_owned(),
+            ranges,
+            weights,
+        })
     }
 }
 
@@ -65,7 +71,10 @@ impl Values {
         let size_max = sizes.ranges.iter().map(|range| *range.end()).max().unwrap_or(0);
         let mut pool = vec![0; POOL_BYTES + size_max];
         rng.fill_bytes(&mut pool);
-        Self { sizes: sizes.clone(), pool: pool.into() }
+        Self {
+            sizes: sizes.clone(),
+            pool: pool.into(),
+        }
     }
 
     /// Returns a random slice of the pool, without copying.
@@ -98,7 +107,10 @@ mod tests {
             (10..=20)
                 .all(|size| (750..1_070).contains(&spread.iter().filter(|length| **length == size).count()))
         );
-        let mixed = lengths("100:9,5000:1").iter().filter(|length| **length == 5_000).count();
+        let mixed = lengths("100:9,5000:1")
+            .iter()
+            .filter(|length| **length == 5_000)
+            .count();
         assert!((900..1_100).contains(&mixed), "{mixed}");
     }
 
@@ -111,7 +123,17 @@ mod tests {
 
     #[test]
     fn invalid_sizes_are_refused() {
-        for bad in ["", "x", "-1", "20..=10", "1:x", "1:0", "1:-1", "99999999999", "1,,2"] {
+        for bad in [
+            "",
+            "x",
+            "-1",
+            "20..=10",
+            "1:x",
+            "1:0",
+            "1:-1",
+            "99999999999",
+            "1,,2",
+        ] {
             assert!(Sizes::from_str(bad).is_err(), "{bad}");
         }
     }

@@ -73,13 +73,27 @@ impl<'a> Worker<'a> {
         clients: impl Iterator<Item = usize>,
         tally: Tally,
     ) -> io::Result<Self> {
-        let client = |id| Client { id, node: id % nodes.len(), ..Client::default() };
+        let client = |id| Client {
+            id,
+            node: id % nodes.len(),
+            ..Client::default()
+        };
         let clients: Vec<_> = clients.map(client).collect();
         let poll = Poll::new()?;
         let alarm = Alarm::new(poll.registry(), Token(clients.len()))?;
         let planned = BinaryHeap::new();
         let buffer = vec![0; BUFFER_BYTES].into();
-        Ok(Self { context, generator, poll, alarm, nodes, clients, planned, tally, buffer })
+        Ok(Self {
+            context,
+            generator,
+            poll,
+            alarm,
+            nodes,
+            clients,
+            planned,
+            tally,
+            buffer,
+        })
     }
 
     /// Runs until all due requests are sent, and each of them is answered or has timed out.
@@ -96,7 +110,10 @@ impl<'a> Worker<'a> {
             if self.is_done() {
                 return Ok(self.tally);
             }
-            let wake_up = self.planned.peek().map_or(next_check, |Reverse((due, _))| next_check.min(*due));
+            let wake_up = self
+                .planned
+                .peek()
+                .map_or(next_check, |Reverse((due, _))| next_check.min(*due));
             let wait = self.alarm.set(wake_up.saturating_sub(self.context.now()))?;
             match self.poll.poll(&mut events, wait) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -119,7 +136,10 @@ impl<'a> Worker<'a> {
             return true;
         }
         let is_waiting = |client: &Client| {
-            client.connection.as_ref().is_some_and(|connection| connection.waiting_since().is_some())
+            client
+                .connection
+                .as_ref()
+                .is_some_and(|connection| connection.waiting_since().is_some())
         };
         schedule.is_over(now) && !self.clients.iter().any(is_waiting)
     }
@@ -136,7 +156,11 @@ impl<'a> Worker<'a> {
                         Err(error) => self.cannot_connect(index, &error),
                     }
                 }
-                Some(connection) if connection.waiting_since().is_some_and(|since| now > since + timeout) => {
+                Some(connection)
+                    if connection
+                        .waiting_since()
+                        .is_some_and(|since| now > since + timeout) =>
+                {
                     self.fail_connection(index, "no answer in time");
                 }
                 _ => {}
@@ -152,7 +176,14 @@ impl<'a> Worker<'a> {
                 self.flush(other);
             }
             let (operation, request) = self.generator.begin_operation(due);
-            self.send(client, SentRequest { operation, request, at: now });
+            self.send(
+                client,
+                SentRequest {
+                    operation,
+                    request,
+                    at: now,
+                },
+            );
         }
         if let Some(client) = last {
             self.flush(client);
@@ -184,14 +215,19 @@ impl<'a> Worker<'a> {
     }
 
     fn flush(&mut self, client: usize) {
-        let flushed = self.clients[client].connection.as_mut().map_or(Ok(()), Connection::flush);
+        let flushed = self.clients[client]
+            .connection
+            .as_mut()
+            .map_or(Ok(()), Connection::flush);
         if let Err(error) = flushed {
             self.fail_connection(client, &format!("connection lost: {error}"));
         }
     }
 
     fn on_socket_event(&mut self, client: usize) {
-        let Some(connection) = &mut self.clients[client].connection else { return };
+        let Some(connection) = &mut self.clients[client].connection else {
+            return;
+        };
         let is_new = match connection.finish_connect() {
             Ok(is_new) => is_new,
             Err(error) if connection.waiting_since().is_none() => return self.cannot_connect(client, &error),
@@ -203,7 +239,9 @@ impl<'a> Worker<'a> {
             (0..self.context.pipeline).for_each(|_| self.plan_request(client, now));
         }
         loop {
-            let Some(connection) = &mut self.clients[client].connection else { return };
+            let Some(connection) = &mut self.clients[client].connection else {
+                return;
+            };
             match connection.next_response() {
                 Ok(Some((sent, response))) => self.on_response(client, sent, &response, now),
                 Ok(None) => break,
@@ -219,20 +257,32 @@ impl<'a> Worker<'a> {
     }
 
     fn on_response(&mut self, client: usize, sent: SentRequest, response: &Response, now: Duration) {
-        let SentRequest { operation, request, .. } = sent;
+        let SentRequest {
+            operation, request, ..
+        } = sent;
         if let Some(request) = self.generator.next_request(&operation, &request, response) {
-            return self.send(client, SentRequest { operation, request, at: now });
+            return self.send(
+                client,
+                SentRequest {
+                    operation,
+                    request,
+                    at: now,
+                },
+            );
         }
         self.plan_request(client, now);
         match response {
             Response::Refused(why) => return self.record_failure(why, now),
             Response::Missing if !self.generator.is_loading() => self.tally.missing += 1,
-            Response::Done { has_siblings: true, .. } => self.tally.siblings += 1,
+            Response::Done {
+                has_siblings: true, ..
+            } => self.tally.siblings += 1,
             _ => {}
         }
         self.context.succeeded.fetch_add(1, Ordering::Relaxed);
         if self.context.schedule.is_measured(operation.due) {
-            self.tally.succeed(operation.kind, self.measured_time(now), now - operation.due);
+            self.tally
+                .succeed(operation.kind, self.measured_time(now), now - operation.due);
         }
     }
 
@@ -268,6 +318,8 @@ impl<'a> Worker<'a> {
         self.clients[client].planned -= (before - self.planned.len()) as u64;
         self.clients[client].reconnect_at = self.context.now() + RECONNECT_DELAY;
         let connection = self.clients[client].connection.take();
-        connection.map(|connection| connection.close(self.poll.registry())).unwrap_or_default()
+        connection
+            .map(|connection| connection.close(self.poll.registry()))
+            .unwrap_or_default()
     }
 }

@@ -68,34 +68,51 @@ impl FromStr for Workload {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let name = text.to_ascii_lowercase();
-        let popularity = if name == "d" { Popularity::LATEST } else { Popularity::ZIPFIAN };
+        let popularity = if name == "d" {
+            Popularity::LATEST
+        } else {
+            Popularity::ZIPFIAN
+        };
         let mut shares = [0.0; Kind::ALL.len()];
         for part in ycsb_mix(&name).unwrap_or(&name).split(',') {
             let (kind, share) = part.split_once('=').unwrap_or((part, "1"));
-            let kind =
-                Kind::ALL.into_iter().find(|candidate| candidate.name() == kind.trim()).ok_or_else(|| {
+            let kind = Kind::ALL
+                .into_iter()
+                .find(|candidate| candidate.name() == kind.trim())
+                .ok_or_else(|| {
                     let kinds = Kind::ALL.map(Kind::name).join(", ");
                     format!(
                         "unknown workload {part:?}: use a to f, or a mix of {kinds} such as read=90,update=10"
                     )
                 })?;
-            let share: f64 = share.trim().parse().map_err(|_| format!("{share:?} is not a share"))?;
+            let share: f64 = share
+                .trim()
+                .parse()
+                .map_err(|_| format!("{share:?} is not a share"))?;
             if shares[kind as usize] != 0.0 {
                 return Err(format!("{} occurs twice", kind.name()));
             }
             shares[kind as usize] = share;
         }
         let weights = WeightedIndex::new(shares).map_err(|error| format!("shares {text:?}: {error}"))?;
-        Ok(Self { shares, weights, popularity })
+        Ok(Self {
+            shares,
+            weights,
+            popularity,
+        })
     }
 }
 
 impl fmt::Display for Workload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let all: f64 = self.shares.iter().sum();
-        let parts = Kind::ALL.into_iter().zip(self.shares).filter(|(_, share)| *share > 0.0);
-        let parts: Vec<_> =
-            parts.map(|(kind, share)| format!("{:.3} % {}", share / all * 100.0, kind.name())).collect();
+        let parts = Kind::ALL
+            .into_iter()
+            .zip(self.shares)
+            .filter(|(_, share)| *share > 0.0);
+        let parts: Vec<_> = parts
+            .map(|(kind, share)| format!("{:.3} % {}", share / all * 100.0, kind.name()))
+            .collect();
         // Print 50.000 as 50.
         write!(f, "{}", parts.join(", ").replace(".000", ""))
     }
@@ -127,7 +144,9 @@ mod tests {
     fn operations_are_sampled_according_to_their_shares() {
         let workload: Workload = "read=3, update=1".parse().expect("a workload");
         let mut rng = SmallRng::seed_from_u64(1);
-        let reads = (0..10_000).filter(|_| workload.sample(&mut rng) == Kind::Read).count();
+        let reads = (0..10_000)
+            .filter(|_| workload.sample(&mut rng) == Kind::Read)
+            .count();
         assert!((7_300..7_700).contains(&reads), "{reads}");
         assert!(workload.has(Kind::Update) && !workload.has(Kind::Insert));
     }

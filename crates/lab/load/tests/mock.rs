@@ -57,7 +57,13 @@ impl Mock {
     }
 
     fn request_count(&self, code: u8) -> u64 {
-        self.traffic.lock().expect("the mock does not panic").requests.get(&code).copied().unwrap_or(0)
+        self.traffic
+            .lock()
+            .expect("the mock does not panic")
+            .requests
+            .get(&code)
+            .copied()
+            .unwrap_or(0)
     }
 }
 
@@ -68,7 +74,12 @@ fn serve(mut stream: TcpStream, traffic: &Mutex<Traffic>, mode: MockMode) {
         incoming.extend_from_slice(&buffer[..bytes]);
         let mut out = BytesMut::new();
         while let Some(frame) = frame::take(&mut incoming, 1 << 20).expect("a frame") {
-            if !respond(frame, &mut traffic.lock().expect("the mock does not panic"), mode, &mut out) {
+            if !respond(
+                frame,
+                &mut traffic.lock().expect("the mock does not panic"),
+                mode,
+                &mut out,
+            ) {
                 return;
             }
         }
@@ -87,12 +98,25 @@ fn respond(Frame { code, body }: Frame, traffic: &mut Traffic, mode: MockMode, o
         (code::PING_REQ, _) => frame::put_bare(out, code::PING_RESP),
         (code::GET_REQ, MockMode::HangsUpOnEveryTenthGet) if is_tenth => return false,
         (code::GET_REQ, MockMode::RefusesEveryTenthGet) if is_tenth => {
-            frame::put(out, &RpbErrorResp { errmsg: Bytes::from_static(b"overload"), ..Default::default() });
+            frame::put(
+                out,
+                &RpbErrorResp {
+                    errmsg: Bytes::from_static(b"overload"),
+                    ..Default::default()
+                },
+            );
         }
         (code::GET_REQ, _) => {
             let version = traffic.keys.get(&RpbGetReq::decode(body).expect("a get").key);
             let content = version.map(|_| RpbContent::default()).into_iter().collect();
-            frame::put(out, &RpbGetResp { content, vclock: version.map(context), ..RpbGetResp::default() });
+            frame::put(
+                out,
+                &RpbGetResp {
+                    content,
+                    vclock: version.map(context),
+                    ..RpbGetResp::default()
+                },
+            );
         }
         (code::PUT_REQ, _) => {
             let put = RpbPutReq::decode(body).expect("a put");
@@ -100,7 +124,13 @@ fn respond(Frame { code, body }: Frame, traffic: &mut Traffic, mode: MockMode, o
             traffic.blind_puts += u64::from(*version > 0 && put.vclock.is_none());
             *version += 1;
             let vclock = put.return_head.map(|_| context(version));
-            frame::put(out, &RpbPutResp { vclock, ..RpbPutResp::default() });
+            frame::put(
+                out,
+                &RpbPutResp {
+                    vclock,
+                    ..RpbPutResp::default()
+                },
+            );
         }
         (code::INDEX_REQ, _) => frame::put(out, &RpbIndexResp::default()),
         (other, _) => panic!("unexpected request {other}"),
@@ -140,7 +170,12 @@ fn report(mock: &Mock, plan: &Plan) -> Report {
 }
 
 fn operations(report: &Report, kind: Kind) -> u64 {
-    report.kinds.iter().filter(|row| row.kind == kind).map(|row| row.operations).sum()
+    report
+        .kinds
+        .iter()
+        .filter(|row| row.kind == kind)
+        .map(|row| row.operations)
+        .sum()
 }
 
 #[test]
@@ -151,7 +186,10 @@ fn the_report_counts_the_requests_that_were_sent() {
     let [reads, updates, inserts, scans, modifies] = Kind::ALL.map(|kind| operations(&report, kind));
     assert_eq!(reads + updates + inserts + scans + modifies, 1_000);
     assert_eq!(mock.request_count(code::GET_REQ), reads + modifies);
-    assert_eq!(mock.request_count(code::PUT_REQ), 50 + updates + inserts + modifies);
+    assert_eq!(
+        mock.request_count(code::PUT_REQ),
+        50 + updates + inserts + modifies
+    );
     assert_eq!(mock.request_count(code::INDEX_REQ), scans);
     let traffic = mock.traffic.lock().expect("the mock does not panic");
     assert_eq!((traffic.keys.len() as u64, traffic.blind_puts), (50 + inserts, 0));
@@ -185,18 +223,28 @@ fn unanswered_requests_on_a_lost_connection_count_as_failed() {
     let report = report(&mock, &plan("c", 100));
     assert_eq!(report.operations + report.failed, 100);
     assert!((1..=30).contains(&report.failed), "{}", report.failed);
-    assert!(report.errors.keys().all(|why| why.starts_with("connection lost")), "{:?}", report.errors);
+    assert!(
+        report.errors.keys().all(|why| why.starts_with("connection lost")),
+        "{:?}",
+        report.errors
+    );
 }
 
 #[test]
 fn existing_records_are_not_loaded_again() {
     let mock = Mock::start(MockMode::Normal);
-    let plan = Plan { bucket: Some("carts".to_owned()), ..plan("update", 100) };
+    let plan = Plan {
+        bucket: Some("carts".to_owned()),
+        ..plan("update", 100)
+    };
     report(&mock, &plan);
     let report = report(&mock, &plan);
     assert_eq!(report.load.map(|load| load.records), Some(50));
     assert_eq!(mock.request_count(code::PUT_REQ), 50 + 100 + 100);
-    assert_eq!(mock.traffic.lock().expect("the mock does not panic").blind_puts, 0);
+    assert_eq!(
+        mock.traffic.lock().expect("the mock does not panic").blind_puts,
+        0
+    );
 }
 
 #[test]
@@ -205,28 +253,43 @@ fn compared_clusters_get_the_same_number_of_bursts() {
     let [a, b] = mocks.each_ref().map(Mock::target);
     let (comparison, figure) = compare([&a, &b], &plan("c", 300), 3, &|_| {}).expect("a comparison");
     assert_eq!((comparison.a.operations, comparison.b.operations), (300, 300));
-    assert_ne!(comparison.a.bucket, comparison.b.bucket, "the targets can be the same cluster");
+    assert_ne!(
+        comparison.a.bucket, comparison.b.bucket,
+        "the targets can be the same cluster"
+    );
     assert_eq!(mocks.map(|mock| mock.request_count(code::GET_REQ)), [300, 300]);
-    assert!(comparison.ratios.iter().any(|ratio| ratio.of == "operations/s" && ratio.median > 0.0));
+    assert!(
+        comparison
+            .ratios
+            .iter()
+            .any(|ratio| ratio.of == "operations/s" && ratio.median > 0.0)
+    );
     assert!(figure.to_string().contains(">\nB\n</text>"));
 }
 
 #[test]
 fn one_reachable_node_is_enough_and_none_is_an_error() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let unreachable: Target =
-        format!("pb://{}", listener.local_addr().expect("an address")).parse().expect("a target");
+    let unreachable: Target = format!("pb://{}", listener.local_addr().expect("an address"))
+        .parse()
+        .expect("a target");
     drop(listener);
     let result = run(&unreachable, &plan("c", 1), &|_| {});
     assert!(matches!(result, Err(Error::NoNodeAnswers(_))));
     // One reachable node is enough.
     let mock = Mock::start(MockMode::Normal);
-    let targets: Target = format!("{unreachable},{}", mock.address).parse().expect("a target");
+    let targets: Target = format!("{unreachable},{}", mock.address)
+        .parse()
+        .expect("a target");
     let notes = Mutex::new(0);
     let noted =
         |event: Event| *notes.lock().expect("no task panics") += u8::from(matches!(event, Event::Note(_)));
     let (report, _) = run(&targets, &plan("c", 100), &noted).expect("a report");
     assert_eq!((report.operations, report.failed), (100, 0));
-    assert!(report.errors.keys().all(|why| why.starts_with("no connection")), "{:?}", report.errors);
+    assert!(
+        report.errors.keys().all(|why| why.starts_with("no connection")),
+        "{:?}",
+        report.errors
+    );
     assert_eq!(*notes.lock().expect("no task panics"), 1);
 }

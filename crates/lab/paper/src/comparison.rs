@@ -70,7 +70,8 @@ impl Comparison {
 
     /// Returns whether each number is within its tolerance, or outside for a known reason.
     pub fn is_explained(&self) -> bool {
-        self.rows().all(|row| row.is_within != Some(false) || row.why.is_some())
+        self.rows()
+            .all(|row| row.is_within != Some(false) || row.why.is_some())
     }
 }
 
@@ -79,8 +80,12 @@ impl Serialize for Comparison {
         let mut fields = to.serialize_map(None)?;
         fields.serialize_entry("name", self.name)?;
         fields.serialize_entry("source", &self.source)?;
-        self.results.iter().try_for_each(|(name, value)| fields.serialize_entry(name, value))?;
-        self.sections.iter().try_for_each(|section| fields.serialize_entry(section.key, &section.rows))?;
+        self.results
+            .iter()
+            .try_for_each(|(name, value)| fields.serialize_entry(name, value))?;
+        self.sections
+            .iter()
+            .try_for_each(|section| fields.serialize_entry(section.key, &section.rows))?;
         fields.serialize_entry("notes", &self.notes)?;
         fields.end()
     }
@@ -99,17 +104,34 @@ impl Source {
 impl Row {
     /// `parameters` must be an object.
     pub(crate) fn new(what: String, parameters: Value, ours: f64, decimals: usize) -> Self {
-        let Value::Object(parameters) = parameters else { unreachable!("the parameters are a JSON object") };
-        Self { what, parameters, ours, decimals, ..Self::default() }
+        let Value::Object(parameters) = parameters else {
+            unreachable!("the parameters are a JSON object")
+        };
+        Self {
+            what,
+            parameters,
+            ours,
+            decimals,
+            ..Self::default()
+        }
     }
 
     pub(crate) fn checked_by(self, source: Source, check: f64) -> Self {
         let difference = self.published.or(Some(check)).map(|other| self.ours - other);
-        Self { check: Some(check), check_source: Some(source), difference, ..self }
+        Self {
+            check: Some(check),
+            check_source: Some(source),
+            difference,
+            ..self
+        }
     }
 
     pub(crate) fn published(self, published: Option<f64>) -> Self {
-        Self { published, difference: published.or(self.check).map(|other| self.ours - other), ..self }
+        Self {
+            published,
+            difference: published.or(self.check).map(|other| self.ours - other),
+            ..self
+        }
     }
 
     pub(crate) fn within(self, margin: f64) -> Self {
@@ -124,14 +146,24 @@ impl Row {
 
     pub(crate) fn with_tolerance(self, [low, high]: [f64; 2]) -> Self {
         const ROUNDING: f64 = 1e-9;
-        let is_within =
-            self.difference.map(|difference| (low - ROUNDING..=high + ROUNDING).contains(&difference));
-        Self { tolerance: is_within.map(|_| [low, high]), is_within, ..self }
+        let is_within = self
+            .difference
+            .map(|difference| (low - ROUNDING..=high + ROUNDING).contains(&difference));
+        Self {
+            tolerance: is_within.map(|_| [low, high]),
+            is_within,
+            ..self
+        }
     }
 
     /// Attaches `why` if the number is outside its tolerance and the reason `applies`.
     pub(crate) fn explained(self, applies: bool, why: &'static str) -> Self {
-        Self { why: self.why.or((applies && self.is_within == Some(false)).then_some(why)), ..self }
+        Self {
+            why: self
+                .why
+                .or((applies && self.is_within == Some(false)).then_some(why)),
+            ..self
+        }
     }
 }
 
@@ -145,8 +177,16 @@ mod tests {
     fn a_number_outside_its_tolerance_needs_a_reason() {
         let row = |ours| Row::new("x".into(), json!({}), ours, 1).checked_by(Source::ClosedForm, 9.0);
         let is_explained = |row| {
-            let sections = vec![Section { key: "rows", heading: "", rows: vec![row] }];
-            Comparison { sections, ..Comparison::default() }.is_explained()
+            let sections = vec![Section {
+                key: "rows",
+                heading: "",
+                rows: vec![row],
+            }];
+            Comparison {
+                sections,
+                ..Comparison::default()
+            }
+            .is_explained()
         };
         assert!(
             is_explained(row(9.5).within(0.5)) && !is_explained(row(9.5).published(Some(2.0)).within(0.5))

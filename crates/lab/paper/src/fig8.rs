@@ -38,51 +38,85 @@ pub struct Parameters {
 
 impl Parameters {
     /// The paper gives neither T nor Q. These values fit its figure.
-    pub const PAPER: Self = Self { nodes: 30, n: 3, tokens: None, partitions: 1_000 };
+    pub const PAPER: Self = Self {
+        nodes: 30,
+        n: 3,
+        tokens: None,
+        partitions: 1_000,
+    };
 
     fn check(self) -> Result<(), String> {
         let limits = [
             ("--nodes", self.nodes, NODES_MAX),
             ("-n", self.n.into(), self.nodes.min(32)),
-            ("--tokens", self.tokens.unwrap_or(1_024), TOKENS_MAX / self.nodes.max(1)),
+            (
+                "--tokens",
+                self.tokens.unwrap_or(1_024),
+                TOKENS_MAX / self.nodes.max(1),
+            ),
             ("--partitions", self.partitions, TOKENS_MAX),
         ];
-        let wrong = limits.into_iter().find(|(_, value, max)| !(1..=*max).contains(value));
-        wrong.map_or(Ok(()), |(name, value, max)| Err(format!("{name}: {value}; allowed: 1 to {max}")))
+        let wrong = limits
+            .into_iter()
+            .find(|(_, value, max)| !(1..=*max).contains(value));
+        wrong.map_or(Ok(()), |(name, value, max)| {
+            Err(format!("{name}: {value}; allowed: 1 to {max}"))
+        })
     }
 
     fn published(self, strategy: usize, tokens: u32) -> Option<f64> {
         let is_of_paper = (self.nodes, self.n) == (Self::PAPER.nodes, Self::PAPER.n)
             && (strategy != 2 || self.partitions == Self::PAPER.partitions);
-        let column = (1..=10).position(|power| tokens == 1 << power).filter(|_| is_of_paper)?;
+        let column = (1..=10)
+            .position(|power| tokens == 1 << power)
+            .filter(|_| is_of_paper)?;
         Some(PUBLISHED[strategy - 1][column])
     }
 }
 
 pub fn compare(parameters: Parameters, lab: Lab<'_>) -> Result<Comparison, String> {
     parameters.check()?;
-    let sizes =
-        parameters.tokens.map_or_else(|| (1..=10).map(|power| 1 << power).collect(), |tokens| vec![tokens]);
+    let sizes = parameters.tokens.map_or_else(
+        || (1..=10).map(|power| 1 << power).collect(),
+        |tokens| vec![tokens],
+    );
     let rows = lab.in_parallel("fig8", 3 * sizes.len(), |part| {
         let strategy = part / sizes.len() + 1;
         let tokens = sizes[part % sizes.len()];
         let mut draws = lab.draws(&[strategy, tokens as usize]);
         let efficiency = mean_efficiency(parameters, strategy, tokens, &mut draws);
         let fields = json!({ "strategy": strategy, "tokens": tokens, "efficiency": efficiency });
-        let row = Row::new(format!("strategy {strategy}, T = {tokens}"), fields, efficiency, 3);
-        Row { source: Source::MonteCarlo, ..row }
-            .published(parameters.published(strategy, tokens))
-            .within(TOLERANCE)
+        let row = Row::new(
+            format!("strategy {strategy}, T = {tokens}"),
+            fields,
+            efficiency,
+            3,
+        );
+        Row {
+            source: Source::MonteCarlo,
+            ..row
+        }
+        .published(parameters.published(strategy, tokens))
+        .within(TOLERANCE)
     });
-    let claims =
-        lab.in_parallel("fig8: Cartwheel's ring", sizes.len(), |size| claim(parameters, sizes[size]));
+    let claims = lab.in_parallel("fig8: Cartwheel's ring", sizes.len(), |size| {
+        claim(parameters, sizes[size])
+    });
     Ok(Comparison {
         name: "fig8",
         source: "DeCandia et al., \"Dynamo\", SOSP 2007, figure 8".into(),
         figure: figure(parameters, &sizes, &rows, &claims),
         sections: vec![
-            Section { key: "rows", heading: "efficiency: mean load / highest load", rows },
-            Section { key: "cartwheel", heading: "efficiency of Cartwheel's own ring", rows: claims },
+            Section {
+                key: "rows",
+                heading: "efficiency: mean load / highest load",
+                rows,
+            },
+            Section {
+                key: "cartwheel",
+                heading: "efficiency of Cartwheel's own ring",
+                rows: claims,
+            },
         ],
         notes: vec![
             "Cartwheel does not place tokens at random, so the three strategies are a model of \
@@ -96,17 +130,24 @@ pub fn compare(parameters: Parameters, lab: Lab<'_>) -> Result<Comparison, Strin
 
 /// Averages over enough random rings for a standard error below 0.002.
 fn mean_efficiency(parameters: Parameters, strategy: usize, tokens: u32, draws: &mut Draws) -> f64 {
-    let Parameters { nodes, n, partitions, .. } = parameters;
+    let Parameters {
+        nodes, n, partitions, ..
+    } = parameters;
     let work = (nodes * tokens + if strategy == 2 { partitions } else { 0 }) * u32::from(n);
     let rings = (30_000_000 / work).clamp(30, 20_000);
     let efficiency = |_| {
         // With random tokens, the order of owners is a random permutation, independent of the token
         // positions.
-        let mut owners: Vec<usize> =
-            (0..(nodes * tokens) as usize).map(|token| token % nodes as usize).collect();
-        (1..owners.len()).rev().for_each(|last| owners.swap(last, draws.index(last + 1)));
+        let mut owners: Vec<usize> = (0..(nodes * tokens) as usize)
+            .map(|token| token % nodes as usize)
+            .collect();
+        (1..owners.len())
+            .rev()
+            .for_each(|last| owners.swap(last, draws.index(last + 1)));
         let shares = shares(strategy, owners.len(), partitions, draws);
-        let highest = loads(&owners, &shares, nodes as usize, n.into()).into_iter().fold(0.0, f64::max);
+        let highest = loads(&owners, &shares, nodes as usize, n.into())
+            .into_iter()
+            .fold(0.0, f64::max);
         f64::from(n) / f64::from(nodes) / highest
     };
     (0..rings).map(efficiency).sum::<f64>() / f64::from(rings)
@@ -149,13 +190,16 @@ fn loads(owners: &[usize], shares: &[f64], nodes: usize, n: usize) -> Vec<f64> {
 /// Measures Cartwheel's own ring. Its partition count must be a power of two, so this uses the one nearest to
 /// S times T.
 fn claim(Parameters { nodes, n, .. }: Parameters, tokens: u32) -> Row {
-    let partitions =
-        (nodes * tokens * 2 / 3 + 1).next_power_of_two().clamp(Ring::PARTITIONS_MIN, Ring::PARTITIONS_MAX);
+    let partitions = (nodes * tokens * 2 / 3 + 1)
+        .next_power_of_two()
+        .clamp(Ring::PARTITIONS_MIN, Ring::PARTITIONS_MAX);
     let members: Vec<NodeId> = (1..=u64::from(nodes)).map(NodeId).collect();
     let ring = Ring::new(&members, partitions, n).expect("the parameters were checked");
     let mut loads: BTreeMap<NodeId, u32> = BTreeMap::new();
     for partition in (0..partitions).map(cartwheel_core::ring::Partition) {
-        ring.read_homes(partition, n).iter().for_each(|home| *loads.entry(*home).or_default() += 1);
+        ring.read_homes(partition, n)
+            .iter()
+            .for_each(|home| *loads.entry(*home).or_default() += 1);
     }
     let mean = f64::from(partitions) * f64::from(n) / f64::from(nodes);
     let efficiency = mean / f64::from(loads.into_values().max().unwrap_or(1));
@@ -171,15 +215,33 @@ fn figure(parameters: Parameters, sizes: &[u32], rows: &[Row], claims: &[Row]) -
     for (strategy, rows) in rows.chunks(claims.len()).enumerate() {
         let name = format!("strategy {}", strategy + 1);
         series.push(Series::new(&name, strategy, Style::Line, ours(rows)));
-        let published = sizes().zip(rows).filter_map(|(size, row)| Some((size, 100.0 * row.published?)));
-        let name = if strategy == 2 && rows[0].published.is_some() { "published" } else { "" };
+        let published = sizes()
+            .zip(rows)
+            .filter_map(|(size, row)| Some((size, 100.0 * row.published?)));
+        let name = if strategy == 2 && rows[0].published.is_some() {
+            "published"
+        } else {
+            ""
+        };
         series.push(Series::new(name, strategy, Style::Rings, published));
     }
     series.push(Series::new("Cartwheel", 3, Style::Line, ours(claims)));
     let title = "efficiency: mean load of a node (% of the highest load)".into();
     let x_label = "tokens of all nodes".into();
-    let panels = vec![Panel { title, x_label, x: Scale::Logarithmic, series, ..Panel::default() }];
-    Figure { title: format!("Dynamo, figure 8: {} nodes, N = {}", parameters.nodes, parameters.n), panels }
+    let panels = vec![Panel {
+        title,
+        x_label,
+        x: Scale::Logarithmic,
+        series,
+        ..Panel::default()
+    }];
+    Figure {
+        title: format!(
+            "Dynamo, figure 8: {} nodes, N = {}",
+            parameters.nodes, parameters.n
+        ),
+        panels,
+    }
 }
 
 #[cfg(test)]
@@ -189,19 +251,41 @@ mod tests {
 
     #[test]
     fn a_share_goes_to_distinct_nodes() {
-        assert_eq!(loads(&[0, 0, 1, 2], &[0.5, 0.25, 0.125, 0.125], 3, 2), [0.875, 0.875, 0.25]);
+        assert_eq!(
+            loads(&[0, 0, 1, 2], &[0.5, 0.25, 0.125, 0.125], 3, 2),
+            [0.875, 0.875, 0.25]
+        );
     }
 
     #[test]
     fn the_first_points_of_the_figure_are_reproduced() {
-        let comparison = compare(Parameters { tokens: Some(2), ..Parameters::PAPER }, TEST_LAB).unwrap();
-        assert_eq!(comparison.rows().filter(|row| row.is_within == Some(true)).count(), 3, "{comparison:?}");
+        let comparison = compare(
+            Parameters {
+                tokens: Some(2),
+                ..Parameters::PAPER
+            },
+            TEST_LAB,
+        )
+        .unwrap();
+        assert_eq!(
+            comparison
+                .rows()
+                .filter(|row| row.is_within == Some(true))
+                .count(),
+            3,
+            "{comparison:?}"
+        );
     }
 
     /// With one token per node and N = 1, the higher load of two nodes is uniform between 0.5 and 1.
     #[test]
     fn two_nodes_have_the_efficiency_of_the_closed_form() {
-        let parameters = Parameters { nodes: 2, n: 1, tokens: Some(1), partitions: 1 };
+        let parameters = Parameters {
+            nodes: 2,
+            n: 1,
+            tokens: Some(1),
+            partitions: 1,
+        };
         let rows = &compare(parameters, TEST_LAB).unwrap().sections[0].rows;
         assert!((rows[0].ours - 2_f64.ln()).abs() < 0.005, "{rows:?}");
         assert_eq!((rows[1].ours, rows[2].ours), (0.5, 1.0));

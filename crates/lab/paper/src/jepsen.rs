@@ -47,7 +47,11 @@ const HEALTHY: Run = Run {
     accepted: 0.69..=0.80,
     why_fewer_are_lost: "",
 };
-const PARTITIONED: Run = Run { is_partitioned: true, accepted: 0.70..=1.0, ..HEALTHY };
+const PARTITIONED: Run = Run {
+    is_partitioned: true,
+    accepted: 0.70..=1.0,
+    ..HEALTHY
+};
 const RUNS: [Run; 4] = [
     HEALTHY,
     Run {
@@ -110,9 +114,14 @@ pub fn compare(clients: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String>
         }
         if published.is_some() {
             let is_one_side_refused = acked < 0.7 * f64::from(ADDS);
-            let is_explained =
-                if run.has_lock { (0.35..=0.6).contains(&(lost / acked)) } else { is_one_side_refused };
-            loss = loss.between(run.accepted.clone()).explained(is_explained, run.why_fewer_are_lost);
+            let is_explained = if run.has_lock {
+                (0.35..=0.6).contains(&(lost / acked))
+            } else {
+                is_one_side_refused
+            };
+            loss = loss
+                .between(run.accepted.clone())
+                .explained(is_explained, run.why_fewer_are_lost);
         }
         losses.push(loss);
         others.push(row("acknowledged", acked, 0).published(published.map(|counts| counts[0])));
@@ -125,8 +134,16 @@ pub fn compare(clients: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String>
         source: "Kingsbury, \"Call me maybe: Riak\", 2013".into(),
         figure: figure(&losses),
         sections: vec![
-            Section { key: "rows", heading: "fraction of acknowledged adds lost", rows: losses },
-            Section { key: "counts", heading: "adds, of 2,000", rows: others },
+            Section {
+                key: "rows",
+                heading: "fraction of acknowledged adds lost",
+                rows: losses,
+            },
+            Section {
+                key: "counts",
+                heading: "adds, of 2,000",
+                rows: others,
+            },
         ],
         notes: vec![
             "The first three runs use last-write-wins, and the fourth merges siblings, with R = W = 1.",
@@ -143,7 +160,11 @@ pub fn compare(clients: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String>
 /// Returns the expected loss rate when `clients` race. A write takes effect half an add after its read, so
 /// the final value descends from one in `clients / 2 + 1` writes.
 fn lost_in_race(clients: u32) -> f64 {
-    if clients < 2 { 0.0 } else { 1.0 - 1.0 / (f64::from(clients) / 2.0 + 1.0) }
+    if clients < 2 {
+        0.0
+    } else {
+        1.0 - 1.0 / (f64::from(clients) / 2.0 + 1.0)
+    }
 }
 
 impl Run {
@@ -159,7 +180,10 @@ impl Run {
         let mut scenario = scenario("jepsen-riak", Span::from_ms(2 * HEALED_MS), &tables);
         let gap_ms = if self.has_lock { 2 * ADD_MS } else { 0 };
         for add in 0..ADDS {
-            let request = RequestSpec { primary: self.is_primary, ..request(add % clients % NODES + 1) };
+            let request = RequestSpec {
+                primary: self.is_primary,
+                ..request(add % clients % NODES + 1)
+            };
             scenario.visit.push(visit(
                 100 + u64::from(add) * gap_ms,
                 add % clients + 1,
@@ -167,13 +191,22 @@ impl Run {
                 request,
             ));
         }
-        let last = RequestSpec { primary: true, ..request(1) };
-        scenario.visit.push(visit(2 * HEALED_MS - 1_000, 1, VisitAction::Read, last));
+        let last = RequestSpec {
+            primary: true,
+            ..request(1)
+        };
+        scenario
+            .visit
+            .push(visit(2 * HEALED_MS - 1_000, 1, VisitAction::Read, last));
         if self.is_partitioned {
             let at_ms = 100 + u64::from(ADDS) * gap_ms.max(ADD_MS.div_ceil(clients.into())) / 25;
             let at = Span::from_ms(at_ms);
             let lasts = Span::from_ms(HEALED_MS);
-            scenario.fault.push(Fault::Partition { at, lasts, side: vec![1, 2] });
+            scenario.fault.push(Fault::Partition {
+                at,
+                lasts,
+                side: vec![1, 2],
+            });
         }
         scenario
     }
@@ -201,13 +234,22 @@ fn count(scenario: &Scenario, seed: u64) -> [usize; 3] {
         survivors.insert(write);
         last.extend(parents.remove(&write).unwrap_or_default());
     }
-    [acked.len(), acked.difference(&survivors).count(), survivors.difference(&acked).count()]
+    [
+        acked.len(),
+        acked.difference(&survivors).count(),
+        survivors.difference(&acked).count(),
+    ]
 }
 
 fn figure(losses: &[Row]) -> Figure {
     let numbered = || (0..).map(f64::from).zip(losses);
     let series = vec![
-        Series::new("Cartwheel", 0, Style::Dots, numbered().map(|(x, row)| (x, 100.0 * row.ours))),
+        Series::new(
+            "Cartwheel",
+            0,
+            Style::Dots,
+            numbered().map(|(x, row)| (x, 100.0 * row.ours)),
+        ),
         Series::new(
             "Riak 1.3",
             1,
@@ -218,8 +260,17 @@ fn figure(losses: &[Row]) -> Figure {
     let x = Scale::Names(RUNS.iter().map(|run| run.name.to_owned()).collect());
     let title = "lost adds (% of acknowledged adds)".into();
     let x_label = "run".into();
-    let panel = Panel { title, x_label, x, series, ..Panel::default() };
-    Figure { title: "Jepsen's four runs on Riak".into(), panels: vec![panel] }
+    let panel = Panel {
+        title,
+        x_label,
+        x,
+        series,
+        ..Panel::default()
+    };
+    Figure {
+        title: "Jepsen's four runs on Riak".into(),
+        panels: vec![panel],
+    }
 }
 
 #[cfg(test)]
@@ -230,7 +281,10 @@ mod tests {
     #[ignore = "second tier: slow"]
     fn last_write_wins_loses_most_adds_and_siblings_lose_none() {
         let [acked, lost, _] = count(&RUNS[0].scenario(5), 1);
-        assert!(acked == 2_000 && HEALTHY.accepted.contains(&(lost as f64 / 2_000.0)), "{lost} of {acked}");
+        assert!(
+            acked == 2_000 && HEALTHY.accepted.contains(&(lost as f64 / 2_000.0)),
+            "{lost} of {acked}"
+        );
         let [acked, lost, _] = count(&RUNS[3].scenario(5), 1);
         assert!(acked > 1_000 && lost == 0, "{lost} of {acked}");
     }

@@ -41,9 +41,17 @@ impl Lab<'_> {
 
     /// Returns an independent random stream for each combination of `labels`.
     fn draws(&self, labels: &[usize]) -> Draws {
-        Draws::from(labels.iter().fold(self.seed, |seed, label| mix(seed, *label as u64)))
+        Draws::from(
+            labels
+                .iter()
+                .fold(self.seed, |seed, label| mix(seed, *label as u64)),
+        )
     }
 }
 
 #[cfg(test)]
-const TEST_LAB: Lab<'static> = Lab { seed: 1, threads: 2, progress: &|_, _, _| () };
+const TEST_LAB: Lab<'static> = Lab {
+    seed: 1,
+    threads: 2,
+    progress: &|_, _, _| (),
+};

@@ -80,8 +80,9 @@ impl Model {
     fn check(self, trials: usize) -> Result<(), String> {
         // The put coordinator is an additional home.
         let limits = [("-n", self.n, 31), ("-r", self.r, self.n), ("-w", self.w, self.n)];
-        if let Some((name, value, max)) =
-            limits.into_iter().find(|(_, value, max)| !(1..=*max).contains(value))
+        if let Some((name, value, max)) = limits
+            .into_iter()
+            .find(|(_, value, max)| !(1..=*max).contains(value))
         {
             return Err(format!("{name}: {value}; allowed: 1 to {max}"));
         }
@@ -116,18 +117,29 @@ struct Experiment {
 impl Experiment {
     fn run(model: Model, trials: usize, step: &str, lab: Lab<'_>) -> Self {
         let check = Trials::by_formula(model, 4 * trials, &format!("{step}, check"), lab);
-        Self { model, core: Trials::by_core(model, trials, step, lab), check }
+        Self {
+            model,
+            core: Trials::by_core(model, trials, step, lab),
+            check,
+        }
     }
 
     fn row(&self, quantity: &str, decimals: usize, of: impl Fn(&Trials) -> f64) -> Row {
         let Model { n, r, w, latencies } = self.model;
         let fields = json!({ "latencies": latencies.name(), "n": n, "r": r, "w": w, "quantity": quantity });
-        let row = Row::new(format!("{}: {quantity}", self.model.name()), fields, of(&self.core), decimals);
+        let row = Row::new(
+            format!("{}: {quantity}", self.model.name()),
+            fields,
+            of(&self.core),
+            decimals,
+        );
         row.checked_by(Source::MonteCarlo, of(&self.check))
     }
 
     fn consistency(&self, after_ms: f64) -> Row {
-        self.row(&format!("consistent after {after_ms} ms"), 4, |trials| trials.consistent_after(after_ms))
+        self.row(&format!("consistent after {after_ms} ms"), 4, |trials| {
+            trials.consistent_after(after_ms)
+        })
     }
 
     fn first_crossing(&self) -> Row {
@@ -139,7 +151,12 @@ impl Experiment {
     fn curve(trials: &Trials, name: &str, colour: usize, style: Style) -> Series {
         let end_ms = trials.visible_ms(0.9999).max(0.1);
         let times = (0..=60).map(|step| end_ms * libm::pow(10.0, f64::from(step - 60) / 20.0));
-        Series::new(name, colour, style, times.map(|ms| (ms, 100.0 * trials.consistent_after(ms))))
+        Series::new(
+            name,
+            colour,
+            style,
+            times.map(|ms| (ms, 100.0 * trials.consistent_after(ms))),
+        )
     }
 }
 
@@ -152,16 +169,30 @@ pub fn compare(model: Model, times_ms: &[f64], trials: usize, lab: Lab<'_>) -> R
     }
     let experiment = Experiment::run(model, trials, "pbs", lab);
     let scale = (TRIALS as f64 / trials as f64).sqrt();
-    let mut rows: Vec<Row> =
-        times_ms.iter().map(|ms| experiment.consistency(*ms).within(0.002 * scale)).collect();
-    let consistent: Map<_, _> =
-        times_ms.iter().zip(&rows).map(|(ms, row)| (ms.to_string(), row.ours.into())).collect();
+    let mut rows: Vec<Row> = times_ms
+        .iter()
+        .map(|ms| experiment.consistency(*ms).within(0.002 * scale))
+        .collect();
+    let consistent: Map<_, _> = times_ms
+        .iter()
+        .zip(&rows)
+        .map(|(ms, row)| (ms.to_string(), row.ours.into()))
+        .collect();
     let mut results = Map::from_iter([("p_consistent".to_owned(), consistent.into())]);
     for (name, row) in [
-        ("t999_ms", experiment.row("t, true quantile", 2, |trials| trials.visible_ms(0.999))),
+        (
+            "t999_ms",
+            experiment.row("t, true quantile", 2, |trials| trials.visible_ms(0.999)),
+        ),
         ("t999_first_crossing_ms", experiment.first_crossing()),
-        ("read_p999_ms", experiment.row("read p99.9", 2, Trials::read_p999_ms)),
-        ("write_p999_ms", experiment.row("write p99.9", 2, Trials::write_p999_ms)),
+        (
+            "read_p999_ms",
+            experiment.row("read p99.9", 2, Trials::read_p999_ms),
+        ),
+        (
+            "write_p999_ms",
+            experiment.row("write p99.9", 2, Trials::write_p999_ms),
+        ),
     ] {
         results.insert(name.to_owned(), row.ours.into());
         rows.push(row);
@@ -173,7 +204,11 @@ pub fn compare(model: Model, times_ms: &[f64], trials: usize, lab: Lab<'_>) -> R
     Ok(Comparison {
         name: "pbs",
         source: SOURCE.into(),
-        sections: vec![Section { key: "rows", heading: "probabilities, and times in ms", rows }],
+        sections: vec![Section {
+            key: "rows",
+            heading: "probabilities, and times in ms",
+            rows,
+        }],
         results,
         notes: NOTES.into(),
         figure: figure(format!("PBS: {}, N = {}", model.name(), model.n), series),
@@ -182,9 +217,19 @@ pub fn compare(model: Model, times_ms: &[f64], trials: usize, lab: Lab<'_>) -> R
 
 fn figure(title: String, series: Vec<Series>) -> Figure {
     let x_label = "time since the write was acknowledged (ms)".into();
-    let panel =
-        Panel { title: "reads that return the write (%)".into(), x_label, series, ..Panel::default() };
-    Figure { title, panels: vec![Panel { x: Scale::Logarithmic, ..panel }] }
+    let panel = Panel {
+        title: "reads that return the write (%)".into(),
+        x_label,
+        series,
+        ..Panel::default()
+    };
+    Figure {
+        title,
+        panels: vec![Panel {
+            x: Scale::Logarithmic,
+            ..panel
+        }],
+    }
 }
 
 #[cfg(test)]
@@ -196,7 +241,15 @@ mod tests {
     #[test]
     #[ignore = "second tier: slow"]
     fn the_core_gives_the_probabilities_of_the_paper() {
-        let model = Model { n: 3, r: 1, w: 1, latencies: Latencies::Exponential { write: 0.1, others: 1.0 } };
+        let model = Model {
+            n: 3,
+            r: 1,
+            w: 1,
+            latencies: Latencies::Exponential {
+                write: 0.1,
+                others: 1.0,
+            },
+        };
         let results = compare(model, &[0.0, 10.0], 10_000, TEST_LAB).unwrap().results;
         for (time, published) in [("0", 0.420), ("10", 0.786)] {
             let ours = results["p_consistent"][time].as_f64().unwrap();

@@ -11,14 +11,28 @@ pub fn scenario(name: &str, duration: Span, tables: &str) -> Scenario {
 }
 
 pub fn request(node: u32) -> RequestSpec {
-    RequestSpec { node, strict: false, primary: false, crash: None }
+    RequestSpec {
+        node,
+        strict: false,
+        primary: false,
+        crash: None,
+    }
 }
 
 /// Returns a visit to the first key.
 pub fn visit(at_ms: u64, client: u32, does: VisitAction, request: RequestSpec) -> VisitSpec {
     let read = Some(request);
     let write = Some(request);
-    VisitSpec { at: Span::from_ms(at_ms), client, cart: 0, does, item: 0, reads: 1, read, write }
+    VisitSpec {
+        at: Span::from_ms(at_ms),
+        client,
+        cart: 0,
+        does,
+        item: 0,
+        reads: 1,
+        read,
+        write,
+    }
 }
 
 pub fn run(scenario: &Scenario, seed: u64, mut on_operation: impl FnMut(&OperationRow<'_>)) {

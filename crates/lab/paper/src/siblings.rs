@@ -16,8 +16,10 @@ const STEP_MS: u64 = 100;
 
 /// Each run's name, and how the second client writes in it. The first client always writes with the context
 /// of its last read, and then reads.
-const RUNS: [(&str, VisitAction); 2] =
-    [("one client never reads", VisitAction::AddBlindly), ("both clients read", VisitAction::Update)];
+const RUNS: [(&str, VisitAction); 2] = [
+    ("one client never reads", VisitAction::AddBlindly),
+    ("both clients read", VisitAction::Update),
+];
 
 /// Runs the comparison. `writes` defaults to the published number.
 pub fn compare(writes: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String> {
@@ -51,16 +53,28 @@ pub fn compare(writes: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String> 
     let (series, rows) = runs.into_iter().unzip();
     let title = "siblings of the key".into();
     let x_label = "writes so far".into();
-    let panel = Panel { title, x_label, series, ..Panel::default() };
+    let panel = Panel {
+        title,
+        x_label,
+        series,
+        ..Panel::default()
+    };
     Ok(Comparison {
         name: "siblings",
         source: "Gonçalves et al., README of \"Dotted Version Vectors\", \"Real World with Riak\"".into(),
-        sections: vec![Section { key: "rows", heading: "siblings after the last write", rows }],
+        sections: vec![Section {
+            key: "rows",
+            heading: "siblings after the last write",
+            rows,
+        }],
         notes: vec![
             "Version vectors without dots are the planted bug `vectors-without-dots`, which behaves \
              like Riak before 2.0.",
         ],
-        figure: Figure { title: "Two clients write one key by turns".into(), panels: vec![panel] },
+        figure: Figure {
+            title: "Two clients write one key by turns".into(),
+            panels: vec![panel],
+        },
         ..Comparison::default()
     })
 }
@@ -69,17 +83,24 @@ fn siblings_after_each_write(writes: u32, second: VisitAction, has_dots: bool, s
     let tables = "[cluster]\nnodes = 3\n[workload.ycsb]\nmix = 'a'\nclients = 2\nkeys = 1\nrate = 1";
     let duration = Span::from_ms(2 * STEP_MS * u64::from(writes + 1));
     let flaw = (!has_dots).then_some(Flaw::VectorsWithoutDots);
-    let mut scenario = Scenario { flaw, ..scenario("siblings", duration, tables) };
+    let mut scenario = Scenario {
+        flaw,
+        ..scenario("siblings", duration, tables)
+    };
     for write in 0..writes {
         let at_ms = 2 * STEP_MS * u64::from(write) + STEP_MS;
         let client = write % 2 + 1;
         let does = if client == 1 { VisitAction::Update } else { second };
         scenario.visit.push(visit(at_ms, client, does, request(1)));
         // A client that writes blindly ignores the result of this read.
-        scenario.visit.push(visit(at_ms + STEP_MS, client, VisitAction::Read, request(1)));
+        scenario
+            .visit
+            .push(visit(at_ms + STEP_MS, client, VisitAction::Read, request(1)));
     }
     let mut counts = Vec::new();
-    run(&scenario, seed, |row| counts.extend(row.versions.filter(|_| row.kind == "get")));
+    run(&scenario, seed, |row| {
+        counts.extend(row.versions.filter(|_| row.kind == "get"))
+    });
     counts
 }
 
@@ -90,8 +111,13 @@ mod tests {
 
     #[test]
     fn dots_leave_two_siblings_where_vectors_leave_all() {
-        let siblings =
-            |writes| compare(writes, TEST_LAB).unwrap().rows().map(|row| row.ours).collect::<Vec<_>>();
+        let siblings = |writes| {
+            compare(writes, TEST_LAB)
+                .unwrap()
+                .rows()
+                .map(|row| row.ours)
+                .collect::<Vec<_>>()
+        };
         assert_eq!(siblings(None), [101.0, 2.0, 101.0, 2.0]);
         assert_eq!(siblings(Some(10)), [10.0, 3.0, 10.0, 2.0]);
     }

@@ -80,7 +80,11 @@ impl ClientTasks {
         on_operation: OnOperation,
     ) -> Self {
         let mut clients = Clients::for_scenario(scenario, Streams::new(seed));
-        clients.learn_ring(&scenario.first_ring().expect("a checked scenario has a first ring"));
+        clients.learn_ring(
+            &scenario
+                .first_ring()
+                .expect("a checked scenario has a first ring"),
+        );
         let state = State {
             clients,
             tags: BTreeMap::new(),
@@ -161,10 +165,15 @@ impl ClientTasks {
 
     /// Describes a failed write. Returns `None` for a read, or if the node was down.
     fn failure(&self, ask: &OutgoingRequest, outcome: &Outcome) -> Option<Failure> {
-        let ClientOp::Put { options, .. } = &ask.op else { return None };
+        let ClientOp::Put { options, .. } = &ask.op else {
+            return None;
+        };
         let error = outcome.error.clone()?;
-        let resolve =
-            |quorum: Quorum| quorum.resolve(Quorum::Majority, self.cluster.n).map_or(0, usize::from);
+        let resolve = |quorum: Quorum| {
+            quorum
+                .resolve(Quorum::Majority, self.cluster.n)
+                .map_or(0, usize::from)
+        };
         let w = resolve(self.cluster.w.0);
         let pw = options.pw.map_or(0, resolve);
         let limit = match outcome.result {
@@ -177,7 +186,15 @@ impl ClientTasks {
         let timeout_ns = ask.timeout.unwrap_or(self.cluster.request_timeout).ns();
         let pw = if options.sloppy { pw } else { pw.max(w) };
         let members = (1..=self.nodes.len() as u32).collect();
-        Some(Failure { error, limit, timeout_ns, w, pw, members, ..Failure::default() })
+        Some(Failure {
+            error,
+            limit,
+            timeout_ns,
+            w,
+            pw,
+            members,
+            ..Failure::default()
+        })
     }
 
     /// Makes one attempt. Returns its end time and the client's next step.
@@ -227,7 +244,9 @@ impl ClientTasks {
             state.unexpected.push(format!("{}: {unexpected}", ask.key));
         }
         state.record_versions(outcome.versions);
-        let next = state.clients.on_response(client, now_ns, outcome.result, outcome.may_have_arrived);
+        let next = state
+            .clients
+            .on_response(client, now_ns, outcome.result, outcome.may_have_arrived);
         if let Some(row) = state.clients.take_row(now_ns) {
             (self.on_operation)(&row);
         }

@@ -37,10 +37,18 @@ impl CounterCollector {
     pub async fn read(&self, node: SocketAddr) {
         let response = timeout(READ_TIMEOUT, http::get_json::<Status>(node, "/cartwheel/status")).await;
         let Ok(Ok(status)) = response else { return };
-        let Ok(serde_json::Value::Object(counters)) = serde_json::to_value(status.counters) else { return };
-        let counts = counters.into_iter().map(|(name, count)| (name, count.as_u64().unwrap_or(0))).collect();
+        let Ok(serde_json::Value::Object(counters)) = serde_json::to_value(status.counters) else {
+            return;
+        };
+        let counts = counters
+            .into_iter()
+            .map(|(name, count)| (name, count.as_u64().unwrap_or(0)))
+            .collect();
         let boot = (status.about.node, status.about.store, status.about.boot);
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(boot, counts);
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(boot, counts);
     }
 
     pub fn counters(&self) -> BTreeMap<String, u64> {

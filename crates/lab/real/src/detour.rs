@@ -25,7 +25,10 @@ struct PacketDelay {
 
 /// Returns `None` if the packet is lost. `random` returns numbers between 0 and 1.
 fn packet_delay(faults: &[LinkFault], mut random: impl FnMut() -> f64) -> Option<PacketDelay> {
-    let mut packet_delay = PacketDelay { delay: Duration::ZERO, can_be_overtaken: false };
+    let mut packet_delay = PacketDelay {
+        delay: Duration::ZERO,
+        can_be_overtaken: false,
+    };
     for fault in faults {
         match *fault {
             LinkFault::Cut => return None,
@@ -114,7 +117,11 @@ mod tests {
 
     fn random_numbers(random_numbers: &[f64]) -> impl FnMut() -> f64 {
         let mut random_numbers = random_numbers.iter().copied();
-        move || random_numbers.next().expect("the test provides enough random numbers")
+        move || {
+            random_numbers
+                .next()
+                .expect("the test provides enough random numbers")
+        }
     }
 
     #[test]
@@ -123,21 +130,38 @@ mod tests {
         let slow = [LinkFault::Slow(ms(2)), LinkFault::Slow(ms(3))];
         assert_eq!(
             packet_delay(&slow, random_numbers(&[])),
-            Some(PacketDelay { delay: ms(5), can_be_overtaken: false })
+            Some(PacketDelay {
+                delay: ms(5),
+                can_be_overtaken: false
+            })
         );
-        let late = [LinkFault::Late { percent: 10, by: ms(20) }];
+        let late = [LinkFault::Late {
+            percent: 10,
+            by: ms(20),
+        }];
         assert_eq!(
             packet_delay(&late, random_numbers(&[0.1])),
-            Some(PacketDelay { delay: ms(0), can_be_overtaken: false })
+            Some(PacketDelay {
+                delay: ms(0),
+                can_be_overtaken: false
+            })
         );
         let one_in_e = (-1.0_f64).exp();
-        let PacketDelay { delay, can_be_overtaken } =
-            packet_delay(&late, random_numbers(&[0.09, one_in_e])).expect("not lost");
-        assert!(can_be_overtaken && delay.abs_diff(ms(20)) < Duration::from_micros(1), "{delay:?}");
+        let PacketDelay {
+            delay,
+            can_be_overtaken,
+        } = packet_delay(&late, random_numbers(&[0.09, one_in_e])).expect("not lost");
+        assert!(
+            can_be_overtaken && delay.abs_diff(ms(20)) < Duration::from_micros(1),
+            "{delay:?}"
+        );
         let lossy = [LinkFault::Lossy { per_million: 10_000 }];
         assert_eq!(packet_delay(&lossy, random_numbers(&[0.009])), None);
         assert!(packet_delay(&lossy, random_numbers(&[0.01])).is_some());
-        assert_eq!(packet_delay(&[LinkFault::Slow(ms(1)), LinkFault::Cut], random_numbers(&[])), None);
+        assert_eq!(
+            packet_delay(&[LinkFault::Slow(ms(1)), LinkFault::Cut], random_numbers(&[])),
+            None
+        );
     }
 
     #[test]

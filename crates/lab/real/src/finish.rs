@@ -25,7 +25,15 @@ const UNCHANGED_CHECKS: u32 = 4;
 
 impl Runner<'_> {
     pub async fn finish(mut self) -> Result<Report, PlayError> {
-        let Self { scenario, counters, progress, test_cluster, client_tasks, operator, .. } = &mut self;
+        let Self {
+            scenario,
+            counters,
+            progress,
+            test_cluster,
+            client_tasks,
+            operator,
+            ..
+        } = &mut self;
         let duration = client_tasks.elapsed();
         let started_at = Instant::now();
         let timeout = scenario.settle.duration().max(SETTLE_MIN);
@@ -61,7 +69,11 @@ impl Runner<'_> {
             }
             sleep(CHECK_INTERVAL).await;
         };
-        let end = if unsettled.is_none() { "settled" } else { "did not settle" };
+        let end = if unsettled.is_none() {
+            "settled"
+        } else {
+            "did not settle"
+        };
         progress(&format!("{end} in {:.1} s", started_at.elapsed().as_secs_f64()));
         // Read the counters first, so that they exclude siblings found by the final reads.
         for node in test_cluster.nodes.iter().filter(|node| node.is_running()) {
@@ -79,9 +91,18 @@ impl Runner<'_> {
         observations.delays = outages::delays(self.scenario);
         let judgement = judge_guarantees(&observations);
         let may_return = |write| state.was_retried_and_applied_twice(write);
-        let explanations = Explanations { cause: &|_| None, may_return: &may_return };
+        let explanations = Explanations {
+            cause: &|_| None,
+            may_return: &may_return,
+        };
         let verdict = check_copies(state.clients.history(), copies.as_ref(), &explanations);
-        Ok(Report::new(&self, [duration, started_at.elapsed()], &state, unsettled, (judgement, verdict)))
+        Ok(Report::new(
+            &self,
+            [duration, started_at.elapsed()],
+            &state,
+            unsettled,
+            (judgement, verdict),
+        ))
     }
 }
 
@@ -89,7 +110,10 @@ impl Runner<'_> {
 fn check_copies(history: &History, copies: Option<&Copies>, explanations: &Explanations) -> Verdict {
     match copies {
         Some(copies) => check_history(history, copies, explanations),
-        None => Verdict { acked_writes: history.acked().count() as u64, ..Verdict::default() },
+        None => Verdict {
+            acked_writes: history.acked().count() as u64,
+            ..Verdict::default()
+        },
     }
 }
 
@@ -112,11 +136,14 @@ async fn check_settled(test_cluster: &TestCluster, operator: &Operator) -> Resul
     };
     for node in test_cluster.nodes.iter().filter(|node| node.is_running()) {
         let failed = |error: std::io::Error| format!("{}: {error}", node.name);
-        let status: Status = http::get_json(node.http, "/cartwheel/status").await.map_err(failed)?;
+        let status: Status = http::get_json(node.http, "/cartwheel/status")
+            .await
+            .map_err(failed)?;
         is_idle(&status, is_member(&node.name)).map_err(|what| format!("{}: {what}", node.name))?;
         repairs.insert(node.name.clone(), status.keys_repaired);
-        let partitions: Vec<PartitionReport> =
-            http::get_json(node.http, "/cartwheel/partitions").await.map_err(failed)?;
+        let partitions: Vec<PartitionReport> = http::get_json(node.http, "/cartwheel/partitions")
+            .await
+            .map_err(failed)?;
         for partition in partitions {
             let roots = roots_by_partition.entry(partition.partition).or_default();
             roots.insert(node.name.clone(), partition.root);
@@ -138,7 +165,10 @@ fn is_idle(status: &Status, is_member: bool) -> Result<(), &'static str> {
         ("suspects others", status.suspected.is_empty()),
         ("considers others down", status.down.is_empty()),
     ];
-    conditions.into_iter().find(|(_, holds)| !holds).map_or(Ok(()), |(what, _)| Err(what))
+    conditions
+        .into_iter()
+        .find(|(_, holds)| !holds)
+        .map_or(Ok(()), |(what, _)| Err(what))
 }
 
 /// Checks that all homes of each partition store the same data, and that no other node stores any of it.
@@ -151,14 +181,20 @@ fn check_homes(
         let homes =
             homes.ok_or_else(|| format!("{} does not report the homes of partitions", cluster.node))?;
         if let Some((node, _)) = roots_by_partition.iter().find(|(node, _)| !homes.contains(node)) {
-            return Err(format!("{node} holds data of partition {partition}, whose homes are {homes:?}"));
+            return Err(format!(
+                "{node} holds data of partition {partition}, whose homes are {homes:?}"
+            ));
         }
         let roots: Vec<_> = homes.iter().map(|home| roots_by_partition.get(home)).collect();
         if roots.contains(&Some(&None)) {
-            return Err(format!("a home of partition {partition} is building its Merkle tree"));
+            return Err(format!(
+                "a home of partition {partition} is building its Merkle tree"
+            ));
         }
         if roots.iter().any(|root| *root != roots[0]) {
-            return Err(format!("partition {partition} differs between its homes {homes:?}"));
+            return Err(format!(
+                "partition {partition} differs between its homes {homes:?}"
+            ));
         }
     }
     Ok(())
@@ -169,17 +205,29 @@ async fn read_written_keys(
     test_cluster: &TestCluster,
     client_tasks: &ClientTasks,
 ) -> Result<Copies, PlayError> {
-    let Some((number, _)) = test_cluster.report().await else { return Ok(Copies::new()) };
+    let Some((number, _)) = test_cluster.report().await else {
+        return Ok(Copies::new());
+    };
     let node = &test_cluster.nodes[number];
     let mut copies = Copies::new();
     let keys = client_tasks.state().written_keys();
     for (index, key) in keys {
-        let (answer, tagged_versions) =
-            http::read_all(node.http, &key).await.map_err(PlayError::machine("reading the final state"))?;
+        let (answer, tagged_versions) = http::read_all(node.http, &key)
+            .await
+            .map_err(PlayError::machine("reading the final state"))?;
         let versions = tagged_versions.iter().map(|(write, _)| *write).collect();
         client_tasks.state().record_versions(tagged_versions);
-        client_tasks.state().clients.add_final_read(index, number, client_tasks.now_ns(), &answer);
-        copies.insert(key.to_string(), vec![Copy { node: node.name.clone(), versions }]);
+        client_tasks
+            .state()
+            .clients
+            .add_final_read(index, number, client_tasks.now_ns(), &answer);
+        copies.insert(
+            key.to_string(),
+            vec![Copy {
+                node: node.name.clone(),
+                versions,
+            }],
+        );
     }
     Ok(copies)
 }

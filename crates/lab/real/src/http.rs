@@ -45,11 +45,20 @@ pub struct Outcome {
 impl Outcome {
     /// The client timed out, but the node may still apply the request.
     pub fn timed_out() -> Self {
-        Self { result: Some(Err(errors::UNKNOWN)), ..Self::without_result(true) }
+        Self {
+            result: Some(Err(errors::UNKNOWN)),
+            ..Self::without_result(true)
+        }
     }
 
     fn without_result(may_have_arrived: bool) -> Self {
-        Self { result: None, may_have_arrived, versions: Vec::new(), unexpected: None, error: None }
+        Self {
+            result: None,
+            may_have_arrived,
+            versions: Vec::new(),
+            unexpected: None,
+            error: None,
+        }
     }
 }
 
@@ -62,16 +71,20 @@ pub async fn send(node: SocketAddr, ask: &OutgoingRequest, time_limit: Duration)
     let request = match request(node, ask) {
         Ok(request) => request,
         Err(error) => {
-            return Outcome { unexpected: Some(error.to_string()), ..Outcome::without_result(false) };
+            return Outcome {
+                unexpected: Some(error.to_string()),
+                ..Outcome::without_result(false)
+            };
         }
     };
     let exchange = async { Connection::new(stream).await?.send(request, BODY_BYTES_MAX).await };
     match timeout(time_limit, exchange).await {
         Ok(Ok(response)) => parse_response(ask, &response),
         Ok(Err(_)) => Outcome::without_result(true),
-        Err(_) => {
-            Outcome { error: Some(format!("no response within {time_limit:?}")), ..Outcome::timed_out() }
-        }
+        Err(_) => Outcome {
+            error: Some(format!("no response within {time_limit:?}")),
+            ..Outcome::timed_out()
+        },
     }
 }
 
@@ -85,12 +98,30 @@ pub async fn get_json<T: serde::de::DeserializeOwned>(node: SocketAddr, path: &s
 
 /// Reads all versions of a key from all its homes. Also returns the write and the tag of each version.
 pub async fn read_all(node: SocketAddr, key: &Key) -> io::Result<(Answer, Vec<(WriteId, String)>)> {
-    let op = ClientOp::Get(ReadOptions { r: Quorum::All, sloppy: false, ..ReadOptions::default() });
+    let op = ClientOp::Get(ReadOptions {
+        r: Quorum::All,
+        sloppy: false,
+        ..ReadOptions::default()
+    });
     let request = RequestId(0);
-    let ask = OutgoingRequest { node: 0, request, key: key.clone(), op, crash_after: None, timeout: None };
+    let ask = OutgoingRequest {
+        node: 0,
+        request,
+        key: key.clone(),
+        op,
+        crash_after: None,
+        timeout: None,
+    };
     match send(node, &ask, RESPONSE_TIMEOUT).await {
-        Outcome { result: Some(Ok(answer)), versions, .. } => Ok((answer, versions)),
-        Outcome { unexpected: Some(unexpected), .. } => Err(io::Error::other(unexpected)),
+        Outcome {
+            result: Some(Ok(answer)),
+            versions,
+            ..
+        } => Ok((answer, versions)),
+        Outcome {
+            unexpected: Some(unexpected),
+            ..
+        } => Err(io::Error::other(unexpected)),
         Outcome { result, .. } => Err(io::Error::other(format!("{key}: {result:?}"))),
     }
 }
@@ -111,7 +142,11 @@ fn request(node: SocketAddr, ask: &OutgoingRequest) -> http::Result<Request<Byte
         ClientOp::Update { .. } | ClientOp::Merge { .. } => {
             unreachable!("clients of real processes write plain values")
         }
-        ClientOp::Put { context, value, options } => {
+        ClientOp::Put {
+            context,
+            value,
+            options,
+        } => {
             query.extend(quorum("w", Some(options.w)));
             query.extend(quorum("pw", options.pw));
             query.push(format!("sloppy_quorum={}", options.sloppy));
@@ -156,21 +191,45 @@ fn quorum(name: &str, quorum: Option<Quorum>) -> Option<String> {
 }
 
 fn parse_response(ask: &OutgoingRequest, response: &Response<Bytes>) -> Outcome {
-    let done = |result| Outcome { result: Some(result), ..Outcome::without_result(true) };
-    let text = || format!("{}: {}", response.status(), String::from_utf8_lossy(response.body()).trim_end());
-    let failed = || Outcome { error: Some(text()), ..done(Err(errors::parse(&ask.key, response))) };
+    let done = |result| Outcome {
+        result: Some(result),
+        ..Outcome::without_result(true)
+    };
+    let text = || {
+        format!(
+            "{}: {}",
+            response.status(),
+            String::from_utf8_lossy(response.body()).trim_end()
+        )
+    };
+    let failed = || Outcome {
+        error: Some(text()),
+        ..done(Err(errors::parse(&ask.key, response)))
+    };
     let is_get = matches!(ask.op, ClientOp::Get(_));
     match response.status().as_u16() {
         status @ (200 | 300 | 404) if is_get || status != 404 => match parse_versions(response) {
-            Ok((answer, versions)) => Outcome { versions, ..done(Ok(answer)) },
-            Err(unexpected) => Outcome { unexpected: Some(unexpected), ..Outcome::without_result(true) },
+            Ok((answer, versions)) => Outcome {
+                versions,
+                ..done(Ok(answer))
+            },
+            Err(unexpected) => Outcome {
+                unexpected: Some(unexpected),
+                ..Outcome::without_result(true)
+            },
         },
-        204 if !is_get => {
-            done(Ok(Answer { siblings: Siblings::default(), seen: None, dot: None, by: Vec::new() }))
-        }
+        204 if !is_get => done(Ok(Answer {
+            siblings: Siblings::default(),
+            seen: None,
+            dot: None,
+            by: Vec::new(),
+        })),
         // 409 means that the key has too many siblings.
         503 | 500 | 409 => failed(),
-        _ => Outcome { unexpected: Some(text()), ..failed() },
+        _ => Outcome {
+            unexpected: Some(text()),
+            ..failed()
+        },
     }
 }
 
@@ -180,20 +239,36 @@ fn parse_versions(response: &Response<Bytes>) -> Result<(Answer, Vec<(WriteId, S
     let mut siblings = Vec::new();
     let mut tags = Vec::new();
     for (counter, version) in (1..).zip(versions(response)?) {
-        let is_deleted = version.headers.get("x-riak-deleted").is_some_and(|value| value == "true");
+        let is_deleted = version
+            .headers
+            .get("x-riak-deleted")
+            .is_some_and(|value| value == "true");
         if !is_deleted && let Some(write) = write_id(&version.value) {
             tags.push((write, tag(&version.headers)));
         }
         let mut hasher = DefaultHasher::new();
         (tag(&version.headers), &version.value).hash(&mut hasher);
-        let (boot, sequence) = if is_deleted { (1, counter) } else { (0, hasher.finish()) };
-        let actor = Actor { node: NodeId(0), store: StoreId(0), boot, sequence };
+        let (boot, sequence) = if is_deleted {
+            (1, counter)
+        } else {
+            (0, hasher.finish())
+        };
+        let actor = Actor {
+            node: NodeId(0),
+            store: StoreId(0),
+            boot,
+            sequence,
+        };
         siblings.push(Version {
             dot: Dot { actor, counter: 1 },
             past: VersionVector::EMPTY,
             request: RequestId(0),
             written_at: WallTime(0),
-            value: if is_deleted { Value::Tombstone } else { Value::Data(version.value) },
+            value: if is_deleted {
+                Value::Tombstone
+            } else {
+                Value::Data(version.value)
+            },
             expiry: Expiry::NEVER,
         });
     }
@@ -202,16 +277,28 @@ fn parse_versions(response: &Response<Bytes>) -> Result<(Answer, Vec<(WriteId, S
         None => Context::EMPTY,
     };
     let siblings = Siblings::from_versions(siblings);
-    Ok((Answer { siblings, seen: Some(seen), dot: None, by: Vec::new() }, tags))
+    Ok((
+        Answer {
+            siblings,
+            seen: Some(seen),
+            dot: None,
+            by: Vec::new(),
+        },
+        tags,
+    ))
 }
 
 fn tag(headers: &HeaderMap) -> String {
-    let tag = headers.get(ETAG).map(|tag| String::from_utf8_lossy(tag.as_bytes()));
+    let tag = headers
+        .get(ETAG)
+        .map(|tag| String::from_utf8_lossy(tag.as_bytes()));
     tag.unwrap_or_default().trim_matches('"').to_owned()
 }
 
 fn context(vclock: &[u8]) -> Result<Context, String> {
-    let bytes = BASE64_STANDARD.decode(vclock).map_err(|error| format!("vclock: {error}"))?;
+    let bytes = BASE64_STANDARD
+        .decode(vclock)
+        .map_err(|error| format!("vclock: {error}"))?;
     cartwheel_wire::decode_context(&bytes).map_err(|error| format!("vclock: {error}"))
 }
 
@@ -223,10 +310,20 @@ mod tests {
     fn each_part_of_a_response_is_a_version_or_a_tombstone() {
         let body = b"\r\n--XyZ\r\nContent-Type: a/b\r\n\r\none\r\n--XyZ\r\nX-Riak-Deleted: true\r\n\r\n\r\n\
              --XyZ--\r\n";
-        let response = Response::builder().status(300).header(CONTENT_TYPE, "multipart/mixed; boundary=XyZ");
+        let response = Response::builder()
+            .status(300)
+            .header(CONTENT_TYPE, "multipart/mixed; boundary=XyZ");
         let response = response.body(Bytes::from_static(body)).expect("a response");
         let (answer, _) = parse_versions(&response).expect("an answer");
-        let values: Vec<_> = answer.siblings.versions().iter().map(|version| version.value.clone()).collect();
-        assert_eq!(values, [Value::Data(Bytes::from_static(b"one")), Value::Tombstone]);
+        let values: Vec<_> = answer
+            .siblings
+            .versions()
+            .iter()
+            .map(|version| version.value.clone())
+            .collect();
+        assert_eq!(
+            values,
+            [Value::Data(Bytes::from_static(b"one")), Value::Tombstone]
+        );
     }
 }

@@ -73,7 +73,12 @@ pub enum PlayError {
     #[error("interrupted; all nodes were stopped")]
     Interrupted,
     #[error("{node} {what}; last line of its log ({log}): {words}", log = log.display())]
-    Node { node: String, what: String, log: PathBuf, words: String },
+    Node {
+        node: String,
+        what: String,
+        log: PathBuf,
+        words: String,
+    },
 }
 
 impl PlayError {
@@ -116,7 +121,9 @@ pub fn play(
             if options.keeps_transcript || scenario.checks_linearizability() {
                 clients.state().clients.keep_transcript(options.keeps_transcript);
             }
-            runner::Runner::new(scenario, seed, test_cluster, clients, progress).run(faults).await
+            runner::Runner::new(scenario, seed, test_cluster, clients, progress)
+                .run(faults)
+                .await
         };
         tokio::select! {
             result = result => result,

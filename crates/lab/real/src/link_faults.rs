@@ -21,13 +21,17 @@ pub struct LinkFaults(Arc<Mutex<BTreeMap<Link, Vec<LinkFault>>>>);
 impl LinkFaults {
     pub fn add(&self, links: &[Link], fault: LinkFault) {
         let mut faults = self.lock();
-        links.iter().for_each(|link| faults.entry(*link).or_default().push(fault));
+        links
+            .iter()
+            .for_each(|link| faults.entry(*link).or_default().push(fault));
     }
 
     pub fn remove(&self, links: &[Link], fault: LinkFault) {
         let mut faults = self.lock();
         for link in links {
-            let Some(link_faults) = faults.get_mut(link) else { continue };
+            let Some(link_faults) = faults.get_mut(link) else {
+                continue;
+            };
             if let Some(index) = link_faults.iter().position(|one| *one == fault) {
                 link_faults.remove(index);
             }

@@ -50,7 +50,11 @@ impl NetworkKind {
         let result = ip(Some(&name), parts);
         // If this fails, the next run deletes the namespace.
         _ = ip(None, &format!("netns del {name}\n"));
-        if result.is_ok() { Self::Namespaces } else { Self::Loopback }
+        if result.is_ok() {
+            Self::Namespaces
+        } else {
+            Self::Loopback
+        }
     }
 }
 
@@ -67,11 +71,19 @@ pub struct Network {
 impl Network {
     /// Creates the network, and moves the calling thread into it.
     pub fn create(kind: NetworkKind, nodes: u32) -> Result<Self, PlayError> {
-        let mut network = Self { kind, nodes, first_port: 0, faults: LinkFaults::default(), detour: None };
+        let mut network = Self {
+            kind,
+            nodes,
+            first_port: 0,
+            faults: LinkFaults::default(),
+            detour: None,
+        };
         match kind {
             NetworkKind::Loopback => network.first_port = free_ports(nodes)?,
             NetworkKind::Namespaces => {
-                network.create_namespaces().map_err(PlayError::machine("creating namespaces"))?;
+                network
+                    .create_namespaces()
+                    .map_err(PlayError::machine("creating namespaces"))?;
             }
         }
         Ok(network)
@@ -82,7 +94,10 @@ impl Network {
         match self.kind {
             NetworkKind::Namespaces => {
                 let ip = address(node);
-                (SocketAddr::from((ip, HTTP_PORT)), SocketAddr::from((ip, PEER_PORT)))
+                (
+                    SocketAddr::from((ip, HTTP_PORT)),
+                    SocketAddr::from((ip, PEER_PORT)),
+                )
             }
             NetworkKind::Loopback => {
                 let port = self.first_port + 2 * node as u16;
@@ -111,12 +126,20 @@ impl Network {
         if self.kind == NetworkKind::Loopback {
             return Ok(());
         }
-        let Ok(taps) = tokio_tun::Tun::builder().name("detour").tap().build() else { return Ok(()) };
-        let Some(tap) = taps.into_iter().next() else { return Ok(()) };
+        let Ok(taps) = tokio_tun::Tun::builder().name("detour").tap().build() else {
+            return Ok(());
+        };
+        let Some(tap) = taps.into_iter().next() else {
+            return Ok(());
+        };
         let name = tap.name();
         let up = format!("link set {name} master br0\nlink set {name} up\n");
         ip(Some(&namespace("hub")), &up).map_err(PlayError::machine("opening a TAP device"))?;
-        let detour = crate::detour::Detour { tap, faults: self.faults.clone(), random };
+        let detour = crate::detour::Detour {
+            tap,
+            faults: self.faults.clone(),
+            random,
+        };
         self.detour = Some(tokio::spawn(detour.forward_frames()).abort_handle());
         Ok(())
     }
@@ -149,8 +172,10 @@ impl Network {
         };
         let before: Vec<[u8; 6]> = links.iter().map(|link| target(&self.faults, *link)).collect();
         change(&self.faults);
-        let changed =
-            links.iter().zip(before).filter(|(link, before)| target(&self.faults, **link) != *before);
+        let changed = links
+            .iter()
+            .zip(before)
+            .filter(|(link, before)| target(&self.faults, **link) != *before);
         let changed: Vec<Link> = changed.map(|(link, _)| *link).collect();
         set_neighbours(&changed, |link| target(&self.faults, link))
     }
@@ -206,7 +231,10 @@ fn enter(namespace: &str) -> io::Result<()> {
     use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
     let namespace = std::fs::File::open(format!("/run/netns/{namespace}"))?;
-    move_into_link_name_space(std::os::fd::AsFd::as_fd(&namespace), Some(LinkNameSpaceType::Network))?;
+    move_into_link_name_space(
+        std::os::fd::AsFd::as_fd(&namespace),
+        Some(LinkNameSpaceType::Network),
+    )?;
     Ok(())
 }
 
@@ -216,9 +244,16 @@ fn enter(_: &str) -> io::Result<()> {
 }
 
 fn delete_stale_namespaces() {
-    let Ok(entries) = std::fs::read_dir("/run/netns") else { return };
-    for name in entries.flatten().filter_map(|entry| entry.file_name().into_string().ok()) {
-        let pid = name.strip_prefix("cw-").and_then(|rest| rest.split('-').next()?.parse::<u32>().ok());
+    let Ok(entries) = std::fs::read_dir("/run/netns") else {
+        return;
+    };
+    for name in entries
+        .flatten()
+        .filter_map(|entry| entry.file_name().into_string().ok())
+    {
+        let pid = name
+            .strip_prefix("cw-")
+            .and_then(|rest| rest.split('-').next()?.parse::<u32>().ok());
         if pid.is_some_and(|pid| !std::path::Path::new(&format!("/proc/{pid}")).exists()) {
             // Another run may delete the same namespace.
             _ = ip(None, &format!("netns del {name}\n"));
@@ -252,7 +287,11 @@ fn format_hardware(hardware: [u8; 6]) -> String {
 }
 
 fn neighbour(node: u32, hardware: [u8; 6]) -> String {
-    format!("neigh replace {} lladdr {} dev eth0 nud permanent\n", address(node), format_hardware(hardware))
+    format!(
+        "neigh replace {} lladdr {} dev eth0 nud permanent\n",
+        address(node),
+        format_hardware(hardware)
+    )
 }
 
 fn set_neighbours(links: &[Link], hardware: impl Fn(Link) -> [u8; 6]) -> io::Result<()> {
@@ -271,7 +310,10 @@ fn ip(namespace: Option<&str>, commands: &str) -> io::Result<()> {
     if let Some(namespace) = namespace {
         ip.args(["-n", namespace]);
     }
-    ip.args(["-batch", "-"]).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
+    ip.args(["-batch", "-"])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped());
     let mut process = ip.spawn()?;
     if let Some(mut stdin) = process.stdin.take() {
         stdin.write_all(commands.as_bytes())?;
@@ -281,7 +323,10 @@ fn ip(namespace: Option<&str>, commands: &str) -> io::Result<()> {
         return Ok(());
     }
     let why = String::from_utf8_lossy(&output.stderr);
-    Err(io::Error::other(format!("ip: {}", why.lines().next().unwrap_or("failed"))))
+    Err(io::Error::other(format!(
+        "ip: {}",
+        why.lines().next().unwrap_or("failed")
+    )))
 }
 
 /// Finds a range with two free ports for each node, and returns its first port.
@@ -292,7 +337,9 @@ fn free_ports(nodes: u32) -> Result<u16, PlayError> {
     let is_free = |first: &u16| {
         (*first..first + count).all(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok())
     };
-    let first = (PORTS.start + start..PORTS.end - count).step_by(usize::from(count)).find(is_free);
+    let first = (PORTS.start + start..PORTS.end - count)
+        .step_by(usize::from(count))
+        .find(is_free);
     first.ok_or_else(|| PlayError::Machine {
         what: format!("looking for {count} free ports in {PORTS:?}"),
         source: io::ErrorKind::AddrInUse.into(),

@@ -83,7 +83,8 @@ impl Node {
             node.machine.small_disk = mounted.is_ok_and(|status| status.success());
         }
         if let Some(ms) = machine.clock_ms {
-            node.set_clock(ms).map_err(PlayError::machine(format!("setting the clock of {}", node.name)))?;
+            node.set_clock(ms)
+                .map_err(PlayError::machine(format!("setting the clock of {}", node.name)))?;
         }
         Ok(node)
     }
@@ -95,8 +96,15 @@ impl Node {
     }
 
     pub fn start(&mut self, binary: &Path) -> Result<(), PlayError> {
-        let failed = |error| PlayError::Machine { what: format!("starting {}", self.name), source: error };
-        let log = File::options().append(true).create(true).open(self.log()).map_err(failed)?;
+        let failed = |error| PlayError::Machine {
+            what: format!("starting {}", self.name),
+            source: error,
+        };
+        let log = File::options()
+            .append(true)
+            .create(true)
+            .open(self.log())
+            .map_err(failed)?;
         let mut command = match &self.namespace {
             Some(namespace) => {
                 let mut command = Command::new("ip");
@@ -105,7 +113,10 @@ impl Node {
             }
             None => Command::new(binary),
         };
-        command.args(["serve", "--config"]).arg(self.dir.join("node.toml")).process_group(self.process_group);
+        command
+            .args(["serve", "--config"])
+            .arg(self.dir.join("node.toml"))
+            .process_group(self.process_group);
         if self.machine.clock_ms.is_some() {
             command
                 .env("LD_PRELOAD", FAKETIME)
@@ -115,7 +126,11 @@ impl Node {
                 .env("DONT_FAKE_MONOTONIC", "1");
         }
         let out = log.try_clone().map_err(failed)?;
-        command.stdin(Stdio::null()).stdout(out).stderr(log).kill_on_drop(true);
+        command
+            .stdin(Stdio::null())
+            .stdout(out)
+            .stderr(log)
+            .kill_on_drop(true);
         self.child = Some(command.spawn().map_err(failed)?);
         self.starts += 1;
         self.is_paused = false;
@@ -133,7 +148,9 @@ impl Node {
     }
 
     pub async fn kill(&mut self) -> bool {
-        let Some(mut child) = self.child.take() else { return false };
+        let Some(mut child) = self.child.take() else {
+            return false;
+        };
         // Fails harmlessly if the process has just exited.
         _ = child.kill().await;
         self.is_paused = false;
@@ -144,7 +161,9 @@ impl Node {
     pub async fn stop(&mut self) -> bool {
         self.signal(Signal::CONT);
         self.signal(Signal::TERM);
-        let Some(child) = &mut self.child else { return false };
+        let Some(child) = &mut self.child else {
+            return false;
+        };
         if timeout(STOP_TIMEOUT, child.wait()).await.is_err() {
             return self.kill().await;
         }
@@ -164,7 +183,11 @@ impl Node {
     }
 
     fn signal(&self, signal: Signal) {
-        let id = self.child.as_ref().and_then(Child::id).and_then(|id| i32::try_from(id).ok());
+        let id = self
+            .child
+            .as_ref()
+            .and_then(Child::id)
+            .and_then(|id| i32::try_from(id).ok());
         if let Some(pid) = id.and_then(Pid::from_raw) {
             // Fails harmlessly if the process has just exited.
             _ = kill_process(pid, signal);
@@ -243,7 +266,11 @@ impl Node {
 
     pub fn last_log_line(&self) -> String {
         let log = fs::read(self.log()).unwrap_or_default();
-        String::from_utf8_lossy(&log).lines().next_back().unwrap_or("(nothing)").to_owned()
+        String::from_utf8_lossy(&log)
+            .lines()
+            .next_back()
+            .unwrap_or("(nothing)")
+            .to_owned()
     }
 
     pub fn failure(&self, what: impl Into<String>) -> PlayError {
@@ -266,7 +293,9 @@ impl Drop for Node {
                     std::thread::sleep(Duration::from_millis(5));
                 }
             }
-            _ = std::process::Command::new("umount").arg(self.dir.join("disk")).status();
+            _ = std::process::Command::new("umount")
+                .arg(self.dir.join("disk"))
+                .status();
         }
     }
 }

@@ -8,9 +8,17 @@ use crate::test_cluster::TestCluster;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    Join { node: String, weight: String, zone: String },
+    Join {
+        node: String,
+        weight: String,
+        zone: String,
+    },
     Leave(String),
-    Replace { node: String, with: String, dead: bool },
+    Replace {
+        node: String,
+        with: String,
+        dead: bool,
+    },
     Remove(String),
 }
 
@@ -20,8 +28,16 @@ impl Change {
             Self::Join { node, weight, zone } if zone.is_empty() => vec!["join", node, "--weight", weight],
             Self::Join { node, weight, zone } => vec!["join", node, "--weight", weight, "--zone", zone],
             Self::Leave(node) => vec!["leave", node],
-            Self::Replace { node, with, dead: false } => vec!["replace", node, with],
-            Self::Replace { node, with, dead: true } => vec!["replace", node, with, "--dead"],
+            Self::Replace {
+                node,
+                with,
+                dead: false,
+            } => vec!["replace", node, with],
+            Self::Replace {
+                node,
+                with,
+                dead: true,
+            } => vec!["replace", node, with, "--dead"],
             Self::Remove(node) => vec!["remove", node],
         }
     }
@@ -35,8 +51,12 @@ pub struct Operator {
 
 impl Operator {
     pub async fn run_next(&mut self, test_cluster: &TestCluster) {
-        let Some(change) = self.pending.first() else { return };
-        let Some((number, report)) = test_cluster.report().await else { return };
+        let Some(change) = self.pending.first() else {
+            return;
+        };
+        let Some((number, report)) = test_cluster.report().await else {
+            return;
+        };
         if report.ring.phase != "settled" && !matches!(change, Change::Remove(_)) {
             return;
         }
@@ -59,7 +79,15 @@ impl Operator {
 
 async fn cartwheel(test_cluster: &TestCluster, words: &[&str], url: &str) -> Result<(), String> {
     let mut command = Command::new(&test_cluster.binary);
-    command.arg("cluster").args(words).args(["--node", url]).stdin(Stdio::null());
+    command
+        .arg("cluster")
+        .args(words)
+        .args(["--node", url])
+        .stdin(Stdio::null());
     let Output { status, stderr, .. } = command.output().await.map_err(|error| error.to_string())?;
-    if status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&stderr).trim_end().to_owned()) }
+    if status.success() {
+        Ok(())
+    } else {
+        Err(String::from_utf8_lossy(&stderr).trim_end().to_owned())
+    }
 }

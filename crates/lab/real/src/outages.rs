@@ -26,8 +26,13 @@ impl OutageLog {
     pub fn on_fault(&mut self, fault: &Fault, injection: &RangeInclusive<u64>, end_ns: u64) {
         let began_ns = *injection.start();
         let injected_ns = *injection.end();
-        let mut add =
-            |node, period, is_total| self.outages.push(Outage { part: Part::Node(node), period, is_total });
+        let mut add = |node, period, is_total| {
+            self.outages.push(Outage {
+                part: Part::Node(node),
+                period,
+                is_total,
+            })
+        };
         match *fault {
             Fault::Crash { node, .. }
             | Fault::Kill { node, .. }
@@ -38,7 +43,11 @@ impl OutageLog {
             | Fault::Suspend { node, .. }
             | Fault::DiskFull { node, .. } => {
                 add(node, began_ns..=injected_ns, false);
-                add(node, injected_ns..=end_ns.max(injected_ns), !matches!(fault, Fault::DiskFull { .. }));
+                add(
+                    node,
+                    injected_ns..=end_ns.max(injected_ns),
+                    !matches!(fault, Fault::DiskFull { .. }),
+                );
                 self.returns.push((node, end_ns.max(injected_ns)));
             }
             // The moment at which such a node joins or leaves is not observable from outside.
@@ -46,7 +55,9 @@ impl OutageLog {
                 add(node, began_ns..=u64::MAX, false);
             }
             Fault::Replace { node, with, .. } => {
-                [node, with].into_iter().for_each(|member| add(member, began_ns..=u64::MAX, false));
+                [node, with]
+                    .into_iter()
+                    .for_each(|member| add(member, began_ns..=u64::MAX, false));
             }
             _ => {}
         }
@@ -55,7 +66,11 @@ impl OutageLog {
     /// Records a link fault. Links are changed one at a time, so each may still work during `injection`.
     pub fn on_link_fault(&mut self, links: &[Link], fault: LinkFault, injection: &RangeInclusive<u64>) {
         for part in links.iter().map(part_of) {
-            self.outages.push(Outage { part, period: injection.clone(), is_total: false });
+            self.outages.push(Outage {
+                part,
+                period: injection.clone(),
+                is_total: false,
+            });
             self.outages.push(Outage {
                 part,
                 period: *injection.end()..=u64::MAX,
@@ -74,7 +89,11 @@ impl OutageLog {
             if let Some(outage) = self.outages.iter_mut().rfind(is_ongoing) {
                 outage.period = *outage.period.start()..=*removal.start();
             }
-            self.outages.push(Outage { part, period: removal.clone(), is_total: false });
+            self.outages.push(Outage {
+                part,
+                period: removal.clone(),
+                is_total: false,
+            });
         }
     }
 
@@ -85,7 +104,11 @@ impl OutageLog {
         for outage in self.outages.iter_mut().filter(is_ongoing) {
             outage.period = *outage.period.start()..=*removal.start();
         }
-        self.outages.push(Outage { part: Part::Network, period: removal.clone(), is_total: false });
+        self.outages.push(Outage {
+            part: Part::Network,
+            period: removal.clone(),
+            is_total: false,
+        });
     }
 
     /// Returns all outages, given the node and time of each successful request. A node counts as recovered
@@ -110,9 +133,18 @@ impl OutageLog {
                     .iter()
                     .filter(|outage| outage.part == part)
                     .map(|outage| *outage.period.start());
-                Outage { part, period: 0..=used_ns.min().unwrap_or(u64::MAX), is_total: true }
+                Outage {
+                    part,
+                    period: 0..=used_ns.min().unwrap_or(u64::MAX),
+                    is_total: true,
+                }
             });
-        self.outages.iter().cloned().chain(starting).chain(spares).collect()
+        self.outages
+            .iter()
+            .cloned()
+            .chain(starting)
+            .chain(spares)
+            .collect()
     }
 }
 
@@ -124,20 +156,31 @@ fn part_of((from, to): &Link) -> Part {
 /// overload rejection counts only if, within one timeout of it, some write took as long as an overloaded
 /// queue would make it wait: a fortieth of the timeout.
 pub fn drop_unproven_overloads(keys: &mut [KeyHistory]) {
-    let attempts = keys.iter().flat_map(|key| &key.writes).flat_map(|write| &write.attempts);
+    let attempts = keys
+        .iter()
+        .flat_map(|key| &key.writes)
+        .flat_map(|write| &write.attempts);
     let waits: Vec<_> = attempts
         .map(|attempt| (attempt.began_ns, attempt.ended_ns))
         .filter(|(_, ns)| *ns < u64::MAX)
         .collect();
-    for attempt in keys.iter_mut().flat_map(|key| &mut key.writes).flat_map(|write| &mut write.attempts) {
-        let Some(failure) = &mut attempt.failure else { continue };
+    for attempt in keys
+        .iter_mut()
+        .flat_map(|key| &mut key.writes)
+        .flat_map(|write| &mut write.attempts)
+    {
+        let Some(failure) = &mut attempt.failure else {
+            continue;
+        };
         let at_ns = attempt.began_ns;
         let timeout_ns = failure.timeout_ns;
         let proves = |&(from_ns, until_ns): &(u64, u64)| {
             until_ns >= from_ns + timeout_ns / 40
                 && at_ns.clamp(from_ns, until_ns).abs_diff(at_ns) <= timeout_ns
         };
-        failure.limit.take_if(|limit| *limit == Exemption::Overloaded && !waits.iter().any(proves));
+        failure
+            .limit
+            .take_if(|limit| *limit == Exemption::Overloaded && !waits.iter().any(proves));
     }
 }
 
@@ -159,12 +202,26 @@ mod tests {
 
     #[test]
     fn a_node_that_was_killed_is_back_with_its_first_success() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../sim-scenarios/shopping-cart.toml");
+        let path = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../../sim-scenarios/shopping-cart.toml"
+        );
         let scenario = Scenario::load(path.as_ref()).expect("a scenario");
         let mut log = OutageLog::default();
-        log.on_fault(&Fault::Kill { at: Span::default(), lasts: Span::from_ns(50), node: 2 }, &(10..=12), 60);
+        log.on_fault(
+            &Fault::Kill {
+                at: Span::default(),
+                lasts: Span::from_ns(50),
+                node: 2,
+            },
+            &(10..=12),
+            60,
+        );
         let outages = log.outages(&scenario, &[(2, 5), (1, 70), (2, 90), (2, 80)]);
-        let periods: Vec<_> = outages.into_iter().map(|outage| (outage.period, outage.is_total)).collect();
+        let periods: Vec<_> = outages
+            .into_iter()
+            .map(|outage| (outage.period, outage.is_total))
+            .collect();
         assert_eq!(periods, [(10..=12, false), (12..=60, true), (60..=80, false)]);
     }
 
@@ -173,15 +230,22 @@ mod tests {
         let mut log = OutageLog::default();
         log.on_link_fault(&[(0, 1)], LinkFault::Cut, &(10..=30));
         log.on_link_fault_end(&[(0, 1)], LinkFault::Cut, &(70..=90));
-        let periods: Vec<_> =
-            log.outages.into_iter().map(|outage| (outage.period, outage.is_total)).collect();
+        let periods: Vec<_> = log
+            .outages
+            .into_iter()
+            .map(|outage| (outage.period, outage.is_total))
+            .collect();
         assert_eq!(periods, [(10..=30, false), (30..=70, true), (70..=90, false)]);
     }
 
     #[test]
     fn an_overload_rejection_counts_only_close_to_a_slow_write() {
         use cartwheel_check::{Attempt, Change, Failure, Outcome, Write, WriteId};
-        let failure = Failure { limit: Some(Exemption::Overloaded), timeout_ns: 1_000, ..Failure::default() };
+        let failure = Failure {
+            limit: Some(Exemption::Overloaded),
+            timeout_ns: 1_000,
+            ..Failure::default()
+        };
         let attempt = |(began_ns, ended_ns)| Attempt {
             node: 1,
             began_ns,
@@ -200,6 +264,9 @@ mod tests {
         });
         drop_unproven_overloads(&mut keys);
         let is_excused = |attempt: &Attempt| attempt.failure.as_ref().unwrap().limit.is_some();
-        assert_eq!(Vec::from_iter(keys[0].writes[0].attempts.iter().map(is_excused)), [true, true, false]);
+        assert_eq!(
+            Vec::from_iter(keys[0].writes[0].attempts.iter().map(is_excused)),
+            [true, true, false]
+        );
     }
 }

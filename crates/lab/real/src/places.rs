@@ -37,8 +37,11 @@ pub fn check(scenario: &Scenario) -> Result<(), PlayError> {
         .iter()
         .flat_map(|zone| zone.latency_to.values())
         .map(|latency| ("zone.latency_to", latency));
-    let mut distances =
-        network.between_zones.iter().map(|latency| ("network.between_zones", latency)).chain(routes);
+    let mut distances = network
+        .between_zones
+        .iter()
+        .map(|latency| ("network.between_zones", latency))
+        .chain(routes);
     match distances.find(|(_, latency)| !matches!(latency, Latency::Fixed { .. })) {
         Some((key, _)) => Err(PlayError::Unplayable {
             key,
@@ -49,7 +52,11 @@ pub fn check(scenario: &Scenario) -> Result<(), PlayError> {
 }
 
 fn fixed(latency: Option<&Latency>) -> Duration {
-    if let Some(Latency::Fixed { value }) = latency { value.duration() } else { Duration::ZERO }
+    if let Some(Latency::Fixed { value }) = latency {
+        value.duration()
+    } else {
+        Duration::ZERO
+    }
 }
 
 impl Places {
@@ -65,13 +72,19 @@ impl Places {
             if !network.can_detour() {
                 let what = "packets between zones can be delayed only as root, with `ip` and TAP \
                     devices, and without --loopback";
-                return Err(PlayError::Unplayable { key: "zone", what: what.to_owned() });
+                return Err(PlayError::Unplayable {
+                    key: "zone",
+                    what: what.to_owned(),
+                });
             }
             network
                 .add_fault(&[(from, to)], LinkFault::Slow(distance))
                 .map_err(PlayError::machine("delaying links"))?;
         }
-        Ok(Self { sites, faults: network.faults.clone() })
+        Ok(Self {
+            sites,
+            faults: network.faults.clone(),
+        })
     }
 
     /// Runs `exchange` with the network delays between a client and a node. Returns `None` after `time_limit`
@@ -82,7 +95,11 @@ impl Places {
         time_limit: Duration,
         exchange: impl Future<Output = T>,
     ) -> Option<T> {
-        let Some(neighbour) = self.sites.zone_of_client(client).map(|_| self.sites.neighbour(client)) else {
+        let Some(neighbour) = self
+            .sites
+            .zone_of_client(client)
+            .map(|_| self.sites.neighbour(client))
+        else {
             return Some(exchange.await);
         };
         let is_cut = |from: Option<usize>, to: Option<usize>| {

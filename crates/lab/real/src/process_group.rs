@@ -52,13 +52,20 @@ mod tests {
         let group = ProcessGroup::new().expect("a shell");
         let start = || {
             let mut sleep = Command::new("sleep");
-            sleep.arg("1000").process_group(group.id()).spawn().expect("a process")
+            sleep
+                .arg("1000")
+                .process_group(group.id())
+                .spawn()
+                .expect("a process")
         };
         let mut processes = [start(), start()];
         kill_process(Pid::from_child(&processes[0]), Signal::STOP).expect("paused");
         drop(group);
         for process in &mut processes {
-            assert_eq!(process.wait().expect("ended").signal(), Some(Signal::KILL.as_raw()));
+            assert_eq!(
+                process.wait().expect("ended").signal(),
+                Some(Signal::KILL.as_raw())
+            );
         }
     }
 }

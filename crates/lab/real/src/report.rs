@@ -36,7 +36,10 @@ impl FaultLog {
     }
 
     pub fn record_skipped(&mut self, name: &'static str, why: &'static str) {
-        self.left_out.entry(name).or_insert(SkippedFaults { times: 0, why }).times += 1;
+        self.left_out
+            .entry(name)
+            .or_insert(SkippedFaults { times: 0, why })
+            .times += 1;
     }
 }
 
@@ -119,13 +122,20 @@ impl Report {
         unsettled: Option<String>,
         (judgement, verdict): (Judgement, Verdict),
     ) -> Self {
-        let Runner { scenario, fault_log, .. } = runner;
+        let Runner {
+            scenario, fault_log, ..
+        } = runner;
         let odd = clients.unexpected.clone();
         let clients = &clients.clients;
         let mut counters = runner.counters.counters();
         let mut ignored = runner.test_cluster.ignored.clone();
         let unmet = find_unmet(scenario, fault_log, &counters, &mut ignored);
-        counters.extend(clients.counts().iter().map(|(counter, count)| (counter.name(), *count)));
+        counters.extend(
+            clients
+                .counts()
+                .iter()
+                .map(|(counter, count)| (counter.name(), *count)),
+        );
         let missed_visits = clients.counts().get(&Counter::MissedVisits).unwrap_or(&0);
         let (gets, puts) = clients.requests();
         let attempted = (gets.attempted + puts.attempted + missed_visits) as f64;
@@ -135,9 +145,17 @@ impl Report {
             .missed
             .iter()
             .map(|(name, times)| format!("{times} {name} found no running node or no link"));
-        let late = scenario.fault.iter().filter(|fault| fault.at() >= scenario.duration);
-        let late = late
-            .map(|fault| format!("the {} at {} was due after the end of the run", fault.name(), fault.at()));
+        let late = scenario
+            .fault
+            .iter()
+            .filter(|fault| fault.at() >= scenario.duration);
+        let late = late.map(|fault| {
+            format!(
+                "the {} at {} was due after the end of the run",
+                fault.name(),
+                fault.at()
+            )
+        });
         let availability_min = scenario.expect.availability_min.value();
         Self {
             judgement,
@@ -185,7 +203,9 @@ impl Report {
     }
 
     fn is_linearizable_enough(&self) -> bool {
-        self.linearizable.as_ref().is_none_or(|ruling| ruling.violations() <= self.nonlinearizable_keys_max)
+        self.linearizable
+            .as_ref()
+            .is_none_or(|ruling| ruling.violations() <= self.nonlinearizable_keys_max)
     }
 
     /// Summarizes the run, and names every reason for which it is red.
@@ -201,10 +221,15 @@ impl Report {
             (None, lost) => format!("{lost} of {writes} were lost"),
         }];
         parts.extend(
-            self.judgement.broken().map(|(guarantee, _)| format!("the guarantee {guarantee} was broken")),
+            self.judgement
+                .broken()
+                .map(|(guarantee, _)| format!("the guarantee {guarantee} was broken")),
         );
         let problems = [
-            (verdict.lost.is_empty() && !verdict.is_green(), "a key has wrong versions"),
+            (
+                verdict.lost.is_empty() && !verdict.is_green(),
+                "a key has wrong versions",
+            ),
             (!self.ended.is_empty(), "a node exited unexpectedly"),
             (!self.odd.is_empty(), "a response was unexpected"),
             (!self.unmet.is_empty(), "an expected event did not happen"),
@@ -212,13 +237,25 @@ impl Report {
             (!self.is_available, "availability was too low"),
             (!self.is_linearizable_enough(), "the history is not linearizable"),
         ];
-        parts.extend(problems.iter().filter(|(is_found, _)| *is_found).map(|(_, text)| (*text).to_owned()));
+        parts.extend(
+            problems
+                .iter()
+                .filter(|(is_found, _)| *is_found)
+                .map(|(_, text)| (*text).to_owned()),
+        );
         parts.join(", ")
     }
 
     fn write_clients(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (name, Requests { attempted, succeeded, failed, .. }) in
-            [("gets", &self.gets), ("puts", &self.puts)]
+        for (
+            name,
+            Requests {
+                attempted,
+                succeeded,
+                failed,
+                ..
+            },
+        ) in [("gets", &self.gets), ("puts", &self.puts)]
         {
             write!(f, "{name:13} {succeeded} of {attempted} succeeded")?;
             let mut failures = failed.by_reason().into_iter().filter(|(_, count)| *count > 0);
@@ -228,8 +265,15 @@ impl Report {
         let count = |counter: Counter| self.counters.get(&counter.name()).unwrap_or(&0);
         let clients = &self.clients;
         let missed = count(Counter::MissedVisits);
-        let ClientFigures { visits, visits_succeeded, .. } = clients;
-        writeln!(f, "visits        {visits_succeeded} of {visits} succeeded, {missed} never started")?;
+        let ClientFigures {
+            visits,
+            visits_succeeded,
+            ..
+        } = clients;
+        writeln!(
+            f,
+            "visits        {visits_succeeded} of {visits} succeeded, {missed} never started"
+        )?;
         if let Some(left @ 1..) = clients.requests_after_duration {
             writeln!(
                 f,
@@ -238,8 +282,9 @@ impl Report {
             )?;
         }
         writeln!(f, "availability  {}", percent(self.availability))?;
-        if let Some((writes, reads)) =
-            clients.read_your_writes_violations.zip(clients.monotonic_reads_violations)
+        if let Some((writes, reads)) = clients
+            .read_your_writes_violations
+            .zip(clients.monotonic_reads_violations)
         {
             let stale = count(Counter::StaleReads);
             writeln!(
@@ -275,7 +320,11 @@ impl Report {
                 writeln!(f, "{name:13} {what}")?;
             }
             if found.len() > SHOWN_MAX {
-                writeln!(f, "              ... and {} more (--json lists all)", found.len() - SHOWN_MAX)?;
+                writeln!(
+                    f,
+                    "              ... and {} more (--json lists all)",
+                    found.len() - SHOWN_MAX
+                )?;
             }
         }
         if let Some(ruling) = &self.linearizable {
@@ -304,7 +353,10 @@ fn find_unmet(
     let mut unmet = Vec::new();
     for (counter, wanted) in &scenario.expect.happened {
         let name = counter.name();
-        let fault = FAULTS.iter().find(|(counted, _)| *counted == name).map(|(_, fault)| *fault);
+        let fault = FAULTS
+            .iter()
+            .find(|(counted, _)| *counted == name)
+            .map(|(_, fault)| *fault);
         // Do not expect a fault that was skipped. The report already lists it.
         let count = match fault {
             Some(fault) if fault_log.left_out.contains_key(fault) => None,
@@ -352,28 +404,54 @@ fn seconds(ms: u64) -> String {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "verdict       {}: {}", if self.is_green() { "green" } else { "red" }, self.headline())?;
-        writeln!(f, "scenario      {}, seed {}, on {} real nodes", self.scenario, self.seed, self.nodes)?;
+        writeln!(
+            f,
+            "verdict       {}: {}",
+            if self.is_green() { "green" } else { "red" },
+            self.headline()
+        )?;
+        writeln!(
+            f,
+            "scenario      {}, seed {}, on {} real nodes",
+            self.scenario, self.seed, self.nodes
+        )?;
         write!(f, "{}", self.judgement)?;
         let duration = seconds(self.lasted_ms);
         let settle_time = seconds(self.rested_ms);
-        let end = if self.unsettled.is_none() { "settled" } else { "did not settle" };
+        let end = if self.unsettled.is_none() {
+            "settled"
+        } else {
+            "did not settle"
+        };
         writeln!(f, "lasted        {duration}, then {end} in {settle_time}")?;
         self.write_clients(f)?;
         let counted = |name: &str, times: &u64| format!("{times} {}", name.replace('_', " "));
-        let faults: Vec<_> = self.faults.iter().map(|(name, times)| counted(name, times)).collect();
-        let faults = if faults.is_empty() { "none".to_owned() } else { faults.join(", ") };
+        let faults: Vec<_> = self
+            .faults
+            .iter()
+            .map(|(name, times)| counted(name, times))
+            .collect();
+        let faults = if faults.is_empty() {
+            "none".to_owned()
+        } else {
+            faults.join(", ")
+        };
         writeln!(f, "faults        {faults}")?;
         for (name, SkippedFaults { times, why }) in &self.left_out {
             writeln!(f, "left out      {}: {why}", counted(name, times))?;
         }
-        self.ignored.iter().try_for_each(|(key, why)| writeln!(f, "ignored       {key}: {why}"))?;
+        self.ignored
+            .iter()
+            .try_for_each(|(key, why)| writeln!(f, "ignored       {key}: {why}"))?;
         let counters = self.counters.iter().filter(|(_, count)| **count > 0);
         let counters: Vec<_> = counters.map(|(name, count)| counted(name, count)).collect();
         writeln!(f, "counters      {}", counters.join(", "))?;
         if self.verdict.explained > 0 {
             let explained = self.verdict.explained;
-            writeln!(f, "shown again   {explained} old versions, which their clients had sent twice")?;
+            writeln!(
+                f,
+                "shown again   {explained} old versions, which their clients had sent twice"
+            )?;
         }
         self.findings(f)?;
         write!(f, "build         {}", self.build)
@@ -386,7 +464,10 @@ mod tests {
 
     #[test]
     fn an_expected_fault_must_have_been_injected() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../sim-scenarios/shopping-cart.toml");
+        let path = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../../sim-scenarios/shopping-cart.toml"
+        );
         let mut scenario = Scenario::load(path.as_ref()).expect("a scenario");
         for (counter, fault) in [
             (Counter::Kills, "kill"),
@@ -402,7 +483,10 @@ mod tests {
                 "{fault}"
             );
             log.record_injected(fault);
-            assert_eq!(find_unmet(&scenario, &log, &BTreeMap::new(), &mut Ignored::new()), [""; 0]);
+            assert_eq!(
+                find_unmet(&scenario, &log, &BTreeMap::new(), &mut Ignored::new()),
+                [""; 0]
+            );
         }
     }
 }

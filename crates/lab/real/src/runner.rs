@@ -86,7 +86,9 @@ impl<'a> Runner<'a> {
     }
 
     pub async fn run(mut self, faults: Vec<Fault>) -> Result<Report, PlayError> {
-        let mut collectors = self.counters.start(self.test_cluster.nodes.iter().map(|node| node.http));
+        let mut collectors = self
+            .counters
+            .start(self.test_cluster.nodes.iter().map(|node| node.http));
         let running_clients = self.client_tasks.start();
         for fault in faults {
             self.schedule_at(fault.at().ns(), Action::InjectFault(Box::new(fault)));
@@ -136,7 +138,8 @@ impl<'a> Runner<'a> {
                     .network
                     .remove_fault(&links, link_fault)
                     .map_err(PlayError::machine("restoring links"))?;
-                self.outages.on_link_fault_end(&links, link_fault, &(began_ns..=self.client_tasks.now_ns()));
+                self.outages
+                    .on_link_fault_end(&links, link_fault, &(began_ns..=self.client_tasks.now_ns()));
             }
             Action::FreeDisk { node } => cluster.nodes[node].free_disk(),
             Action::CheckNodes => {
@@ -145,7 +148,10 @@ impl<'a> Runner<'a> {
             }
             Action::RunOperator => {
                 self.operator.run_next(cluster).await;
-                self.schedule_at(self.client_tasks.now_ns() + OPERATOR_INTERVAL_NS, Action::RunOperator);
+                self.schedule_at(
+                    self.client_tasks.now_ns() + OPERATOR_INTERVAL_NS,
+                    Action::RunOperator,
+                );
             }
         }
         Ok(())
@@ -154,8 +160,14 @@ impl<'a> Runner<'a> {
     fn restart_stopped_nodes(&mut self) -> Result<(), PlayError> {
         for number in 0..self.test_cluster.nodes.len() {
             let node = &mut self.test_cluster.nodes[number];
-            let Some(exit_status) = node.take_exit_status() else { continue };
-            let message = format!("{} exited with {exit_status}: {}", node.name, node.last_log_line());
+            let Some(exit_status) = node.take_exit_status() else {
+                continue;
+            };
+            let message = format!(
+                "{} exited with {exit_status}: {}",
+                node.name,
+                node.last_log_line()
+            );
             self.log(&message);
             self.fault_log.unexpected_exits.push(message);
             self.test_cluster.start_node(number)?;
@@ -164,7 +176,10 @@ impl<'a> Runner<'a> {
     }
 
     fn log(&self, what: &str) {
-        (self.progress)(&format!("{:>8.3} s  {what}", self.client_tasks.elapsed().as_secs_f64()));
+        (self.progress)(&format!(
+            "{:>8.3} s  {what}",
+            self.client_tasks.elapsed().as_secs_f64()
+        ));
     }
 
     async fn inject(&mut self, fault: &Fault) -> Result<(), PlayError> {
@@ -175,9 +190,13 @@ impl<'a> Runner<'a> {
         if matches!(result, InjectionResult::Injected) || matches!(fault, Fault::RestoreDisk { .. }) {
             let end_ns = match *fault {
                 Fault::DiskFull { lasts, .. } => self.now_ns + lasts.ns(),
-                _ => fault.nodes().first().map_or(0, |node| self.node(*node).back_at_ns),
+                _ => fault
+                    .nodes()
+                    .first()
+                    .map_or(0, |node| self.node(*node).back_at_ns),
             };
-            self.outages.on_fault(fault, &(began_ns..=self.client_tasks.now_ns()), end_ns);
+            self.outages
+                .on_fault(fault, &(began_ns..=self.client_tasks.now_ns()), end_ns);
         }
         match result {
             InjectionResult::Injected => {
@@ -205,16 +224,29 @@ impl<'a> Runner<'a> {
             }
             Fault::WipeDisk { lasts, node, .. } => {
                 let result = self.crash(*node, *lasts).await;
-                self.node(*node).delete_data().map_err(PlayError::machine("wiping a disk"))?;
+                self.node(*node)
+                    .delete_data()
+                    .map_err(PlayError::machine("wiping a disk"))?;
                 result
             }
             Fault::RestoreDisk { lasts, node, .. } => self.restore_disk(*node, *lasts).await?,
-            Fault::CrashLoop { lasts, node, every, .. } => {
-                let crash = |lasts| Fault::Crash { at: Span::default(), lasts, node: *node };
+            Fault::CrashLoop {
+                lasts, node, every, ..
+            } => {
+                let crash = |lasts| Fault::Crash {
+                    at: Span::default(),
+                    lasts,
+                    node: *node,
+                };
                 self.repeat_fault(*lasts, *every, crash)
             }
-            Fault::RollingRestart { lasts, every, .. } => self
-                .inject_in_turn(*every, |node| Fault::Restart { at: Span::default(), lasts: *lasts, node }),
+            Fault::RollingRestart { lasts, every, .. } => {
+                self.inject_in_turn(*every, |node| Fault::Restart {
+                    at: Span::default(),
+                    lasts: *lasts,
+                    node,
+                })
+            }
             Fault::PowerCut { lasts, .. } => self.inject_in_turn(Span::default(), |node| Fault::Crash {
                 at: Span::default(),
                 lasts: *lasts,
@@ -224,16 +256,26 @@ impl<'a> Runner<'a> {
                 self.pause_node(*node, *lasts)
             }
             Fault::DiskFull { lasts, node, .. } if self.node(*node).machine.small_disk => {
-                self.node(*node).fill_disk().map_err(PlayError::machine("filling a disk"))?;
+                self.node(*node)
+                    .fill_disk()
+                    .map_err(PlayError::machine("filling a disk"))?;
                 self.schedule_after(*lasts, Action::FreeDisk { node: index(*node) });
                 InjectionResult::Injected
             }
             Fault::ClockJump { node, by_ms, .. } if self.node(*node).machine.clock_ms.is_some() => {
-                self.node(*node).jump_clock(*by_ms).map_err(PlayError::machine("setting a clock"))?;
+                self.node(*node)
+                    .jump_clock(*by_ms)
+                    .map_err(PlayError::machine("setting a clock"))?;
                 InjectionResult::Injected
             }
-            Fault::Flapping { lasts, side, every, .. } if can_cut => {
-                let cut = |lasts| Fault::Partition { at: Span::default(), lasts, side: side.clone() };
+            Fault::Flapping {
+                lasts, side, every, ..
+            } if can_cut => {
+                let cut = |lasts| Fault::Partition {
+                    at: Span::default(),
+                    lasts,
+                    side: side.clone(),
+                };
                 self.repeat_fault(*lasts, *every, cut)
             }
             Fault::Partition { .. } | Fault::PartialPartition { .. } | Fault::OneWay { .. } if can_cut => {
@@ -250,7 +292,10 @@ impl<'a> Runner<'a> {
     async fn restore_disk(&mut self, node: u32, lasts: Span) -> Result<InjectionResult, PlayError> {
         let result = self.crash(node, lasts).await;
         let node = self.node(node);
-        if node.restore_backup().map_err(PlayError::machine("restoring a disk"))? {
+        if node
+            .restore_backup()
+            .map_err(PlayError::machine("restoring a disk"))?
+        {
             return Ok(result);
         }
         // Make a copy now, so that the next fault of this kind has one to restore.
@@ -259,9 +304,14 @@ impl<'a> Runner<'a> {
     }
 
     fn inject_in_turn(&mut self, every: Span, fault: impl Fn(u32) -> Fault) -> InjectionResult {
-        let members = (1..).zip(self.test_cluster.is_in_use.clone()).filter(|(_, is_in_use)| *is_in_use);
+        let members = (1..)
+            .zip(self.test_cluster.is_in_use.clone())
+            .filter(|(_, is_in_use)| *is_in_use);
         for (turn, (node, _)) in (0_u64..).zip(members) {
-            self.schedule_at(self.now_ns + turn * every.ns(), Action::InjectFault(Box::new(fault(node))));
+            self.schedule_at(
+                self.now_ns + turn * every.ns(),
+                Action::InjectFault(Box::new(fault(node))),
+            );
         }
         InjectionResult::Injected
     }
@@ -275,7 +325,13 @@ impl<'a> Runner<'a> {
         node.back_at_ns = node.back_at_ns.max(self.now_ns) + lasts.ns();
         let end_ns = node.back_at_ns;
         let starts = node.starts;
-        self.schedule_at(end_ns, Action::Resume { node: index(number), starts });
+        self.schedule_at(
+            end_ns,
+            Action::Resume {
+                node: index(number),
+                starts,
+            },
+        );
         InjectionResult::Injected
     }
 
@@ -307,7 +363,13 @@ impl<'a> Runner<'a> {
         }
         node.back_at_ns = end_ns;
         let starts = node.starts;
-        self.schedule_at(end_ns, Action::Start { node: index(number), starts });
+        self.schedule_at(
+            end_ns,
+            Action::Start {
+                node: index(number),
+                starts,
+            },
+        );
         InjectionResult::Injected
     }
 
@@ -315,7 +377,10 @@ impl<'a> Runner<'a> {
     fn repeat_fault(&mut self, lasts: Span, every: Span, fault: impl Fn(Span) -> Fault) -> InjectionResult {
         for time in 0..lasts.ns().div_ceil(every.ns().max(1)) {
             let fault = fault(Span::from_ns(every.ns() / 2));
-            self.schedule_at(self.now_ns + time * every.ns(), Action::InjectFault(Box::new(fault)));
+            self.schedule_at(
+                self.now_ns + time * every.ns(),
+                Action::InjectFault(Box::new(fault)),
+            );
         }
         InjectionResult::Injected
     }
@@ -340,31 +405,52 @@ impl<'a> Runner<'a> {
             .network
             .add_fault(links, link_fault)
             .map_err(PlayError::machine("injecting link faults"))?;
-        self.outages.on_link_fault(links, link_fault, &(began_ns..=self.client_tasks.now_ns()));
+        self.outages
+            .on_link_fault(links, link_fault, &(began_ns..=self.client_tasks.now_ns()));
         Ok(())
     }
 
     fn inject_link_fault(&mut self, fault: &Fault) -> Result<InjectionResult, PlayError> {
         let (links, link_fault, lasts) = match fault {
-            Fault::Partition { lasts, side, .. } => {
-                (self.links(|from, to| side.contains(&from) != side.contains(&to)), LinkFault::Cut, lasts)
-            }
+            Fault::Partition { lasts, side, .. } => (
+                self.links(|from, to| side.contains(&from) != side.contains(&to)),
+                LinkFault::Cut,
+                lasts,
+            ),
             Fault::PartialPartition { lasts, pairs, .. } => {
                 let is_cut = |a, b| pairs.contains(&[a, b]) || pairs.contains(&[b, a]);
                 (self.links(is_cut), LinkFault::Cut, lasts)
             }
-            Fault::OneWay { lasts, from, to, .. } => {
-                (self.links(|a, b| from.contains(&a) && to.contains(&b)), LinkFault::Cut, lasts)
-            }
-            Fault::SlowNode { lasts, node, factor, .. } => {
+            Fault::OneWay { lasts, from, to, .. } => (
+                self.links(|a, b| from.contains(&a) && to.contains(&b)),
+                LinkFault::Cut,
+                lasts,
+            ),
+            Fault::SlowNode {
+                lasts, node, factor, ..
+            } => {
                 // Real links have almost no latency, so scale the scenario's latency instead.
                 let one_way = mean(&self.scenario.network.latency, Streams::new(self.seed));
                 let slow = LinkFault::Slow(one_way.saturating_mul(*factor - 1));
                 (self.links(|from, to| from == *node || to == *node), slow, lasts)
             }
-            Fault::LateLink { lasts, from, to, percent, by, .. } => {
-                let late = LinkFault::Late { percent: *percent, by: by.duration() };
-                (self.links(|a, b| from.contains(&a) && to.contains(&b)), late, lasts)
+            Fault::LateLink {
+                lasts,
+                from,
+                to,
+                percent,
+                by,
+                ..
+            } => {
+                let late = LinkFault::Late {
+                    percent: *percent,
+                    by: by.duration(),
+                };
+                (
+                    self.links(|a, b| from.contains(&a) && to.contains(&b)),
+                    late,
+                    lasts,
+                )
             }
             _ => return Ok(InjectionResult::NoTarget),
         };
@@ -381,17 +467,27 @@ impl<'a> Runner<'a> {
     fn links(&self, filter: impl Fn(u32, u32) -> bool) -> Vec<Link> {
         let nodes = self.test_cluster.nodes.len() as u32;
         let all = (0..nodes).flat_map(|from| (0..nodes).map(move |to| (from, to)));
-        all.filter(|(from, to)| from != to && filter(from + 1, to + 1)).collect()
+        all.filter(|(from, to)| from != to && filter(from + 1, to + 1))
+            .collect()
     }
 
     async fn change_members(&mut self, fault: &Fault) -> Result<InjectionResult, PlayError> {
-        let names: Vec<String> = self.test_cluster.nodes.iter().map(|node| node.name.clone()).collect();
+        let names: Vec<String> = self
+            .test_cluster
+            .nodes
+            .iter()
+            .map(|node| node.name.clone())
+            .collect();
         let name = |node: &u32| names[index(*node)].clone();
         let change = match fault {
             Fault::Join { node, .. } => {
                 self.start_spare(*node)?;
                 let share = self.scenario.shares().swap_remove(*node as usize - 1);
-                Change::Join { node: name(node), weight: share.weight.to_string(), zone: share.zone }
+                Change::Join {
+                    node: name(node),
+                    weight: share.weight.to_string(),
+                    zone: share.zone,
+                }
             }
             Fault::Leave { node, .. } => Change::Leave(name(node)),
             Fault::Replace { node, with, .. } => {
@@ -400,7 +496,11 @@ impl<'a> Runner<'a> {
                 if dead {
                     self.kill_permanently(*node).await;
                 }
-                Change::Replace { node: name(node), with: name(with), dead }
+                Change::Replace {
+                    node: name(node),
+                    with: name(with),
+                    dead,
+                }
             }
             Fault::Remove { node, .. } => {
                 self.kill_permanently(*node).await;
@@ -425,8 +525,12 @@ impl<'a> Runner<'a> {
     async fn end_all_faults(&mut self) -> Result<(), PlayError> {
         let cluster = &mut self.test_cluster;
         let began_ns = self.client_tasks.now_ns();
-        cluster.network.clear_faults().map_err(PlayError::machine("restoring links"))?;
-        self.outages.on_healed_network(&(began_ns..=self.client_tasks.now_ns()));
+        cluster
+            .network
+            .clear_faults()
+            .map_err(PlayError::machine("restoring links"))?;
+        self.outages
+            .on_healed_network(&(began_ns..=self.client_tasks.now_ns()));
         for number in 0..cluster.nodes.len() {
             cluster.nodes[number].free_disk();
             cluster.nodes[number].resume();

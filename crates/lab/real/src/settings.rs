@@ -25,8 +25,10 @@ type Addresses = (SocketAddr, SocketAddr);
 type AddSettings = fn(&Scenario, &mut ConfigFile);
 
 /// Settings that earlier releases reject, each with its name in reports and a function that adds it.
-const NEWER_SETTINGS: [(&str, AddSettings); 2] =
-    [("the first ring", add_first_ring), ("cluster.background_*", add_background_work)];
+const NEWER_SETTINGS: [(&str, AddSettings); 2] = [
+    ("the first ring", add_first_ring),
+    ("cluster.background_*", add_background_work),
+];
 
 /// Returns the configuration of each node. `addresses` takes a 0-based node number.
 pub fn of(scenario: &Scenario, addresses: impl Fn(u32) -> Addresses) -> Vec<ConfigFile> {
@@ -61,7 +63,14 @@ pub fn for_binaries(
 /// the others.
 pub fn write(config: &ConfigFile, path: &Path) -> io::Result<()> {
     const ALWAYS: [&str; 6] = ["cluster", "node", "data", "http", "peer", "member"];
-    let ConfigFile { cluster, node, http, peer, members, .. } = config.clone();
+    let ConfigFile {
+        cluster,
+        node,
+        http,
+        peer,
+        members,
+        ..
+    } = config.clone();
     let table = |config: &ConfigFile| toml::Table::try_from(config).map_err(io::Error::other);
     let defaults = table(&ConfigFile::new(cluster, node, http, peer, members))?;
     let mut settings = table(config)?;
@@ -88,20 +97,33 @@ pub fn can_members_change(scenario: &Scenario) -> bool {
     let departs = |fault: &Fault| matches!(fault, Fault::Leave { .. } | Fault::Remove { .. });
     scenario.cluster.spares > 0
         || scenario.fault.iter().any(departs)
-        || scenario.nemesis.is_some_and(|nemesis| nemesis.leave > 0 || nemesis.replace > 0)
+        || scenario
+            .nemesis
+            .is_some_and(|nemesis| nemesis.leave > 0 || nemesis.replace > 0)
 }
 
 fn names(scenario: &Scenario) -> Vec<String> {
     let can_change = can_members_change(scenario);
     let numbers = 1..=scenario.cluster.nodes + scenario.cluster.spares;
-    numbers.map(|number| if can_change { ordered_name(number) } else { format!("n{number}") }).collect()
+    numbers
+        .map(|number| {
+            if can_change {
+                ordered_name(number)
+            } else {
+                format!("n{number}")
+            }
+        })
+        .collect()
 }
 
 /// Returns a name whose ID falls in the range reserved for `number`.
 fn ordered_name(number: u32) -> String {
     let width = u64::MAX / u64::from(NODES_MAX) + 1;
     let fits = |name: &String| NodeId::from_name(name).0 / width + 1 == u64::from(number);
-    (0..u32::MAX).map(|suffix| format!("n{number}-{suffix}")).find(fits).expect("hashes are in all ranges")
+    (0..u32::MAX)
+        .map(|suffix| format!("n{number}-{suffix}"))
+        .find(fits)
+        .expect("hashes are in all ranges")
 }
 
 fn ms(span: Span) -> u64 {
@@ -115,10 +137,16 @@ fn of_all_releases(scenario: &Scenario, addresses: impl Fn(u32) -> Addresses) ->
         zone: Some(zone).filter(|zone| !zone.is_empty()),
         ..Member::new(names[index as usize].clone(), addresses(index).1)
     };
-    let founders: Vec<Member> = (0..scenario.cluster.nodes).zip(scenario.shares()).map(member).collect();
+    let founders: Vec<Member> = (0..scenario.cluster.nodes)
+        .zip(scenario.shares())
+        .map(member)
+        .collect();
     let file = |(index, name): (u32, &String)| {
         let (http, peer) = addresses(index);
-        with_cluster(scenario, ConfigFile::new("real".to_owned(), name.clone(), http, peer, founders.clone()))
+        with_cluster(
+            scenario,
+            ConfigFile::new("real".to_owned(), name.clone(), http, peer, founders.clone()),
+        )
     };
     (0..).zip(&names).map(file).collect()
 }
@@ -160,7 +188,9 @@ fn with_cluster(scenario: &Scenario, file: ConfigFile) -> ConfigFile {
 }
 
 fn add_first_ring(scenario: &Scenario, file: &mut ConfigFile) {
-    let ring = scenario.first_ring().expect("a checked scenario has a first ring");
+    let ring = scenario
+        .first_ring()
+        .expect("a checked scenario has a first ring");
     let name = |node: &NodeId| file.members[node.0 as usize - 1].name.clone();
     let lists = ring.homes().chunks(ring.homes().len() / ring.owners().len());
     file.first_homes = lists.map(|homes| homes.iter().map(name).collect()).collect();
@@ -186,7 +216,10 @@ mod tests {
 
     /// Returns the number of each node in `nodes`.
     fn numbers(nodes: &[NodeId], ids: &[NodeId]) -> Vec<Option<usize>> {
-        nodes.iter().map(|node| ids.iter().position(|id| id == node)).collect()
+        nodes
+            .iter()
+            .map(|node| ids.iter().position(|id| id == node))
+            .collect()
     }
 
     #[test]
@@ -205,16 +238,28 @@ mod tests {
                 let partitions = ring.partitions();
                 let n = scenario.cluster.n;
                 let list = |partition| {
-                    numbers(ring.partition_preference_list(Partition(partition), n).nodes(), &ids)
+                    numbers(
+                        ring.partition_preference_list(Partition(partition), n).nodes(),
+                        &ids,
+                    )
                 };
-                let claimants = ids.iter().zip(scenario.shares()).map(|(id, share)| share.claimant(*id));
+                let claimants = ids
+                    .iter()
+                    .zip(scenario.shares())
+                    .map(|(id, share)| share.claimant(*id));
                 let joined = claim_homes(ring.homes(), &Vec::from_iter(claimants), partitions, n);
                 (Vec::from_iter((0..partitions).map(list)), numbers(&joined, &ids))
             };
             let real = Settings::new(files[0].clone()).expect("valid").core.base.ring;
             assert_eq!(
-                view(&real, files.iter().map(|file| NodeId::from_name(&file.node)).collect()),
-                view(&scenario.first_ring().expect("a ring"), (1..=files.len() as u64).map(NodeId).collect()),
+                view(
+                    &real,
+                    files.iter().map(|file| NodeId::from_name(&file.node)).collect()
+                ),
+                view(
+                    &scenario.first_ring().expect("a ring"),
+                    (1..=files.len() as u64).map(NodeId).collect()
+                ),
                 "{cluster}"
             );
         }

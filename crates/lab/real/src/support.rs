@@ -30,10 +30,18 @@ const PLAYED: [(&str, &str, &str); 5] = [
          background_pause_factor",
         "only the simulator has this setting",
     ),
-    ("network", "loss between_zones", "the nodes use the machine's network"),
+    (
+        "network",
+        "loss between_zones",
+        "the nodes use the machine's network",
+    ),
     ("disk", "", "the nodes use the machine's disk"),
     ("clock", "offset_max", "the nodes use the machine's clock"),
-    ("expect", "availability_min happened nonlinearizable_keys_max", UNCHECKED),
+    (
+        "expect",
+        "availability_min happened nonlinearizable_keys_max",
+        UNCHECKED,
+    ),
 ];
 
 /// Returns an error if the scenario cannot run on real nodes.
@@ -51,8 +59,16 @@ pub fn check(scenario: &Scenario) -> Result<(), PlayError> {
             "cluster.replication",
             "only the simulator supports leader-based replication",
         ),
-        (scenario.expiry.is_some(), "expiry", "real runs do not support expiry; leave it out"),
-        (scenario.listing.is_some(), "listing", "real runs do not support listings; leave it out"),
+        (
+            scenario.expiry.is_some(),
+            "expiry",
+            "real runs do not support expiry; leave it out",
+        ),
+        (
+            scenario.listing.is_some(),
+            "listing",
+            "real runs do not support listings; leave it out",
+        ),
         (
             has_data_types,
             "workload.data_types",
@@ -85,7 +101,9 @@ pub fn check(scenario: &Scenario) -> Result<(), PlayError> {
 
 /// Returns placeholder addresses for a configuration that is only validated.
 pub fn any_addresses(node: u32) -> (SocketAddr, SocketAddr) {
-    [1, 2].map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port + 2 * node as u16))).into()
+    [1, 2]
+        .map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port + 2 * node as u16)))
+        .into()
 }
 
 /// Returns the keys that differ from their defaults, but have no effect.
@@ -93,7 +111,11 @@ pub fn ignored_keys(scenario: &Scenario) -> Ignored {
     let file: toml::Table = scenario.to_file().parse().expect("a scenario is written as TOML");
     let mut ignored = Ignored::new();
     for (section, played, why) in PLAYED {
-        let keys = file.get(section).and_then(toml::Value::as_table).into_iter().flat_map(toml::Table::keys);
+        let keys = file
+            .get(section)
+            .and_then(toml::Value::as_table)
+            .into_iter()
+            .flat_map(toml::Table::keys);
         let others = keys.filter(|key| !played.split(' ').any(|name| name == *key));
         ignored.extend(others.map(|key| (format!("{section}.{key}"), why)));
     }
@@ -101,9 +123,17 @@ pub fn ignored_keys(scenario: &Scenario) -> Ignored {
     let lacks_clocks = !scenario.clock.offset_max.is_zero() && !Machine::can_set_clocks();
     let has_old_ring = workload.routing == Some(Routing::Ring) && settings::can_members_change(scenario);
     let others = [
-        (has_old_ring, "workload.routing", "the clients know only the first ring"),
+        (
+            has_old_ring,
+            "workload.routing",
+            "the clients know only the first ring",
+        ),
         (!scenario.rest.is_zero(), "rest", UNCHECKED),
-        (!scenario.app_visit.is_empty(), "app_visit", "only the simulator runs applications"),
+        (
+            !scenario.app_visit.is_empty(),
+            "app_visit",
+            "only the simulator runs applications",
+        ),
         (lacks_clocks, "clock.offset_max", "libfaketime is not installed"),
         (
             workload.conditional_every > Some(0),
@@ -116,8 +146,12 @@ pub fn ignored_keys(scenario: &Scenario) -> Ignored {
             "only the simulator has the ledger",
         ),
     ];
-    ignored
-        .extend(others.into_iter().filter(|(is_set, ..)| *is_set).map(|(_, key, why)| (key.to_owned(), why)));
+    ignored.extend(
+        others
+            .into_iter()
+            .filter(|(is_set, ..)| *is_set)
+            .map(|(_, key, why)| (key.to_owned(), why)),
+    );
     ignored
 }
 
@@ -133,10 +167,19 @@ pub mod tests {
 
     #[test]
     fn an_error_names_its_key() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../sim-scenarios/datatypes/set.toml");
+        let path = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../../sim-scenarios/datatypes/set.toml"
+        );
         for (scenario, start) in [
-            (Scenario::load(path.as_ref()).expect("a scenario"), "workload.data_types: "),
-            (scenario("cluster = { nodes = 3, replication = 'leader' }"), "cluster.replication: "),
+            (
+                Scenario::load(path.as_ref()).expect("a scenario"),
+                "workload.data_types: ",
+            ),
+            (
+                scenario("cluster = { nodes = 3, replication = 'leader' }"),
+                "cluster.replication: ",
+            ),
             (
                 scenario("cluster = { nodes = 3, past_entries_max = 5000 }"),
                 "cluster: real nodes reject these settings: past_entries_max",
@@ -150,13 +193,21 @@ pub mod tests {
     #[test]
     fn keys_without_an_effect_are_reported() {
         let ignored = |sections| Vec::from_iter(ignored_keys(&scenario(sections)).into_keys());
-        assert_eq!(ignored("cluster = { nodes = 3, w = 3, hints = true }\nnetwork.loss = 0.1"), [""; 0]);
+        assert_eq!(
+            ignored("cluster = { nodes = 3, w = 3, hints = true }\nnetwork.loss = 0.1"),
+            [""; 0]
+        );
         assert_eq!(
             ignored(
                 "rest = '1s'\ncluster = { nodes = 3, hints = false, reuses_names = true }\n\
                  disk.update_bytes = 9"
             ),
-            ["cluster.hints", "cluster.reuses_names", "disk.update_bytes", "rest"]
+            [
+                "cluster.hints",
+                "cluster.reuses_names",
+                "disk.update_bytes",
+                "rest"
+            ]
         );
     }
 }

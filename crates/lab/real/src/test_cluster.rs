@@ -36,7 +36,10 @@ impl TestCluster {
         let dir = &options.dir;
         if dir.read_dir().is_ok_and(|mut entries| entries.next().is_some()) {
             let source = std::io::Error::other("not empty; choose another with --dir, or remove it");
-            return Err(PlayError::Machine { what: dir.display().to_string(), source });
+            return Err(PlayError::Machine {
+                what: dir.display().to_string(),
+                source,
+            });
         }
         let process_group = ProcessGroup::new().map_err(PlayError::machine("starting sh"))?;
         let founders = scenario.cluster.nodes;
@@ -44,16 +47,32 @@ impl TestCluster {
         let mut ignored = support::ignored_keys(scenario);
         let addresses = |number| network.addresses(number);
         let mut nodes = Vec::new();
-        for (number, config) in (0..).zip(settings::for_binaries(scenario, addresses, options, &mut ignored)?)
-        {
+        for (number, config) in (0..).zip(settings::for_binaries(
+            scenario,
+            addresses,
+            options,
+            &mut ignored,
+        )?) {
             let dir = dir.join(format!("n{}", number + 1));
             let machine = machine(scenario, seed, number + 1);
-            nodes.push(Node::new(dir, &config, network.namespace(number), machine, process_group.id())?);
+            nodes.push(Node::new(
+                dir,
+                &config,
+                network.namespace(number),
+                machine,
+                process_group.id(),
+            )?);
         }
         let is_in_use = (0..founders + spares).map(|node| node < founders).collect();
         let binary = options.binary.clone();
-        let mut test_cluster =
-            Self { nodes, network, binary, is_in_use, ignored, _process_group: process_group };
+        let mut test_cluster = Self {
+            nodes,
+            network,
+            binary,
+            is_in_use,
+            ignored,
+            _process_group: process_group,
+        };
         let first_binary = options.before.as_ref().unwrap_or(&options.binary);
         for node in test_cluster.nodes.iter_mut().take(founders as usize) {
             node.start(first_binary)?;
@@ -85,7 +104,11 @@ impl TestCluster {
 
     pub fn start_node(&mut self, number: usize) -> Result<(), PlayError> {
         let node = &mut self.nodes[number];
-        if node.is_running() { Ok(()) } else { node.start(&self.binary) }
+        if node.is_running() {
+            Ok(())
+        } else {
+            node.start(&self.binary)
+        }
     }
 
     /// Returns the cluster's state as reported by the first node that answers, and the index of that node.
@@ -106,7 +129,10 @@ impl TestCluster {
 /// Returns the machine features that the 1-based node `number` needs for the scenario's faults.
 fn machine(scenario: &Scenario, seed: u64, number: u32) -> Machine {
     let nemesis_uses = |weight: fn(&NemesisSpec) -> u32| {
-        scenario.nemesis.as_ref().is_some_and(|nemesis| weight(nemesis) > 0)
+        scenario
+            .nemesis
+            .as_ref()
+            .is_some_and(|nemesis| weight(nemesis) > 0)
     };
     let fills = |fault: &Fault| matches!(fault, Fault::DiskFull { node, .. } if *node == number);
     let jumps = |fault: &Fault| matches!(fault, Fault::ClockJump { .. });

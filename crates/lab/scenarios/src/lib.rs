@@ -17,10 +17,23 @@ pub static BUILT_IN: &[BuiltInScenario] = include!(concat!(env!("OUT_DIR"), "/sc
 
 /// The folders whose scenarios are meant for users, in the order in which they are listed. The others test
 /// Cartwheel itself.
-const FOLDERS_FOR_USERS: [&str; 7] = ["lessons", "", "studies", "sweeps", "claims", "datatypes", "workloads"];
+const FOLDERS_FOR_USERS: [&str; 7] = [
+    "lessons",
+    "",
+    "studies",
+    "sweeps",
+    "claims",
+    "datatypes",
+    "workloads",
+];
 
-const LESSONS: [&str; 5] =
-    ["lesson-partitioning", "lesson-versions", "lesson-hints", "lesson-merkle", "lesson-gossip"];
+const LESSONS: [&str; 5] = [
+    "lesson-partitioning",
+    "lesson-versions",
+    "lesson-hints",
+    "lesson-merkle",
+    "lesson-gossip",
+];
 
 /// Returns the scenarios that are meant for users, starting with the lessons in their order.
 pub fn for_users() -> Vec<&'static BuiltInScenario> {
@@ -29,7 +42,10 @@ pub fn for_users() -> Vec<&'static BuiltInScenario> {
         found.extend(BUILT_IN.iter().filter(|scenario| scenario.folder == folder));
     }
     found.sort_by_key(|scenario| {
-        LESSONS.iter().position(|name| *name == scenario.name).unwrap_or(LESSONS.len())
+        LESSONS
+            .iter()
+            .position(|name| *name == scenario.name)
+            .unwrap_or(LESSONS.len())
     });
     found
 }
@@ -53,7 +69,11 @@ pub fn read(path: &Path) -> Result<Cow<'static, str>, String> {
         Ok(text) => Ok(text.into()),
         Err(error) if is_missing(&error) => match find(path) {
             Some(scenario) => Ok(scenario.text.into()),
-            None => Err(format!("{}: cannot read it: {error}; {}", path.display(), suggestion(path))),
+            None => Err(format!(
+                "{}: cannot read it: {error}; {}",
+                path.display(),
+                suggestion(path)
+            )),
         },
         Err(error) => Err(format!("{}: cannot read it: {error}", path.display())),
     }
@@ -65,7 +85,11 @@ pub fn load_all(directory: &Path) -> Result<Vec<Scenario>, String> {
     let entries = match std::fs::read_dir(directory) {
         Err(error) if is_missing(&error) => {
             let built_in = load_folder(directory)?;
-            return if built_in.is_empty() { Err(error_message(error)) } else { Ok(built_in) };
+            return if built_in.is_empty() {
+                Err(error_message(error))
+            } else {
+                Ok(built_in)
+            };
         }
         entries => entries.map_err(error_message)?,
     };
@@ -77,14 +101,22 @@ pub fn load_all(directory: &Path) -> Result<Vec<Scenario>, String> {
 }
 
 pub fn load_folder(name: &Path) -> Result<Vec<Scenario>, String> {
-    let scenarios = BUILT_IN.iter().filter(|scenario| Path::new(scenario.folder) == name);
-    scenarios.map(|scenario| parse(Path::new(scenario.name), scenario.text)).collect()
+    let scenarios = BUILT_IN
+        .iter()
+        .filter(|scenario| Path::new(scenario.folder) == name);
+    scenarios
+        .map(|scenario| parse(Path::new(scenario.name), scenario.text))
+        .collect()
 }
 
 /// Returns the name, the folder and the first sentence of `about` for each built-in scenario.
 pub fn list() -> Result<Vec<[String; 3]>, String> {
     let row = |BuiltInScenario { folder, name, text }: &BuiltInScenario| {
-        let about = parse(Path::new(name), text)?.about.split_whitespace().collect::<Vec<_>>().join(" ");
+        let about = parse(Path::new(name), text)?
+            .about
+            .split_whitespace()
+            .collect::<Vec<_>>()
+            .join(" ");
         let sentence = about.split_once(". ").map_or(&*about, |(sentence, _)| sentence);
         Ok([name, folder, sentence.trim_end_matches('.')].map(str::to_owned))
     };
@@ -95,7 +127,11 @@ pub fn text(name: &str) -> Result<&'static str, String> {
     let name = Path::new(name);
     let found = find(name).map(|scenario| scenario.text);
     found.ok_or_else(|| {
-        format!("{}: no built-in scenario has this name; {}", name.display(), suggestion(name))
+        format!(
+            "{}: no built-in scenario has this name; {}",
+            name.display(),
+            suggestion(name)
+        )
     })
 }
 
@@ -122,7 +158,10 @@ fn find(name: &Path) -> Option<&'static BuiltInScenario> {
 fn suggestion(path: &Path) -> String {
     let name = path.file_stem().unwrap_or_default().to_string_lossy();
     let similarity = |scenario: &BuiltInScenario| strsim::jaro_winkler(&name, scenario.name);
-    match BUILT_IN.iter().max_by(|a, b| similarity(a).total_cmp(&similarity(b))) {
+    match BUILT_IN
+        .iter()
+        .max_by(|a, b| similarity(a).total_cmp(&similarity(b)))
+    {
         Some(nearest) if similarity(nearest) >= SIMILARITY_MIN => {
             format!("there is a built-in scenario {}", nearest.name)
         }
@@ -146,9 +185,17 @@ mod tests {
 
     #[test]
     fn a_mistyped_name_gets_the_nearest_one() {
-        for name in ["shoping-cart", "shopping-cart.toml", "scenarios/shopping-cart.toml", "shopping-carts"] {
+        for name in [
+            "shoping-cart",
+            "shopping-cart.toml",
+            "scenarios/shopping-cart.toml",
+            "shopping-carts",
+        ] {
             let error = read(Path::new(name)).unwrap_err();
-            assert!(error.ends_with("there is a built-in scenario shopping-cart"), "{error}");
+            assert!(
+                error.ends_with("there is a built-in scenario shopping-cart"),
+                "{error}"
+            );
         }
         assert!(read(Path::new("my-own.toml")).is_err_and(|error| error.contains("`cartwheel sim list`")));
     }

@@ -53,7 +53,10 @@ impl History {
         let withdrawable = self.withdrawable();
         let by_expiry = self.fates_by_expiry(now, &withdrawable);
         let retries: Vec<Id> = self.ids().filter(|&id| self.writes[id].attempt > 0).collect();
-        let superseded: Vec<bool> = self.ids().map(|id| self.is_superseded_change(id, &retries)).collect();
+        let superseded: Vec<bool> = self
+            .ids()
+            .map(|id| self.is_superseded_change(id, &retries))
+            .collect();
         let mut removers: BTreeMap<&[String], Vec<Remover<'_>>> = BTreeMap::new();
         for (id, write) in self.writes.iter().enumerate() {
             let parts = write.changes().filter(|(_, change)| can_remove(change)).map(Some);
@@ -63,9 +66,15 @@ impl History {
             }
         }
         move |id, part| {
-            let own = [by_expiry[id], Fate::of(self.writes[id].is_certain, true), self.fate_by_time(id)];
+            let own = [
+                by_expiry[id],
+                Fate::of(self.writes[id].is_certain, true),
+                self.fate_by_time(id),
+            ];
             let path = path_of(part);
-            let enclosing = (0..=path.len()).filter_map(|length| removers.get(&path[..length])).flatten();
+            let enclosing = (0..=path.len())
+                .filter_map(|length| removers.get(&path[..length]))
+                .flatten();
             let by_removers =
                 enclosing.map(|remover| self.fate_by_remover(id, part, remover, withdrawable.contains(id)));
             lowest(own.into_iter().chain(by_removers))
@@ -94,7 +103,10 @@ impl History {
         // A remove that reaches a node before the write it removes is stored in the value, and is lost if
         // that value is deleted.
         let is_cancelled = !remover.write.base.contains(id)
-            && remover.deletes.iter().any(|&delete| !self.writes[delete].seen.contains(id));
+            && remover
+                .deletes
+                .iter()
+                .any(|&delete| !self.writes[delete].seen.contains(id));
         Fate::of(false, may_survive || is_cancelled || !remover.is_certain)
     }
 
@@ -136,7 +148,11 @@ impl History {
         if !self.has_one_value {
             return Fate::Live;
         }
-        self.fate_among(id, self.ids().map(|other| (other, Fate::of(self.writes[other].is_certain, true))))
+        self.fate_among(
+            id,
+            self.ids()
+                .map(|other| (other, Fate::of(self.writes[other].is_certain, true))),
+        )
     }
 
     /// Returns the fate of write `id` if only the latest among it and its `rivals` is returned.
@@ -162,7 +178,11 @@ impl History {
             return fates;
         }
         for (fate, write) in fates.iter_mut().zip(&self.writes) {
-            *fate = if write.is_change() { Fate::Gone } else { fate_at(write, now) };
+            *fate = if write.is_change() {
+                Fate::Gone
+            } else {
+                fate_at(write, now)
+            };
         }
         self.renew(&self.ids().collect(), now, Fate::Live, &mut fates);
         // A change that may not have taken effect may not have ended the earlier ones either.
@@ -179,7 +199,9 @@ impl History {
     /// Raises the last changes in `base` to `fate`, unless they had already expired at `times`.
     fn renew(&self, base: &Seen, times: &Times, fate: Fate, fates: &mut [Fate]) {
         let last = self.last_changes(base);
-        let is_one_alive = last.iter().any(|&id| fate_at(&self.writes[id], times) != Fate::Gone);
+        let is_one_alive = last
+            .iter()
+            .any(|&id| fate_at(&self.writes[id], times) != Fate::Gone);
         for id in last {
             let own = fate_at(&self.writes[id], times).max(Fate::of(false, is_one_alive));
             fates[id] = fates[id].max(own.min(fate));
@@ -211,7 +233,10 @@ impl History {
         }
         let retries_of = |id: Id| {
             let is_later = move |retry: &&Id| self.writes[**retry].attempt > self.writes[id].attempt;
-            attempts.iter().filter(is_later).filter(|&&retry| self.writes[retry].action == Action::Put)
+            attempts
+                .iter()
+                .filter(is_later)
+                .filter(|&&retry| self.writes[retry].action == Action::Put)
         };
         let is_safe = |id: Id| fate_of(id) == Fate::Live;
         let may_be_shown = |id: Id| match retries_of(id).next() {
@@ -220,7 +245,10 @@ impl History {
                 !retries_of(id).any(|&retry| self.is_retry_remembered(retry, &self.writes_not_before(retry)))
             }
         };
-        Fate::of(attempts.iter().copied().all(is_safe), attempts.iter().copied().any(may_be_shown))
+        Fate::of(
+            attempts.iter().copied().all(is_safe),
+            attempts.iter().copied().any(may_be_shown),
+        )
     }
 
     /// **An attempt of a change may be withdrawn** if some write has its numbered retry and everything that the
@@ -230,7 +258,11 @@ impl History {
         let mut found = Seen::with_capacity(self.writes.len());
         let is_change = |id: &Id| self.writes[*id].is_change();
         let has = |holder: Id, id: Id| holder == id || self.writes[holder].base.contains(id);
-        for retry in self.ids().filter(is_change).filter(|&id| self.writes[id].attempt > 0) {
+        for retry in self
+            .ids()
+            .filter(is_change)
+            .filter(|&id| self.writes[id].attempt > 0)
+        {
             let Write { name, attempt, .. } = self.writes[retry];
             for (id, earlier) in self.writes.iter().enumerate() {
                 if earlier.name != name || earlier.attempt >= attempt {
@@ -267,7 +299,10 @@ impl History {
         };
         write.is_change()
             && retries.iter().any(supersedes)
-            && !self.writes.iter().any(|other| other.is_change() && other.base.contains(id))
+            && !self
+                .writes
+                .iter()
+                .any(|other| other.is_change() && other.base.contains(id))
     }
 
     /// **A counter recognises a retry, within limits.**
@@ -302,7 +337,9 @@ impl History {
     }
 
     fn writes_not_before(&self, write: Id) -> Vec<Id> {
-        self.ids().filter(|&id| id != write && !self.writes[write].base.contains(id)).collect()
+        self.ids()
+            .filter(|&id| id != write && !self.writes[write].base.contains(id))
+            .collect()
     }
 
     /// Returns the other writes that neither precede both `one` and `other` nor follow both.
@@ -310,7 +347,9 @@ impl History {
         let both = [one, other];
         let is_before = |id: Id| both.iter().all(|&attempt| self.writes[attempt].base.contains(id));
         let is_after = |id: Id| both.iter().all(|&attempt| self.writes[id].base.contains(attempt));
-        self.ids().filter(|&id| !both.contains(&id) && !is_before(id) && !is_after(id)).collect()
+        self.ids()
+            .filter(|&id| !both.contains(&id) && !is_before(id) && !is_after(id))
+            .collect()
     }
 }
 
@@ -322,7 +361,10 @@ fn lowest(mut fates: impl Iterator<Item = Fate>) -> Fate {
 
 /// Returns the fate of `write` at `times`, considering only its own expiry.
 fn fate_at(write: &Write, times: &Times) -> Fate {
-    Fate::of(!write.has_expired(*times.end()), !write.has_expired(*times.start()))
+    Fate::of(
+        !write.has_expired(*times.end()),
+        !write.has_expired(*times.start()),
+    )
 }
 
 fn path_of(part: Part<'_>) -> &[String] {
@@ -340,8 +382,12 @@ fn has_seen(write: &Write, part: Part<'_>, other: Id) -> bool {
 
 /// Returns whether `remover` removes `part`, provided that its client had seen it.
 fn removes(remover: Part<'_>, part: Part<'_>) -> bool {
-    let Some((path, removal)) = remover else { return true };
-    let Some((written, change)) = part else { return false };
+    let Some((path, removal)) = remover else {
+        return true;
+    };
+    let Some((written, change)) = part else {
+        return false;
+    };
     match (removal, change) {
         (Change::RemoveField, _) => written.starts_with(path),
         (Change::Remove(removed), Change::Add(added)) => written == path && removed == added,

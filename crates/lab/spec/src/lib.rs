@@ -126,7 +126,11 @@ impl Write {
     /// Sets both `seen` and `base` to `earlier`, for when the client and the node had seen the same writes.
     #[must_use]
     pub fn after(self, earlier: Seen) -> Self {
-        Self { base: earlier.clone(), seen: earlier, ..self }
+        Self {
+            base: earlier.clone(),
+            seen: earlier,
+            ..self
+        }
     }
 
     fn is_change(&self) -> bool {
@@ -139,7 +143,8 @@ impl Write {
             Action::Changes(changes) => (None, &changes[..]),
             Action::Put | Action::Delete => (None, &[][..]),
         };
-        one.into_iter().chain(several.iter().map(|(path, change)| (path, change)))
+        one.into_iter()
+            .chain(several.iter().map(|(path, change)| (path, change)))
     }
 
     /// Returns whether the write has expired at `time`.

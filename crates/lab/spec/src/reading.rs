@@ -31,7 +31,10 @@ pub struct Content {
 impl Reading {
     /// Creates a reading with only plain values.
     pub fn of_values(values: impl IntoIterator<Item = Name>) -> Self {
-        Self { values: values.into_iter().collect(), parts: BTreeMap::new() }
+        Self {
+            values: values.into_iter().collect(),
+            parts: BTreeMap::new(),
+        }
     }
 }
 
@@ -80,7 +83,10 @@ impl History {
         let withdrawable = self.withdrawable();
         let puts = self.requests(self.ids().filter(|&id| self.writes[id].action == Action::Put));
         let values = puts.into_iter().map(|(name, attempts)| {
-            (name.to_string(), (self.fate_of_request(&attempts, |id| fates(id, None)), attempts))
+            (
+                name.to_string(),
+                (self.fate_of_request(&attempts, |id| fates(id, None)), attempts),
+            )
         });
         let shown_values = reading.values.iter().map(Name::to_string).collect();
         let mut mismatches = check_elements(&Path::new(), &shown_values, values.collect());
@@ -89,10 +95,19 @@ impl History {
             by_path.entry(path).or_default();
         }
         for (path, changes) in by_path {
-            let field = Field { history: self, path, changes, fates };
+            let field = Field {
+                history: self,
+                path,
+                changes,
+                fates,
+            };
             let shown = reading.parts.get(path).cloned().unwrap_or_default();
             let assignments = field.assignments(&withdrawable);
-            mismatches.extend(check_elements(path, &shown.elements, field.elements(&assignments)));
+            mismatches.extend(check_elements(
+                path,
+                &shown.elements,
+                field.elements(&assignments),
+            ));
             mismatches.extend(field.check_sum(shown.sum));
             mismatches.extend(check_register_has_value(path, &shown.elements, &assignments));
         }
@@ -103,14 +118,25 @@ impl History {
     pub fn fates_of_elements(&self, now: &Times) -> BTreeMap<String, Fate> {
         let path = &Path::new();
         let changes = self.changes_by_path().remove(path).unwrap_or_default();
-        let elements = Field { history: self, path, changes, fates: &self.fates(now) }.elements(&[]);
-        elements.into_iter().map(|(element, (fate, _))| (element, fate)).collect()
+        let elements = Field {
+            history: self,
+            path,
+            changes,
+            fates: &self.fates(now),
+        }
+        .elements(&[]);
+        elements
+            .into_iter()
+            .map(|(element, (fate, _))| (element, fate))
+            .collect()
     }
 
     fn changes_by_path(&self) -> BTreeMap<&Path, Vec<(Id, &Change)>> {
         let mut by_path: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (id, write) in self.writes.iter().enumerate() {
-            write.changes().for_each(|(path, change)| by_path.entry(path).or_default().push((id, change)));
+            write
+                .changes()
+                .for_each(|(path, change)| by_path.entry(path).or_default().push((id, change)));
         }
         by_path
     }
@@ -129,10 +155,19 @@ impl Field<'_> {
 
     /// Returns the assignments that may remain, each with its fate as a rival of the others.
     fn assignments(&self, withdrawable: &Seen) -> Vec<(Id, Fate)> {
-        let all = self.changes.iter().filter(|(_, change)| matches!(change, Change::Assign(_)));
-        all.map(|&(id, change)| (id, self.fate(id, change).min(Fate::of(!withdrawable.contains(id), true))))
-            .filter(|(_, fate)| *fate != Fate::Gone)
-            .collect()
+        let all = self
+            .changes
+            .iter()
+            .filter(|(_, change)| matches!(change, Change::Assign(_)));
+        all.map(|&(id, change)| {
+            (
+                id,
+                self.fate(id, change)
+                    .min(Fate::of(!withdrawable.contains(id), true)),
+            )
+        })
+        .filter(|(_, fate)| *fate != Fate::Gone)
+        .collect()
     }
 
     /// **An element is visible as long as any request that added it is. A register returns the latest of its
@@ -146,8 +181,10 @@ impl Field<'_> {
         }
         let mut elements = Elements::new();
         for (text, (change, writes)) in added {
-            let fate_of =
-                |id| self.fate(id, change).min(self.history.fate_among(id, assignments.iter().copied()));
+            let fate_of = |id| {
+                self.fate(id, change)
+                    .min(self.history.fate_among(id, assignments.iter().copied()))
+            };
             let mut fate = Fate::Gone;
             for attempts in self.history.requests(writes.iter().copied()).values().rev() {
                 if fate != Fate::Live {
@@ -177,14 +214,20 @@ impl Field<'_> {
                 Fate::Either => optional.push(amount),
                 Fate::Gone => continue,
             }
-            let recounts = attempts[1..].iter().filter(|&&retry| self.history.may_count_again(retry));
+            let recounts = attempts[1..]
+                .iter()
+                .filter(|&&retry| self.history.may_count_again(retry));
             optional.extend(recounts.map(|_| amount));
         }
         if is_subset_sum(shown - required, &optional) {
             return None;
         }
         Some(Mismatch {
-            wrong: if shown < required { Wrong::Lost } else { Wrong::Extra },
+            wrong: if shown < required {
+                Wrong::Lost
+            } else {
+                Wrong::Extra
+            },
             writes: requests.values().flatten().copied().collect(),
             path: self.path.clone(),
             text: format!(
@@ -201,14 +244,20 @@ fn check_elements(path: &Path, shown: &BTreeSet<String>, mut added: Elements) ->
     }
     let check = |(element, (fate, writes)): (String, (Fate, Vec<Id>))| {
         let (wrong, text) = match (fate, shown.contains(&element)) {
-            _ if writes.is_empty() => {
-                (Wrong::Extra, format!("shows {element:?}, which no known write has added"))
-            }
+            _ if writes.is_empty() => (
+                Wrong::Extra,
+                format!("shows {element:?}, which no known write has added"),
+            ),
             (Fate::Live, false) => (Wrong::Lost, format!("lacks {element:?}")),
             (Fate::Gone, true) => (Wrong::Extra, format!("shows {element:?}, which must be gone")),
             _ => return None,
         };
-        Some(Mismatch { wrong, writes, path: path.clone(), text })
+        Some(Mismatch {
+            wrong,
+            writes,
+            path: path.clone(),
+            text,
+        })
     };
     added.into_iter().filter_map(check).collect()
 }

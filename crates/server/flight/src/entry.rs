@@ -133,7 +133,13 @@ const TIME_BYTES: usize = 10;
 
 impl Head {
     pub fn encode(&self) -> Vec<u8> {
-        let Self { origin, place, first, since, birth } = self;
+        let Self {
+            origin,
+            place,
+            first,
+            since,
+            birth,
+        } = self;
         let birth = birth.as_ref().map(|birth| BootStartSchema {
             config: encode_config(&birth.config).into(),
             boot: encode_boot(&birth.boot).into(),
@@ -158,11 +164,19 @@ impl Head {
 
     pub fn decode(bytes: Bytes) -> Result<Self, DecodeError> {
         let head = HeadSchema::decode(bytes)?;
-        let since = Now { monotonic: Instant(head.monotonic_ns), wall: WallTime(head.wall_us) };
+        let since = Now {
+            monotonic: Instant(head.monotonic_ns),
+            wall: WallTime(head.wall_us),
+        };
         let birth = |birth: BootStartSchema| {
             let config = decode_config(birth.config)?;
             let boot = decode_boot(birth.boot)?;
-            Ok::<_, DecodeError>(BootStart { config, boot, now: since, digest: birth.digest })
+            Ok::<_, DecodeError>(BootStart {
+                config,
+                boot,
+                now: since,
+                digest: birth.digest,
+            })
         };
         let origin = Origin {
             cluster: head.cluster,
@@ -170,11 +184,21 @@ impl Head {
             node: NodeId(head.node),
             store: StoreId(head.store),
             boot: head.boot,
-            values: if head.hashes { Values::Hashes } else { Values::Whole },
+            values: if head.hashes {
+                Values::Hashes
+            } else {
+                Values::Whole
+            },
             software: head.software,
         };
         let birth = head.birth.map(birth).transpose()?;
-        Ok(Self { origin, place: head.place, first: head.first, since, birth })
+        Ok(Self {
+            origin,
+            place: head.place,
+            first: head.first,
+            since,
+            birth,
+        })
     }
 }
 
@@ -208,7 +232,10 @@ impl Entries {
     pub(crate) fn successor(&self, bytes_max: usize) -> Self {
         let bytes = self.copied_bytes().min(bytes_max) * 5 / 4;
         let values = self.message.values().len() * 5 / 4;
-        Self::in_message(self.first + self.count, SplitMessage::with_capacity(bytes, values))
+        Self::in_message(
+            self.first + self.count,
+            SplitMessage::with_capacity(bytes, values),
+        )
     }
 
     fn in_message(first: u64, mut message: SplitMessage) -> Self {

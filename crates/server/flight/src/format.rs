@@ -104,7 +104,9 @@ pub fn next(bytes: &[u8]) -> FrameOutcome {
     if bytes.is_empty() {
         return FrameOutcome::End;
     }
-    let Some((head, rest)) = bytes.split_first_chunk::<FRAME_HEAD_BYTES>() else { return FrameOutcome::Torn };
+    let Some((head, rest)) = bytes.split_first_chunk::<FRAME_HEAD_BYTES>() else {
+        return FrameOutcome::Torn;
+    };
     let [l0, l1, l2, l3, c0, c1, c2, c3] = *head;
     let len = [l0, l1, l2, l3];
     let size = u32::from_le_bytes(len) as usize;
@@ -116,8 +118,9 @@ pub fn next(bytes: &[u8]) -> FrameOutcome {
     if crc != checksum(len, payload) {
         return FrameOutcome::Damaged(taken);
     }
-    let size =
-        lz4_flex::block::uncompressed_size(payload).ok().filter(|(size, _)| *size <= PAYLOAD_BYTES_MAX);
+    let size = lz4_flex::block::uncompressed_size(payload)
+        .ok()
+        .filter(|(size, _)| *size <= PAYLOAD_BYTES_MAX);
     match size.and_then(|_| lz4_flex::block::decompress_size_prepended(payload).ok()) {
         Some(plain) => FrameOutcome::Frame(plain.into(), taken),
         None => FrameOutcome::Damaged(taken),
@@ -133,20 +136,27 @@ mod tests {
     /// Returns the size of `plain` as a frame, after checking that the frame decodes.
     fn frame_bytes(encoder: &mut FrameEncoder, plain: &[u8]) -> usize {
         let frame = encoder.frame(plain);
-        assert_eq!(next(frame), FrameOutcome::Frame(Bytes::copy_from_slice(plain), frame.len()));
+        assert_eq!(
+            next(frame),
+            FrameOutcome::Frame(Bytes::copy_from_slice(plain), frame.len())
+        );
         frame.len()
     }
 
     #[test]
     fn compression_pauses_after_a_frame_that_it_cannot_make_smaller() {
-        let random: Vec<u8> =
-            (0..LARGE_FRAME_BYTES as u64).map(|n| xxh3_64_with_seed(&[], n) as u8).collect();
+        let random: Vec<u8> = (0..LARGE_FRAME_BYTES as u64)
+            .map(|n| xxh3_64_with_seed(&[], n) as u8)
+            .collect();
         // Covers every remainder in LZ4's length encoding.
         for length in LARGE_FRAME_BYTES..=LARGE_FRAME_BYTES + 255 {
             let mut encoder = FrameEncoder::default();
             let zeros = vec![0; length];
             frame_bytes(&mut encoder, &random);
-            assert!(frame_bytes(&mut encoder, &zeros[..1_000]) < 100, "small frames are compressed");
+            assert!(
+                frame_bytes(&mut encoder, &zeros[..1_000]) < 100,
+                "small frames are compressed"
+            );
             for _ in 0..UNCOMPRESSED_FRAMES {
                 assert!(frame_bytes(&mut encoder, &zeros) > length);
             }

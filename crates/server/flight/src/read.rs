@@ -54,7 +54,10 @@ pub struct Segment {
 
 impl Segment {
     pub fn open(path: &Path) -> Result<Self, SegmentError> {
-        let bytes = fs::read(path).map_err(|error| SegmentError::Io { path: path.to_owned(), error })?;
+        let bytes = fs::read(path).map_err(|error| SegmentError::Io {
+            path: path.to_owned(),
+            error,
+        })?;
         Self::of(path, bytes.into())
     }
 
@@ -62,7 +65,15 @@ impl Segment {
         let (head, offset) = head(path, &bytes)?;
         let values = (!bytes.starts_with(&MAGIC_1)).then(ReadValues::default);
         let deltas = DeltaReader::default();
-        Ok(Self { head, path: path.to_owned(), bytes, offset, values, deltas, remaining: VecDeque::new() })
+        Ok(Self {
+            head,
+            path: path.to_owned(),
+            bytes,
+            offset,
+            values,
+            deltas,
+            remaining: VecDeque::new(),
+        })
     }
 }
 
@@ -79,7 +90,9 @@ impl Iterator for Segment {
             FrameOutcome::End => None,
             FrameOutcome::Torn => {
                 self.offset = self.bytes.len();
-                Some(Item::Torn(format!("{path}: its last {left} bytes cannot be read")))
+                Some(Item::Torn(format!(
+                    "{path}: its last {left} bytes cannot be read"
+                )))
             }
             FrameOutcome::Damaged(bytes) => {
                 let damage = format!("{path}: {bytes} bytes at offset {} are damaged", self.offset);
@@ -98,9 +111,9 @@ impl Iterator for Segment {
                         self.remaining = (first..).zip(inputs).collect();
                         self.next()
                     }
-                    Err(error) => {
-                        Some(Item::Damage(format!("{path}: {bytes} bytes at offset {start}: {error}")))
-                    }
+                    Err(error) => Some(Item::Damage(format!(
+                        "{path}: {bytes} bytes at offset {start}: {error}"
+                    ))),
                 }
             }
         }
@@ -110,7 +123,9 @@ impl Iterator for Segment {
 /// Parses the segment header, and returns it with the offset of the next frame.
 fn head(path: &Path, bytes: &[u8]) -> Result<(Head, usize), SegmentError> {
     let path = || path.to_owned();
-    let frames = [MAGIC, MAGIC_3, MAGIC_2, MAGIC_1].iter().find_map(|magic| bytes.strip_prefix(magic));
+    let frames = [MAGIC, MAGIC_3, MAGIC_2, MAGIC_1]
+        .iter()
+        .find_map(|magic| bytes.strip_prefix(magic));
     // After a crash, a new file can end within the magic bytes.
     if frames.is_none() && !MAGIC.starts_with(bytes) {
         return Err(SegmentError::Magic { path: path() });
@@ -126,12 +141,19 @@ pub(crate) fn read_head(path: &Path) -> Result<Head, SegmentError> {
     let read = || {
         let mut file = File::open(path)?;
         let mut bytes = Vec::new();
-        (&mut file).take((MAGIC.len() + FRAME_HEAD_BYTES) as u64).read_to_end(&mut bytes)?;
-        let size = bytes.get(MAGIC.len()..MAGIC.len() + 4).and_then(|size| size.try_into().ok());
+        (&mut file)
+            .take((MAGIC.len() + FRAME_HEAD_BYTES) as u64)
+            .read_to_end(&mut bytes)?;
+        let size = bytes
+            .get(MAGIC.len()..MAGIC.len() + 4)
+            .and_then(|size| size.try_into().ok());
         let size = size.map_or(0, u32::from_le_bytes).min(PAYLOAD_BYTES_MAX as u32);
         file.take(size.into()).read_to_end(&mut bytes)?;
         Ok(bytes)
     };
-    let bytes = read().map_err(|error| SegmentError::Io { path: path.to_owned(), error })?;
+    let bytes = read().map_err(|error| SegmentError::Io {
+        path: path.to_owned(),
+        error,
+    })?;
     head(path, &bytes).map(|(head, _)| head)
 }

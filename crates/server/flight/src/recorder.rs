@@ -105,13 +105,24 @@ impl Recorder {
         let values = origin.values;
         let now = birth.now;
         let mut summarizer = Summarizer::default();
-        outputs.0.iter().for_each(|output| summarizer.on_output(now.monotonic, output));
+        outputs
+            .0
+            .iter()
+            .for_each(|output| summarizer.on_output(now.monotonic, output));
         let mut digest = OutputDigest::default();
-        let birth = BootStart { digest: digest.of(outputs.0, outputs.1, values), ..birth };
-        let gauges = Arc::new(Gauges { free_min: AtomicU64::new(limits.free_min), ..Gauges::default() });
+        let birth = BootStart {
+            digest: digest.of(outputs.0, outputs.1, values),
+            ..birth
+        };
+        let gauges = Arc::new(Gauges {
+            free_min: AtomicU64::new(limits.free_min),
+            ..Gauges::default()
+        });
         let writer = Writer::begin(dir, limits, origin, birth, Arc::clone(&gauges))?;
         let (queue, batches) = sync_channel(BATCHES_MAX);
-        let writer = std::thread::Builder::new().name("flight".into()).spawn(move || writer.run(&batches))?;
+        let writer = std::thread::Builder::new()
+            .name("flight".into())
+            .spawn(move || writer.run(&batches))?;
         Ok(Self {
             values,
             digest,
@@ -154,7 +165,9 @@ impl Recorder {
     /// Records the last input's summaries, and the digest of its `outputs` and of the node's `next` timeout.
     pub fn record_outputs(&mut self, outputs: &[Output], next: Option<Instant>) {
         let now = self.now.monotonic;
-        outputs.iter().for_each(|output| self.summarizer.on_output(now, output));
+        outputs
+            .iter()
+            .for_each(|output| self.summarizer.on_output(now, output));
         if self.records_inputs {
             self.batch.add_digest(self.digest.of(outputs, next, self.values));
         } else if self.summarizer.encoded.is_empty() && now < self.heartbeat_due {
@@ -169,7 +182,12 @@ impl Recorder {
 
     /// Returns whether the boot can be re-executed up to the present.
     pub fn is_replayable(&self) -> bool {
-        let Gauges { has_rotated, dropped, failed, .. } = self.gauges();
+        let Gauges {
+            has_rotated,
+            dropped,
+            failed,
+            ..
+        } = self.gauges();
         !has_rotated.load(Ordering::Relaxed) && dropped.load(Ordering::Relaxed) == 0 && failed.get().is_none()
     }
 
@@ -179,7 +197,10 @@ impl Recorder {
         let elapsed = self.now.monotonic.since(self.measured_since).as_secs();
         let written = self.gauges.written.load(Ordering::Relaxed);
         let used = segment_bytes(self.limits) + if self.records_inputs { written } else { 0 };
-        self.limits.bytes_max.saturating_sub(used).checked_div(written.checked_div(elapsed)?)
+        self.limits
+            .bytes_max
+            .saturating_sub(used)
+            .checked_div(written.checked_div(elapsed)?)
     }
 
     /// Returns when the current batch must be flushed, or `None` if it is empty.
@@ -214,10 +235,18 @@ impl Recorder {
         self.batch.needs_bases = batch.leaves_bases;
         let is_full = self.gauges.queued.load(Ordering::Relaxed) + bytes > QUEUE_BYTES_MAX
             && self.gauges.queued.load(Ordering::Relaxed) > 0;
-        let Some(queue) = self.queue.as_ref() else { return RecordOutcome::Failed };
+        let Some(queue) = self.queue.as_ref() else {
+            return RecordOutcome::Failed;
+        };
         self.gauges.queued.fetch_add(bytes, Ordering::Relaxed);
-        let sent = if is_full { Err(TrySendError::Full(batch)) } else { queue.try_send(batch) };
-        let Err(error) = sent else { return RecordOutcome::Yes };
+        let sent = if is_full {
+            Err(TrySendError::Full(batch))
+        } else {
+            queue.try_send(batch)
+        };
+        let Err(error) = sent else {
+            return RecordOutcome::Yes;
+        };
         self.gauges.queued.fetch_sub(bytes, Ordering::Relaxed);
         self.gauges.dropped.fetch_add(count, Ordering::Relaxed);
         self.forget_bases();

@@ -57,8 +57,10 @@ pub fn find(dirs: &[PathBuf]) -> Result<RecordingSet, FindError> {
     for dir in dirs {
         let before = files.len();
         let mut skipped = Vec::new();
-        search(dir, DEPTH_MAX, &mut files, &mut skipped)
-            .map_err(|error| FindError::Io { path: dir.clone(), error })?;
+        search(dir, DEPTH_MAX, &mut files, &mut skipped).map_err(|error| FindError::Io {
+            path: dir.clone(),
+            error,
+        })?;
         if files.len() == before {
             return Err(skipped.pop().unwrap_or(FindError::Nothing { path: dir.clone() }));
         }
@@ -87,7 +89,13 @@ pub fn find(dirs: &[PathBuf]) -> Result<RecordingSet, FindError> {
         let first = head.first;
         match found.boots.last_mut() {
             Some(boot) if is_same_boot(boot) => boot.segments.push(path),
-            _ => found.boots.push(BootRecording { origin, birth, since, first, segments: vec![path] }),
+            _ => found.boots.push(BootRecording {
+                origin,
+                birth,
+                since,
+                first,
+                segments: vec![path],
+            }),
         }
         last_place = head.place;
     }
@@ -99,7 +107,11 @@ pub fn find(dirs: &[PathBuf]) -> Result<RecordingSet, FindError> {
     }
     found.boots.sort_by_cached_key(|boot| {
         let directory = boot.directory().map(Path::to_owned).unwrap_or_default();
-        (boot.origin.name.clone(), first_times.get(&directory).copied(), directory)
+        (
+            boot.origin.name.clone(),
+            first_times.get(&directory).copied(),
+            directory,
+        )
     });
     Ok(found)
 }

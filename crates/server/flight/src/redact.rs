@@ -48,9 +48,14 @@ pub(crate) fn redact_input(input: &Input) -> Input {
 pub(crate) fn redact_output(output: &Output) -> Output {
     let mut output = output.clone();
     match &mut output {
-        Output::Reply(ClientReply { result: Ok(answer), .. }) => redact_siblings(&mut answer.siblings),
+        Output::Reply(ClientReply {
+            result: Ok(answer), ..
+        }) => redact_siblings(&mut answer.siblings),
         Output::Send { message, .. } => redact_message(message),
-        Output::Storage(StorageRequest { op: StorageOp::Apply { update, .. }, .. }) => redact_update(update),
+        Output::Storage(StorageRequest {
+            op: StorageOp::Apply { update, .. },
+            ..
+        }) => redact_update(update),
         _ => {}
     }
     output
@@ -59,12 +64,17 @@ pub(crate) fn redact_output(output: &Output) -> Output {
 fn redact_message(message: &mut Message) {
     match message {
         Message::Replica(
-            ReplicaMessage::ReadReply { result: Ok(siblings), .. } | ReplicaMessage::Write { siblings, .. },
+            ReplicaMessage::ReadReply {
+                result: Ok(siblings), ..
+            }
+            | ReplicaMessage::Write { siblings, .. },
         ) => redact_siblings(siblings),
         Message::Forward(ForwardMessage::Request { value, .. } | ForwardMessage::Offer { value, .. }) => {
             redact_content(value);
         }
-        Message::Forward(ForwardMessage::Reply { result: Ok(answer), .. }) => {
+        Message::Forward(ForwardMessage::Reply {
+            result: Ok(answer), ..
+        }) => {
             redact_siblings(&mut answer.siblings);
         }
         _ => {}
@@ -73,12 +83,21 @@ fn redact_message(message: &mut Message) {
 
 fn redact_completion(completion: &mut StorageCompletion) {
     let redact_records = |records: &mut [(Key, Siblings)]| {
-        records.iter_mut().for_each(|(_, siblings)| redact_siblings(siblings));
+        records
+            .iter_mut()
+            .for_each(|(_, siblings)| redact_siblings(siblings));
     };
     match completion {
-        StorageCompletion::Read { result: Ok(siblings), .. } => redact_siblings(siblings),
-        StorageCompletion::Applied { result: Ok(Ok(change)), .. } => redact_siblings(&mut change.siblings),
-        StorageCompletion::Hints { result: Ok(records), .. } => redact_records(records),
+        StorageCompletion::Read {
+            result: Ok(siblings), ..
+        } => redact_siblings(siblings),
+        StorageCompletion::Applied {
+            result: Ok(Ok(change)),
+            ..
+        } => redact_siblings(&mut change.siblings),
+        StorageCompletion::Hints {
+            result: Ok(records), ..
+        } => redact_records(records),
         StorageCompletion::Page { result: Ok(page), .. } => redact_records(&mut page.records),
         _ => {}
     }
@@ -118,7 +137,10 @@ fn redact_content(written: &mut WriteContent) {
 }
 
 fn redact_siblings(siblings: &mut Siblings) {
-    let version = |version: &Version| Version { value: redact_value(&version.value), ..version.clone() };
+    let version = |version: &Version| Version {
+        value: redact_value(&version.value),
+        ..version.clone()
+    };
     *siblings = Siblings::from_versions(siblings.versions().iter().map(version).collect());
 }
 
@@ -134,5 +156,9 @@ fn redact_value(value: &Value) -> Value {
 /// so very short elements, which a hash would not hide anyway, are left unchanged.
 fn redact_element(element: &Bytes) -> Bytes {
     const HIDES_NOTHING_BYTES: usize = 4;
-    if element.len() <= HIDES_NOTHING_BYTES { element.clone() } else { redact(element) }
+    if element.len() <= HIDES_NOTHING_BYTES {
+        element.clone()
+    } else {
+        redact(element)
+    }
 }

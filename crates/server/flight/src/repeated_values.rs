@@ -117,9 +117,13 @@ impl ReadValues {
             let is_known = length & 1 == 1;
             let length = length >> 1;
             if is_known {
-                let too_long = DecodeError::OutOfRange { field: "value", got: length };
-                let length =
-                    usize::try_from(length).ok().filter(|length| plain.len() + length <= PAYLOAD_BYTES_MAX);
+                let too_long = DecodeError::OutOfRange {
+                    field: "value",
+                    got: length,
+                };
+                let length = usize::try_from(length)
+                    .ok()
+                    .filter(|length| plain.len() + length <= PAYLOAD_BYTES_MAX);
                 let length = length.ok_or(too_long)?;
                 let hash = take(&mut content, 16)?.get_u128_le();
                 match self.values.get(&hash) {
@@ -132,7 +136,8 @@ impl ReadValues {
                 if self.bytes + value.len() <= VALUES_BYTES_MAX {
                     self.bytes += value.len();
                     // A slice would keep the whole frame in memory.
-                    self.values.insert(xxh3_128(&value), Bytes::copy_from_slice(&value));
+                    self.values
+                        .insert(xxh3_128(&value), Bytes::copy_from_slice(&value));
                 }
             }
         }
@@ -142,6 +147,11 @@ impl ReadValues {
 }
 
 pub(crate) fn take(content: &mut Bytes, length: u64) -> Result<Bytes, DecodeError> {
-    let fits = usize::try_from(length).ok().filter(|length| *length <= content.len());
-    Ok(content.split_to(fits.ok_or(DecodeError::OutOfRange { field: "length", got: length })?))
+    let fits = usize::try_from(length)
+        .ok()
+        .filter(|length| *length <= content.len());
+    Ok(content.split_to(fits.ok_or(DecodeError::OutOfRange {
+        field: "length",
+        got: length,
+    })?))
 }

@@ -91,9 +91,20 @@ pub fn re_execute(
     let out = Outbox::new();
     let digest = OutputDigest::default();
     let outcome = Outcome::default();
-    let mut replay = Replay { node: None, out, digest, until, watch, expected: boot.first, outcome };
+    let mut replay = Replay {
+        node: None,
+        out,
+        digest,
+        until,
+        watch,
+        expected: boot.first,
+        outcome,
+    };
     if replay.start(boot).is_continue() {
-        _ = boot.segments.iter().try_for_each(|path| replay.execute_segment(path));
+        _ = boot
+            .segments
+            .iter()
+            .try_for_each(|path| replay.execute_segment(path));
     }
     (replay.outcome, replay.node)
 }
@@ -140,7 +151,9 @@ impl Replay<'_> {
             if index != expected {
                 let last = index.saturating_sub(1);
                 let missing = index.saturating_sub(expected);
-                self.outcome.notes.push(format!("inputs {expected} to {last}: {missing} are missing"));
+                self.outcome
+                    .notes
+                    .push(format!("inputs {expected} to {last}: {missing} are missing"));
                 self.node = None;
             }
             self.execute_input(index, &recorded);
@@ -151,7 +164,13 @@ impl Replay<'_> {
         ControlFlow::Continue(())
     }
 
-    fn execute_input(&mut self, index: u64, RecordedInput { now, input, digest, .. }: &RecordedInput) {
+    fn execute_input(
+        &mut self,
+        index: u64,
+        RecordedInput {
+            now, input, digest, ..
+        }: &RecordedInput,
+    ) {
         let Some(input) = input else {
             self.node = None;
             return;
@@ -159,7 +178,11 @@ impl Replay<'_> {
         let Some(node) = self.node.as_mut() else { return };
         let handle = AssertUnwindSafe(|| node.handle(*now, input.clone(), &mut self.out));
         let has_differed = self.outcome.difference.is_some();
-        let handled = if has_differed { catch_expected_panic(handle) } else { catch_unwind(handle).ok() };
+        let handled = if has_differed {
+            catch_expected_panic(handle)
+        } else {
+            catch_unwind(handle).ok()
+        };
         if handled.is_some() {
             self.outcome.executed += 1;
             return self.compare(Some(index), *now, Some(input), *digest);
@@ -179,14 +202,21 @@ impl Replay<'_> {
 
     /// Compares the node's outputs with the recorded digest, unless a difference was already found.
     fn compare(&mut self, index: Option<u64>, now: Now, input: Option<&Input>, digest: Option<u32>) {
-        let (Some(node), Some(digest), None) = (&self.node, digest, &self.outcome.difference) else { return };
+        let (Some(node), Some(digest), None) = (&self.node, digest, &self.outcome.difference) else {
+            return;
+        };
         let outputs = self.out.outputs();
         // If the recording has only hashes of values, the node received those as its values, so its outputs
         // are already redacted.
         if digest != self.digest.of(outputs, node.next_timeout(), Values::Whole) {
             let outputs = outputs.iter().map(|output| format!("{output:?}")).collect();
             let input = input.map_or_else(|| "startup".to_owned(), |input| format!("{input:?}"));
-            self.outcome.difference = Some(Difference { index, now, input, outputs });
+            self.outcome.difference = Some(Difference {
+                index,
+                now,
+                input,
+                outputs,
+            });
         }
     }
 

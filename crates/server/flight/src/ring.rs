@@ -36,8 +36,9 @@ pub(crate) fn number_of(path: &Path) -> Option<u64> {
 pub(crate) fn segments(dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
     let entries = fs::read_dir(dir)?.collect::<io::Result<Vec<_>>>()?;
     let paths = entries.into_iter().map(|entry| entry.path());
-    let mut found: Vec<(u64, PathBuf)> =
-        paths.filter_map(|path| number_of(&path).map(|number| (number, path))).collect();
+    let mut found: Vec<(u64, PathBuf)> = paths
+        .filter_map(|path| number_of(&path).map(|number| (number, path)))
+        .collect();
     found.sort_unstable();
     Ok(found)
 }
@@ -61,18 +62,29 @@ impl Ring {
         let next = found.last().map_or(0, |(number, _)| number + 1);
         let size = |(number, path): (u64, PathBuf)| Ok((number, fs::metadata(path)?.len()));
         let segments = found.into_iter().map(size).collect::<io::Result<_>>()?;
-        Ok(Self { dir: dir.to_owned(), limits, segments, next })
+        Ok(Self {
+            dir: dir.to_owned(),
+            limits,
+            segments,
+            next,
+        })
     }
 
     /// Creates a segment, first deleting the oldest ones until there is room for `bytes`.
     pub fn begin(&mut self, bytes: u64) -> io::Result<fs::File> {
         self.free_space()?;
         while self.bytes() + bytes > self.limits.bytes_max || self.segments.len() >= SEGMENTS_MAX {
-            let Some((oldest, _)) = self.segments.pop_front() else { break };
+            let Some((oldest, _)) = self.segments.pop_front() else {
+                break;
+            };
             self.delete(oldest)?;
         }
         let path = self.dir.join(file_name(self.next));
-        let file = fs::File::options().write(true).create_new(true).mode(0o600).open(path)?;
+        let file = fs::File::options()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(path)?;
         self.segments.push_back((self.next, 0));
         self.next += 1;
         Ok(file)
@@ -85,7 +97,9 @@ impl Ring {
             *size = bytes;
         }
         while self.bytes() > self.limits.bytes_max && self.segments.len() > 1 {
-            let Some((oldest, _)) = self.segments.pop_front() else { break };
+            let Some((oldest, _)) = self.segments.pop_front() else {
+                break;
+            };
             self.delete(oldest)?;
         }
         Ok(())
@@ -105,7 +119,9 @@ impl Ring {
                     // Never delete the current segment.
                     self.segments.extend(last);
                     let min = self.limits.free_min;
-                    return Err(io::Error::other(format!("less than {min} bytes are left on the disk")));
+                    return Err(io::Error::other(format!(
+                        "less than {min} bytes are left on the disk"
+                    )));
                 }
             }
         }
@@ -167,12 +183,24 @@ mod tests {
     fn a_deleted_segment_is_shrunk_unless_it_is_hard_linked() {
         let dir = tempfile::tempdir().expect("a directory");
         let bytes = 3 * FREE_STEP_BYTES;
-        let mut ring = Ring::open(dir.path(), Limits { bytes_max: bytes, free_min: 0 }).expect("opened");
+        let mut ring = Ring::open(
+            dir.path(),
+            Limits {
+                bytes_max: bytes,
+                free_min: 0,
+            },
+        )
+        .expect("opened");
         let files = [(); 2].map(|()| ring.begin(0).expect("a segment"));
-        files.iter().for_each(|file| file.set_len(bytes).expect("a length"));
+        files
+            .iter()
+            .for_each(|file| file.set_len(bytes).expect("a length"));
         fs::hard_link(dir.path().join(file_name(1)), dir.path().join("kept")).expect("a link");
 
         (0..2).for_each(|number| ring.delete(number).expect("deleted"));
-        assert_eq!(files.map(|file| file.metadata().expect("a length").len()), [FREE_STEP_BYTES, bytes]);
+        assert_eq!(
+            files.map(|file| file.metadata().expect("a length").len()),
+            [FREE_STEP_BYTES, bytes]
+        );
     }
 }

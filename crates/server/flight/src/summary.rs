@@ -47,7 +47,10 @@ pub struct Summary {
 
 impl Summary {
     pub fn is_request(&self) -> bool {
-        !matches!(self.kind, SummaryKind::Store | SummaryKind::Drop | SummaryKind::Event)
+        !matches!(
+            self.kind,
+            SummaryKind::Store | SummaryKind::Drop | SummaryKind::Event
+        )
     }
 
     pub(crate) fn decode(bytes: &mut Bytes) -> Result<Self, DecodeError> {
@@ -71,16 +74,34 @@ impl Summary {
                 boot: number()?,
                 sequence: number()?,
             };
-            versions.push((Dot { actor, counter: number()? }, number()? == 1));
+            versions.push((
+                Dot {
+                    actor,
+                    counter: number()?,
+                },
+                number()? == 1,
+            ));
         }
-        Ok(Self { kind, key, took, text, versions })
+        Ok(Self {
+            kind,
+            key,
+            took,
+            text,
+            versions,
+        })
     }
 }
 
 /// Formats the summary without its key, as in `put in 1.2ms: [n1.1.0:7]`.
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { kind, took, text, versions, .. } = self;
+        let Self {
+            kind,
+            took,
+            text,
+            versions,
+            ..
+        } = self;
         let name = format!("{kind:?}").to_lowercase();
         let versions = versions
             .iter()
@@ -89,7 +110,11 @@ impl fmt::Display for Summary {
             SummaryKind::Event => f.write_str(text),
             _ if !text.is_empty() => write!(f, "{name} FAILED after {took:.1?}: {text}"),
             SummaryKind::Drop => f.write_str("drops its copy"),
-            _ => write!(f, "{name} in {took:.1?}: [{}]", Vec::from_iter(versions).join(", ")),
+            _ => write!(
+                f,
+                "{name} in {took:.1?}: [{}]",
+                Vec::from_iter(versions).join(", ")
+            ),
         }
     }
 }
@@ -114,14 +139,20 @@ impl Summarizer {
             Input::Client(request) | Input::GetForWrite(request) => {
                 let kind = match request.op {
                     ClientOp::Get(_) => SummaryKind::Get,
-                    ClientOp::Put { value: Value::Tombstone, .. } => SummaryKind::Delete,
+                    ClientOp::Put {
+                        value: Value::Tombstone,
+                        ..
+                    } => SummaryKind::Delete,
                     ClientOp::Put { .. } | ClientOp::Merge { .. } => SummaryKind::Put,
                     ClientOp::Update { .. } => SummaryKind::Update,
                 };
-                self.requests.insert(request.call, (kind, request.key.clone(), now));
+                self.requests
+                    .insert(request.call, (kind, request.key.clone(), now));
             }
             Input::Storage(StorageCompletion::Applied { ticket, result }) => {
-                let Some((kind, key, began)) = self.updates.remove(ticket) else { return };
+                let Some((kind, key, began)) = self.updates.remove(ticket) else {
+                    return;
+                };
                 let mut add =
                     |text: &str, versions| self.add(kind, Some(&key), now.since(began), text, versions);
                 match result {
@@ -138,7 +169,9 @@ impl Summarizer {
     pub fn on_output(&mut self, now: Instant, output: &Output) {
         match output {
             Output::Reply(ClientReply { call, result }) => {
-                let Some((kind, key, began)) = self.requests.remove(call) else { return };
+                let Some((kind, key, began)) = self.requests.remove(call) else {
+                    return;
+                };
                 let mut add =
                     |text: &str, versions| self.add(kind, Some(&key), now.since(began), text, versions);
                 match result {
@@ -148,7 +181,10 @@ impl Summarizer {
                     Err(error) => add(&error.to_string(), &[]),
                 }
             }
-            Output::Storage(StorageRequest { ticket, op: StorageOp::Apply { key, update } }) => {
+            Output::Storage(StorageRequest {
+                ticket,
+                op: StorageOp::Apply { key, update },
+            }) => {
                 let kind = match update {
                     Update::Confirm
                     | Update::Stamp { .. }
@@ -211,11 +247,21 @@ impl Summarizer {
             out.extend_from_slice(string);
         }
         encode_varint(versions.len() as u64, out);
-        for Version { dot: Dot { actor, counter }, value, .. } in versions {
+        for Version {
+            dot: Dot { actor, counter },
+            value,
+            ..
+        } in versions
+        {
             let is_tombstone = matches!(value, Value::Tombstone);
-            for number in
-                [actor.node.0, actor.store.0, actor.boot, actor.sequence, *counter, is_tombstone.into()]
-            {
+            for number in [
+                actor.node.0,
+                actor.store.0,
+                actor.boot,
+                actor.sequence,
+                *counter,
+                is_tombstone.into(),
+            ] {
                 encode_varint(number, out);
             }
         }

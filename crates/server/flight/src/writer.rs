@@ -52,7 +52,13 @@ impl Writer {
         let mut ring = Ring::open(dir, limits)?;
         let segment_bytes = segment_bytes(limits);
         let file = ring.begin(segment_bytes)?;
-        let head = Head { origin, place: 0, first: 0, since: birth.now, birth: Some(birth) };
+        let head = Head {
+            origin,
+            place: 0,
+            first: 0,
+            since: birth.now,
+            birth: Some(birth),
+        };
         let mut writer = Self {
             ring,
             segment_bytes,
@@ -88,8 +94,12 @@ impl Writer {
             drop_from_page_cache(&self.file, self.written - self.written % SYNC_STEP_BYTES);
         }
         self.ring.set_last_size(self.written)?;
-        self.gauges.written.fetch_add(bytes.len() as u64, Ordering::Relaxed);
-        self.gauges.has_rotated.store(self.ring.segment_count() <= self.head.place, Ordering::Relaxed);
+        self.gauges
+            .written
+            .fetch_add(bytes.len() as u64, Ordering::Relaxed);
+        self.gauges
+            .has_rotated
+            .store(self.ring.segment_count() <= self.head.place, Ordering::Relaxed);
         self.gauges.bytes.store(self.ring.bytes(), Ordering::Relaxed);
         Ok(())
     }
@@ -97,17 +107,29 @@ impl Writer {
     /// Writes `batch`. Starts a new segment if the current one is full, or if the inputs before the batch
     /// were dropped.
     fn write_frame(&mut self, mut batch: Entries) -> io::Result<()> {
-        self.gauges.queued.fetch_sub(batch.bytes() as u64, Ordering::Relaxed);
+        self.gauges
+            .queued
+            .fetch_sub(batch.bytes() as u64, Ordering::Relaxed);
         self.ring.keep_free(self.gauges.free_min.load(Ordering::Relaxed));
         let Some(began) = batch.began() else { return Ok(()) };
         // Batches that depend on this one's bases can fill half a segment.
-        let reserved = if batch.leaves_bases { self.segment_bytes / 2 } else { 0 };
+        let reserved = if batch.leaves_bases {
+            self.segment_bytes / 2
+        } else {
+            0
+        };
         if batch.first != self.next || (!batch.needs_bases && self.written + reserved >= self.segment_bytes) {
             self.next = batch.first;
             self.file = self.ring.begin(self.segment_bytes)?;
             let origin = self.head.origin.clone();
             let place = self.head.place + 1;
-            self.head = Head { origin, place, first: self.next, since: began, birth: None };
+            self.head = Head {
+                origin,
+                place,
+                first: self.next,
+                since: began,
+                birth: None,
+            };
             self.write_head()?;
         }
         let mut content = std::mem::take(&mut self.content);
@@ -137,7 +159,12 @@ impl Writer {
 /// its recordings, so they would only displace the store's tables. Failure is harmless.
 #[cfg(target_os = "linux")]
 fn drop_from_page_cache(file: &File, bytes: u64) {
-    let _result = rustix::fs::fadvise(file, 0, std::num::NonZero::new(bytes), rustix::fs::Advice::DontNeed);
+    let _result = rustix::fs::fadvise(
+        file,
+        0,
+        std::num::NonZero::new(bytes),
+        rustix::fs::Advice::DontNeed,
+    );
 }
 
 #[cfg(not(target_os = "linux"))]

@@ -87,7 +87,13 @@ impl SegmentHeader {
     }
 }
 
-fn encode_losses(DamageReport { damaged, lost_segments, .. }: &DamageReport) -> Vec<u8> {
+fn encode_losses(
+    DamageReport {
+        damaged,
+        lost_segments,
+        ..
+    }: &DamageReport,
+) -> Vec<u8> {
     let ranges = damaged.iter().take(KNOWN_RANGES_MAX);
     let segments = lost_segments.iter().take(KNOWN_SEGMENTS_MAX);
     let mut bytes = Vec::from([ranges.len() as u8, segments.len() as u8]);
@@ -106,7 +112,10 @@ fn decode_losses(bytes: &[u8]) -> Option<DamageReport> {
     let segments = rest.get(..8 * usize::from(*segments))?;
     let is_intact = crc32c::crc32c(&bytes[4..6 + ranges.len() + segments.len()]) == u32_at(bytes, 0);
     is_intact.then(|| DamageReport {
-        damaged: ranges.chunks(16).map(|range| (u64_at(range, 0), u64_at(range, 8))).collect(),
+        damaged: ranges
+            .chunks(16)
+            .map(|range| (u64_at(range, 0), u64_at(range, 8)))
+            .collect(),
         lost_segments: segments.chunks(8).map(|segment| u64_at(segment, 0)).collect(),
         torn: None,
     })
@@ -182,8 +191,9 @@ pub fn frame_headers(segment: &[u8], salt: u32) -> Vec<(usize, FrameHeader)> {
     let pages = (0..).step_by(PAGE_BYTES).zip(segment.chunks(PAGE_BYTES));
     for (at, page) in pages.skip(FRAMES_BEGIN / PAGE_BYTES) {
         found.extend(FrameHeader::read(page, salt).map(|head| (at, head)));
-        let second =
-            page.get(PAGE_BYTES - FRAME_HEADER_BYTES..).and_then(|tail| FrameHeader::read(tail, salt));
+        let second = page
+            .get(PAGE_BYTES - FRAME_HEADER_BYTES..)
+            .and_then(|tail| FrameHeader::read(tail, salt));
         found
             .extend(second.and_then(|head| Some(((at + PAGE_BYTES).checked_sub(head.frame_bytes())?, head))));
     }
@@ -223,7 +233,10 @@ impl Frame {
             return files.write_page(name, at, &self.bytes, &head);
         }
         self.bytes.resize(frame_bytes(self.payload_bytes), 0);
-        *self.bytes.last_chunk_mut().expect("a frame has room for its headers") = head;
+        *self
+            .bytes
+            .last_chunk_mut()
+            .expect("a frame has room for its headers") = head;
         files.write(name, at, &self.bytes)
     }
 

@@ -89,7 +89,15 @@ impl<F: Files> Journal<F> {
         salt: u32,
         take: impl FnMut(u64, &[u8]),
     ) -> Result<(Self, DamageReport), FileError> {
-        let Replay { mut report, known_losses, next, last, newest, oldest, bytes } = replay(&files, take)?;
+        let Replay {
+            mut report,
+            known_losses,
+            next,
+            last,
+            newest,
+            oldest,
+            bytes,
+        } = replay(&files, take)?;
         if newest == 0 {
             // A journal has at least one segment, so this one was lost.
             report.lost_segments.push(1);
@@ -103,7 +111,9 @@ impl<F: Files> Journal<F> {
         journal.segment = newest;
         journal.oldest = oldest.min(newest);
         journal.earlier_bytes = bytes;
-        journal.state = State::Opened { rewrites_last: last.is_some() };
+        journal.state = State::Opened {
+            rewrites_last: last.is_some(),
+        };
         if let Some(last) = last {
             journal.frame.fill(|payload| payload.extend_from_slice(&last));
         }
@@ -117,7 +127,12 @@ impl<F: Files> Journal<F> {
             state: State::Opened { rewrites_last: false },
             segment: 0,
             file_name: String::new(),
-            header: SegmentHeader { first: next, synced: next - 1, salt, known_losses: None },
+            header: SegmentHeader {
+                first: next,
+                synced: next - 1,
+                salt,
+                known_losses: None,
+            },
             oldest: 1,
             next,
             position: FRAMES_BEGIN as u64,
@@ -143,7 +158,11 @@ impl<F: Files> Journal<F> {
     /// retry.
     pub fn write(&mut self, fill: impl FnOnce(&mut Vec<u8>)) -> Result<u64, FileError> {
         self.begin()?;
-        assert_eq!(self.state, State::Synced, "a batch must be synced before the next is written");
+        assert_eq!(
+            self.state,
+            State::Synced,
+            "a batch must be synced before the next is written"
+        );
         self.frame.fill(fill);
         let sequence = self.next;
         match self.write_frame(sequence) {
@@ -159,9 +178,15 @@ impl<F: Files> Journal<F> {
     fn write_frame(&mut self, sequence: u64) -> Result<(), FileError> {
         if sequence.is_multiple_of(SYNCED_EVERY) {
             self.header.synced = sequence - 1;
-            self.files.write(&self.file_name, PAGE_BYTES as u64, &self.header.page())?;
+            self.files
+                .write(&self.file_name, PAGE_BYTES as u64, &self.header.page())?;
         }
-        self.frame.write(&mut self.files, (&self.file_name, self.position), sequence, self.header.salt)
+        self.frame.write(
+            &mut self.files,
+            (&self.file_name, self.position),
+            sequence,
+            self.header.salt,
+        )
     }
 
     /// Makes the last batch durable.
@@ -183,7 +208,10 @@ impl<F: Files> Journal<F> {
         self.position += self.frame.len();
         let seal = seal(self.next, self.header.salt);
         // Errors are ignored: the seal only matters if the disk later corrupts the last batch.
-        drop(self.files.write_page(&self.file_name, self.position, &seal, &seal));
+        drop(
+            self.files
+                .write_page(&self.file_name, self.position, &seal, &seal),
+        );
         Ok(())
     }
 
@@ -192,7 +220,11 @@ impl<F: Files> Journal<F> {
     /// must have been synced. On [`NoRoom`](FileError::NoRoom), nothing has changed.
     pub fn rotate(&mut self) -> Result<u64, FileError> {
         self.begin()?;
-        assert_eq!(self.state, State::Synced, "a batch must be synced before a new segment starts");
+        assert_eq!(
+            self.state,
+            State::Synced,
+            "a batch must be synced before a new segment starts"
+        );
         let old = self.segment;
         self.start_segment(SegmentStart::Empty)?;
         self.earlier_bytes = 0;
@@ -203,7 +235,11 @@ impl<F: Files> Journal<F> {
     /// last batch must have been synced.
     pub fn acknowledge_losses(&mut self) -> Result<(), FileError> {
         self.begin()?;
-        assert_eq!(self.state, State::Synced, "a batch must be synced before a new segment starts");
+        assert_eq!(
+            self.state,
+            State::Synced,
+            "a batch must be synced before a new segment starts"
+        );
         self.start_segment(SegmentStart::LossesKnown)
     }
 
@@ -214,11 +250,16 @@ impl<F: Files> Journal<F> {
         assert!(through < self.segment, "the current segment cannot be retired");
         // The new range is published before any file is renamed, because all segments in the published range
         // must exist.
-        let span = Span { oldest: through + 1, newest: self.segment };
+        let span = Span {
+            oldest: through + 1,
+            newest: self.segment,
+        };
         span.write_new(&mut self.files)?;
         segments::publish(&mut self.files)?;
         self.oldest = span.oldest;
-        let mut old = segments::list(&self.files)?.into_iter().filter(|segment| *segment <= through);
+        let mut old = segments::list(&self.files)?
+            .into_iter()
+            .filter(|segment| *segment <= through);
         // Each rename replaces the previous spare file, so one remains.
         old.try_for_each(|old| self.files.rename(&name(old), SPARE))
     }
@@ -226,7 +267,11 @@ impl<F: Files> Journal<F> {
     /// Deletes the spare file, if there is one, to free disk space.
     pub fn remove_spare(&mut self) -> Result<(), FileError> {
         let is_there = self.files.list()?.iter().any(|name| name == SPARE);
-        if is_there { self.files.remove(SPARE) } else { Ok(()) }
+        if is_there {
+            self.files.remove(SPARE)
+        } else {
+            Ok(())
+        }
     }
 
     /// Returns `false` if a power cut could lose the last batch. That is possible even before
@@ -258,10 +303,11 @@ impl<F: Files> Journal<F> {
     /// Abandons the failed file and writes the batch in `frame` to a new segment. If that also fails, the
     /// batch may or may not be on disk, so the error is never [`NoRoom`](FileError::NoRoom).
     fn save_frame(&mut self, sequence: u64) -> Result<(), FileError> {
-        self.start_segment(SegmentStart::Frame(sequence)).map_err(|error| {
-            self.state = State::Failed;
-            FileError::Failed(error.to_string())
-        })
+        self.start_segment(SegmentStart::Frame(sequence))
+            .map_err(|error| {
+                self.state = State::Failed;
+                FileError::Failed(error.to_string())
+            })
     }
 
     fn start_segment(&mut self, start: SegmentStart) -> Result<(), FileError> {
@@ -271,10 +317,19 @@ impl<F: Files> Journal<F> {
         };
         let salt = self.header.salt.wrapping_mul(0x915f_77f5).wrapping_add(1);
         let known_losses = (start == SegmentStart::LossesKnown).then(|| self.losses.clone());
-        let header = SegmentHeader { first, synced: first - 1, salt, known_losses };
+        let header = SegmentHeader {
+            first,
+            synced: first - 1,
+            salt,
+            known_losses,
+        };
         let segment = self.segment + 1;
         let prepared = self.write_segment_file(&header, has_frame).and_then(|()| {
-            Span { oldest: self.oldest.min(segment), newest: segment }.write_new(&mut self.files)
+            Span {
+                oldest: self.oldest.min(segment),
+                newest: segment,
+            }
+            .write_new(&mut self.files)
         });
         if let Err(error) = prepared {
             if error != FileError::NoRoom {
@@ -310,7 +365,12 @@ impl<F: Files> Journal<F> {
         }
         self.files.write(NEXT, 0, [header.page(); 2].as_flattened())?;
         if has_frame {
-            self.frame.write(&mut self.files, (NEXT, FRAMES_BEGIN as u64), header.first, header.salt)?;
+            self.frame.write(
+                &mut self.files,
+                (NEXT, FRAMES_BEGIN as u64),
+                header.first,
+                header.salt,
+            )?;
         }
         self.files.sync(NEXT)?;
         // Without this sync, a power cut could undo the rename that made this file the spare, yet keep the

@@ -26,12 +26,17 @@ impl DamageReport {
     }
 
     pub(crate) fn without(mut self, known: &Self) -> Self {
-        self.lost_segments.retain(|lost| !known.lost_segments.contains(lost));
+        self.lost_segments
+            .retain(|lost| !known.lost_segments.contains(lost));
         for &(first, last) in &known.damaged {
             let around =
                 |(from, through): (u64, u64)| [(from, through.min(first - 1)), (from.max(last + 1), through)];
-            self.damaged =
-                self.damaged.into_iter().flat_map(around).filter(|(from, through)| from <= through).collect();
+            self.damaged = self
+                .damaged
+                .into_iter()
+                .flat_map(around)
+                .filter(|(from, through)| from <= through)
+                .collect();
         }
         self
     }
@@ -41,7 +46,10 @@ impl fmt::Display for DamageReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let damaged = self.damaged.iter();
         let damaged = damaged.map(|(from, through)| format!("batches {from} to {through} are damaged"));
-        let lost = self.lost_segments.iter().map(|lost| format!("{} is missing or unreadable", name(*lost)));
+        let lost = self
+            .lost_segments
+            .iter()
+            .map(|lost| format!("{} is missing or unreadable", name(*lost)));
         let torn = self.torn.iter().map(|torn| format!("batch {torn} is incomplete"));
         f.write_str(&damaged.chain(lost).chain(torn).collect::<Vec<_>>().join(", "))
     }
@@ -80,12 +88,19 @@ pub fn replay(files: &impl Files, mut take: impl FnMut(u64, &[u8])) -> Result<Re
             None => report.lost_segments.push(segment),
         }
     }
-    let newest = present.last().copied().max(span.map(|span| span.newest)).unwrap_or(0);
+    let newest = present
+        .last()
+        .copied()
+        .max(span.map(|span| span.newest))
+        .unwrap_or(0);
     let mut replayed = Replay {
         next: headers.first().map_or(1, |(_, header)| header.first),
         last: None,
         newest,
-        oldest: span.map(|span| span.oldest).or(present.first().copied()).unwrap_or(newest + 1),
+        oldest: span
+            .map(|span| span.oldest)
+            .or(present.first().copied())
+            .unwrap_or(newest + 1),
         bytes: 0,
         known_losses: headers
             .iter()

@@ -17,8 +17,10 @@ pub fn name(segment: u64) -> String {
 /// Returns the numbers of all segment files, oldest first.
 pub fn list(files: &impl Files) -> Result<Vec<u64>, FileError> {
     let names = files.list()?;
-    let mut segments: Vec<u64> =
-        names.iter().filter_map(|name| name.strip_suffix(".wal")?.parse().ok()).collect();
+    let mut segments: Vec<u64> = names
+        .iter()
+        .filter_map(|name| name.strip_suffix(".wal")?.parse().ok())
+        .collect();
     segments.sort_unstable();
     Ok(segments)
 }
@@ -40,7 +42,10 @@ impl Span {
         }
         let bytes = files.read(NAME, 0..20)?;
         let is_intact = bytes.len() == 20 && crc32c::crc32c(&bytes[..16]) == u32_at(&bytes, 16);
-        Ok(is_intact.then(|| Self { oldest: u64_at(&bytes, 0), newest: u64_at(&bytes, 8) }))
+        Ok(is_intact.then(|| Self {
+            oldest: u64_at(&bytes, 0),
+            newest: u64_at(&bytes, 8),
+        }))
     }
 
     /// Writes the range to a temporary file, which [`publish`] renames into place.

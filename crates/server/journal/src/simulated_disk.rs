@@ -39,10 +39,22 @@ struct State {
 /// A change that is not synced yet.
 #[derive(Clone, Debug)]
 enum Change {
-    Write { file: FileId, at: usize, bytes: SparseBytes },
-    Create { name: Name, file: FileId },
-    Rename { from: Name, to: Name },
-    Remove { name: Name },
+    Write {
+        file: FileId,
+        at: usize,
+        bytes: SparseBytes,
+    },
+    Create {
+        name: Name,
+        file: FileId,
+    },
+    Rename {
+        from: Name,
+        to: Name,
+    },
+    Remove {
+        name: Name,
+    },
 }
 
 #[derive(Clone, Debug, Default)]
@@ -134,15 +146,29 @@ impl Directory {
     /// unsynced changes survive.
     pub fn after_power_cut(&self, cut: PowerCut) -> Self {
         let mut visible = self.synced.clone();
-        let unsynced: Vec<Change> = self.falsely_synced.iter().chain(&self.unsynced).cloned().collect();
-        cut.surviving(&unsynced).iter().for_each(|change| visible.apply(change));
+        let unsynced: Vec<Change> = self
+            .falsely_synced
+            .iter()
+            .chain(&self.unsynced)
+            .cloned()
+            .collect();
+        cut.surviving(&unsynced)
+            .iter()
+            .for_each(|change| visible.apply(change));
         let named: BTreeSet<FileId> = visible.names.iter().map(|(_, file)| *file).collect();
         visible.contents.retain(|file, _| named.contains(file));
-        Self { synced: visible.clone(), visible, next_file: self.next_file, ..Self::default() }
+        Self {
+            synced: visible.clone(),
+            visible,
+            next_file: self.next_file,
+            ..Self::default()
+        }
     }
 
     pub fn damage(&mut self, name: &str, damage: impl FnOnce(&mut Vec<u8>)) {
-        let Some(&(_, file)) = self.visible.find(name) else { return };
+        let Some(&(_, file)) = self.visible.find(name) else {
+            return;
+        };
         let mut bytes = self.read_content(file, 0..usize::MAX);
         damage(&mut bytes);
         let mut content = Content::default();
@@ -156,7 +182,10 @@ impl Directory {
     }
 
     fn read_content(&self, file: FileId, bytes: Range<usize>) -> Vec<u8> {
-        self.visible.contents.get(&file).map_or(Vec::new(), |content| content.read(bytes))
+        self.visible
+            .contents
+            .get(&file)
+            .map_or(Vec::new(), |content| content.read(bytes))
     }
 
     fn file(&self, name: &str) -> Result<&(Name, FileId), FileError> {
@@ -174,14 +203,21 @@ impl Directory {
             Some((_, file)) => *file,
             None => {
                 self.next_file += 1;
-                self.change(Change::Create { name: name.into(), file: self.next_file });
+                self.change(Change::Create {
+                    name: name.into(),
+                    file: self.next_file,
+                });
                 self.next_file
             }
         };
         let at = usize::try_from(at).map_err(|_| failure("offset out of range"))?;
         let room = self.room(file, at, bytes.len());
         let fits = room == bytes.len();
-        self.change(Change::Write { file, at, bytes: if fits { bytes } else { bytes.slice(0..room) } });
+        self.change(Change::Write {
+            file,
+            at,
+            bytes: if fits { bytes } else { bytes.slice(0..room) },
+        });
         if fits { Ok(()) } else { Err(FileError::NoRoom) }
     }
 
@@ -198,13 +234,18 @@ impl Directory {
         if self.ignores_syncs {
             self.falsely_synced.extend(covered);
         } else {
-            self.falsely_synced.drain(..).chain(covered).for_each(|change| self.synced.apply(&change));
+            self.falsely_synced
+                .drain(..)
+                .chain(covered)
+                .for_each(|change| self.synced.apply(&change));
         }
     }
 
     /// Returns how many of `bytes` can be written at offset `at` before the disk is full.
     fn room(&self, file: FileId, at: usize, bytes: usize) -> usize {
-        let Some(bytes_max) = self.bytes_max else { return bytes };
+        let Some(bytes_max) = self.bytes_max else {
+            return bytes;
+        };
         let growth = (at + bytes).saturating_sub(self.len(file));
         let excess = (self.bytes() + growth).saturating_sub(bytes_max);
         bytes.saturating_sub(excess)
@@ -213,8 +254,12 @@ impl Directory {
 
 impl Files for Directory {
     fn list(&self) -> Result<Vec<String>, FileError> {
-        let mut names: Vec<String> =
-            self.visible.names.iter().map(|(name, _)| String::from(&**name)).collect();
+        let mut names: Vec<String> = self
+            .visible
+            .names
+            .iter()
+            .map(|(name, _)| String::from(&**name))
+            .collect();
         names.sort_unstable();
         Ok(names)
     }

@@ -74,10 +74,15 @@ pub fn put(out: &mut BytesMut, kind: Kind, write: impl FnOnce(&mut BytesMut)) ->
 ///
 /// Fails if the frame is invalid, or if its payload would exceed `payload_max`.
 pub fn take(buffer: &mut BytesMut, payload_max: usize) -> Result<Option<(Kind, Bytes)>, FrameError> {
-    let Some(length) = buffer.first_chunk::<LENGTH_BYTES>() else { return Ok(None) };
+    let Some(length) = buffer.first_chunk::<LENGTH_BYTES>() else {
+        return Ok(None);
+    };
     let size = u32::from_be_bytes(*length) as usize;
     if !(HEADER_BYTES..=HEADER_BYTES + payload_max).contains(&size) {
-        return Err(FrameError::Size { size, max: HEADER_BYTES + payload_max });
+        return Err(FrameError::Size {
+            size,
+            max: HEADER_BYTES + payload_max,
+        });
     }
     if buffer.len() < LENGTH_BYTES + size {
         buffer.reserve(LENGTH_BYTES + size - buffer.len());
@@ -141,8 +146,14 @@ mod tests {
     #[test]
     fn an_oversized_frame_is_refused_by_its_length() {
         let mut length_only = BytesMut::from(&u32::MAX.to_be_bytes()[..]);
-        assert!(matches!(take(&mut length_only, 1 << 20), Err(FrameError::Size { .. })));
+        assert!(matches!(
+            take(&mut length_only, 1 << 20),
+            Err(FrameError::Size { .. })
+        ));
         let mut too_short = BytesMut::from(&[0, 0, 0, 4][..]);
-        assert!(matches!(take(&mut too_short, 1 << 20), Err(FrameError::Size { size: 4, .. })));
+        assert!(matches!(
+            take(&mut too_short, 1 << 20),
+            Err(FrameError::Size { size: 4, .. })
+        ));
     }
 }

@@ -29,7 +29,11 @@ impl Priority {
             }
             _ => false,
         };
-        if is_background { Self::Background } else { Self::Foreground }
+        if is_background {
+            Self::Background
+        } else {
+            Self::Foreground
+        }
     }
 }
 
@@ -99,10 +103,15 @@ impl Lane {
     /// Returns the lane for a message of size `bytes`. Each class's size limit is 16 times that of the
     /// previous class.
     pub fn new(priority: Priority, is_delta: bool, bytes: u64, small_bytes_max: u64) -> Self {
-        let class =
-            (0..Self::CLASS).find(|class| bytes <= small_bytes_max << (4 * class)).unwrap_or(Self::CLASS);
+        let class = (0..Self::CLASS)
+            .find(|class| bytes <= small_bytes_max << (4 * class))
+            .unwrap_or(Self::CLASS);
         let deltas = if is_delta && class > 0 { Self::DELTAS } else { 0 };
-        let background = if priority == Priority::Background { Self::BACKGROUND } else { 0 };
+        let background = if priority == Priority::Background {
+            Self::BACKGROUND
+        } else {
+            0
+        };
         Self(background | deltas | class)
     }
 
@@ -127,6 +136,10 @@ impl Lane {
     }
 
     pub fn priority(self) -> Priority {
-        if self.0 & Self::BACKGROUND == 0 { Priority::Foreground } else { Priority::Background }
+        if self.0 & Self::BACKGROUND == 0 {
+            Priority::Foreground
+        } else {
+            Priority::Background
+        }
     }
 }

@@ -53,7 +53,10 @@ pub struct Received {
 impl Receiver {
     /// Creates the receiver of a connection whose first bytes are in `buffer`.
     pub fn with_buffer(buffer: BytesMut) -> Self {
-        Self { buffer, ..Self::default() }
+        Self {
+            buffer,
+            ..Self::default()
+        }
     }
 
     /// Returns the buffer to which the driver appends incoming bytes. It always has spare capacity.
@@ -120,11 +123,19 @@ impl Receiver {
         let mut message = match self.unfinished[lane.index()].take() {
             None if remaining == 0 => return Ok(Some((lane, chunk))),
             None => {
-                let others: usize = self.unfinished.iter().flatten().map(|message| message.total).sum();
+                let others: usize = self
+                    .unfinished
+                    .iter()
+                    .flatten()
+                    .map(|message| message.total)
+                    .sum();
                 if missing > MESSAGE_BYTES_MAX.min(UNFINISHED_BYTES_MAX - others) {
                     return Err(LinkError::Protocol("its messages are too large"));
                 }
-                Unfinished { bytes: BytesMut::with_capacity(missing), total: missing }
+                Unfinished {
+                    bytes: BytesMut::with_capacity(missing),
+                    total: missing,
+                }
             }
             Some(message) if message.total - message.bytes.len() == missing => message,
             Some(_) => return Err(LinkError::Protocol("a chunk does not continue its message")),
@@ -142,7 +153,12 @@ impl Receiver {
         let len = bytes.len();
         match self.deltas.decode_message(bytes) {
             Err(error @ DecodeError::NoBase) => Err(LinkError::NoBase(error)),
-            message => Ok(Received { message, encoding, bytes: len, priority }),
+            message => Ok(Received {
+                message,
+                encoding,
+                bytes: len,
+                priority,
+            }),
         }
     }
 }

@@ -117,7 +117,9 @@ impl Sender {
     pub fn new(limits: Limits) -> Self {
         Self {
             queue: Queue::new(limits),
-            connection: Connection::Closed { retry_at: Instant::default() },
+            connection: Connection::Closed {
+                retry_at: Instant::default(),
+            },
             backoff: BACKOFF_MIN,
             has_returned: false,
             last_attempt: LinkMessage::Connected(true),
@@ -189,7 +191,10 @@ impl Sender {
     /// Records that the handshake has agreed on `version`.
     pub fn on_connected(&mut self, now: Instant, version: u32) {
         let stream = Box::new(Stream::new(version, &self.queue.limits));
-        self.connection = Connection::Open { stream, heard_at: now };
+        self.connection = Connection::Open {
+            stream,
+            heard_at: now,
+        };
         self.backoff = BACKOFF_MIN;
         self.report_attempt(LinkMessage::Connected(true));
     }
@@ -222,7 +227,9 @@ impl Sender {
         }
         let half = self.backoff / 2;
         let pause = half + Duration::from_nanos(random % half.as_nanos() as u64);
-        self.connection = Connection::Closed { retry_at: now + pause };
+        self.connection = Connection::Closed {
+            retry_at: now + pause,
+        };
         self.backoff = BACKOFF_MAX.min(2 * self.backoff);
         if std::mem::take(&mut self.has_returned) {
             self.on_peer_returned();
@@ -271,7 +278,10 @@ impl Sender {
         let Connection::Open { stream, heard_at } = &mut self.connection else {
             return Ok(());
         };
-        let in_flight = stream.in_flight.as_mut().ok_or(FrameError::Kind(Kind::Ack as u8))?;
+        let in_flight = stream
+            .in_flight
+            .as_mut()
+            .ok_or(FrameError::Kind(Kind::Ack as u8))?;
         let round_trip = in_flight.on_ack(now, count)?;
         *heard_at = now;
         self.note_round_trip(now, round_trip);
@@ -283,13 +293,17 @@ impl Sender {
     /// the meantime.
     pub fn next_stall_check(&self, now: Instant) -> Instant {
         let soonest_of_a_new_frame = now + SILENCE_MIN;
-        self.stalls_at().map_or(soonest_of_a_new_frame, |stalls_at| stalls_at.min(soonest_of_a_new_frame))
+        self.stalls_at().map_or(soonest_of_a_new_frame, |stalls_at| {
+            stalls_at.min(soonest_of_a_new_frame)
+        })
     }
 
     /// Returns when the connection will count as stalled unless an acknowledgement arrives, or `None` if none
     /// is outstanding.
     pub fn stalls_at(&self) -> Option<Instant> {
-        let Connection::Open { stream, heard_at } = &self.connection else { return None };
+        let Connection::Open { stream, heard_at } = &self.connection else {
+            return None;
+        };
         let since = stream.in_flight.as_ref()?.oldest_unacknowledged()?.max(*heard_at);
         Some(since + self.silence_max(since))
     }
@@ -297,7 +311,9 @@ impl Sender {
     /// Returns whether the driver must close the connection because acknowledgements have stopped. After a
     /// partition, TCP can take minutes to retransmit.
     pub fn is_stalled(&mut self, now: Instant) -> bool {
-        let Some(due_at) = self.stalls_at().filter(|due_at| *due_at <= now) else { return false };
+        let Some(due_at) = self.stalls_at().filter(|due_at| *due_at <= now) else {
+            return false;
+        };
         if now.since(due_at) >= PAUSE_MIN
             && let Connection::Open { heard_at, .. } = &mut self.connection
         {
@@ -312,9 +328,13 @@ impl Sender {
     /// Returns whether the driver must close the connection when the core suspects the peer. On a version
     /// without acknowledgements, suspicion is the only sign of a stall, unless a large message is in transit.
     pub fn is_stalled_if_suspected(&self, now: Instant) -> bool {
-        let Connection::Open { stream, .. } = &self.connection else { return false };
+        let Connection::Open { stream, .. } = &self.connection else {
+            return false;
+        };
         stream.in_flight.is_none()
-            && stream.unreported_since.is_none_or(|start| now.since(start) >= SILENCE_MIN)
+            && stream
+                .unreported_since
+                .is_none_or(|start| now.since(start) >= SILENCE_MIN)
     }
 
     fn recent_round_trip(&self, now: Instant) -> Duration {
@@ -331,17 +351,22 @@ impl Sender {
 
     /// Reports the round-trip time to the core whenever it changes by a factor of about two.
     fn report_round_trip(&mut self, now: Instant) {
-        let recent =
-            Some(self.recent_round_trip(now)).filter(|time| *time >= NOTABLE_ROUND_TRIP).unwrap_or_default();
+        let recent = Some(self.recent_round_trip(now))
+            .filter(|time| *time >= NOTABLE_ROUND_TRIP)
+            .unwrap_or_default();
         let reported = self.reported_round_trip;
         if recent != reported && (2 * recent <= reported || 2 * recent >= 3 * reported) {
             self.reported_round_trip = recent;
-            self.queue.events.push_back(Event::Report(LinkMessage::RoundTrip(recent)));
+            self.queue
+                .events
+                .push_back(Event::Report(LinkMessage::RoundTrip(recent)));
         }
     }
 
     /// Returns how long the peer may take to acknowledge.
     fn silence_max(&self, now: Instant) -> Duration {
-        self.recent_round_trip(now).saturating_mul(4).clamp(SILENCE_MIN, SILENCE_MAX)
+        self.recent_round_trip(now)
+            .saturating_mul(4)
+            .clamp(SILENCE_MIN, SILENCE_MAX)
     }
 }

@@ -155,7 +155,12 @@ pub struct Member {
 
 impl Member {
     pub fn new(name: String, peer: impl Into<Endpoint>) -> Self {
-        Self { name, peer: peer.into(), weight: None, zone: None }
+        Self {
+            name,
+            peer: peer.into(),
+            weight: None,
+            zone: None,
+        }
     }
 
     pub(crate) fn id(&self) -> NodeId {
@@ -163,7 +168,10 @@ impl Member {
     }
 
     fn share(&self) -> Share {
-        Share { weight: self.weight.unwrap_or(1), zone: self.zone.clone().unwrap_or_default() }
+        Share {
+            weight: self.weight.unwrap_or(1),
+            zone: self.zone.clone().unwrap_or_default(),
+        }
     }
 }
 
@@ -233,10 +241,16 @@ impl Settings {
                 ConfigError::Toml(error) | ConfigError::Unquoted { error, .. } => error.line.take(),
                 _ => None,
             };
-            FileError::Invalid { path: path.to_owned(), line, error: Box::new(error) }
+            FileError::Invalid {
+                path: path.to_owned(),
+                line,
+                error: Box::new(error),
+            }
         };
-        let text = std::fs::read_to_string(path)
-            .map_err(|error| FileError::Unreadable { path: path.to_owned(), error })?;
+        let text = std::fs::read_to_string(path).map_err(|error| FileError::Unreadable {
+            path: path.to_owned(),
+            error,
+        })?;
         let file = environment::parse_with(&text, environment).map_err(fail)?;
         Self::new(file.resolve(path.parent().unwrap_or(Path::new("")))).map_err(fail)
     }
@@ -282,7 +296,12 @@ impl ConfigFile {
         let required =
             json!({ "cluster": "", "node": "", "data": "data", "http": http, "peer": peer, "member": [] });
         let file: Self = serde_json::from_value(required).expect("all other settings have a default");
-        Self { cluster, node, members, ..file }
+        Self {
+            cluster,
+            node,
+            members,
+            ..file
+        }
     }
 
     /// Describes the settings that are fixed when a cluster is bootstrapped.
@@ -298,13 +317,20 @@ impl ConfigFile {
     /// Returns the addresses at which other nodes and clients reach this node.
     pub(crate) fn addresses(&self) -> Result<Addresses, ConfigError> {
         let own_entry = self.members.iter().find(|member| member.name == self.node);
-        let peer = self.advertise.clone().or(own_entry.map(|member| member.peer.clone()));
+        let peer = self
+            .advertise
+            .clone()
+            .or(own_entry.map(|member| member.peer.clone()));
         let peer = peer.unwrap_or_else(|| self.peer.into());
         if peer.ip().is_some_and(|ip| ip.is_unspecified()) {
             return Err(ConfigError::Unreachable { peer });
         }
         let public_address = |address: SocketAddr| {
-            if address.ip().is_unspecified() { peer.with_port(address.port()) } else { address.into() }
+            if address.ip().is_unspecified() {
+                peer.with_port(address.port())
+            } else {
+                address.into()
+            }
         };
         let http = Some(public_address(self.http));
         let https = self.https.map(public_address);
@@ -320,8 +346,11 @@ impl ConfigFile {
     fn core(&self, ring: Ring) -> Result<NodeConfig, ConfigError> {
         let mut core = Config::new(NodeId::from_name(&self.node), ring);
         core.founders = self.members.iter().map(Member::id).collect();
-        core.shares =
-            self.members.iter().map(|member| (member.id(), member.share())).collect::<BTreeMap<_, _>>();
+        core.shares = self
+            .members
+            .iter()
+            .map(|member| (member.id(), member.share()))
+            .collect::<BTreeMap<_, _>>();
         core.contact = self.addresses()?.contact(&self.node);
         core.n = self.n;
         core.r = self.r.0;
@@ -330,14 +359,19 @@ impl ConfigFile {
             core.policy = Policy::OneValue;
         }
         // The defaults of `reap_after` and `storage_wait_max` depend on this timeout.
-        core.request_timeout = self.request_timeout_ms.map_or(core.request_timeout, Duration::from_millis);
+        core.request_timeout = self
+            .request_timeout_ms
+            .map_or(core.request_timeout, Duration::from_millis);
         let mut core = NodeConfig::for_production(core);
         core.keeps_inventory = true;
         core.tombstone_retention.take_if(|_| self.reap_after_ms.is_some());
         core.siblings_bytes_max = core.siblings_bytes_max.max(Some(self.bytes_of_two_siblings()));
         self.copy_to(&mut core);
         if self.read_policy == Some(ReadPolicySetting::Hedged) {
-            let after = self.hedge_after_ms.filter(|ms| *ms > 0).map(Duration::from_millis);
+            let after = self
+                .hedge_after_ms
+                .filter(|ms| *ms > 0)
+                .map(Duration::from_millis);
             core.read_policy = ReadPolicy::Hedged { after };
         }
         Ok(core)
@@ -354,14 +388,26 @@ fn parse(text: &str) -> Result<ConfigFile, ConfigError> {
 /// Creates a syntax error such as `line 3: http: invalid float`. The parser does not report the key, so it is
 /// extracted from the line.
 fn syntax_error(text: &str, line: usize, message: String) -> ConfigError {
-    let (key, value) = text.lines().nth(line - 1).unwrap_or_default().split_once('=').unwrap_or_default();
+    let (key, value) = text
+        .lines()
+        .nth(line - 1)
+        .unwrap_or_default()
+        .split_once('=')
+        .unwrap_or_default();
     let key = key.trim();
     let value = value.split('#').next().unwrap_or_default().trim();
     let is_bare_text = !value.is_empty() && !value.contains(['"', '\'', '[', ']', '{', '}', '=']);
     let quoted = format!("{key} = {}", toml::Value::from(value));
-    let error = TomlError { line: Some(line), key: key.to_owned(), message };
+    let error = TomlError {
+        line: Some(line),
+        key: key.to_owned(),
+        message,
+    };
     if is_bare_text && is_fixed_by(text, line, &quoted) {
-        ConfigError::Unquoted { error, value: value.to_owned() }
+        ConfigError::Unquoted {
+            error,
+            value: value.to_owned(),
+        }
     } else {
         error.into()
     }
@@ -410,20 +456,33 @@ mod tests {
     #[test]
     fn a_valid_file_survives_a_round_trip() {
         let settings = parse(GOOD).and_then(Settings::new).expect("valid");
-        assert_eq!((settings.core.w, settings.core.r), (Quorum::All, Quorum::Count(1)));
+        assert_eq!(
+            (settings.core.w, settings.core.r),
+            (Quorum::All, Quorum::Count(1))
+        );
         assert_eq!(settings.core.ring.members(), [NodeId::from_name("n1")]);
         let written = toml::to_string(&settings.file).expect("serializable");
-        assert_eq!(parse(&written), Ok(settings.file), "`serve` can read what `dev` writes");
+        assert_eq!(
+            parse(&written),
+            Ok(settings.file),
+            "`serve` can read what `dev` writes"
+        );
     }
 
     #[test]
     fn explicit_defaults_are_equivalent_to_omitted_settings() {
         let settings = parse(GOOD).and_then(Settings::new).expect("valid");
         let written = toml::to_string(&settings.with_defaults()).expect("serializable");
-        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/operate/configuration.md");
+        let page = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../../docs/operate/configuration.md"
+        );
         let page = std::fs::read_to_string(page).expect("the page about the configuration");
         for key in settings_in(&page).filter(|key| key.ends_with("_ms") || key.ends_with("_max")) {
-            assert!(key == "flight_bytes_max" || written.contains(&format!("{key} = ")), "{key} is missing");
+            assert!(
+                key == "flight_bytes_max" || written.contains(&format!("{key} = ")),
+                "{key} is missing"
+            );
         }
         let again = parse(&written).and_then(Settings::new).expect("valid");
         assert_eq!(format!("{:?}", again.core), format!("{:?}", settings.core));
@@ -431,18 +490,26 @@ mod tests {
 
     /// Returns the names of the settings in the first TOML example of a page.
     fn settings_in(page: &str) -> impl Iterator<Item = &str> {
-        let example = page.split("```toml\n").nth(1).and_then(|rest| rest.split("```").next());
+        let example = page
+            .split("```toml\n")
+            .nth(1)
+            .and_then(|rest| rest.split("```").next());
         let lines = example.expect("an example").lines();
         lines.filter_map(|line| Some(line.trim_start_matches("# ").split_once(" = ")?.0))
     }
 
     #[test]
     fn a_node_outside_the_list_of_members_is_a_new_node() {
-        let text = GOOD.replace("node = \"n1\"", "node = \"n9\"").replace("8098", "9098");
+        let text = GOOD
+            .replace("node = \"n1\"", "node = \"n9\"")
+            .replace("8098", "9098");
         let text = text.replacen("8099", "9099", 1).replace("n = 1", "n = 3");
         let settings = parse(&text).and_then(Settings::new).expect("valid");
         assert!(!settings.file.is_founder());
-        assert_eq!(settings.core.contact.address, "peer=127.0.0.1:9099,http=127.0.0.1:9098,n=ring");
+        assert_eq!(
+            settings.core.contact.address,
+            "peer=127.0.0.1:9099,http=127.0.0.1:9098,n=ring"
+        );
         assert_eq!(settings.core.founders, [NodeId::from_name("n1")]);
     }
 
@@ -465,14 +532,22 @@ mod tests {
 
     #[test]
     fn paths_are_relative_to_the_file() {
-        let text = GOOD.replace("n = 1", "https = \"127.0.0.1:8443\"\nsecurity = \"users.toml\"\nn = 1")
-            + "[tls]\nca = \"../ca.pem\"\ncertificate = \"n1.pem\"\nkey = \"/keys/n1.key\"\n"
+        let text = GOOD.replace(
+            "n = 1",
+            "https = \"127.0.0.1:8443\"\nsecurity = \"users.toml\"\nn = 1",
+        ) + "[tls]\nca = \"../ca.pem\"\ncertificate = \"n1.pem\"\nkey = \"/keys/n1.key\"\n"
             + "[client_tls]\ncertificate = \"n1.pem\"\nkey = \"n1.key\"\nclient_ca = \"ca.pem\"";
         let file = parse(&text).expect("valid");
         let resolved = file.clone().resolve(Path::new("/etc/n1"));
-        assert_eq!(resolved.security.as_deref(), Some(Path::new("/etc/n1/users.toml")));
+        assert_eq!(
+            resolved.security.as_deref(),
+            Some(Path::new("/etc/n1/users.toml"))
+        );
         let tls = resolved.tls.as_ref().expect("TLS is configured");
-        assert_eq!([&tls.ca, &tls.key], [Path::new("/etc/n1/../ca.pem"), Path::new("/keys/n1.key")]);
+        assert_eq!(
+            [&tls.ca, &tls.key],
+            [Path::new("/etc/n1/../ca.pem"), Path::new("/keys/n1.key")]
+        );
         let client_tls = resolved.client_tls.as_ref().expect("TLS is configured");
         assert_eq!(client_tls.client_ca.as_deref(), Some(Path::new("/etc/n1/ca.pem")));
         assert_eq!(resolved.relative_to(Path::new("/etc/n1")), file);
@@ -489,24 +564,46 @@ mod tests {
         let reap = Some(Duration::from_secs(10));
         let target = Some(Duration::from_millis(50));
         assert_eq!(with("reap_after_ms = 0"), (None, target));
-        assert_eq!(with("reap_after_ms = 20000"), (Some(Duration::from_secs(20)), target));
-        assert_eq!(with("request_timeout_ms = 20000"), (Some(Duration::from_secs(20)), target));
+        assert_eq!(
+            with("reap_after_ms = 20000"),
+            (Some(Duration::from_secs(20)), target)
+        );
+        assert_eq!(
+            with("request_timeout_ms = 20000"),
+            (Some(Duration::from_secs(20)), target)
+        );
         assert_eq!(with("background_latency_target_ms = 0"), (reap, None));
         assert_eq!(with(""), (reap, target));
     }
 
     #[test]
     fn the_wait_for_the_disk_follows_the_request_timeout_unless_it_is_set() {
-        let with = |line: &str| parse(&format!("{line}{GOOD}")).and_then(Settings::new).expect("valid").core;
+        let with = |line: &str| {
+            parse(&format!("{line}{GOOD}"))
+                .and_then(Settings::new)
+                .expect("valid")
+                .core
+        };
         let default = with("").storage_wait_max.expect("a limit");
-        assert_eq!(with("request_timeout_ms = 10000").storage_wait_max, Some(default * 2));
-        assert_eq!(with("storage_wait_max_ms = 70").storage_wait_max, Some(Duration::from_millis(70)));
+        assert_eq!(
+            with("request_timeout_ms = 10000").storage_wait_max,
+            Some(default * 2)
+        );
+        assert_eq!(
+            with("storage_wait_max_ms = 70").storage_wait_max,
+            Some(Duration::from_millis(70))
+        );
         assert_eq!(with("storage_wait_max_ms = 0").storage_wait_max, None);
     }
 
     #[test]
     fn fallbacks_fill_reads_unless_that_is_turned_off() {
-        let with = |line: &str| parse(&format!("{line}{GOOD}")).and_then(Settings::new).expect("valid").core;
+        let with = |line: &str| {
+            parse(&format!("{line}{GOOD}"))
+                .and_then(Settings::new)
+                .expect("valid")
+                .core
+        };
         assert!(with("").fallbacks_fill_reads);
         assert!(!with("fallbacks_fill_reads = false").fallbacks_fill_reads);
     }
@@ -535,7 +632,10 @@ mod tests {
                     .replace("\"n1\"", "\"n 1\""),
                 "member.name: a certificate cannot name \"n 1\"; [tls] requires DNS names",
             ),
-            (format!("{GOOD}\n[tls]\nca = \"a\"\nkey = \"c\""), "missing field `certificate`"),
+            (
+                format!("{GOOD}\n[tls]\nca = \"a\"\nkey = \"c\""),
+                "missing field `certificate`",
+            ),
             (
                 GOOD.replace("n = 1", "header_bytes_max = 100\nn = 1"),
                 "header_bytes_max: 100 is not allowed; expected 8192..=1048576",
@@ -558,7 +658,10 @@ mod tests {
                 GOOD.replace("w = \"all\"", "w = \"some\""),
                 "w: invalid value: string \"some\", expected an integer",
             ),
-            (GOOD.replace("n = 1", "n = 300"), "n: invalid value: integer `300`, expected u8"),
+            (
+                GOOD.replace("n = 1", "n = 300"),
+                "n: invalid value: integer `300`, expected u8",
+            ),
             (GOOD.replace("n = 1", "n = 2"), "n = 2: must be in 1..=1"),
             (
                 GOOD.replace("n = 1", "pb = \"127.0.0.1:8098\"\nn = 1"),
@@ -580,16 +683,24 @@ mod tests {
                 GOOD.replace("n = 1", "swim_interval_ms = 9\nn = 1"),
                 "swim_interval_ms: 9 is not allowed; expected 10..=",
             ),
-            (format!("{GOOD}\nweight = 0"), "member.weight: 0 is not allowed; expected 1..=65535"),
-            (GOOD.replace("node = \"n1\"", "node = \"n9\""), "peer: 127.0.0.1:8099 belongs to member \"n1\""),
+            (
+                format!("{GOOD}\nweight = 0"),
+                "member.weight: 0 is not allowed; expected 1..=65535",
+            ),
+            (
+                GOOD.replace("node = \"n1\"", "node = \"n9\""),
+                "peer: 127.0.0.1:8099 belongs to member \"n1\"",
+            ),
             (
                 GOOD.replace("n = 1", "advertise = \"10.0.0.1:8099\"\nn = 1"),
                 "advertise: 10.0.0.1:8099 is not the address that members use for this node; use \
                  127.0.0.1:8099",
             ),
             (
-                GOOD.replace("node = \"n1\"", "node = \"n9\"")
-                    .replace("peer = \"127.0.0.1:8099\"\n        n", "peer = \"0.0.0.0:1\"\n        n"),
+                GOOD.replace("node = \"n1\"", "node = \"n9\"").replace(
+                    "peer = \"127.0.0.1:8099\"\n        n",
+                    "peer = \"0.0.0.0:1\"\n        n",
+                ),
                 "peer: 0.0.0.0:1 is not an address that other nodes can reach; set advertise",
             ),
             (GOOD.replace("data = \"data\"", ""), "missing field `data`"),
@@ -601,12 +712,18 @@ mod tests {
                 GOOD.replace("n = 1", "body_bytes_max = 0\nn = 1"),
                 "body_bytes_max: 0 is not allowed; expected 1..=",
             ),
-            (GOOD.replace("r = 1", "r = 2"), "r: 2 is not allowed; expected 1..=1 (n), one, quorum, all"),
+            (
+                GOOD.replace("r = 1", "r = 2"),
+                "r: 2 is not allowed; expected 1..=1 (n), one, quorum, all",
+            ),
             (
                 GOOD.replace("r = 1", "hint_interval_ms = 0"),
                 "hint_interval_ms: 0 is not allowed; expected 1..=",
             ),
-            (GOOD.replace("8098", "port"), "http: cannot listen on \"127.0.0.1:port\""),
+            (
+                GOOD.replace("8098", "port"),
+                "http: cannot listen on \"127.0.0.1:port\"",
+            ),
             (
                 format!("{GOOD}\n[[member]]\nname = \"n1\"\npeer = \"127.0.0.1:1\""),
                 "member.name: \"n1\" is listed twice",
@@ -619,7 +736,9 @@ mod tests {
     fn quotes_are_suggested_only_where_they_help() {
         let hint = |line: &str| {
             let error = error_of(&GOOD.replace("data = \"data\"", line));
-            error.split_once("; strings need quotes: ").map(|(_, hint)| hint.to_owned())
+            error
+                .split_once("; strings need quotes: ")
+                .map(|(_, hint)| hint.to_owned())
         };
         assert_eq!(hint("data = C:\\data").as_deref(), Some("data = 'C:\\data'"));
         assert_eq!(hint("data = \"data\"\npartitions = 64,"), None);
@@ -638,9 +757,15 @@ mod tests {
                 GOOD.replace("\"127.0.0.1:8098\"", "127.0.0.1:8098 # for clients"),
                 "; strings need quotes: http = \"127.0.0.1:8098\"",
             ),
-            (GOOD.replace("\"127.0.0.1:8098\"", "127.0.0.1:8098"), "line 5: http: "),
+            (
+                GOOD.replace("\"127.0.0.1:8098\"", "127.0.0.1:8098"),
+                "line 5: http: ",
+            ),
             (GOOD.replace("\"data\"", "\"data"), "line 4: data: "),
-            (GOOD.replace("w = \"all\"", "w = \"all\"\nw = \"one\""), "line 9: w: duplicate key"),
+            (
+                GOOD.replace("w = \"all\"", "w = \"all\"\nw = \"one\""),
+                "line 9: w: duplicate key",
+            ),
             (GOOD.replace("n = 1", "n = 1\nn = 2"), "line 8: n: duplicate key"),
             (GOOD.replace("[[member]]", "[[member]"), "line 10: "),
         ];

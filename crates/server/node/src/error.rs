@@ -9,12 +9,20 @@ pub enum FileError<E> {
     #[error("{}: cannot be read: {error}", path.display())]
     Unreadable { path: PathBuf, error: io::Error },
     #[error("{}{}: {error}", path.display(), line.map(|line| format!(":{line}")).unwrap_or_default())]
-    Invalid { path: PathBuf, line: Option<usize>, error: Box<E> },
+    Invalid {
+        path: PathBuf,
+        line: Option<usize>,
+        error: Box<E>,
+    },
 }
 
 impl<E> FileError<E> {
     pub(crate) fn invalid(path: impl Into<PathBuf>, error: E) -> Self {
-        Self::Invalid { path: path.into(), line: None, error: Box::new(error) }
+        Self::Invalid {
+            path: path.into(),
+            line: None,
+            error: Box::new(error),
+        }
     }
 }
 

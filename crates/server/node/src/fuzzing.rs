@@ -82,7 +82,9 @@ pub fn hello(bytes: &[u8]) {
     let mut sent = Vec::new();
     let result = pin!(credentials.answer(&Proof::NoTls, &mut reader, &mut sent));
     let result = result.poll(&mut Context::from_waker(Waker::noop()));
-    let Poll::Ready(result) = result else { panic!("the read is pending although all bytes have arrived") };
+    let Poll::Ready(result) = result else {
+        panic!("the read is pending although all bytes have arrived")
+    };
     if let Ok(caller) = result {
         assert!(
             !caller.name.is_empty() && caller.name != "n2",
@@ -93,9 +95,13 @@ pub fn hello(bytes: &[u8]) {
 
 /// Parses an HTTP request: a line with the method and path, header lines, an empty line, and the body.
 pub fn http(bytes: &[u8]) {
-    let Some((head, body)) = request(bytes) else { return };
+    let Some((head, body)) = request(bytes) else {
+        return;
+    };
     let id = request_id(&head.headers);
-    let Ok(call) = Call::parse(&head, &Defaults::new(3)) else { return };
+    let Ok(call) = Call::parse(&head, &Defaults::new(3)) else {
+        return;
+    };
     drop(crate::security::Access::of_http(&call));
     match call {
         Call::Ping => {}
@@ -110,7 +116,10 @@ pub fn http(bytes: &[u8]) {
             let effective_props =
                 Config::new(NodeId(1), Ring::new(&[NodeId(1)], 8, 1).expect("a ring")).effective_props();
             for datatype in Datatype::ALL {
-                let effective_props = EffectiveProps { datatype: Some(datatype), ..effective_props };
+                let effective_props = EffectiveProps {
+                    datatype: Some(datatype),
+                    ..effective_props
+                };
                 if let Ok(admitted) = call.check_bucket(Some(&effective_props)) {
                     drop(call.op(&admitted, &Bytes::copy_from_slice(body)));
                 }
@@ -145,7 +154,10 @@ pub fn pb(bytes: &[u8]) {
             Request::Put(request) => {
                 let content = &request.content;
                 let elements = content.links.len() + content.usermeta.len() + content.indexes.len();
-                assert!(weight >= elements * size_of::<pb::message::RpbLink>(), "{weight} for {elements}");
+                assert!(
+                    weight >= elements * size_of::<pb::message::RpbLink>(),
+                    "{weight} for {elements}"
+                );
                 if let Ok(put) = pb::Put::new(*request, &defaults) {
                     drop((put.key(cartwheel_core::id::RequestId(7)), put.op()));
                 }
@@ -162,7 +174,10 @@ pub fn pb(bytes: &[u8]) {
 }
 
 fn request(bytes: &[u8]) -> Option<(Parts, &[u8])> {
-    let end = bytes.windows(2).position(|pair| pair == b"\n\n").unwrap_or(bytes.len());
+    let end = bytes
+        .windows(2)
+        .position(|pair| pair == b"\n\n")
+        .unwrap_or(bytes.len());
     let head = &bytes[..end];
     let body = bytes.get(end + 2..).unwrap_or_default();
     let mut lines = head.split(|byte| *byte == b'\n');
@@ -185,7 +200,10 @@ pub fn cluster(bytes: &[u8]) {
 }
 
 pub fn security_file(bytes: &[u8]) {
-    let file = FileContent { path: "security.toml".into(), bytes: bytes.to_vec() };
+    let file = FileContent {
+        path: "security.toml".into(),
+        bytes: bytes.to_vec(),
+    };
     if let Err(error) = crate::security::read(&file) {
         let why = error.to_string();
         assert_eq!(why.lines().count().max(1), 1, "one line: {why:?}");

@@ -119,14 +119,20 @@ impl CheckReport {
 
     /// Describes the failure of this check on `node` in one line.
     pub fn describe(&self, node: &str) -> String {
-        format!("{} on {node}: {}", self.name, self.message.as_deref().unwrap_or_default())
+        format!(
+            "{} on {node}: {}",
+            self.name,
+            self.message.as_deref().unwrap_or_default()
+        )
     }
 }
 
 impl HealthReport {
     /// Returns the checks that have failed.
     pub fn failed(&self) -> impl Iterator<Item = &CheckReport> {
-        self.checks.iter().filter(|check| check.state == CheckState::Failed)
+        self.checks
+            .iter()
+            .filter(|check| check.state == CheckState::Failed)
     }
 
     /// Removes the messages that can quote the users file, or point to a member without security.
@@ -183,9 +189,15 @@ impl Health {
                 Outcome::Failed(why) => (CheckState::Failed, Some(why.clone())),
                 Outcome::Unknown(why) => (CheckState::Unknown, Some((*why).to_owned())),
             };
-            CheckReport { name: damped.check.name().to_owned(), state, message }
+            CheckReport {
+                name: damped.check.name().to_owned(),
+                state,
+                message,
+            }
         };
-        HealthReport { checks: lock(&self.0).iter().map(report).collect() }
+        HealthReport {
+            checks: lock(&self.0).iter().map(report).collect(),
+        }
     }
 }
 

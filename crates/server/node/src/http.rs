@@ -105,13 +105,19 @@ pub(crate) async fn serve_connection(stream: Stream, client: ClientConnection) {
     match &result {
         Ok(()) => {}
         Err(error) if error.is_parse() => {
-            api.log_rejection(client.from, "invalid", &format!("the request is not valid HTTP: {error}"));
+            api.log_rejection(
+                client.from,
+                "invalid",
+                &format!("the request is not valid HTTP: {error}"),
+            );
         }
         Err(error) if error.is_timeout() && client.permit.state() == ConnectionState::Pending => {
             return api.log_rejection(client.from, "timeout", "no complete request arrived in time");
         }
         Err(error) => {
-            let cause = error.source().and_then(|source| source.downcast_ref::<io::Error>());
+            let cause = error
+                .source()
+                .and_then(|source| source.downcast_ref::<io::Error>());
             return match cause.and_then(WriteTimeout::of) {
                 Some(write_timeout) => api.log_rejection(client.from, "timeout", &write_timeout.to_string()),
                 None => tracing::debug!(%error, "client connection broke"),
@@ -140,7 +146,9 @@ async fn serve_requests(
             let (response, state) = client.api.handle_request(request, &client).await;
             let mut response = response.into_http(&client.permit, state);
             if asks_for_id {
-                response.headers_mut().insert(recipient::HEADER, recipient::id_of(&client.api.node));
+                response
+                    .headers_mut()
+                    .insert(recipient::HEADER, recipient::id_of(&client.api.node));
             }
             let response = header_names::spell(response);
             Ok::<http::Response<ResponseBody>, Infallible>(response)
@@ -151,7 +159,10 @@ async fn serve_requests(
         .header_read_timeout(client.api.header_timeout)
         .max_buf_size(client.api.header_bytes_max)
         .max_headers(HEADERS_MAX)
-        .serve_connection(TokioIo::new(HalfClosedStream::new(stream, &client.permit)), service);
+        .serve_connection(
+            TokioIo::new(HalfClosedStream::new(stream, &client.permit)),
+            service,
+        );
     let mut connection = std::pin::pin!(connection);
     let mut stop = client.stop.clone();
     tokio::select! {
@@ -237,7 +248,10 @@ impl ClientApi {
         web_pages::check(head, &origin.proof, &self.web_origins)?;
         recipient::check(&head.headers, &self.node)?;
         if let Some(path) = head.uri.path().strip_prefix("/cartwheel/data/") {
-            return Ok(client.handle_data_request(head, path, body, principal).await?.into());
+            return Ok(client
+                .handle_data_request(head, path, body, principal)
+                .await?
+                .into());
         }
         if let Some(path) = head.uri.path().strip_prefix("/cartwheel/") {
             let action = match (head.method.as_str(), path) {

@@ -48,10 +48,15 @@ impl Operation {
     pub fn of(op: &ClientOp) -> Self {
         match op {
             ClientOp::Get(_) => Self::Get,
-            ClientOp::Put { value: Value::Tombstone, .. } => Self::Delete,
-            ClientOp::Put { value: Value::Data(_) | Value::DataType(_), .. } | ClientOp::Merge { .. } => {
-                Self::Put
+            ClientOp::Put {
+                value: Value::Tombstone,
+                ..
+            } => Self::Delete,
+            ClientOp::Put {
+                value: Value::Data(_) | Value::DataType(_),
+                ..
             }
+            | ClientOp::Merge { .. } => Self::Put,
             ClientOp::Update { .. } => Self::Update,
         }
     }
@@ -122,7 +127,11 @@ impl Metrics {
             successes: Default::default(),
         };
         let registry = &mut metrics.registry;
-        registry.register("requests", "Client requests, by operation and outcome", metrics.requests.clone());
+        registry.register(
+            "requests",
+            "Client requests, by operation and outcome",
+            metrics.requests.clone(),
+        );
         registry.register_with_unit(
             "request_duration",
             "Duration of successful requests",
@@ -161,11 +170,18 @@ impl Metrics {
     /// Starts measuring a request that writes `written` bytes. It is counted when it finishes, or when the
     /// returned value is dropped because the client disconnected.
     pub fn begin_request(&self, operation: Operation, written: Option<usize>) -> RunningRequest<'_> {
-        RunningRequest { metrics: self, operation, written, began: Instant::now(), is_finished: false }
+        RunningRequest {
+            metrics: self,
+            operation,
+            written,
+            began: Instant::now(),
+            is_finished: false,
+        }
     }
 
     fn counter(&self, operation: Operation, outcome: &'static str) -> Counter {
-        self.requests.get_or_create_owned(&[("operation", operation.name()), ("outcome", outcome)])
+        self.requests
+            .get_or_create_owned(&[("operation", operation.name()), ("outcome", outcome)])
     }
 
     #[cfg(test)]
@@ -176,7 +192,11 @@ impl Metrics {
     pub fn listing(&self) -> ListingMetrics {
         let requests = self.requests.clone();
         let durations = self.durations.clone();
-        ListingMetrics { requests, durations, started_at: Instant::now() }
+        ListingMetrics {
+            requests,
+            durations,
+            started_at: Instant::now(),
+        }
     }
 
     /// Counts a connection as open until the returned value is dropped.
@@ -213,7 +233,10 @@ impl Metrics {
 pub(crate) fn degraded_text(storage_failures: u64, health: HealthReport) -> String {
     let mut text = String::new();
     let mut registry = Registry::with_prefix(PREFIX);
-    registry.register_collector(Box::new(DegradedCollector { storage_failures, health }));
+    registry.register_collector(Box::new(DegradedCollector {
+        storage_failures,
+        health,
+    }));
     // Writing to a string cannot fail.
     _ = encode(&mut text, &registry);
     text
@@ -231,7 +254,13 @@ pub(crate) struct RunningRequest<'a> {
 impl RunningRequest<'_> {
     pub fn finish(mut self, result: &Result<Answer, ClientError>) {
         self.is_finished = true;
-        let Self { metrics, operation, written, began, .. } = self;
+        let Self {
+            metrics,
+            operation,
+            written,
+            began,
+            ..
+        } = self;
         let duration = began.elapsed();
         let labels = [("operation", operation.name())];
         let series = &metrics.successes[operation as usize];
@@ -241,8 +270,9 @@ impl RunningRequest<'_> {
         }
         match result {
             Ok(answer) => {
-                let durations =
-                    series.durations.get_or_init(|| metrics.durations.get_or_create_owned(&labels));
+                let durations = series
+                    .durations
+                    .get_or_init(|| metrics.durations.get_or_create_owned(&labels));
                 durations.observe(duration.as_secs_f64());
                 let versions = answer.siblings.versions().len();
                 if operation == Operation::Get && answer.siblings.is_found() {
@@ -251,11 +281,14 @@ impl RunningRequest<'_> {
                 let bytes =
                     written.unwrap_or_else(|| usize::try_from(answer.siblings.value_bytes()).unwrap_or(0));
                 if operation != Operation::Delete {
-                    let sizes =
-                        series.value_bytes.get_or_init(|| metrics.value_bytes.get_or_create_owned(&labels));
+                    let sizes = series
+                        .value_bytes
+                        .get_or_init(|| metrics.value_bytes.get_or_create_owned(&labels));
                     sizes.observe(bytes as f64);
                 }
-                metrics.riak().record(operation, duration, versions as u64, bytes as u64);
+                metrics
+                    .riak()
+                    .record(operation, duration, versions as u64, bytes as u64);
             }
             Err(ClientError::QuorumUnmet { quorum, .. }) => {
                 let quorum = match quorum {
@@ -299,7 +332,9 @@ impl ListingMetrics {
             Some(ListingError::NotAMember) => "not_a_member",
             Some(ListingError::NoType) => "invalid",
         };
-        self.requests.get_or_create(&[labels[0], ("outcome", outcome)]).inc();
+        self.requests
+            .get_or_create(&[labels[0], ("outcome", outcome)])
+            .inc();
         if error.is_none() {
             let duration = self.started_at.elapsed().as_secs_f64();
             self.durations.get_or_create(&labels).observe(duration);

@@ -80,13 +80,21 @@ impl Peers {
             credentials,
             peer_inputs,
             queue_max: file.peer_queue_max as usize,
-            configured: file.members.iter().map(|member| (member.id(), member.peer.clone())).collect(),
+            configured: file
+                .members
+                .iter()
+                .map(|member| (member.id(), member.peer.clone()))
+                .collect(),
             links_made: 0,
             clock: Clock::start(),
             clock_jumps: 0,
             planted_bug: settings.planted_bug,
         };
-        for member in file.members.iter().filter(|member| member.name != base_name(&file.node)) {
+        for member in file
+            .members
+            .iter()
+            .filter(|member| member.name != base_name(&file.node))
+        {
             peers.link(&member.name, member.peer.clone());
             peers.roster.add(NodeId::from_name(&member.name));
         }
@@ -136,19 +144,36 @@ impl Peers {
         let configured = |name| self.configured.get(&NodeId::from_name(name));
         peer.configured = configured(name).or_else(|| configured(base_name(name))).cloned();
         let peer = Arc::new(peer);
-        let run = outgoing::run(Arc::clone(&peer), Arc::clone(&self.credentials), self.peer_inputs.clone());
-        let watch =
-            clocks::watch(Arc::clone(&peer), self.credentials(), self.clock, self.peer_inputs.clone());
+        let run = outgoing::run(
+            Arc::clone(&peer),
+            Arc::clone(&self.credentials),
+            self.peer_inputs.clone(),
+        );
+        let watch = clocks::watch(
+            Arc::clone(&peer),
+            self.credentials(),
+            self.clock,
+            self.peer_inputs.clone(),
+        );
         let task = tokio::spawn(async move { tokio::join!(run, watch).0 });
         self.links_made += 1;
-        self.links.insert(node, Link { peer, task, order: self.links_made });
+        self.links.insert(
+            node,
+            Link {
+                peer,
+                task,
+                order: self.links_made,
+            },
+        );
     }
 
     /// Drops the oldest link to a node that the cluster does not know, if there are too many such links.
     fn drop_excess_unknown(&mut self) {
         let unknown_links = || self.links.iter().filter(|(node, _)| !self.roster.knows(**node));
         if unknown_links().count() > UNKNOWN_CALLERS_MAX {
-            let oldest = unknown_links().min_by_key(|(_, link)| link.order).map(|(node, _)| *node);
+            let oldest = unknown_links()
+                .min_by_key(|(_, link)| link.order)
+                .map(|(node, _)| *node);
             oldest.map(|node| self.links.remove(&node));
         }
     }
@@ -238,7 +263,10 @@ mod tests {
 
     fn peers() -> Peers {
         let address = |port: u16| ([127, 0, 0, 1], port).into();
-        let members = vec![Member::new("n1".into(), address(2)), Member::new("n2".into(), address(3))];
+        let members = vec![
+            Member::new("n1".into(), address(2)),
+            Member::new("n2".into(), address(3)),
+        ];
         let mut file = ConfigFile::new("shop".into(), "n1".into(), address(1), address(2), members);
         file.n = 2;
         let settings = Settings::new(file).expect("valid");
@@ -261,7 +289,10 @@ mod tests {
         let mut peers = peers();
         let new_node = NodeId::from_name("n4");
         peers.on_caller(&caller("n4"), LOCALHOST);
-        let contact = Contact { name: "n4".into(), address: "peer=127.0.0.1:8".into() };
+        let contact = Contact {
+            name: "n4".into(),
+            address: "peer=127.0.0.1:8".into(),
+        };
         peers.on_contact(new_node, &contact);
         for number in 0..3 * UNKNOWN_CALLERS_MAX {
             peers.on_caller(&caller(&format!("stranger-{number}")), LOCALHOST);
@@ -283,7 +314,10 @@ mod tests {
     #[tokio::test]
     async fn a_contact_under_a_wrong_name_is_ignored() {
         let mut peers = peers();
-        let contact = Contact { name: "n2".into(), address: "peer=127.0.0.1:8".into() };
+        let contact = Contact {
+            name: "n2".into(),
+            address: "peer=127.0.0.1:8".into(),
+        };
         peers.on_contact(NodeId(7), &contact);
         assert_eq!(peers.links.len(), 1);
         assert_eq!(peers.links[&NodeId::from_name("n2")].peer.address().port(), 3);

@@ -21,8 +21,12 @@ pub enum PlantedBug {
 }
 
 impl PlantedBug {
-    pub const ALL: [Self; 4] =
-        [Self::LoneFrameUnflushed, Self::RefusedPeerForgotten, Self::CallsRenumbered, Self::HintScanSkipped];
+    pub const ALL: [Self; 4] = [
+        Self::LoneFrameUnflushed,
+        Self::RefusedPeerForgotten,
+        Self::CallsRenumbered,
+        Self::HintScanSkipped,
+    ];
 
     pub const fn name(self) -> &'static str {
         match self {
@@ -50,7 +54,11 @@ impl FromStr for PlantedBug {
     type Err = UnknownPlantedBug;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let found = Self::ALL.into_iter().find(|planted_bug| planted_bug.name() == text);
-        found.ok_or_else(|| UnknownPlantedBug { name: text.to_owned() })
+        let found = Self::ALL
+            .into_iter()
+            .find(|planted_bug| planted_bug.name() == text);
+        found.ok_or_else(|| UnknownPlantedBug {
+            name: text.to_owned(),
+        })
     }
 }

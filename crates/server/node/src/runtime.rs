@@ -31,11 +31,16 @@ pub(crate) struct Clock {
 
 impl Clock {
     pub fn start() -> Self {
-        Self { epoch: tokio::time::Instant::now() }
+        Self {
+            epoch: tokio::time::Instant::now(),
+        }
     }
 
     pub fn now(&self) -> Now {
-        Now { monotonic: self.monotonic(tokio::time::Instant::now()), wall: WallTime(unix_micros()) }
+        Now {
+            monotonic: self.monotonic(tokio::time::Instant::now()),
+            wall: WallTime(unix_micros()),
+        }
     }
 
     pub fn instant(&self, at: Instant) -> tokio::time::Instant {
@@ -77,12 +82,16 @@ impl Alarm {
 }
 
 pub(crate) fn unix_micros() -> u64 {
-    let since_epoch = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let since_epoch = SystemTime::now()
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .unwrap_or_default();
     u64::try_from(since_epoch.as_micros()).unwrap_or(u64::MAX)
 }
 
 pub(crate) fn unix_seconds() -> i64 {
-    let since_epoch = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let since_epoch = SystemTime::now()
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .unwrap_or_default();
     i64::try_from(since_epoch.as_secs()).unwrap_or(i64::MAX)
 }
 

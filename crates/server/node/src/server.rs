@@ -181,14 +181,17 @@ impl Server {
             }
             self.log_when_ready();
             self.peers.on_clock_jumps(self.node.status().clock_jumps());
-            self.flight.flush_if_due(self.now.monotonic, || self.store.free_min());
+            self.flight
+                .flush_if_due(self.now.monotonic, || self.store.free_min());
             if drained_by.is_some_and(|at| self.is_drained(at)) {
                 return Ok(self.store);
             }
             self.pauses.note_running(self.clock.instant(self.now.monotonic));
             let pulse = Some(self.now.monotonic + pause::PULSE);
-            let wake =
-                [pulse, self.node.next_timeout(), self.flight.due(), drained_by].into_iter().flatten().min();
+            let wake = [pulse, self.node.next_timeout(), self.flight.due(), drained_by]
+                .into_iter()
+                .flatten()
+                .min();
             let mut node_request = None;
             tokio::select! {
                 _ = inputs.completions.recv_many(&mut completions, BATCH_MAX) => {}
@@ -214,14 +217,21 @@ impl Server {
             take_queued(&mut client_calls, || inputs.client_calls.try_recv().ok());
             was_busy = client_calls.len() + peer_inputs.len() + completions.len() > QUIET_ROUND_MAX
                 || self.calls.len() > 1;
-            let failed =
-                completions.iter().flatten().any(|completion| *completion == StorageCompletion::SyncFailed);
-            completions.drain(..).flatten().for_each(|completion| self.input(Input::Storage(completion)));
+            let failed = completions
+                .iter()
+                .flatten()
+                .any(|completion| *completion == StorageCompletion::SyncFailed);
+            completions
+                .drain(..)
+                .flatten()
+                .for_each(|completion| self.input(Input::Storage(completion)));
             if failed || self.store.displaced_path().is_some() {
                 return Err(self.store_error());
             }
             peer_inputs.drain(..).for_each(|input| self.on_peer_input(input));
-            client_calls.drain(..).for_each(|client_call| self.on_client_call(client_call));
+            client_calls
+                .drain(..)
+                .for_each(|client_call| self.on_client_call(client_call));
             if let Some(reason) = self.stop_reason {
                 return Err(reason);
             }
@@ -233,7 +243,9 @@ impl Server {
         // A flush or a read can fail on a missing file before any check has run.
         self.store.inspector().check_in_place();
         let displaced = self.store.displaced_path();
-        displaced.map_or(RunError::StoreFailed, |path| RunError::Displaced { path: path.to_owned() })
+        displaced.map_or(RunError::StoreFailed, |path| RunError::Displaced {
+            path: path.to_owned(),
+        })
     }
 
     fn is_drained(&self, deadline: Instant) -> bool {
@@ -243,7 +255,11 @@ impl Server {
     }
 
     fn fire_if_due(&mut self) {
-        if self.node.next_timeout().is_some_and(|at| at <= self.now.monotonic) {
+        if self
+            .node
+            .next_timeout()
+            .is_some_and(|at| at <= self.now.monotonic)
+        {
             self.input(Input::Timeout);
         }
     }
@@ -259,7 +275,12 @@ impl Server {
     fn on_peer_input(&mut self, input: PeerInput) {
         match input {
             PeerInput::Caller { caller, ip } => self.peers.on_caller(&caller, ip),
-            PeerInput::Message { from, message, bytes, priority } => {
+            PeerInput::Message {
+                from,
+                message,
+                bytes,
+                priority,
+            } => {
                 self.has_heard_peer = true;
                 if priority == Priority::Background {
                     self.peers.on_background_request(from, &message);
@@ -268,7 +289,11 @@ impl Server {
             }
             PeerInput::Clock(reading) => self.input(Input::Clock(reading)),
             PeerInput::Contested { node } => {
-                self.peers.send(node, Message::Liveness(LivenessMessage::Ping), Priority::Foreground);
+                self.peers.send(
+                    node,
+                    Message::Liveness(LivenessMessage::Ping),
+                    Priority::Foreground,
+                );
             }
         }
     }
@@ -296,7 +321,13 @@ impl Server {
             }
             NodeRequest::ImportTargets(keys, answer) => {
                 let status = self.node.status();
-                drop(answer.send(keys.iter().map(|key| status.import_target(key, self.now)).collect()));
+                drop(
+                    answer.send(
+                        keys.iter()
+                            .map(|key| status.import_target(key, self.now))
+                            .collect(),
+                    ),
+                );
             }
             NodeRequest::List(request) => self.on_listing_request(request),
         }
@@ -307,23 +338,56 @@ impl Server {
         CallId(self.next_call)
     }
 
-    fn on_client_call(&mut self, ClientCall { step, socket, received_at, answer }: ClientCall) {
+    fn on_client_call(
+        &mut self,
+        ClientCall {
+            step,
+            socket,
+            received_at,
+            answer,
+        }: ClientCall,
+    ) {
         if answer.is_closed() {
             return;
         }
         // The node may have been paused since the round started.
-        let Some(step) = self.pauses.admit(step, &socket, received_at, tokio::time::Instant::now()) else {
+        let Some(step) = self
+            .pauses
+            .admit(step, &socket, received_at, tokio::time::Instant::now())
+        else {
             return drop(answer.send(Err(ClientError::Overloaded { limit: 0 }.into())));
         };
-        let Step { request, key, op, timeout, is_get_for_write } = step;
+        let Step {
+            request,
+            key,
+            op,
+            timeout,
+            is_get_for_write,
+        } = step;
         let call = self.next_call();
         self.calls.insert(call, (key.clone(), answer));
         if self.slow.is_on() {
             let received_at = self.clock.monotonic(received_at);
-            self.slow.traces.begin(call, Operation::of(&op), key.clone(), received_at, self.now.monotonic);
+            self.slow.traces.begin(
+                call,
+                Operation::of(&op),
+                key.clone(),
+                received_at,
+                self.now.monotonic,
+            );
         }
-        let request = ClientRequest { call, request, key, op, timeout };
-        self.input(if is_get_for_write { Input::GetForWrite(request) } else { Input::Client(request) });
+        let request = ClientRequest {
+            call,
+            request,
+            key,
+            op,
+            timeout,
+        };
+        self.input(if is_get_for_write {
+            Input::GetForWrite(request)
+        } else {
+            Input::Client(request)
+        });
     }
 
     fn input(&mut self, input: Input) {
@@ -344,7 +408,8 @@ impl Server {
             self.slow.traces.on_input(&input, self.now.monotonic);
         }
         self.node.handle(self.now, input, &mut self.out);
-        self.flight.record_outputs(self.out.outputs(), self.node.next_timeout());
+        self.flight
+            .record_outputs(self.out.outputs(), self.node.next_timeout());
         self.execute_outputs();
     }
 
@@ -357,13 +422,17 @@ impl Server {
                 Output::Reply(reply) => {
                     if let Some(trace) = self.slow.traces.end(reply.call) {
                         let outcome = outcome(trace.operation, &reply.result);
-                        self.slow.on_end(&trace, outcome, self.now, |node| self.peers.name(node));
+                        self.slow
+                            .on_end(&trace, outcome, self.now, |node| self.peers.name(node));
                     }
                     if let Some((key, client)) = self.calls.remove(&reply.call) {
                         let status = self.node.status();
                         let result = reply
                             .result
-                            .map(|answer| Reply { homes: status.homes_among(&key, &answer.by), answer })
+                            .map(|answer| Reply {
+                                homes: status.homes_among(&key, &answer.by),
+                                answer,
+                            })
                             .map_err(|error| Failure {
                                 error,
                                 is_not_applied: not_applied == Some(reply.call),
@@ -434,7 +503,11 @@ impl Server {
             let is_home = !suspected.contains(home);
             let node = if is_home { *home } else { *fallbacks.next()? };
             let partition = i64::try_from((first + steps) % owners.len()).ok()?;
-            Some(RpbBucketKeyPreflistItem { partition, node: self.riak_name(node).into(), primary: is_home })
+            Some(RpbBucketKeyPreflistItem {
+                partition,
+                node: self.riak_name(node).into(),
+                primary: is_home,
+            })
         };
         list.homes().iter().enumerate().filter_map(item).collect()
     }
@@ -454,7 +527,11 @@ impl Server {
     fn on_suspected(&mut self, node: NodeId) {
         self.peers.on_suspected(node);
         if self.planted_bug == Some(PlantedBug::CallsRenumbered) {
-            self.next_call = self.calls.keys().next().map_or(self.next_call, |oldest| oldest.0 - 1);
+            self.next_call = self
+                .calls
+                .keys()
+                .next()
+                .map_or(self.next_call, |oldest| oldest.0 - 1);
         }
     }
 
@@ -478,8 +555,9 @@ impl Server {
 
     fn awaited_peers(&self) -> String {
         let members = &self.node.status().cluster().members;
-        let silent =
-            members.iter().filter(|(_, member)| member.status.is_active() && member.boots.is_empty());
+        let silent = members
+            .iter()
+            .filter(|(_, member)| member.status.is_active() && member.boots.is_empty());
         let silent: Vec<String> = silent.map(|(node, _)| self.peers.name(*node)).collect();
         if !silent.is_empty() {
             return format!(
@@ -496,7 +574,11 @@ impl Server {
         let name = |node: NodeId| self.peers.name(node);
         let names = |nodes: Vec<NodeId>| nodes.into_iter().map(name).collect();
         let member = status.cluster().status(status.node());
-        let hint_report = |(home, HintTotal { keys, bytes })| HintReport { home: name(home), keys, bytes };
+        let hint_report = |(home, HintTotal { keys, bytes })| HintReport {
+            home: name(home),
+            keys,
+            bytes,
+        };
         Report {
             about: self.about.clone(),
             serves: status.serves(),

@@ -27,13 +27,19 @@ impl Content {
     }
 
     pub fn from_data(data: &Bytes) -> Result<Self, ContentError> {
-        Self::decode(data.clone()).map_err(|source| ContentError { size: data.len(), source })
+        Self::decode(data.clone()).map_err(|source| ContentError {
+            size: data.len(),
+            source,
+        })
     }
 }
 
 impl Pair {
     pub fn new(key: &[u8], value: &[u8]) -> Self {
-        Self { key: Bytes::copy_from_slice(key), value: Some(Bytes::copy_from_slice(value)) }
+        Self {
+            key: Bytes::copy_from_slice(key),
+            value: Some(Bytes::copy_from_slice(value)),
+        }
     }
 }
 
@@ -50,18 +56,31 @@ mod tests {
             indexes: vec![Pair::new(b"n_int", b"5")],
             ..Content::default()
         };
-        let Value::Data(data) = content.to_value() else { panic!("content is data") };
+        let Value::Data(data) = content.to_value() else {
+            panic!("content is data")
+        };
         assert_eq!(Content::from_data(&data), Ok(content));
     }
 
     #[test]
     fn an_empty_value_is_not_an_empty_record() {
-        let Value::Data(data) = Content::default().to_value() else { panic!("content is data") };
-        assert_eq!(data, Bytes::from_static(&[0x0a, 0x00]), "field 1 is required, so it is always there");
+        let Value::Data(data) = Content::default().to_value() else {
+            panic!("content is data")
+        };
+        assert_eq!(
+            data,
+            Bytes::from_static(&[0x0a, 0x00]),
+            "field 1 is required, so it is always there"
+        );
     }
 
     #[test]
     fn invalid_bytes_are_refused() {
-        assert_eq!(Content::from_data(&Bytes::from_static(b"\xff\xff")).unwrap_err().size, 2);
+        assert_eq!(
+            Content::from_data(&Bytes::from_static(b"\xff\xff"))
+                .unwrap_err()
+                .size,
+            2
+        );
     }
 }

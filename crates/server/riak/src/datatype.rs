@@ -120,7 +120,10 @@ mod tests {
         assert_eq!(element(b"zz"), "{precondition,{not_present,<<\"zz\">>}}");
         assert_eq!(element(b"a\"b"), "{precondition,{not_present,<<\"a\\\"b\">>}}");
         assert_eq!(element(&[1, 2]), "{precondition,{not_present,<<1,2>>}}");
-        let field = Field { name: Bytes::from_static(b"zz"), kind: FieldKind::Counter };
+        let field = Field {
+            name: Bytes::from_static(b"zz"),
+            kind: FieldKind::Counter,
+        };
         let text = "{precondition,{not_present,{<<\"zz\">>,riak_dt_emcntr}}}";
         assert_eq!(refused(&Refusal::NoField(field)), text);
     }

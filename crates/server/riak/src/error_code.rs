@@ -81,12 +81,17 @@ impl ErrorCode {
     }
 
     pub fn add_to<B>(self, mut response: http::Response<B>) -> http::Response<B> {
-        response.headers_mut().insert(HEADER, HeaderValue::from_static(self.name()));
+        response
+            .headers_mut()
+            .insert(HEADER, HeaderValue::from_static(self.name()));
         response
     }
 
     fn named(name: &[u8]) -> Self {
-        str::from_utf8(name).ok().and_then(|name| name.parse().ok()).unwrap_or(Self::Failed)
+        str::from_utf8(name)
+            .ok()
+            .and_then(|name| name.parse().ok())
+            .unwrap_or(Self::Failed)
     }
 }
 
@@ -106,7 +111,8 @@ impl RpbErrorResp {
     /// Returns whether the node closes the connection after this error. A client needs to be told, because it
     /// may send its next request before it notices.
     pub fn ends_connection(&self) -> bool {
-        self.closes.unwrap_or_else(|| older_releases::ends_connection(&self.text()))
+        self.closes
+            .unwrap_or_else(|| older_releases::ends_connection(&self.text()))
     }
 
     pub fn text(&self) -> String {
@@ -177,8 +183,11 @@ mod tests {
         let manual = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/use/errors.md");
         let manual = std::fs::read_to_string(manual).expect("the page exists");
         for code in ErrorCode::VARIANTS {
-            let row =
-                format!("| `{}` | {} |", code.name(), if code.may_be_done() { "perhaps" } else { "no" });
+            let row = format!(
+                "| `{}` | {} |",
+                code.name(),
+                if code.may_be_done() { "perhaps" } else { "no" }
+            );
             assert!(manual.contains(&row), "{row}");
         }
     }
@@ -186,8 +195,12 @@ mod tests {
     #[test]
     fn a_code_overrides_the_text_and_an_unknown_code_promises_nothing() {
         let code_of = |name: &'static str| {
-            RpbErrorResp { errmsg: "overload".into(), code: Some(name.into()), ..Default::default() }
-                .error_code()
+            RpbErrorResp {
+                errmsg: "overload".into(),
+                code: Some(name.into()),
+                ..Default::default()
+            }
+            .error_code()
         };
         assert_eq!(code_of("timeout"), ErrorCode::Timeout);
         assert!(code_of("of_a_later_release").may_be_done());

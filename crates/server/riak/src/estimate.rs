@@ -12,9 +12,14 @@ pub fn estimate(hll: &Hll) -> u64 {
     for rank in registers {
         with_rank[usize::from(*rank).min(rank_max)] += 1;
     }
-    let [none, ranks @ .., full] = with_rank.as_slice() else { return 0 };
+    let [none, ranks @ .., full] = with_rank.as_slice() else {
+        return 0;
+    };
     let from_full = m * tau(1.0 - f64::from(*full) / m);
-    let from_ranks = ranks.iter().rev().fold(from_full, |z, count| (z + f64::from(*count)) / 2.0);
+    let from_ranks = ranks
+        .iter()
+        .rev()
+        .fold(from_full, |z, count| (z + f64::from(*count)) / 2.0);
     let z = from_ranks + m * sigma(f64::from(*none) / m);
     (m * m / (2.0 * std::f64::consts::LN_2 * z)).round() as u64
 }
@@ -80,7 +85,10 @@ mod tests {
         for (precision, error) in [(14, 0.03), (10, 0.12), (4, 0.8)] {
             for elements in [1_000, 30_000, 300_000] {
                 let found = estimate(&create_hll(precision, elements)) as f64 / elements as f64;
-                assert!((found - 1.0).abs() < error, "{elements} with {precision}: {found}");
+                assert!(
+                    (found - 1.0).abs() < error,
+                    "{elements} with {precision}: {found}"
+                );
             }
         }
     }

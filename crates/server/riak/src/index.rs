@@ -97,7 +97,11 @@ fn decode_integer(encoded: &[u8]) -> Bytes {
     match encoded.split_first() {
         Some((&POSITIVE, rest)) => Bytes::copy_from_slice(rest.get(LENGTH_BYTES..).unwrap_or_default()),
         Some((&NEGATIVE, rest)) => {
-            let digits = rest.get(LENGTH_BYTES..).unwrap_or_default().iter().map(|byte| !byte);
+            let digits = rest
+                .get(LENGTH_BYTES..)
+                .unwrap_or_default()
+                .iter()
+                .map(|byte| !byte);
             std::iter::once(b'-').chain(digits).collect()
         }
         _ => Bytes::from_static(b"0"),
@@ -107,7 +111,9 @@ fn decode_integer(encoded: &[u8]) -> Bytes {
 /// Returns the index entries of a stored value: the names of the indexes and the encoded terms. If `data` is
 /// not a valid [`Content`], there are none.
 pub fn entries(data: &Bytes) -> Vec<(Bytes, Bytes)> {
-    let Ok(content) = Content::from_data(data) else { return Vec::new() };
+    let Ok(content) = Content::from_data(data) else {
+        return Vec::new();
+    };
     content.indexes.iter().filter_map(encode_entry).collect()
 }
 
@@ -171,20 +177,32 @@ impl IndexRequest {
             } else {
                 span(&field, selector, |term| Ok(Bytes::copy_from_slice(term)))?
             };
-            return Ok(Self { query: Query::Keys { bucket, span }, kind: None, has_terms: false });
+            return Ok(Self {
+                query: Query::Keys { bucket, span },
+                kind: None,
+                has_terms: false,
+            });
         }
         let kind = Kind::of(&field).ok_or_else(|| QueryError::Field(text(&field)))?;
         let encode = |term: &[u8]| {
-            kind.encode(term).ok_or_else(|| QueryError::Term { field: text(&field), term: text(term) })
+            kind.encode(term).ok_or_else(|| QueryError::Term {
+                field: text(&field),
+                term: text(term),
+            })
         };
         let span = span(&field, selector, encode)?;
         let has_terms = matches!(selector, TermSelector::Range(..));
-        Ok(Self { query: Query::Index { bucket, field, span }, kind: Some(kind), has_terms })
+        Ok(Self {
+            query: Query::Index { bucket, field, span },
+            kind: Some(kind),
+            has_terms,
+        })
     }
 
     /// Returns the term of an entry in the form that clients use.
     pub fn term(&self, entry: &Entry) -> Bytes {
-        self.kind.map_or_else(|| entry.key.clone(), |kind| kind.decode(&entry.term))
+        self.kind
+            .map_or_else(|| entry.key.clone(), |kind| kind.decode(&entry.term))
     }
 }
 
@@ -201,9 +219,15 @@ fn span(
     Ok(match selector {
         TermSelector::Eq(term) => {
             let term = encode(term)?;
-            Span { from: term.clone(), to: Some(term) }
+            Span {
+                from: term.clone(),
+                to: Some(term),
+            }
         }
-        TermSelector::Range(from, to) => Span { from: encode(from)?, to: Some(encode(to)?) },
+        TermSelector::Range(from, to) => Span {
+            from: encode(from)?,
+            to: Some(encode(to)?),
+        },
     })
 }
 
@@ -221,8 +245,15 @@ pub fn reason(error: &ListingError) -> &'static str {
 /// Encodes the continuation for the page after `last`, in a format that is opaque to clients.
 pub fn continuation(last: &Entry) -> String {
     let length = u32::try_from(last.term.len()).unwrap_or(u32::MAX);
-    BASE64_STANDARD
-        .encode([&[CONTINUATION_FORMAT][..], &length.to_be_bytes(), &last.term, &last.key].concat())
+    BASE64_STANDARD.encode(
+        [
+            &[CONTINUATION_FORMAT][..],
+            &length.to_be_bytes(),
+            &last.term,
+            &last.key,
+        ]
+        .concat(),
+    )
 }
 
 const CONTINUATION_FORMAT: u8 = 1;
@@ -237,7 +268,10 @@ pub fn decode_continuation(text: &[u8]) -> Result<Entry, QueryError> {
     if term.len() > TERM_BYTES_MAX || key.len() > KEY_BYTES_MAX {
         return Err(invalid());
     }
-    Ok(Entry { term: Bytes::copy_from_slice(term), key: Bytes::copy_from_slice(key) })
+    Ok(Entry {
+        term: Bytes::copy_from_slice(term),
+        key: Bytes::copy_from_slice(key),
+    })
 }
 
 #[cfg(test)]
@@ -245,7 +279,10 @@ mod tests {
     use super::*;
 
     fn bucket() -> Bucket {
-        Bucket { bucket_type: Key::DEFAULT_TYPE.to_vec(), name: b"b".to_vec() }
+        Bucket {
+            bucket_type: Key::DEFAULT_TYPE.to_vec(),
+            name: b"b".to_vec(),
+        }
     }
 
     fn int(number: &str) -> Bytes {
@@ -254,14 +291,33 @@ mod tests {
 
     #[test]
     fn encoded_integers_sort_as_numbers() {
-        let numbers: Vec<i128> =
-            vec![i128::MIN + 1, -1_000, -999, -10, -9, -1, 0, 1, 9, 10, 99, 100, i128::MAX];
+        let numbers: Vec<i128> = vec![
+            i128::MIN + 1,
+            -1_000,
+            -999,
+            -10,
+            -9,
+            -1,
+            0,
+            1,
+            9,
+            10,
+            99,
+            100,
+            i128::MAX,
+        ];
         let encoded: Vec<Bytes> = numbers.iter().map(|number| int(&number.to_string())).collect();
         assert!(encoded.is_sorted());
         let back: Vec<Bytes> = encoded.iter().map(|encoded| Kind::Int.decode(encoded)).collect();
         let texts: Vec<Bytes> = numbers.iter().map(|number| number.to_string().into()).collect();
         assert_eq!(back, texts);
-        for (spelled, same) in [("007", "7"), ("-0", "0"), ("+5", "5"), (" 12 ", "12"), ("-010", "-10")] {
+        for (spelled, same) in [
+            ("007", "7"),
+            ("-0", "0"),
+            ("+5", "5"),
+            (" 12 ", "12"),
+            ("-010", "-10"),
+        ] {
             assert_eq!(int(spelled), int(same), "{spelled}");
         }
         for bad in ["", "-", "+", "1.5", "abc", "1-"] {
@@ -272,11 +328,20 @@ mod tests {
     #[test]
     fn the_index_entries_of_a_value_are_found() {
         let content = Content {
-            indexes: vec![Pair::new(b"N_int", b"7"), Pair::new(b"f_bin", b"x"), Pair::new(b"other", b"y")],
+            indexes: vec![
+                Pair::new(b"N_int", b"7"),
+                Pair::new(b"f_bin", b"x"),
+                Pair::new(b"other", b"y"),
+            ],
             ..Content::default()
         };
-        let cartwheel_core::version::Value::Data(data) = content.to_value() else { panic!("data") };
-        assert_eq!(entries(&data), [("n_int".into(), int("7")), ("f_bin".into(), "x".into())]);
+        let cartwheel_core::version::Value::Data(data) = content.to_value() else {
+            panic!("data")
+        };
+        assert_eq!(
+            entries(&data),
+            [("n_int".into(), int("7")), ("f_bin".into(), "x".into())]
+        );
         assert_eq!(entries(&Bytes::from_static(b"\xff\xff")), []);
     }
 
@@ -286,23 +351,62 @@ mod tests {
         let range = |from: &'static str, to: &'static str| TermSelector::Range(from.into(), to.into());
         let of_terms = parse("n_int", range("1", "9")).expect("the request is valid");
         assert!(of_terms.has_terms);
-        let span = Span { from: int("1"), to: Some(int("9")) };
-        assert_eq!(of_terms.query, Query::Index { bucket: bucket(), field: "n_int".into(), span });
-        assert!(!parse("n_int", TermSelector::Eq("1".into())).expect("the request is valid").has_terms);
+        let span = Span {
+            from: int("1"),
+            to: Some(int("9")),
+        };
+        assert_eq!(
+            of_terms.query,
+            Query::Index {
+                bucket: bucket(),
+                field: "n_int".into(),
+                span
+            }
+        );
+        assert!(
+            !parse("n_int", TermSelector::Eq("1".into()))
+                .expect("the request is valid")
+                .has_terms
+        );
         let keys = parse("$key", range("a", "c")).expect("the request is valid");
-        let span = Span { from: "a".into(), to: Some("c".into()) };
-        assert_eq!(keys.query, Query::Keys { bucket: bucket(), span });
+        let span = Span {
+            from: "a".into(),
+            to: Some("c".into()),
+        };
+        assert_eq!(
+            keys.query,
+            Query::Keys {
+                bucket: bucket(),
+                span
+            }
+        );
         let all = parse("$bucket", TermSelector::Eq("b".into())).expect("the request is valid");
-        assert_eq!(all.query, Query::Keys { bucket: bucket(), span: Span::default() });
-        let error = |field, selector| parse(field, selector).expect_err("the input is invalid").to_string();
-        assert_eq!(error("f_bad", TermSelector::Eq("1".into())), "{unknown_field_type,<<\"f_bad\">>}");
+        assert_eq!(
+            all.query,
+            Query::Keys {
+                bucket: bucket(),
+                span: Span::default()
+            }
+        );
+        let error = |field, selector| {
+            parse(field, selector)
+                .expect_err("the input is invalid")
+                .to_string()
+        };
+        assert_eq!(
+            error("f_bad", TermSelector::Eq("1".into())),
+            "{unknown_field_type,<<\"f_bad\">>}"
+        );
         let parsing = error("n_int", TermSelector::Eq("abc".into()));
         assert_eq!(parsing, "{field_parsing_failed,{<<\"n_int\">>,<<\"abc\">>}}");
     }
 
     #[test]
     fn continuations_are_decoded_and_invalid_ones_refused() {
-        let last = Entry { term: int("-5"), key: "k\0".into() };
+        let last = Entry {
+            term: int("-5"),
+            key: "k\0".into(),
+        };
         assert_eq!(decode_continuation(continuation(&last).as_bytes()), Ok(last));
         for bad in ["", "!", "AQ==", "g2gCbQAAAAJhYW0AAAACaTI=", "Af////8="] {
             assert!(decode_continuation(bad.as_bytes()).is_err(), "{bad}");

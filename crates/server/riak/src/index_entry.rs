@@ -29,18 +29,29 @@ pub fn normalize<'a>(
             let value = Bytes::copy_from_slice(value);
             return Ok((field, value.clone(), value));
         }
-        let Some(kind) = Kind::of(&field) else { return Err(IndexEntryError::Field(field)) };
+        let Some(kind) = Kind::of(&field) else {
+            return Err(IndexEntryError::Field(field));
+        };
         // Clients may put white space around the number in a query, but not in an entry.
         let term = Some(value).filter(|value| kind == Kind::Bin || value.trim_ascii() == *value);
         match term.and_then(|value| kind.encode(value)) {
             Some(term) => Ok((field, term.clone(), kind.decode(&term))),
-            None => Err(IndexEntryError::Value { field, value: value.to_vec() }),
+            None => Err(IndexEntryError::Value {
+                field,
+                value: value.to_vec(),
+            }),
         }
     };
-    let mut all = entries.into_iter().map(normalize_one).collect::<Result<Vec<_>, _>>()?;
+    let mut all = entries
+        .into_iter()
+        .map(normalize_one)
+        .collect::<Result<Vec<_>, _>>()?;
     all.sort();
     all.dedup();
-    Ok(all.into_iter().map(|(field, _, decoded)| Pair::new(&field, &decoded)).collect())
+    Ok(all
+        .into_iter()
+        .map(|(field, _, decoded)| Pair::new(&field, &decoded))
+        .collect())
 }
 
 #[cfg(test)]
@@ -48,30 +59,54 @@ mod tests {
     use super::*;
 
     fn normalize_texts(entries: &[(&str, &str)]) -> Result<Vec<Pair>, IndexEntryError> {
-        normalize(entries.iter().map(|(field, value)| (field.as_bytes(), value.as_bytes())))
+        normalize(
+            entries
+                .iter()
+                .map(|(field, value)| (field.as_bytes(), value.as_bytes())),
+        )
     }
 
     #[test]
     fn integer_indexes_accept_only_integers() {
         let long = ("n_int", "-12345678901234567890123");
-        assert_eq!(normalize_texts(&[long]), Ok(vec![Pair::new(b"n_int", long.1.as_bytes())]));
+        assert_eq!(
+            normalize_texts(&[long]),
+            Ok(vec![Pair::new(b"n_int", long.1.as_bytes())])
+        );
         for bad in ["", "-", "abc", "1.5", " 1"] {
             let value = bad.as_bytes().to_vec();
             assert_eq!(
                 normalize_texts(&[("N_int", bad)]),
-                Err(IndexEntryError::Value { field: b"n_int".to_vec(), value })
+                Err(IndexEntryError::Value {
+                    field: b"n_int".to_vec(),
+                    value
+                })
             );
         }
-        assert_eq!(normalize_texts(&[("n_INTS", "1")]), Err(IndexEntryError::Field(b"n_ints".to_vec())));
+        assert_eq!(
+            normalize_texts(&[("n_INTS", "1")]),
+            Err(IndexEntryError::Field(b"n_ints".to_vec()))
+        );
     }
 
     #[test]
     fn equal_entries_with_different_spellings_are_stored_once() {
-        let entries =
-            [("Email_BIN", "b"), ("n_int", "10"), ("n_int", "+9"), ("email_bin", "b"), ("N_int", "09")];
-        let expected =
-            vec![Pair::new(b"email_bin", b"b"), Pair::new(b"n_int", b"9"), Pair::new(b"n_int", b"10")];
+        let entries = [
+            ("Email_BIN", "b"),
+            ("n_int", "10"),
+            ("n_int", "+9"),
+            ("email_bin", "b"),
+            ("N_int", "09"),
+        ];
+        let expected = vec![
+            Pair::new(b"email_bin", b"b"),
+            Pair::new(b"n_int", b"9"),
+            Pair::new(b"n_int", b"10"),
+        ];
         assert_eq!(normalize_texts(&entries), Ok(expected));
-        assert_eq!(normalize_texts(&[("$key", "k"), ("$key", "k")]), Ok(vec![Pair::new(b"$key", b"k")]));
+        assert_eq!(
+            normalize_texts(&[("$key", "k"), ("$key", "k")]),
+            Ok(vec![Pair::new(b"$key", b"k")])
+        );
     }
 }

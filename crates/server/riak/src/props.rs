@@ -50,8 +50,14 @@ impl Owner {
 /// Returns the properties that have the same value everywhere and cannot be changed.
 fn fixed_props() -> [(&'static str, Value); 4] {
     [
-        ("chash_keyfun", json!({ "mod": "riak_core_util", "fun": "chash_std_keyfun" })),
-        ("linkfun", json!({ "mod": "riak_kv_wm_link_walker", "fun": "mapreduce_linkfun" })),
+        (
+            "chash_keyfun",
+            json!({ "mod": "riak_core_util", "fun": "chash_std_keyfun" }),
+        ),
+        (
+            "linkfun",
+            json!({ "mod": "riak_kv_wm_link_walker", "fun": "mapreduce_linkfun" }),
+        ),
         ("postcommit", json!([])),
         ("precommit", json!([])),
     ]

@@ -21,7 +21,10 @@ use crate::props::{Owner, OwnerProps};
 use crate::{ErrorCode, Fill};
 
 /// The node behind an API.
-#[expect(async_fn_in_trait, reason = "each caller knows its node, and so whether the futures are `Send`")]
+#[expect(
+    async_fn_in_trait,
+    reason = "each caller knows its node, and so whether the futures are `Send`"
+)]
 pub trait Node {
     fn defaults(&self) -> &Defaults;
 
@@ -63,25 +66,40 @@ pub struct Step {
 
 impl Step {
     pub fn new(request: RequestId, key: &Key, op: ClientOp, timeout: Option<Duration>) -> Self {
-        Self { request, key: key.clone(), op, timeout, is_get_for_write: false }
+        Self {
+            request,
+            key: key.clone(),
+            op,
+            timeout,
+            is_get_for_write: false,
+        }
     }
 
     /// Forbids a sloppy read: if this is a get, fallbacks that do not have the key do not count towards the
     /// quorum.
     #[must_use]
     pub fn without_sloppy_read(self) -> Self {
-        Self { is_get_for_write: matches!(self.op, ClientOp::Get(_)), ..self }
+        Self {
+            is_get_for_write: matches!(self.op, ClientOp::Get(_)),
+            ..self
+        }
     }
 
     fn after_attempts(self, earlier: u32) -> Self {
-        Self { op: after_attempts(self.op, self.request, earlier), ..self }
+        Self {
+            op: after_attempts(self.op, self.request, earlier),
+            ..self
+        }
     }
 
     pub async fn run(self, node: &impl Node) -> Result<Answer, Failure> {
         let is_get = matches!(self.op, ClientOp::Get(_));
         match node.execute(self).await {
             Ok(reply) => Ok(reply.answer),
-            Err(failure) => Err(Failure { is_not_applied: is_get || failure.is_not_applied, ..failure }),
+            Err(failure) => Err(Failure {
+                is_not_applied: is_get || failure.is_not_applied,
+                ..failure
+            }),
         }
     }
 }
@@ -124,13 +142,20 @@ impl Failure {
 
 impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Self {
-        Self { error, is_not_applied: false }
+        Self {
+            error,
+            is_not_applied: false,
+        }
     }
 }
 
 impl From<Failure> for crate::pb::Refusal {
     fn from(failure: Failure) -> Self {
-        if failure.needs_mark() { Self::NotApplied(failure.error) } else { Self::Failed(failure.error) }
+        if failure.needs_mark() {
+            Self::NotApplied(failure.error)
+        } else {
+            Self::Failed(failure.error)
+        }
     }
 }
 
@@ -171,7 +196,11 @@ async fn read(node: &impl Node, get: Step, fill: Fill) -> Result<Reply, Failure>
 /// quorum explicitly.
 async fn read_for_delete(node: &impl Node, read: Step) -> Result<Answer, Failure> {
     let result = read.clone().without_sloppy_read().run(node).await;
-    let Err(Failure { error: ClientError::QuorumUnmet { got: 1.., .. }, .. }) = &result else {
+    let Err(Failure {
+        error: ClientError::QuorumUnmet { got: 1.., .. },
+        ..
+    }) = &result
+    else {
         return result;
     };
     let ClientOp::Get(options) = &read.op else {
@@ -181,8 +210,19 @@ async fn read_for_delete(node: &impl Node, read: Step) -> Result<Answer, Failure
         return result;
     }
     // One home without the key does not prove that there is nothing to delete.
-    let options = ReadOptions { r: Quorum::One, notfound_ok: Some(false), ..*options };
-    Step { op: ClientOp::Get(options), ..read }.without_sloppy_read().run(node).await.or(result)
+    let options = ReadOptions {
+        r: Quorum::One,
+        notfound_ok: Some(false),
+        ..*options
+    };
+    Step {
+        op: ClientOp::Get(options),
+        ..read
+    }
+    .without_sloppy_read()
+    .run(node)
+    .await
+    .or(result)
 }
 
 /// Updates a data type. With `returns_value`, the answer contains the new value. The coordinator may have
@@ -202,17 +242,27 @@ pub async fn update(
     if op.depth() > DEPTH_MAX {
         return Err(ClientError::Refused(Refusal::TooDeep { max: DEPTH_MAX }).into());
     }
-    let read = ClientOp::Get(ReadOptions { n: options.n, ..ReadOptions::default() });
+    let read = ClientOp::Get(ReadOptions {
+        n: options.n,
+        ..ReadOptions::default()
+    });
     let changed = Step::new(request, key, change, timeout).run(node).await?;
     if !returns_value {
         return Ok(changed);
     }
-    let Ok(found) = Step::new(node.new_request_id(), key, read, timeout).run(node).await else {
+    let Ok(found) = Step::new(node.new_request_id(), key, read, timeout)
+        .run(node)
+        .await
+    else {
         // An error would suggest that the update failed.
         return Ok(changed);
     };
     let mut seen = changed.context().0;
     seen.join(&found.context().0);
     let siblings = changed.siblings.merge(&found.siblings, Policy::KeepSiblings);
-    Ok(Answer { siblings, seen: Some(Context(seen)), ..changed })
+    Ok(Answer {
+        siblings,
+        seen: Some(Context(seen)),
+        ..changed
+    })
 }

@@ -25,17 +25,27 @@ impl TermFilter {
             ));
         }
         let compile = |text: String| {
-            let regex = RegexBuilder::new(&text).unicode(false).size_limit(COMPILED_BYTES_MAX).build();
+            let regex = RegexBuilder::new(&text)
+                .unicode(false)
+                .size_limit(COMPILED_BYTES_MAX)
+                .build();
             regex.map_err(|_| "it is too large, or nested too deeply")
         };
         let regex = pcre::translate(pattern).and_then(compile).map_err(|why| {
-            format!("Invalid term regular expression {:?} : {why}", String::from_utf8_lossy(pattern))
+            format!(
+                "Invalid term regular expression {:?} : {why}",
+                String::from_utf8_lossy(pattern)
+            )
         })?;
-        Ok(Self { regex, has_terms: matches!(query, Query::Index { .. }) })
+        Ok(Self {
+            regex,
+            has_terms: matches!(query, Query::Index { .. }),
+        })
     }
 
     pub fn admits(&self, entry: &Entry) -> bool {
-        self.regex.is_match(if self.has_terms { &entry.term } else { &entry.key })
+        self.regex
+            .is_match(if self.has_terms { &entry.term } else { &entry.key })
     }
 }
 
@@ -48,7 +58,10 @@ mod tests {
     use crate::index::{IndexRequest, TermSelector};
 
     fn filter(field: &[u8], pattern: &[u8]) -> Result<TermFilter, String> {
-        let bucket = Bucket { bucket_type: b"default".to_vec(), name: b"b".to_vec() };
+        let bucket = Bucket {
+            bucket_type: b"default".to_vec(),
+            name: b"b".to_vec(),
+        };
         let request = IndexRequest::new(bucket, field, &TermSelector::Range("a".into(), "z".into()));
         TermFilter::new(pattern, &request.expect("a query").query)
     }
@@ -84,8 +97,18 @@ mod tests {
         ];
         for (pattern, matching, other) in cases {
             let filter = filter(b"f_bin", pattern).expect("a pattern");
-            let admits = |term| filter.admits(&Entry { term: Bytes::copy_from_slice(term), key: "k".into() });
-            assert_eq!((admits(matching), admits(other)), (true, false), "{}", pattern.escape_ascii());
+            let admits = |term| {
+                filter.admits(&Entry {
+                    term: Bytes::copy_from_slice(term),
+                    key: "k".into(),
+                })
+            };
+            assert_eq!(
+                (admits(matching), admits(other)),
+                (true, false),
+                "{}",
+                pattern.escape_ascii()
+            );
         }
     }
 
@@ -93,7 +116,11 @@ mod tests {
     fn what_cannot_be_read_as_in_pcre_is_refused() {
         let patterns = r"a*+a a++ a** a{2}{3} a{,3} a{3,2} a{70000} (?=a) (?<!a) (?>a) (a)\1 (?m)^a (?x)a (?u)a (?R) (*UTF8)a
             \pL \u0041 \x{100} \R \G a$\n (a$|b)c (a$){2} [:alpha:] [[:<:]] [[.a.]] [\d-z] [z-a] [a (a a) \ (a{999}){999}";
-        let long = ["(".repeat(10_000), "a".repeat(PATTERN_BYTES_MAX + 1), "a\0b".to_owned()];
+        let long = [
+            "(".repeat(10_000),
+            "a".repeat(PATTERN_BYTES_MAX + 1),
+            "a\0b".to_owned(),
+        ];
         for pattern in patterns.split_whitespace().chain(long.iter().map(String::as_str)) {
             let why = filter(b"f_bin", pattern.as_bytes()).expect_err(pattern);
             assert!(why.starts_with("Invalid term regular expression"), "{why}");
@@ -102,7 +129,10 @@ mod tests {
 
     #[test]
     fn the_key_is_matched_only_if_the_index_has_no_terms() {
-        let entry = Entry { term: Bytes::new(), key: "k".into() };
+        let entry = Entry {
+            term: Bytes::new(),
+            key: "k".into(),
+        };
         let admits = |field, pattern| filter(field, pattern).expect("a pattern").admits(&entry);
         assert!(admits(b"$key", b"k") && admits(b"f_bin", b"^$"));
         assert!(!admits(b"f_bin", b"k"));

@@ -7,7 +7,13 @@ use xxhash_rust::xxh3::xxh3_128;
 
 /// The tag is the same on every node and never changes, because it is computed from the version's dot.
 pub fn of_version(dot: Dot) -> String {
-    let words = [dot.actor.node.0, dot.actor.store.0, dot.actor.boot, dot.actor.sequence, dot.counter];
+    let words = [
+        dot.actor.node.0,
+        dot.actor.store.0,
+        dot.actor.boot,
+        dot.actor.sequence,
+        dot.counter,
+    ];
     base62(xxh3_128(words.map(u64::to_le_bytes).as_flattened()))
 }
 
@@ -34,7 +40,10 @@ pub(crate) fn base62(mut number: u128) -> String {
             rest /= 62;
         }
     }
-    let zeros = digits[..digits.len() - 1].iter().take_while(|digit| **digit == b'0').count();
+    let zeros = digits[..digits.len() - 1]
+        .iter()
+        .take_while(|digit| **digit == b'0')
+        .count();
     String::from_utf8_lossy(&digits[zeros..]).into_owned()
 }
 

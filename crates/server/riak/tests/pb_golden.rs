@@ -40,7 +40,12 @@ fn recording() -> Vec<Exchange> {
 #[test]
 fn recorded_messages_are_unchanged_after_decoding_and_encoding() {
     let mut read = 0;
-    for Exchange { name, request, answers } in recording() {
+    for Exchange {
+        name,
+        request,
+        answers,
+    } in recording()
+    {
         let answers = answers.into_iter().filter_map(|answer| match answer {
             ResponsePart::Frame(frame) => Some(frame),
             _ => None,
@@ -114,7 +119,10 @@ impl Replay {
                 {
                     self.run(&delete.key, delete.write_op(context))?;
                 }
-                Ok(Frame { code: code::DEL_RESP, body: Bytes::new() })
+                Ok(Frame {
+                    code: code::DEL_RESP,
+                    body: Bytes::new(),
+                })
             }
             other => panic!("{other:?} is not a key request"),
         }
@@ -129,34 +137,49 @@ impl Replay {
             | ClientOp::Merge { options, .. } => options.w,
         };
         match quorum {
-            Quorum::Count(asked) if asked > DEFAULTS.n => {
-                Err(ClientError::Invalid(InvalidRequest::Quorum { asked, n: DEFAULTS.n }))
-            }
+            Quorum::Count(asked) if asked > DEFAULTS.n => Err(ClientError::Invalid(InvalidRequest::Quorum {
+                asked,
+                n: DEFAULTS.n,
+            })),
             _ => self.node.run(key, op),
         }
     }
 }
 
 fn framed<M: CodedMessage>(message: &M) -> Frame {
-    Frame { code: M::CODE, body: message.encode_to_vec().into() }
+    Frame {
+        code: M::CODE,
+        body: message.encode_to_vec().into(),
+    }
 }
 
 /// The exchanges that this test skips: a get without a key (Riak reads the key `undefined`, Cartwheel refuses
 /// the request), and exchanges that depend on the data types of the recorded node.
-const SKIPPED: [&str; 4] =
-    ["get missing required key", "get on crdt key via kv", "kv put in crdt bucket", "write_once rb"];
+const SKIPPED: [&str; 4] = [
+    "get missing required key",
+    "get on crdt key via kv",
+    "kv put in crdt bucket",
+    "write_once rb",
+];
 
 #[test]
 fn object_requests_match_the_recording() {
     let mut replay = Replay::default();
     let mut replaced = ReplacedValues::default();
     let mut compared = 0;
-    for Exchange { name, request, answers } in recording() {
+    for Exchange {
+        name,
+        request,
+        answers,
+    } in recording()
+    {
         let about_keys = [code::GET_REQ, code::PUT_REQ, code::DEL_REQ].contains(&request.code);
         if !about_keys || SKIPPED.contains(&name.as_str()) {
             continue;
         }
-        let [answer] = answers.as_slice() else { panic!("{name}: {} answers", answers.len()) };
+        let [answer] = answers.as_slice() else {
+            panic!("{name}: {} answers", answers.len())
+        };
         let mut result =
             || Request::read(replaced.translate(&request)).and_then(|request| replay.answer(request));
         match answer {
@@ -168,7 +191,12 @@ fn object_requests_match_the_recording() {
             }
             ResponsePart::Crash => {
                 let refusal = result().expect_err("Riak crashed");
-                assert!(refusal.to_string().starts_with("Error processing incoming message:"), "{name}");
+                assert!(
+                    refusal
+                        .to_string()
+                        .starts_with("Error processing incoming message:"),
+                    "{name}"
+                );
                 assert!(refusal.closes(), "{name}");
             }
             ResponsePart::Frame(theirs) => {

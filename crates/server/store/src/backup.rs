@@ -80,7 +80,10 @@ impl Engine {
         if to.exists() {
             let owner = |dir| Identity::read(dir).ok().flatten().map(|(owner, _)| owner);
             let is_own = owner(to).is_some_and(|found| Some(found) == owner(self.data_directory()));
-            return Err(BackupError::Exists { path: to.to_owned(), is_own });
+            return Err(BackupError::Exists {
+                path: to.to_owned(),
+                is_own,
+            });
         }
         let partial = with_suffix(to, PARTIAL);
         let began = std::time::SystemTime::now();
@@ -100,16 +103,27 @@ impl Engine {
     }
 
     fn copy_via(&self, partial: &Path, to: &Path) -> Result<Backup, BackupError> {
-        let io = |source| BackupError::Io { path: to.to_owned(), source };
+        let io = |source| BackupError::Io {
+            path: to.to_owned(),
+            source,
+        };
         remove_directory(partial).map_err(io)?;
         create_private_directory(partial).map_err(io)?;
         self.copy_files(partial).map_err(io)?;
-        let copied = self.copy_keyspaces(&engine::directory(partial)).map_err(|error| match error {
-            _ if self.is_damaged() => BackupError::Damaged,
-            _ if self.is_fenced() => BackupError::Closed,
-            EngineError::NoRoom => BackupError::NoRoom { path: to.to_owned(), free_min: self.db.free_min() },
-            error => BackupError::Engine { path: to.to_owned(), source: Box::new(error) },
-        })?;
+        let copied = self
+            .copy_keyspaces(&engine::directory(partial))
+            .map_err(|error| match error {
+                _ if self.is_damaged() => BackupError::Damaged,
+                _ if self.is_fenced() => BackupError::Closed,
+                EngineError::NoRoom => BackupError::NoRoom {
+                    path: to.to_owned(),
+                    free_min: self.db.free_min(),
+                },
+                error => BackupError::Engine {
+                    path: to.to_owned(),
+                    source: Box::new(error),
+                },
+            })?;
         sync_directory(partial).map_err(io)?;
         fs::rename(partial, to).map_err(io)?;
         sync_directory(parent_of(to)).map_err(io)?;
@@ -150,7 +164,9 @@ impl Engine {
         }
         self.check_can_continue(to)?;
         Gaps::read(self.path()).map_or(Ok(()), |gaps| gaps.write(to))?;
-        let fence = lock(&self.saved_cluster).as_ref().map_or(0, |cluster| cluster.fence);
+        let fence = lock(&self.saved_cluster)
+            .as_ref()
+            .map_or(0, |cluster| cluster.fence);
         copy.finish()?.secure_removals(fence)?;
         Ok(copied)
     }
@@ -159,7 +175,11 @@ impl Engine {
         if self.is_fenced() {
             return Err(EngineError::Io(io::Error::other("the store is closed")));
         }
-        if disk_space::has_less_than(self.db.free_min(), to) { Err(EngineError::NoRoom) } else { Ok(()) }
+        if disk_space::has_less_than(self.db.free_min(), to) {
+            Err(EngineError::NoRoom)
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -178,7 +198,11 @@ mod tests {
         let dir = parent.path().join("data");
         let opened = open(&dir);
         let engine_of_backup = Arc::clone(&opened.engine);
-        opened.start(8, |_| ()).expect("threads").close().expect("a clean stop");
+        opened
+            .start(8, |_| ())
+            .expect("threads")
+            .close()
+            .expect("a clean stop");
 
         let refused = Store::set_aside_within(&dir, Duration::ZERO);
         assert!(refused.is_err() && dir.is_dir(), "{refused:?}");

@@ -36,7 +36,9 @@ impl BootFile {
 
     /// Returns `None` if `dir` has no boot file.
     pub fn read(dir: &Path) -> Result<Option<Self>, OpenError> {
-        let Some(file) = StateFile::read(&Self::path(dir))? else { return Ok(None) };
+        let Some(file) = StateFile::read(&Self::path(dir))? else {
+            return Ok(None);
+        };
         let is_stopped = match file.text("stop")? {
             "clean" => true,
             "running" => false,
@@ -56,7 +58,10 @@ impl BootFile {
             ("store", format!("{:016x}", self.store.0)),
             ("number", self.number.to_string()),
             ("continuous_since", self.continuous_since.to_string()),
-            ("stop", if self.is_stopped { "clean" } else { "running" }.to_string()),
+            (
+                "stop",
+                if self.is_stopped { "clean" } else { "running" }.to_string(),
+            ),
             ("commits", self.commits.to_string()),
         ];
         StateFile::write(&Self::path(dir), COMMENT, &fields)
@@ -75,7 +80,13 @@ impl BootFile {
             Some(found) if found.store == store && found.is_stopped => found.continuous_since,
             _ => number,
         };
-        Self { store, number, continuous_since, is_stopped: false, commits }
+        Self {
+            store,
+            number,
+            continuous_since,
+            is_stopped: false,
+            commits,
+        }
     }
 }
 

@@ -45,7 +45,11 @@ fn read_file(path: PathBuf) -> Result<Option<Cluster>, OpenError> {
         && *found > FORMAT
         && u32::from_le_bytes(*crc) != checksum(payload)
     {
-        return Err(OpenError::NewerFormat { path, found: (*found).into(), known: FORMAT.into() });
+        return Err(OpenError::NewerFormat {
+            path,
+            found: (*found).into(),
+            known: FORMAT.into(),
+        });
     }
     let log =
         |reason: &String| tracing::error!(path = %path.display(), reason, "a cluster state file is damaged");
@@ -68,11 +72,17 @@ pub fn check(dir: &Path) -> Result<bool, OpenError> {
     let [first, copy] = FILES.map(|name| dir.join(name));
     for path in [&first, &copy] {
         if path.exists() && read_file(path.clone())?.is_none() {
-            return Err(OpenError::Damaged { path: path.clone(), reason: "it fails its checksum".into() });
+            return Err(OpenError::Damaged {
+                path: path.clone(),
+                reason: "it fails its checksum".into(),
+            });
         }
     }
     match first.exists() {
-        false if copy.exists() => Err(OpenError::Damaged { path: first, reason: "it is missing".into() }),
+        false if copy.exists() => Err(OpenError::Damaged {
+            path: first,
+            reason: "it is missing".into(),
+        }),
         exists => Ok(exists),
     }
 }
@@ -94,7 +104,10 @@ pub fn has_damage(dir: &Path) -> bool {
 pub fn write(dir: &Path, cluster: &Cluster) -> io::Result<()> {
     let payload = encode_cluster(cluster).map_err(io::Error::other)?;
     let bytes = [&[FORMAT][..], &checksum(&payload).to_le_bytes(), &payload].concat();
-    FILES.iter().rev().try_for_each(|name| replace(&dir.join(name), &bytes))
+    FILES
+        .iter()
+        .rev()
+        .try_for_each(|name| replace(&dir.join(name), &bytes))
 }
 
 fn checksum(payload: &[u8]) -> u32 {

@@ -39,7 +39,10 @@ pub struct QueuedUpdate {
 
 impl QueuedUpdate {
     fn apply(&self, batch: &mut Batch<'_>) -> StorageCompletion {
-        StorageCompletion::Applied { ticket: self.ticket, result: batch.apply(&self.key, &self.update) }
+        StorageCompletion::Applied {
+            ticket: self.ticket,
+            result: batch.apply(&self.key, &self.update),
+        }
     }
 }
 
@@ -81,7 +84,10 @@ impl Committer {
     /// Commits one batch, taking leftover updates first, then `received`, then those in the queue. The next
     /// call must be to [`sync_if_due`](Self::sync_if_due).
     pub fn commit(&mut self, received: Vec<QueuedUpdate>, queue: &Receiver<Vec<QueuedUpdate>>) {
-        assert!(self.unsynced.is_none(), "a batch must be synced before the next is read");
+        assert!(
+            self.unsynced.is_none(),
+            "a batch must be synced before the next is read"
+        );
         self.pending.extend(received);
         if self.engine.is_fenced() {
             let mut updates = Vec::from(std::mem::take(&mut self.pending));
@@ -110,14 +116,21 @@ impl Committer {
         }
         let changed = batch.has_changes();
         // An update that changes nothing is durable only if the stored record is.
-        match if changed { batch.commit() } else { engine.db.secure_last_batch() } {
+        match if changed {
+            batch.commit()
+        } else {
+            engine.db.secure_last_batch()
+        } {
             Ok(()) => {}
             // The disk is full, and the failed commit has changed nothing.
             Err(EngineError::NoRoom) => return self.refuse(&updates),
             Err(error) => return self.commit_failed(applied, &error),
         }
         let through = applied.iter().rev().find_map(|completion| match completion {
-            StorageCompletion::Applied { ticket, result: Ok(Ok(_)) } => Some(*ticket),
+            StorageCompletion::Applied {
+                ticket,
+                result: Ok(Ok(_)),
+            } => Some(*ticket),
             _ => None,
         });
         self.unsynced = Some(UnsyncedCommit { changed, through });
@@ -142,10 +155,14 @@ impl Committer {
                 self.pending.extend(queue.try_iter().flatten());
             }
             let has_room = batch.record_bytes() < BATCH_BYTES_MAX as u64;
-            let Some(queued) = self.pending.pop_front_if(|next| has_room || batch.contains(&next.key)) else {
+            let Some(queued) = self
+                .pending
+                .pop_front_if(|next| has_room || batch.contains(&next.key))
+            else {
                 break;
             };
-            self.read_ahead.before_record(&self.engine, |index| Some(self.pending.get(index)?.key.clone()));
+            self.read_ahead
+                .before_record(&self.engine, |index| Some(self.pending.get(index)?.key.clone()));
             if !self.cancellations.take(queued.ticket) {
                 continue;
             }
@@ -162,8 +179,14 @@ impl Committer {
 
     /// Makes the last commit durable and reports it. Returns `false` if no sync was due.
     pub fn sync_if_due(&mut self) -> bool {
-        let Some(UnsyncedCommit { changed, through }) = self.unsynced.take() else { return false };
-        let synced = if changed { self.engine.sync() } else { self.engine.check_in_place() };
+        let Some(UnsyncedCommit { changed, through }) = self.unsynced.take() else {
+            return false;
+        };
+        let synced = if changed {
+            self.engine.sync()
+        } else {
+            self.engine.check_in_place()
+        };
         if let Err(error) = synced {
             // The OS may drop the unwritten pages and report success for the next sync, so retrying is
             // unsafe.
@@ -181,7 +204,12 @@ impl Committer {
     }
 
     fn refuse(&self, updates: &[QueuedUpdate]) {
-        (self.completions)(updates.iter().map(|update| failed_update(update.ticket)).collect());
+        (self.completions)(
+            updates
+                .iter()
+                .map(|update| failed_update(update.ticket))
+                .collect(),
+        );
     }
 
     /// Fences the store after a failed commit. The next start may or may not find the commit, so it is

@@ -71,8 +71,13 @@ pub enum Keyspace {
 }
 
 /// All keyspaces. The journal identifies a keyspace by its index in this list.
-pub const KEYSPACES: [Keyspace; 5] =
-    [Keyspace::Records, Keyspace::Hints, Keyspace::Tombstones, Keyspace::Index, Keyspace::Meta];
+pub const KEYSPACES: [Keyspace; 5] = [
+    Keyspace::Records,
+    Keyspace::Hints,
+    Keyspace::Tombstones,
+    Keyspace::Index,
+    Keyspace::Meta,
+];
 
 impl Keyspace {
     /// Returns the name of the directory with the keyspace's tables.
@@ -134,7 +139,11 @@ impl Builder {
         fs::create_dir_all(path)?;
         let files = Caches::default();
         let trees = try_each(|keyspace| files.create(&path.join(keyspace.name())))?;
-        Ok(Self { path: path.to_owned(), trees, slack: files.slack })
+        Ok(Self {
+            path: path.to_owned(),
+            trees,
+            slack: files.slack,
+        })
     }
 
     /// Continues with the tables that an interrupted builder has added.
@@ -148,7 +157,11 @@ impl Builder {
         }
         let files = Caches::for_scans();
         let trees = try_each(|keyspace| files.open(&path.join(keyspace.name())))?;
-        Ok(Self { path: path.to_owned(), trees, slack: files.slack })
+        Ok(Self {
+            path: path.to_owned(),
+            trees,
+            slack: files.slack,
+        })
     }
 
     pub fn last_key(&self, keyspace: Keyspace) -> Option<Slice> {
@@ -169,19 +182,34 @@ impl Builder {
     /// Copies the removal log of the database at `from`, whose sequence numbers must have been preserved.
     pub fn copy_removals(&self, from: &Path) {
         // Without the log, the repair assumes the worst.
-        drop(copy_file(&from.join(removals::FILE), &self.path.join(removals::FILE)));
+        drop(copy_file(
+            &from.join(removals::FILE),
+            &self.path.join(removals::FILE),
+        ));
     }
 
     /// Finishes the database and returns it. Everything is durable except the directory's own name.
     pub fn finish(self) -> Result<Database, EngineError> {
-        let flushed = self.trees.iter().filter_map(Tree::last_sequence).max().unwrap_or(0);
+        let flushed = self
+            .trees
+            .iter()
+            .filter_map(Tree::last_sequence)
+            .max()
+            .unwrap_or(0);
         let journal = Journal::create(Directory::new(&self.path)?, flushed + 1, salt()?)?;
         let removals = match Removals::open(&self.path) {
             Some(copied) => copied.secure(flushed, 0).map(|()| copied),
             None => Removals::create(&self.path, Header::new(flushed, 0), std::iter::empty()),
         };
         sync_directory(&self.path)?;
-        Database::start(&self.path, self.trees, self.slack, journal, Generation::default(), removals?)
+        Database::start(
+            &self.path,
+            self.trees,
+            self.slack,
+            journal,
+            Generation::default(),
+            removals?,
+        )
     }
 }
 
@@ -209,7 +237,10 @@ impl Database {
             retired: AtomicU64::new(0),
             removals,
             pruning: Mutex::default(),
-            view: RwLock::new(View { generations: vec![Arc::new(recent)], tables }),
+            view: RwLock::new(View {
+                generations: vec![Arc::new(recent)],
+                tables,
+            }),
             snapshots: Arc::default(),
             garbage: Mutex::default(),
             sweeps: Sweeps::default(),
@@ -219,7 +250,12 @@ impl Database {
             slack,
         });
         let upkeep = BackgroundThreads::start(&shared)?;
-        Ok(Self { shared, repairs: 0, token_filter: TokenFilter::default(), _upkeep: upkeep })
+        Ok(Self {
+            shared,
+            repairs: 0,
+            token_filter: TokenFilter::default(),
+            _upkeep: upkeep,
+        })
     }
 
     pub fn path(&self) -> &Path {
@@ -236,7 +272,9 @@ impl Database {
     pub fn free_min(&self) -> u64 {
         match self.shared.disk_space.reserve() {
             0 => 0,
-            reserve => reserve.saturating_add(self.shared.pending_bytes()).saturating_mul(2),
+            reserve => reserve
+                .saturating_add(self.shared.pending_bytes())
+                .saturating_mul(2),
         }
     }
 
@@ -249,7 +287,10 @@ impl Database {
     /// Returns which updates the free space allows, after subtracting the reserve and what the tables will
     /// need. If space is short, starts reclaiming it from old values.
     pub fn allowed_updates(&self) -> AllowedUpdates {
-        let allowed = self.shared.disk_space.allowed_updates(self.shared.pending_bytes());
+        let allowed = self
+            .shared
+            .disk_space
+            .allowed_updates(self.shared.pending_bytes());
         if allowed < AllowedUpdates::Everything {
             self.shared.reclaim_space();
         }
@@ -278,25 +319,38 @@ impl Database {
         }
         let sequence = journal.write(|payload| batch.encode(payload))?;
         self.shared.removals.add(batch.removals(sequence).collect());
-        let records = batch.changes().iter().filter(|change| change.keyspace == Keyspace::Records);
+        let records = batch
+            .changes()
+            .iter()
+            .filter(|change| change.keyspace == Keyspace::Records);
         for Change { key, value, .. } in records {
-            self.token_filter.add(key, value.as_ref().map_or(0, |value| value.len()));
+            self.token_filter
+                .add(key, value.as_ref().map_or(0, |value| value.len()));
         }
-        self.shared.written_bytes.fetch_add(batch.bytes() as u64, Ordering::Relaxed);
+        self.shared
+            .written_bytes
+            .fetch_add(batch.bytes() as u64, Ordering::Relaxed);
         let noted = self.shared.sweeps.note(batch.changes());
         let mut maps = active.write();
         let before = maps.bytes;
         let last_snapshot = self.shared.snapshots.latest();
         for links in batch.take_links() {
-            assert!(maps.apply_links(sequence, links, last_snapshot), "the base of a delta has changed");
+            assert!(
+                maps.apply_links(sequence, links, last_snapshot),
+                "the base of a delta has changed"
+            );
         }
-        last_links.into_iter().for_each(|links| maps.note_links(sequence, links));
+        last_links
+            .into_iter()
+            .for_each(|links| maps.note_links(sequence, links));
         maps.apply(sequence, batch.into_changes(), last_snapshot);
         let added = maps.bytes.saturating_sub(before);
         drop(maps);
         drop(noted);
         drop(journal);
-        lock(&self.shared.garbage).iter_mut().for_each(|garbage| garbage.free(added));
+        lock(&self.shared.garbage)
+            .iter_mut()
+            .for_each(|garbage| garbage.free(added));
         self.shared.slow_down(added as u64);
         Ok(())
     }
@@ -307,7 +361,10 @@ impl Database {
         let Some(needs) = batch.needs else { return true };
         let bytes = batch.disk_bytes();
         bytes < SMALL_BATCH_BYTES
-            || self.disk_space().allowed_updates(self.shared.pending_bytes() + bytes) >= needs
+            || self
+                .disk_space()
+                .allowed_updates(self.shared.pending_bytes() + bytes)
+                >= needs
     }
 
     /// Makes the previous process's last batch durable, in case a full disk prevented that at startup.
@@ -390,14 +447,19 @@ impl Database {
                     .map(|(_, written, value)| (written, value.is_some())),
                 Some((written, value)) => Some((written, value.is_some())),
             };
-            Ok(latest.is_some_and(|(written, is_set)| written < sequence && is_set).then_some(key))
+            Ok(latest
+                .is_some_and(|(written, is_set)| written < sequence && is_set)
+                .then_some(key))
         });
         uncovered.filter_map(Result::transpose)
     }
 
     /// Records that a batch has shrunk records by `bytes`.
     pub fn note_freed(&self, bytes: u64) {
-        self.shared.removals.freed_bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.shared
+            .removals
+            .freed_bytes
+            .fetch_add(bytes, Ordering::Relaxed);
     }
 
     /// Records that a batch has overwritten records of `bytes`.

@@ -115,7 +115,9 @@ impl DiskSpace {
         if lock(&self.last_check).is_some_and(is_ample) {
             return AllowedUpdates::Everything;
         }
-        let Some(DiskUsage { total, free }) = measure(&self.dir) else { return AllowedUpdates::Everything };
+        let Some(DiskUsage { total, free }) = measure(&self.dir) else {
+            return AllowedUpdates::Everything;
+        };
         *lock(&self.last_check) = Some((now, free));
         self.disk_bytes.store(total, Ordering::Relaxed);
         AllowedUpdates::with(free.saturating_sub(pending_bytes), reserve)
@@ -162,7 +164,10 @@ struct DiskUsage {
 fn measure(path: &Path) -> Option<DiskUsage> {
     let disk = rustix::fs::statvfs(path).ok()?;
     let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
-    Some(DiskUsage { total: bytes(disk.f_blocks), free: bytes(disk.f_bavail) })
+    Some(DiskUsage {
+        total: bytes(disk.f_blocks),
+        free: bytes(disk.f_bavail),
+    })
 }
 
 #[cfg(test)]
@@ -174,13 +179,20 @@ mod tests {
         use AllowedUpdates::{Deletes, Everything, Nothing, Removals};
         let allowed =
             [800, 799, 500, 499, 400, 399].map(|spare_bytes| AllowedUpdates::with(spare_bytes, 800));
-        assert_eq!(allowed, [Everything, Deletes, Deletes, Removals, Removals, Nothing]);
+        assert_eq!(
+            allowed,
+            [Everything, Deletes, Deletes, Removals, Removals, Nothing]
+        );
     }
 
     #[test]
     fn the_reserve_limits_the_allowed_updates() {
         let disk_space = DiskSpace::new(std::env::temp_dir());
-        assert_eq!(disk_space.allowed_updates(0), AllowedUpdates::Everything, "nothing is kept free");
+        assert_eq!(
+            disk_space.allowed_updates(0),
+            AllowedUpdates::Everything,
+            "nothing is kept free"
+        );
         disk_space.keep_free(u64::MAX);
         assert_eq!(disk_space.allowed_updates(0), AllowedUpdates::Nothing);
         assert!(!disk_space.has_free(0));

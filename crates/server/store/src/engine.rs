@@ -131,7 +131,9 @@ impl RecordChange {
     fn replaced_bytes(&self) -> u64 {
         const RECORD_BYTES: u64 = 100;
         let key_bytes = self.key.key().len() as u64;
-        self.before.as_ref().map_or(0, |before| before.siblings.value_bytes() + RECORD_BYTES + 2 * key_bytes)
+        self.before.as_ref().map_or(0, |before| {
+            before.siblings.value_bytes() + RECORD_BYTES + 2 * key_bytes
+        })
     }
 
     /// Estimates the bytes freed by a delete, a reap, a handoff or a much smaller value. Regular merges keep
@@ -178,7 +180,8 @@ pub fn create(dir: &Path, identity: &Identity, store: StoreId, gaps: Option<Gaps
     let temporary = new_directory(dir);
     remove_directory(&temporary).map_err(OpenError::io("remove", &temporary))?;
     initialize(&temporary, identity, store).map_err(OpenError::engine(&temporary))?;
-    gaps.map_or(Ok(()), |gaps| gaps.write(&temporary)).map_err(OpenError::engine(&temporary))?;
+    gaps.map_or(Ok(()), |gaps| gaps.write(&temporary))
+        .map_err(OpenError::engine(&temporary))?;
     fs::rename(&temporary, &path).map_err(OpenError::io("create", &path))?;
     sync_directory(dir).map_err(OpenError::io("sync", dir))
 }
@@ -204,8 +207,9 @@ pub fn meta_without_indexes(identity: &Identity, store: StoreId, commits: &[u8])
     batch.insert(Keyspace::Meta, COMMITS, commits);
     batch.insert(Keyspace::Meta, UNINDEXED, []);
     let changes = batch.changes().iter();
-    let mut entries: Vec<_> =
-        changes.filter_map(|change| Some((change.key.clone(), 1, change.value.clone()?))).collect();
+    let mut entries: Vec<_> = changes
+        .filter_map(|change| Some((change.key.clone(), 1, change.value.clone()?)))
+        .collect();
     entries.sort();
     entries
 }
@@ -256,8 +260,14 @@ impl Engine {
     }
 
     pub fn identity(&self) -> Result<(Identity, StoreId), OpenError> {
-        let text = |name| self.meta(name).map(|value| String::from_utf8_lossy(&value).into_owned());
-        let identity = Identity { cluster: text(CLUSTER)?, node: text(NODE)? };
+        let text = |name| {
+            self.meta(name)
+                .map(|value| String::from_utf8_lossy(&value).into_owned())
+        };
+        let identity = Identity {
+            cluster: text(CLUSTER)?,
+            node: text(NODE)?,
+        };
         Ok((identity, StoreId(self.meta_number(STORE)?)))
     }
 
@@ -274,23 +284,32 @@ impl Engine {
 
     /// Returns whether `store` got its ID from a repair that the core has not acknowledged yet.
     pub fn is_repair_open(&self, store: StoreId, saved: &Cluster) -> bool {
-        self.meta_number(REPAIRED).is_ok_and(|repaired| repaired == store.0) && !names_store(saved, store)
+        self.meta_number(REPAIRED)
+            .is_ok_and(|repaired| repaired == store.0)
+            && !names_store(saved, store)
     }
 
     fn meta(&self, name: &'static str) -> Result<Slice, OpenError> {
-        let value = self.db.get(Keyspace::Meta, name.as_bytes()).map_err(OpenError::engine(self.path()))?;
+        let value = self
+            .db
+            .get(Keyspace::Meta, name.as_bytes())
+            .map_err(OpenError::engine(self.path()))?;
         value.ok_or_else(|| self.damage_error(format!("its meta keyspace has no {name}")))
     }
 
     fn meta_number(&self, name: &'static str) -> Result<u64, OpenError> {
         let value = self.meta(name)?;
-        let bytes =
-            value[..].try_into().map_err(|_| self.damage_error(format!("its {name} is not a number")))?;
+        let bytes = value[..]
+            .try_into()
+            .map_err(|_| self.damage_error(format!("its {name} is not a number")))?;
         Ok(u64::from_be_bytes(bytes))
     }
 
     pub fn damage_error(&self, reason: String) -> OpenError {
-        OpenError::Damaged { path: self.path().to_owned(), reason }
+        OpenError::Damaged {
+            path: self.path().to_owned(),
+            reason,
+        }
     }
 
     pub fn path(&self) -> &Path {
@@ -315,7 +334,9 @@ impl Engine {
                 reap tombstones");
         }
         let mut saved = lock(&self.saved_cluster);
-        cluster_file::write(self.data_directory(), cluster).map_err(EngineError::Io).map_err(failed)?;
+        cluster_file::write(self.data_directory(), cluster)
+            .map_err(EngineError::Io)
+            .map_err(failed)?;
         self.check_in_place().map_err(failed)?;
         *saved = Some(Arc::clone(cluster));
         let is_named = |(_, store)| names_store(cluster, store);
@@ -420,11 +441,17 @@ impl Engine {
         batch.insert(Keyspace::Meta, COMMITS, commits.to_be_bytes());
         batch.insert(Keyspace::Meta, INDEX_MARKER, self.indexing.marker(commits));
         let adds_values = changes.values().any(RecordChange::adds_values);
-        batch.needs = Some(if adds_values { AllowedUpdates::Everything } else { AllowedUpdates::Removals });
+        batch.needs = Some(if adds_values {
+            AllowedUpdates::Everything
+        } else {
+            AllowedUpdates::Removals
+        });
         self.faults.commit()?;
         self.db.commit(batch)?;
-        self.db.note_freed(changes.values().map(RecordChange::freed_bytes).sum());
-        self.db.note_replaced(changes.values().map(RecordChange::replaced_bytes).sum());
+        self.db
+            .note_freed(changes.values().map(RecordChange::freed_bytes).sum());
+        self.db
+            .note_replaced(changes.values().map(RecordChange::replaced_bytes).sum());
         self.recent.note_commit(changes.values());
         self.commits.store(commits, Ordering::SeqCst);
         if let Some(trees) = self.trees.get() {
@@ -470,19 +497,34 @@ impl Engine {
         nodes: &[TreeNode],
     ) -> Result<Vec<TreeHash>, StorageError> {
         self.check_not_fenced()?;
-        self.trees.get().and_then(|trees| trees.hashes(partition, nodes)).ok_or(StorageError::Failed)
+        self.trees
+            .get()
+            .and_then(|trees| trees.hashes(partition, nodes))
+            .ok_or(StorageError::Failed)
     }
 
     pub fn tamper(&self, keyspace: &str, change: impl FnOnce(&mut BTreeMap<Vec<u8>, Vec<u8>>)) {
-        let keyspace =
-            KEYSPACES.into_iter().find(|candidate| candidate.name() == keyspace).expect("a keyspace");
-        let entries = self.db.snapshot().iter(keyspace).map(|entry| entry.expect("readable"));
-        let before: BTreeMap<_, _> = entries.map(|(key, value)| (key.to_vec(), value.to_vec())).collect();
+        let keyspace = KEYSPACES
+            .into_iter()
+            .find(|candidate| candidate.name() == keyspace)
+            .expect("a keyspace");
+        let entries = self
+            .db
+            .snapshot()
+            .iter(keyspace)
+            .map(|entry| entry.expect("readable"));
+        let before: BTreeMap<_, _> = entries
+            .map(|(key, value)| (key.to_vec(), value.to_vec()))
+            .collect();
         let mut now = before.clone();
         change(&mut now);
         let mut batch = Batch::default();
-        before.keys().filter(|key| !now.contains_key(*key)).for_each(|key| batch.remove(keyspace, key));
-        now.into_iter().for_each(|(key, value)| batch.insert(keyspace, key, value));
+        before
+            .keys()
+            .filter(|key| !now.contains_key(*key))
+            .for_each(|key| batch.remove(keyspace, key));
+        now.into_iter()
+            .for_each(|(key, value)| batch.insert(keyspace, key, value));
         self.db.write(batch).expect("written");
         self.recent.clear();
     }
@@ -497,7 +539,10 @@ impl Engine {
 /// Returns whether the cluster state lists `store`. The core lists a repaired store only when it also records
 /// that the store has to fetch data.
 fn names_store(cluster: &Cluster, store: StoreId) -> bool {
-    cluster.members.values().any(|member| member.boots.contains_key(&store))
+    cluster
+        .members
+        .values()
+        .any(|member| member.boots.contains_key(&store))
 }
 
 fn commits_in(snapshot: &Snapshot) -> Result<u64, EngineError> {
@@ -515,7 +560,9 @@ fn partition_range(partition: Partition, partitions: u32) -> KeyRange {
 
 pub fn token_range(Token(first): Token, Token(last): Token) -> KeyRange {
     let bytes = |token: u64| token.to_be_bytes().to_vec();
-    let end = last.checked_add(1).map_or(Bound::Unbounded, |end| Bound::Excluded(bytes(end)));
+    let end = last
+        .checked_add(1)
+        .map_or(Bound::Unbounded, |end| Bound::Excluded(bytes(end)));
     (Bound::Included(bytes(first)), end)
 }
 
@@ -534,7 +581,9 @@ fn decode_stored(disk_key: &[u8], encoded: Slice) -> Option<(Key, Record)> {
 }
 
 fn decode_key_or_log(disk_key: &[u8]) -> Option<Key> {
-    decode_key(disk_key).inspect_err(|error| tracing::error!(%error, "skipped an unreadable key")).ok()
+    decode_key(disk_key)
+        .inspect_err(|error| tracing::error!(%error, "skipped an unreadable key"))
+        .ok()
 }
 
 fn decode_or_log(key: &Key, disk_key: &[u8], encoded: &Bytes) -> Result<Record, StorageError> {

@@ -31,9 +31,17 @@ pub enum OpenError {
     )]
     UnfinishedRestore { path: PathBuf, leftovers: Vec<PathBuf> },
     #[error("the data in {} belongs to the cluster {found:?}; expected {expected:?}", path.display())]
-    OtherCluster { path: PathBuf, expected: String, found: String },
+    OtherCluster {
+        path: PathBuf,
+        expected: String,
+        found: String,
+    },
     #[error("the data in {} belongs to the node {found:?}; expected {expected:?}", path.display())]
-    OtherNode { path: PathBuf, expected: String, found: String },
+    OtherNode {
+        path: PathBuf,
+        expected: String,
+        found: String,
+    },
     #[error("{} has format {found}; this release supports {known}: it was written by a later release", path.display())]
     NewerFormat { path: PathBuf, found: u64, known: u64 },
     /// Some of the engine's blocks are damaged. [`Store::rebuild`](crate::Store::rebuild) rebuilds it from
@@ -43,7 +51,11 @@ pub enum OpenError {
     #[error("{} is damaged: {reason}", path.display())]
     Damaged { path: PathBuf, reason: String },
     #[error("cannot {action} {}: {source}", path.display())]
-    Io { action: &'static str, path: PathBuf, source: io::Error },
+    Io {
+        action: &'static str,
+        path: PathBuf,
+        source: io::Error,
+    },
     #[error("cannot open the storage engine in {}: {source}", path.display())]
     Engine { path: PathBuf, source: Box<EngineError> },
     #[error("cannot generate a random store ID: {0}")]
@@ -82,7 +94,10 @@ impl OpenError {
                 tracing::error!(error = %source, "the storage engine is damaged");
                 Self::Blocks { path }
             } else {
-                Self::Engine { path, source: Box::new(source) }
+                Self::Engine {
+                    path,
+                    source: Box::new(source),
+                }
             }
         }
     }
@@ -128,7 +143,10 @@ mod tests {
         }
         assert!(is_disk_problem("/", io::ErrorKind::StorageFull.into()));
         assert!(is_disk_problem("/", io::ErrorKind::ReadOnlyFilesystem.into()));
-        assert!(!is_disk_problem("/missing", io::ErrorKind::ReadOnlyFilesystem.into()));
+        assert!(!is_disk_problem(
+            "/missing",
+            io::ErrorKind::ReadOnlyFilesystem.into()
+        ));
         assert!(!is_disk_problem("/", io::ErrorKind::PermissionDenied.into()));
     }
 }

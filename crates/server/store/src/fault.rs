@@ -31,5 +31,9 @@ impl Faults {
 }
 
 fn check(switch: &AtomicBool) -> Result<(), EngineError> {
-    if switch.load(Ordering::SeqCst) { Err(io::Error::other("an injected fault").into()) } else { Ok(()) }
+    if switch.load(Ordering::SeqCst) {
+        Err(io::Error::other("an injected fault").into())
+    } else {
+        Ok(())
+    }
 }

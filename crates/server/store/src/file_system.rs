@@ -23,11 +23,16 @@ pub const DIRECT_IO: i32 = rustix::fs::OFlags::DIRECT.bits().cast_signed();
 pub const DIRECT_IO: i32 = 0;
 
 pub fn is_disk_full(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+    matches!(
+        error.kind(),
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
+    )
 }
 
 pub fn is_unreadable(error: &io::Error) -> bool {
-    error.raw_os_error().is_some_and(|code| UNREADABLE.contains(&code))
+    error
+        .raw_os_error()
+        .is_some_and(|code| UNREADABLE.contains(&code))
 }
 
 /// Returns the numbers that identify the file at `path`.
@@ -45,7 +50,9 @@ pub fn device_and_inode(path: &Path) -> io::Result<(u64, u64)> {
 }
 
 pub fn parent_of(path: &Path) -> &Path {
-    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+    path.parent()
+        .filter(|parent| !parent.as_os_str().is_empty())
+        .unwrap_or(Path::new("."))
 }
 
 /// Returns `path` with `suffix` appended to its last component, even if `path` ends in a slash.
@@ -64,7 +71,12 @@ pub fn sync_directory(dir: &Path) -> io::Result<()> {
 pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let temporary = with_suffix(path, TEMPORARY);
     // Only the owner may read the file, because the cluster state contains password hashes.
-    let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
+    let mut file = File::options()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(0o600)
+        .open(&temporary)?;
     file.write_all(bytes)?;
     file.sync_all()?;
     fs::rename(&temporary, path)?;
@@ -75,7 +87,12 @@ pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
 /// mode.
 pub fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
     let mut original = File::open(from)?;
-    let mut copy = File::options().write(true).create(true).truncate(true).mode(0o600).open(to)?;
+    let mut copy = File::options()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(0o600)
+        .open(to)?;
     io::copy(&mut original, &mut copy)?;
     copy.sync_all()
 }

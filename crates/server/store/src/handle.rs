@@ -84,9 +84,13 @@ impl OpenedStore {
         let completions = Arc::clone(&handle.completions);
         engine.scrub.expect_thread();
         let scrub = move || fail_on_panic(&engine, &completions, || scrub::run(&engine, &boot, &completions));
-        handle.threads.push(thread::Builder::new().name("store-scrub".into()).spawn(scrub)?);
+        handle
+            .threads
+            .push(thread::Builder::new().name("store-scrub".into()).spawn(scrub)?);
         for state in states.into_iter().flatten() {
-            let thread = thread::Builder::new().name(state.name.into()).spawn(move || state.run())?;
+            let thread = thread::Builder::new()
+                .name(state.name.into())
+                .spawn(move || state.run())?;
             // The handle is created first, so that if a thread fails to start, dropping the handle stops the
             // earlier ones.
             handle.threads.push(thread);
@@ -104,8 +108,11 @@ impl OpenedStore {
         wake: impl Fn() + Send + Sync + 'static,
     ) -> (StoreHandle, Vec<Worker>) {
         let (mut handle, states) = StoreHandle::create(self, partitions, Arc::new(completions));
-        let workers: Vec<Worker> =
-            states.into_iter().filter_map(|mut pool| pool.pop()).map(Worker::new).collect();
+        let workers: Vec<Worker> = states
+            .into_iter()
+            .filter_map(|mut pool| pool.pop())
+            .map(Worker::new)
+            .collect();
         handle.stepped.clone_from(&workers);
         handle.wake = Some(Box::new(wake));
         (handle, workers)
@@ -126,7 +133,13 @@ impl StoreHandle {
         let durable = engine.durable_commits();
         let at_start = [found, durable].map(|commits| StorageCompletion::Holds { commits });
         let damage = Gaps::read(engine.path()).map(|gaps| report_gaps(&gaps, partitions));
-        completions(at_start.into_iter().take(if found == durable { 1 } else { 2 }).chain(damage).collect());
+        completions(
+            at_start
+                .into_iter()
+                .take(if found == durable { 1 } else { 2 })
+                .chain(damage)
+                .collect(),
+        );
         let (updates, to_apply) = mpsc::channel();
         let reads = Arc::clone(&engine.reads);
         let [scans, listings, saves]: [Arc<Queue<Task>>; 3] = Default::default();
@@ -138,26 +151,53 @@ impl StoreHandle {
             completions: Arc::clone(&completions),
             job,
         };
-        let pool =
-            |name, queue, threads| (0..threads).map(|_| worker(name, Job::Read(Arc::clone(queue)))).collect();
+        let pool = |name, queue, threads| {
+            (0..threads)
+                .map(|_| worker(name, Job::Read(Arc::clone(queue))))
+                .collect()
+        };
         let states = [
             vec![worker("store-commit", Job::Commit(Box::new(committer), to_apply))],
             pool("store-read", &reads, READERS),
-            vec![worker("store-scan", Job::Scan(TreeBuilder::default(), Arc::clone(&scans)))],
+            vec![worker(
+                "store-scan",
+                Job::Scan(TreeBuilder::default(), Arc::clone(&scans)),
+            )],
             pool("store-list", &listings, LISTERS),
             pool("store-keep", &saves, 1),
         ];
-        let queues = Some(Queues { updates, reads, scans, listings, saves });
+        let queues = Some(Queues {
+            updates,
+            reads,
+            scans,
+            listings,
+            saves,
+        });
         let threads = Vec::new();
         let stepped = Vec::new();
-        (Self { queues, threads, stepped, wake: None, completions, cancellations, engine, boot }, states)
+        (
+            Self {
+                queues,
+                threads,
+                stepped,
+                wake: None,
+                completions,
+                cancellations,
+                engine,
+                boot,
+            },
+            states,
+        )
     }
 
     /// Returns the completion of `request` if it is a read of a cached record, in which case it need not be
     /// submitted.
     pub fn read_cached(&self, StorageRequest { ticket, op }: &StorageRequest) -> Option<StorageCompletion> {
         let StorageOp::Read { key } = op else { return None };
-        Some(StorageCompletion::Read { ticket: *ticket, result: Ok(self.engine.read_from_memory(key)?) })
+        Some(StorageCompletion::Read {
+            ticket: *ticket,
+            result: Ok(self.engine.read_from_memory(key)?),
+        })
     }
 
     /// Queues a request without blocking. The core limits the number of queued requests.
@@ -196,7 +236,10 @@ impl StoreHandle {
         {
             let tickets = updates.iter().map(|update| update.ticket);
             (self.completions)(
-                tickets.filter(|ticket| self.cancellations.take(*ticket)).map(failed_update).collect(),
+                tickets
+                    .filter(|ticket| self.cancellations.take(*ticket))
+                    .map(failed_update)
+                    .collect(),
             );
         }
         if let Some(wake) = &self.wake {
@@ -238,8 +281,14 @@ impl StoreHandle {
         if self.engine.is_fenced() || self.engine.sync().is_err() {
             return Err(CloseError::Failed);
         }
-        let clean = BootFile { is_stopped: true, commits: self.engine.commits(), ..self.boot };
-        clean.write(self.engine.data_directory()).map_err(CloseError::Marker)
+        let clean = BootFile {
+            is_stopped: true,
+            commits: self.engine.commits(),
+            ..self.boot
+        };
+        clean
+            .write(self.engine.data_directory())
+            .map_err(CloseError::Marker)
     }
 
     /// Closes the queues, and waits until the workers have drained them.
@@ -251,8 +300,17 @@ impl StoreHandle {
         if let Some(wake) = &self.wake {
             wake();
         }
-        let panicked = self.threads.drain(..).map(JoinHandle::join).filter(Result::is_err).count();
-        if panicked == 0 { Ok(()) } else { Err(CloseError::Panicked) }
+        let panicked = self
+            .threads
+            .drain(..)
+            .map(JoinHandle::join)
+            .filter(Result::is_err)
+            .count();
+        if panicked == 0 {
+            Ok(())
+        } else {
+            Err(CloseError::Panicked)
+        }
     }
 }
 
@@ -267,10 +325,19 @@ impl Drop for StoreHandle {
     }
 }
 
-fn report_gaps(Gaps { tokens, may_hold_reaped, .. }: &Gaps, partitions: u32) -> StorageCompletion {
+fn report_gaps(
+    Gaps {
+        tokens,
+        may_hold_reaped,
+        ..
+    }: &Gaps,
+    partitions: u32,
+) -> StorageCompletion {
     let of = |token: &u64| Token(*token).partition(partitions).0;
-    let lacking: BTreeSet<u32> =
-        tokens.iter().flat_map(|range| of(range.start())..=of(range.end())).collect();
+    let lacking: BTreeSet<u32> = tokens
+        .iter()
+        .flat_map(|range| of(range.start())..=of(range.end()))
+        .collect();
     StorageCompletion::Damaged {
         partitions: lacking.into_iter().map(Partition).collect(),
         may_hold_reaped: *may_hold_reaped,
@@ -278,5 +345,8 @@ fn report_gaps(Gaps { tokens, may_hold_reaped, .. }: &Gaps, partitions: u32) -> 
 }
 
 pub fn failed_update(ticket: Ticket) -> StorageCompletion {
-    StorageCompletion::Applied { ticket, result: Err(StorageError::Failed) }
+    StorageCompletion::Applied {
+        ticket,
+        result: Err(StorageError::Failed),
+    }
 }

@@ -24,8 +24,13 @@ impl Identity {
 
     /// Reads the owner and store ID of the data in `dir`. Returns `None` if there is no identity file.
     pub(crate) fn read(dir: &Path) -> Result<Option<(Self, StoreId)>, OpenError> {
-        let Some(file) = StateFile::read(&Self::path(dir))? else { return Ok(None) };
-        let identity = Self { cluster: file.text("cluster")?.into(), node: file.text("node")?.into() };
+        let Some(file) = StateFile::read(&Self::path(dir))? else {
+            return Ok(None);
+        };
+        let identity = Self {
+            cluster: file.text("cluster")?.into(),
+            node: file.text("node")?.into(),
+        };
         Ok(Some((identity, StoreId(file.hex("store")?))))
     }
 
@@ -43,7 +48,10 @@ impl Identity {
         for (what, name) in [("cluster", &self.cluster), ("node", &self.node)] {
             let fits = (1..=NAME_BYTES_MAX).contains(&name.len());
             if !fits || name.trim() != name || name.chars().any(char::is_control) {
-                return Err(OpenError::Name { what, name: name.clone() });
+                return Err(OpenError::Name {
+                    what,
+                    name: name.clone(),
+                });
             }
         }
         Ok(())
@@ -55,12 +63,20 @@ impl Identity {
         if found.cluster != self.cluster {
             let expected = self.cluster.clone();
             let found = found.cluster.clone();
-            return Err(OpenError::OtherCluster { path, expected, found });
+            return Err(OpenError::OtherCluster {
+                path,
+                expected,
+                found,
+            });
         }
         if found.node != self.node {
             let expected = self.node.clone();
             let found = found.node.clone();
-            return Err(OpenError::OtherNode { path, expected, found });
+            return Err(OpenError::OtherNode {
+                path,
+                expected,
+                found,
+            });
         }
         Ok(())
     }

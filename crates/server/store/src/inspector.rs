@@ -47,7 +47,10 @@ impl Inspector {
 
     /// Returns a page of records for a [`Download`](crate::Download).
     pub fn backup_page(&self, source: &str, tokens: &Tokens, after: Vec<u8>) -> Result<Vec<u8>, BackupError> {
-        self.0.upgrade().ok_or(BackupError::Closed)?.backup_page(source, tokens, after)
+        self.0
+            .upgrade()
+            .ok_or(BackupError::Closed)?
+            .backup_page(source, tokens, after)
     }
 
     /// Returns this node's backups in `dir`, newest first.
@@ -70,18 +73,24 @@ impl Inspector {
     /// Records a backup of the whole cluster that includes this node.
     pub fn record_backup(&self, began: SystemTime) -> io::Result<()> {
         for scope in [BackupScope::Node, BackupScope::Cluster] {
-            self.engine()?.record_backup(scope, began).map_err(io::Error::other)?;
+            self.engine()?
+                .record_backup(scope, began)
+                .map_err(io::Error::other)?;
         }
         Ok(())
     }
 
     fn engine(&self) -> io::Result<Arc<Engine>> {
-        self.0.upgrade().ok_or_else(|| io::Error::other(BackupError::Closed))
+        self.0
+            .upgrade()
+            .ok_or_else(|| io::Error::other(BackupError::Closed))
     }
 
     /// Returns the disk usage and scrub progress, or `None` if the store is closed.
     pub fn health(&self) -> Option<(DiskUsage, ScrubProgress)> {
-        self.0.upgrade().map(|engine| (engine.db.usage(), engine.scrub.progress()))
+        self.0
+            .upgrade()
+            .map(|engine| (engine.db.usage(), engine.scrub.progress()))
     }
 
     /// Checks that the store's files are still at their paths, which an idle store does not notice by itself.

@@ -29,7 +29,9 @@ impl DirectoryLock {
     /// Fails if a running node is using `dir`, and could change its files under a reader. Works on a
     /// read-only disk.
     pub fn check_unused(dir: &Path) -> Result<(), OpenError> {
-        let Ok(file) = File::open(dir.join(LOCK_FILE)) else { return Ok(()) };
+        let Ok(file) = File::open(dir.join(LOCK_FILE)) else {
+            return Ok(());
+        };
         let end = Instant::now() + LOCK_TIMEOUT;
         while matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)) {
             if Instant::now() >= end {

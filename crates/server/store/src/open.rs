@@ -77,23 +77,39 @@ impl Store {
         let (engine, store) = if engine::exists(dir)? {
             let engine = Engine::open(dir, lock, indexing)?;
             let cluster = cluster.as_ref();
-            let store = check_and_repair(&engine, identity, &Witnesses { store: known, boot, cluster })?;
+            let store = check_and_repair(
+                &engine,
+                identity,
+                &Witnesses {
+                    store: known,
+                    boot,
+                    cluster,
+                },
+            )?;
             (engine, store)
         } else {
             let store = create(dir, identity, cluster.is_some())?;
             (Engine::open(dir, lock, indexing)?, store)
         };
-        engine.build_missing_indexes().map_err(OpenError::engine(engine.path()))?;
+        engine
+            .build_missing_indexes()
+            .map_err(OpenError::engine(engine.path()))?;
         if let Some(cluster) = &cluster {
             adopt_cluster(&engine, cluster);
         }
         let boot = BootFile::next_boot(boot, store, engine.durable_commits());
         boot.write(dir)?;
-        let BootFile { number, continuous_since, .. } = boot;
+        let BootFile {
+            number,
+            continuous_since,
+            ..
+        } = boot;
         tracing::info!(dir = %dir.display(), store = store.0, number, continuous_since, "opened the data directory");
         let unreadable = |_| {
             if engine.is_damaged() {
-                OpenError::Blocks { path: engine.path().to_owned() }
+                OpenError::Blocks {
+                    path: engine.path().to_owned(),
+                }
             } else {
                 engine.damage_error("its hints cannot be read".into())
             }
@@ -102,7 +118,15 @@ impl Store {
         engine.complete_tombstones();
         engine.complete_index()?;
         let engine = Arc::new(engine);
-        Ok(OpenedStore { store, number, continuous_since, hint_totals, cluster, engine, boot })
+        Ok(OpenedStore {
+            store,
+            number,
+            continuous_since,
+            hint_totals,
+            cluster,
+            engine,
+            boot,
+        })
     }
 
     /// Returns the owner of a data directory or a backup, or `None` if there is no identity file.
@@ -227,9 +251,10 @@ fn prepare(dir: &Path) -> Result<(), OpenError> {
         return Ok(());
     }
     match data_files(dir).map_err(OpenError::io("list", dir))?.first() {
-        Some(name) => {
-            Err(OpenError::Foreign { path: dir.to_owned(), found: name.to_string_lossy().into_owned() })
-        }
+        Some(name) => Err(OpenError::Foreign {
+            path: dir.to_owned(),
+            found: name.to_string_lossy().into_owned(),
+        }),
         None => Ok(()),
     }
 }
@@ -239,9 +264,13 @@ fn prepare(dir: &Path) -> Result<(), OpenError> {
 pub fn data_files(dir: &Path) -> io::Result<Vec<OsString>> {
     let is_ignored = |name: &str| {
         [LOCK_FILE, &format!("identity{TEMPORARY}"), "lost+found"].contains(&name)
-            || name.strip_prefix(OLD_PREFIX).is_some_and(|number| number.parse::<u32>().is_ok())
+            || name
+                .strip_prefix(OLD_PREFIX)
+                .is_some_and(|number| number.parse::<u32>().is_ok())
     };
-    let mut names = fs::read_dir(dir)?.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()?;
+    let mut names = fs::read_dir(dir)?
+        .map(|entry| Ok(entry?.file_name()))
+        .collect::<io::Result<Vec<_>>>()?;
     names.retain(|name| !name.to_str().is_some_and(is_ignored));
     Ok(names)
 }
@@ -257,7 +286,11 @@ fn create(dir: &Path, identity: &Identity, knows_cluster: bool) -> Result<StoreI
         tracing::warn!(%dir, store = store.0, loss, "the data directory lost data; it continues as a new store");
     }
     identity.write(dir, store)?;
-    let gaps = Gaps { tokens: vec![ALL_TOKENS], may_hold_reaped: false, is_repaired: true };
+    let gaps = Gaps {
+        tokens: vec![ALL_TOKENS],
+        may_hold_reaped: false,
+        is_repaired: true,
+    };
     engine::create(dir, identity, store, knows_cluster.then_some(gaps))?;
     Ok(store)
 }
@@ -269,7 +302,11 @@ fn adopt_cluster(engine: &Engine, cluster: &Cluster) {
     *lock(&engine.saved_cluster) = Some(Arc::new(cluster.clone()));
     engine.count_damage(u64::from(cluster_file::has_damage(dir)));
     let secured = engine.db.secure_removals(cluster.fence);
-    let copied = if cluster_file::are_intact(dir) { Ok(()) } else { cluster_file::write(dir, cluster) };
+    let copied = if cluster_file::are_intact(dir) {
+        Ok(())
+    } else {
+        cluster_file::write(dir, cluster)
+    };
     if let Err(error) = secured.and(copied.map_err(Into::into)) {
         tracing::warn!(%error, "the store is less protected against damage until the cluster state is \
             saved again");

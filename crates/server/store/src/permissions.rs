@@ -65,9 +65,15 @@ mod tests {
     fn the_mode_of_an_existing_directory_is_changed_once() {
         let dir = tempfile::tempdir().expect("a directory");
         fs::set_permissions(dir.path(), Permissions::from_mode(0o755)).expect("the test owns the directory");
-        assert_eq!(make_private(dir.path()).expect("the test owns the directory"), Some(0o755));
+        assert_eq!(
+            make_private(dir.path()).expect("the test owns the directory"),
+            Some(0o755)
+        );
         assert_eq!(mode(dir.path()), 0o700);
-        assert_eq!(make_private(dir.path()).expect("the test owns the directory"), None);
+        assert_eq!(
+            make_private(dir.path()).expect("the test owns the directory"),
+            None
+        );
         restrict_access(&dir.path().join("missing"));
     }
 }

@@ -23,7 +23,12 @@ struct State<T> {
 
 impl<T> Default for Queue<T> {
     fn default() -> Self {
-        Self(Mutex::new(State { items: VecDeque::new(), idle: Vec::new(), waking: None, is_closed: false }))
+        Self(Mutex::new(State {
+            items: VecDeque::new(),
+            idle: Vec::new(),
+            waking: None,
+            is_closed: false,
+        }))
     }
 }
 
@@ -90,7 +95,11 @@ mod tests {
         let queue = Queue::default();
         let all_have_work = Barrier::new(9);
         thread::scope(|scope| {
-            let work = || std::iter::from_fn(|| queue.pop()).inspect(|_| _ = all_have_work.wait()).count();
+            let work = || {
+                std::iter::from_fn(|| queue.pop())
+                    .inspect(|_| _ = all_have_work.wait())
+                    .count()
+            };
             let threads = [(); 8].map(|()| scope.spawn(work));
             for _ in 0..100 {
                 queue.push_all(0..8);

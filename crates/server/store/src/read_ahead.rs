@@ -48,7 +48,9 @@ impl ReadAhead {
             && let Some(key) = upcoming(self.claims.len())
         {
             let claim = engine.is_worth_reading_ahead(&key).then(Claim::default);
-            engine.reads.push_all(claim.clone().map(|claim| Task::Load(key, claim)));
+            engine
+                .reads
+                .push_all(claim.clone().map(|claim| Task::Load(key, claim)));
             self.claims.push_back(claim);
         }
         if let Some(claim) = own {
@@ -59,7 +61,9 @@ impl ReadAhead {
     /// Must be called if other work comes before the next record.
     pub fn end_record(&mut self, now: Instant) {
         if let Some(began) = self.record_began.take() {
-            self.lag = (self.lag + (now - began)).saturating_sub(RECORD_TIME).min(LAG_MAX);
+            self.lag = (self.lag + (now - began))
+                .saturating_sub(RECORD_TIME)
+                .min(LAG_MAX);
         }
     }
 }

@@ -83,8 +83,10 @@ impl OpenedStore {
             let policy = policy(&key);
             if takes(&key, novelty(&held, &siblings, policy)) {
                 // Unlike a merge, this update also replaces a damaged record.
-                unreadable +=
-                    u64::from(!matches!(batch.apply(&key, &Update::Salvage { siblings, policy }), Ok(Ok(_))));
+                unreadable += u64::from(!matches!(
+                    batch.apply(&key, &Update::Salvage { siblings, policy }),
+                    Ok(Ok(_))
+                ));
                 updates += 1;
             }
             if updates >= BATCH_UPDATES_MAX || batch.record_bytes() >= BATCH_BYTES_MAX as u64 {
@@ -93,8 +95,12 @@ impl OpenedStore {
             }
         }
         commit(batch)?;
-        BootFile { is_stopped: true, commits: engine.commits(), ..self.boot }
-            .write(engine.data_directory())?;
+        BootFile {
+            is_stopped: true,
+            commits: engine.commits(),
+            ..self.boot
+        }
+        .write(engine.data_directory())?;
         Ok(unreadable + remains.gaps())
     }
 }
@@ -138,16 +144,29 @@ impl Store {
 }
 
 fn decode(disk_key: &[u8], encoded: Slice) -> Option<(Key, Siblings)> {
-    Some((decode_key(disk_key).ok()?, decode_with_checksum(disk_key, &Bytes::from(encoded)).ok()?.siblings))
+    Some((
+        decode_key(disk_key).ok()?,
+        decode_with_checksum(disk_key, &Bytes::from(encoded))
+            .ok()?
+            .siblings,
+    ))
 }
 
 /// Returns the path of the engine in `old`. Fails if it belongs to another cluster.
 fn find_engine(old: &Path, own: &Identity) -> Result<std::path::PathBuf, ReadBackError> {
     let has_records = |path: &std::path::PathBuf| path.join(Keyspace::Records.name()).is_dir();
-    let found = [engine::directory(old), old.to_owned()].into_iter().find(has_records);
+    let found = [engine::directory(old), old.to_owned()]
+        .into_iter()
+        .find(has_records);
     let path = found.ok_or_else(|| ReadBackError::NoEngine(old.display().to_string()))?;
     if let Ok(Some((owner, _))) = Identity::read(&path.join("..")) {
-        own.check_owner(&Identity { node: own.node.clone(), ..owner }, old)?;
+        own.check_owner(
+            &Identity {
+                node: own.node.clone(),
+                ..owner
+            },
+            old,
+        )?;
     }
     Ok(path)
 }

@@ -31,34 +31,59 @@ pub fn run(engine: &Engine, completions: &Completions, task: Task) {
 fn execute(engine: &Engine, StorageRequest { ticket, op }: StorageRequest) -> StorageCompletion {
     match op {
         StorageOp::Read { key } => {
-            let result = engine.read(&key).map(|record| record.unwrap_or_default().siblings);
+            let result = engine
+                .read(&key)
+                .map(|record| record.unwrap_or_default().siblings);
             StorageCompletion::Read { ticket, result }
         }
-        StorageOp::ScanHints { home, after, limit } => {
-            StorageCompletion::Hints { ticket, result: engine.scan_hints(home, after.as_ref(), limit) }
-        }
-        StorageOp::TreeHashes { partition, nodes } => {
-            StorageCompletion::TreeHashes { ticket, result: engine.tree_hashes(partition, &nodes) }
-        }
-        StorageOp::LeafKeys { partition, leaves } => {
-            StorageCompletion::LeafKeys { ticket, result: engine.leaf_keys(partition, &leaves) }
-        }
-        StorageOp::ScanPartition { partition, after, limit } => StorageCompletion::Page {
+        StorageOp::ScanHints { home, after, limit } => StorageCompletion::Hints {
+            ticket,
+            result: engine.scan_hints(home, after.as_ref(), limit),
+        },
+        StorageOp::TreeHashes { partition, nodes } => StorageCompletion::TreeHashes {
+            ticket,
+            result: engine.tree_hashes(partition, &nodes),
+        },
+        StorageOp::LeafKeys { partition, leaves } => StorageCompletion::LeafKeys {
+            ticket,
+            result: engine.leaf_keys(partition, &leaves),
+        },
+        StorageOp::ScanPartition {
+            partition,
+            after,
+            limit,
+        } => StorageCompletion::Page {
             ticket,
             result: engine.scan_partition(partition, after.as_ref(), limit),
         },
-        StorageOp::ScanTombstones { after, limit } => {
-            StorageCompletion::Page { ticket, result: engine.scan_tombstones(after.as_ref(), limit) }
-        }
-        StorageOp::ScanExpired { now, stamped_by, limit } => {
-            StorageCompletion::Page { ticket, result: engine.scan_expired(now, stamped_by, limit) }
-        }
-        StorageOp::Scan { scan } => StorageCompletion::Found { ticket, result: engine.scan(&scan) },
-        StorageOp::Occupied => StorageCompletion::Occupied { ticket, result: engine.occupied() },
-        StorageOp::Names { keys } => StorageCompletion::Names { ticket, result: engine.names(&keys) },
-        StorageOp::SaveCluster { cluster } => {
-            StorageCompletion::Saved { ticket, result: engine.save_cluster(&cluster) }
-        }
+        StorageOp::ScanTombstones { after, limit } => StorageCompletion::Page {
+            ticket,
+            result: engine.scan_tombstones(after.as_ref(), limit),
+        },
+        StorageOp::ScanExpired {
+            now,
+            stamped_by,
+            limit,
+        } => StorageCompletion::Page {
+            ticket,
+            result: engine.scan_expired(now, stamped_by, limit),
+        },
+        StorageOp::Scan { scan } => StorageCompletion::Found {
+            ticket,
+            result: engine.scan(&scan),
+        },
+        StorageOp::Occupied => StorageCompletion::Occupied {
+            ticket,
+            result: engine.occupied(),
+        },
+        StorageOp::Names { keys } => StorageCompletion::Names {
+            ticket,
+            result: engine.names(&keys),
+        },
+        StorageOp::SaveCluster { cluster } => StorageCompletion::Saved {
+            ticket,
+            result: engine.save_cluster(&cluster),
+        },
         // The committer executes updates.
         StorageOp::Apply { .. } => failed_update(ticket),
     }

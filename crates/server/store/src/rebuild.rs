@@ -31,7 +31,11 @@ impl Store {
         let (records, gaps) = make_copy(dir)?;
         let kept_as = set_damaged_aside(dir)?;
         install_copy(dir)?;
-        Ok(RebuildReport { records, gaps, kept_as })
+        Ok(RebuildReport {
+            records,
+            gaps,
+            kept_as,
+        })
     }
 }
 
@@ -90,7 +94,11 @@ fn copy(remains: &Remains, from: &Path, to: &Path) -> Result<u64, EngineError> {
     let mut copied = 0;
     fresh.add(Keyspace::Records, remains.records().inspect(|_| copied += 1))?;
     fresh.copy_removals(from);
-    Gaps { tokens: vec![ALL_TOKENS], is_repaired: false, ..Gaps::read(from).unwrap_or_default() }
-        .write(to)?;
+    Gaps {
+        tokens: vec![ALL_TOKENS],
+        is_repaired: false,
+        ..Gaps::read(from).unwrap_or_default()
+    }
+    .write(to)?;
     fresh.finish().map(|_| copied)
 }

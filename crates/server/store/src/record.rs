@@ -37,8 +37,9 @@ pub fn encode_with_checksum(disk_key: &[u8], record: &Record) -> Result<Vec<u8>,
 
 /// Verifies and decodes a record. Its values share the memory of `encoded`.
 pub fn decode_with_checksum(disk_key: &[u8], encoded: &Bytes) -> Result<Record, Damage> {
-    let (header, payload) =
-        encoded.split_first_chunk::<HEADER_BYTES>().ok_or(Damage::Short(encoded.len()))?;
+    let (header, payload) = encoded
+        .split_first_chunk::<HEADER_BYTES>()
+        .ok_or(Damage::Short(encoded.len()))?;
     let [format, crc @ ..] = *header;
     if format != FORMAT {
         return Err(Damage::Format(format));
@@ -79,7 +80,10 @@ mod tests {
             assert!(decode_with_checksum(b"k", &flipped.into()).is_err(), "bit {bit}");
         }
         for len in 0..encoded.len() {
-            assert!(decode_with_checksum(b"k", &encoded.slice(..len)).is_err(), "cut to {len} bytes");
+            assert!(
+                decode_with_checksum(b"k", &encoded.slice(..len)).is_err(),
+                "cut to {len} bytes"
+            );
         }
         assert_eq!(decode_with_checksum(b"l", &encoded), Err(Damage::Checksum));
     }

@@ -46,11 +46,19 @@ pub fn check_and_repair(
             };
             tracing::error!(dir = %dir.display(), loss, "the data directory is damaged");
             let gaps = Gaps::add(engine.path(), [ALL_TOKENS]).map_err(failed())?;
-            Gaps { may_hold_reaped: gaps.may_hold_reaped || is_unsafe, ..gaps }
+            Gaps {
+                may_hold_reaped: gaps.may_hold_reaped || is_unsafe,
+                ..gaps
+            }
         }
     };
-    let is_covered = witnesses.cluster.is_some_and(|cluster| engine.db.removals_cover(cluster.fence));
-    let gaps = Gaps { may_hold_reaped: gaps.may_hold_reaped || !is_covered, ..gaps };
+    let is_covered = witnesses
+        .cluster
+        .is_some_and(|cluster| engine.db.removals_cover(cluster.fence));
+    let gaps = Gaps {
+        may_hold_reaped: gaps.may_hold_reaped || !is_covered,
+        ..gaps
+    };
     gaps.write(engine.path()).map_err(failed())?;
     let store = StoreId(getrandom::u64()?);
     // If the first start crashed, there was nothing to lose, and later starts must not mistake this one for a
@@ -62,14 +70,31 @@ pub fn check_and_repair(
     engine.db.acknowledge_losses().map_err(failed())?;
     identity.write(dir, store)?;
     let number = witnesses.boot.map_or(0, |boot| boot.number);
-    BootFile { store, number, continuous_since: number, is_stopped: false, commits: 0 }.write(dir)?;
-    Gaps { is_repaired: true, ..gaps.clone() }.write(engine.path()).map_err(failed())?;
+    BootFile {
+        store,
+        number,
+        continuous_since: number,
+        is_stopped: false,
+        commits: 0,
+    }
+    .write(dir)?;
+    Gaps {
+        is_repaired: true,
+        ..gaps.clone()
+    }
+    .write(engine.path())
+    .map_err(failed())?;
     if is_first_start {
-        return Gaps::remove(engine.path()).map(|()| store).map_err(OpenError::io("remove", engine.path()));
+        return Gaps::remove(engine.path())
+            .map(|()| store)
+            .map_err(OpenError::io("remove", engine.path()));
     }
     engine.count_damage(u64::from(engine.db.repairs == 0));
-    let share: f64 =
-        gaps.tokens.iter().map(|range| (range.end() - range.start()) as f64 / u64::MAX as f64).sum();
+    let share: f64 = gaps
+        .tokens
+        .iter()
+        .map(|range| (range.end() - range.start()) as f64 / u64::MAX as f64)
+        .sum();
     tracing::warn!(
         dir = %dir.display(),
         store = store.0,
@@ -94,7 +119,9 @@ fn find_loss(engine: &Engine, store: StoreId, witnesses: &Witnesses) -> Option<(
             Some(("its engine lost commits that were durable", false))
         }
         Some(_) => {
-            let is_open = witnesses.cluster.is_some_and(|cluster| engine.is_repair_open(store, cluster));
+            let is_open = witnesses
+                .cluster
+                .is_some_and(|cluster| engine.is_repair_open(store, cluster));
             (is_open && Gaps::read(engine.path()).is_none()).then_some(("its list of gaps is missing", true))
         }
     }

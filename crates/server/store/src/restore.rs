@@ -44,8 +44,13 @@ pub enum RestoreError {
 impl RestoreError {
     /// Wraps `error`, rewriting the paths in `copy` to those in `backup`, which are what the user knows.
     fn broken(backup: &Path, copy: &Path, error: &OpenError) -> Self {
-        let reason = error.to_string().replace(&*copy.to_string_lossy(), &backup.to_string_lossy());
-        Self::Broken { path: backup.to_owned(), reason }
+        let reason = error
+            .to_string()
+            .replace(&*copy.to_string_lossy(), &backup.to_string_lossy());
+        Self::Broken {
+            path: backup.to_owned(),
+            reason,
+        }
     }
 }
 
@@ -56,7 +61,10 @@ impl Store {
         let moved = moved_entries(&staging::inside(dir), dir)?;
 
         let partial = staging::path(dir);
-        let failed = |source| RestoreError::Io { path: partial.clone(), source };
+        let failed = |source| RestoreError::Io {
+            path: partial.clone(),
+            source,
+        };
         move_entries(dir, &partial, &moved).map_err(failed)?;
         staging::reset(&partial, dir).map_err(failed)?;
         fs::remove_dir(&partial).map_err(failed)
@@ -72,15 +80,22 @@ impl Store {
         change: impl FnOnce(Cluster) -> Cluster,
     ) -> Result<(), RestoreError> {
         identity.validate()?;
-        let no_backup = || RestoreError::NoBackup { path: backup.to_owned() };
+        let no_backup = || RestoreError::NoBackup {
+            path: backup.to_owned(),
+        };
         let (owner, store) = Identity::read(backup)?.ok_or_else(no_backup)?;
         if is_staged(backup, dir) {
-            return Err(RestoreError::Staged { path: backup.to_owned() });
+            return Err(RestoreError::Staged {
+                path: backup.to_owned(),
+            });
         }
         let moved = moved_entries(backup, dir)?;
 
         let partial = staging::path(dir);
-        let failed = |source| RestoreError::Io { path: partial.clone(), source };
+        let failed = |source| RestoreError::Io {
+            path: partial.clone(),
+            source,
+        };
         move_entries(dir, &partial, &moved).map_err(failed)?;
         staging::reset(&partial, dir).map_err(failed)?;
 
@@ -112,7 +127,10 @@ impl Store {
                 leftovers.push(dir.join(name));
             }
         }
-        Err(OpenError::UnfinishedRestore { path: dir.to_owned(), leftovers })
+        Err(OpenError::UnfinishedRestore {
+            path: dir.to_owned(),
+            leftovers,
+        })
     }
 }
 
@@ -122,9 +140,14 @@ fn is_backup_entry(name: &OsStr) -> bool {
 
 /// Returns whether `backup` lies in a staging directory of `dir`, which a restore empties.
 fn is_staged(backup: &Path, dir: &Path) -> bool {
-    let Ok(backup) = fs::canonicalize(backup) else { return false };
+    let Ok(backup) = fs::canonicalize(backup) else {
+        return false;
+    };
     let places = [staging::inside(dir), staging::beside(dir)];
-    places.iter().flat_map(fs::canonicalize).any(|place| backup.starts_with(place))
+    places
+        .iter()
+        .flat_map(fs::canonicalize)
+        .any(|place| backup.starts_with(place))
 }
 
 /// Returns the entries that an interrupted restore has moved to `dir`. Fails if `dir` contains anything else.
@@ -155,7 +178,10 @@ fn prepare_copy(
     identity: &Identity,
     change: impl FnOnce(Cluster) -> Cluster,
 ) -> Result<(), RestoreError> {
-    let failed = |source| RestoreError::Io { path: partial.to_owned(), source };
+    let failed = |source| RestoreError::Io {
+        path: partial.to_owned(),
+        source,
+    };
     copy(backup, partial).map_err(failed)?;
     check_copy(partial, owner, store).map_err(|source| RestoreError::broken(backup, partial, &source))?;
 

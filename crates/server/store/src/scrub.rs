@@ -111,7 +111,9 @@ impl Scrub {
     /// Waits for `time`. Returns `false` if the wait was interrupted by a request or by the store closing.
     fn pause(&self, time: Duration) -> bool {
         let keep_going = |state: &mut State| !state.is_requested && !state.is_closing;
-        let waited = self.changed.wait_timeout_while(lock(&self.state), time, keep_going);
+        let waited = self
+            .changed
+            .wait_timeout_while(lock(&self.state), time, keep_going);
         keep_going(&mut waited.unwrap_or_else(PoisonError::into_inner).0)
     }
 }
@@ -120,7 +122,11 @@ impl State {
     /// Returns the pause before the next scrub of a store of `bytes` bytes.
     fn pause(&self, bytes: u64) -> Option<Duration> {
         let doubled = FIRST_PAUSE * (1 << self.progress.ended.min(24));
-        Some(doubled.max(PAUSE_FACTOR * self.reading_time(bytes)).min(self.settings.interval?))
+        Some(
+            doubled
+                .max(PAUSE_FACTOR * self.reading_time(bytes))
+                .min(self.settings.interval?),
+        )
     }
 
     fn reading_time(&self, bytes: u64) -> Duration {
@@ -135,7 +141,11 @@ pub fn run(engine: &Engine, boot: &BootFile, completions: &Completions) {
     loop {
         let state = *lock(&engine.scrub.state);
         // A scrub that was interrupted by a restart has already had its long pause.
-        let bytes = if position.is_some() { 0 } else { engine.db.store_bytes() };
+        let bytes = if position.is_some() {
+            0
+        } else {
+            engine.db.store_bytes()
+        };
         let pause = state.pause(bytes).unwrap_or(Duration::MAX);
         let remaining = pause.saturating_sub(idle_since.elapsed());
         if state.is_closing || engine.is_fenced() {
@@ -145,7 +155,9 @@ pub fn run(engine: &Engine, boot: &BootFile, completions: &Completions) {
             continue;
         }
         let empties_journal = !state.has_found_damage && (state.is_requested || pause >= JOURNAL_PAUSE);
-        let Some(damaged) = scrub_once(engine, boot, empties_journal, position.take()) else { continue };
+        let Some(damaged) = scrub_once(engine, boot, empties_journal, position.take()) else {
+            continue;
+        };
         if !damaged.is_empty() || state.has_found_damage {
             engine.db.mark_suspect(&damaged);
             engine.fail_for_damage();

@@ -31,16 +31,26 @@ impl StateFile {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) if is_unreadable(&error) => {
-                return Err(OpenError::Damaged { path: path.to_owned(), reason: error.to_string() });
+                return Err(OpenError::Damaged {
+                    path: path.to_owned(),
+                    reason: error.to_string(),
+                });
             }
             Err(error) => return Err(OpenError::io("read", path)(error)),
         };
         let text = String::from_utf8_lossy(&bytes).into_owned();
-        let file = Self { path: path.to_owned(), text };
+        let file = Self {
+            path: path.to_owned(),
+            text,
+        };
         // Check the format first, because a later format may not have this checksum.
         let found = file.number("format")?;
         if found > FORMAT && !file.has_damaged_format(found) {
-            return Err(OpenError::NewerFormat { path: file.path, found, known: FORMAT });
+            return Err(OpenError::NewerFormat {
+                path: file.path,
+                found,
+                known: FORMAT,
+            });
         }
         file.verify()?;
         Ok(Some(file))
@@ -66,7 +76,8 @@ impl StateFile {
 
     pub fn number(&self, name: &str) -> Result<u64, OpenError> {
         let text = self.text(name)?;
-        text.parse().map_err(|_| self.damaged(format!("{name} = {text} is not a number")))
+        text.parse()
+            .map_err(|_| self.damaged(format!("{name} = {text} is not a number")))
     }
 
     pub fn hex(&self, name: &str) -> Result<u64, OpenError> {
@@ -75,23 +86,40 @@ impl StateFile {
     }
 
     pub fn damaged(&self, reason: String) -> OpenError {
-        OpenError::Damaged { path: self.path.clone(), reason }
+        OpenError::Damaged {
+            path: self.path.clone(),
+            reason,
+        }
     }
 
     /// Returns whether only the format number is corrupt, that is, whether the checksum matches one of the
     /// known formats.
     fn has_damaged_format(&self, found: u64) -> bool {
         (1..=FORMAT).any(|known| {
-            let text = self.text.replacen(&format!("format = {found}"), &format!("format = {known}"), 1);
-            Self { path: self.path.clone(), text }.verify().is_ok()
+            let text = self
+                .text
+                .replacen(&format!("format = {found}"), &format!("format = {known}"), 1);
+            Self {
+                path: self.path.clone(),
+                text,
+            }
+            .verify()
+            .is_ok()
         })
     }
 
     fn verify(&self) -> Result<(), OpenError> {
-        let end = self.text.rfind(CHECKSUM).ok_or_else(|| self.damaged("its checksum is missing".into()))?;
+        let end = self
+            .text
+            .rfind(CHECKSUM)
+            .ok_or_else(|| self.damaged("its checksum is missing".into()))?;
         let (body, line) = self.text.split_at(end);
         let found = line.strip_prefix(CHECKSUM).map(str::trim_end);
         let is_intact = found == Some(&format!("{:08x}", crc32c::crc32c(body.as_bytes())));
-        if is_intact { Ok(()) } else { Err(self.damaged("it fails its checksum".into())) }
+        if is_intact {
+            Ok(())
+        } else {
+            Err(self.damaged("it fails its checksum".into()))
+        }
     }
 }

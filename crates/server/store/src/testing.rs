@@ -33,7 +33,10 @@ pub fn memory_directory() -> TempDir {
 }
 
 pub fn identity() -> Identity {
-    Identity { cluster: "shop".into(), node: "alpha".into() }
+    Identity {
+        cluster: "shop".into(),
+        node: "alpha".into(),
+    }
 }
 
 #[track_caller]
@@ -47,6 +50,8 @@ pub fn new_store(dir: TempDir) -> (TempDir, OpenedStore) {
 }
 
 pub fn new_database(dir: TempDir) -> (TempDir, Database) {
-    let database = Builder::new(dir.path()).and_then(Builder::finish).expect("a database");
+    let database = Builder::new(dir.path())
+        .and_then(Builder::finish)
+        .expect("a database");
     (dir, database)
 }

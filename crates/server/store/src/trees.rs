@@ -49,7 +49,11 @@ impl Tree {
         self.hashes.replace(key, before, now, partitions);
         // A commit can remove a record before the builder has added it, so a count can wrap temporarily.
         for (state, change) in [(before, -1), (now, 1)] {
-            let count = if state.is_found() { &mut self.counts.keys } else { &mut self.counts.tombstones };
+            let count = if state.is_found() {
+                &mut self.counts.keys
+            } else {
+                &mut self.counts.tombstones
+            };
             *count = count.wrapping_add_signed(if state.is_empty() { 0 } else { change });
         }
     }
@@ -59,7 +63,13 @@ impl Trees {
     /// Creates empty trees for a ring of `partitions` partitions. All of them still have to be built.
     pub fn new(partitions: u32) -> Self {
         let missing = (0..partitions).map(Partition).collect();
-        Self { partitions, state: Mutex::new(State { trees: BTreeMap::new(), missing }) }
+        Self {
+            partitions,
+            state: Mutex::new(State {
+                trees: BTreeMap::new(),
+                missing,
+            }),
+        }
     }
 
     pub fn missing(&self) -> usize {
@@ -99,8 +109,10 @@ impl Trees {
     /// Returns `None` if the tree of `partition` is incomplete, or if the ring has no such partition.
     pub fn hashes(&self, partition: Partition, nodes: &[TreeNode]) -> Option<Vec<TreeHash>> {
         let state = lock(&self.state);
-        let Tree { hashes, .. } =
-            state.trees.get(&partition).filter(|_| !state.missing.contains(&partition))?;
+        let Tree { hashes, .. } = state
+            .trees
+            .get(&partition)
+            .filter(|_| !state.missing.contains(&partition))?;
         Some(nodes.iter().map(|node| hashes.hash(*node)).collect())
     }
 
@@ -121,7 +133,11 @@ impl Trees {
         // that a commit that is not in the snapshot finds the new tree instead of being missed.
         let mut state = lock(&self.state);
         let (snapshot, snapshot_commits) = take_snapshot()?;
-        let tree = Tree { hashes: MerkleTree::default(), snapshot_commits, counts: KeyCounts::default() };
+        let tree = Tree {
+            hashes: MerkleTree::default(),
+            snapshot_commits,
+            counts: KeyCounts::default(),
+        };
         state.trees.insert(partition, tree);
         Ok(snapshot)
     }
@@ -131,7 +147,8 @@ impl Trees {
     pub fn add(&self, key: &Key, siblings: &Siblings) -> bool {
         let mut state = lock(&self.state);
         let tree = state.trees.get_mut(&key.token().partition(self.partitions));
-        tree.map(|tree| tree.replace(key, &Siblings::default(), siblings, self.partitions)).is_some()
+        tree.map(|tree| tree.replace(key, &Siblings::default(), siblings, self.partitions))
+            .is_some()
     }
 
     /// Marks a tree as complete, once the builder has read the entire snapshot.

@@ -40,13 +40,21 @@ const STEPS: [Step; 5] = [
 /// Upgrades the data directory `dir` of `identity`, if it has an earlier format. No other process may have
 /// the directory open.
 pub fn upgrade(dir: &Path, identity: &Identity, store: StoreId) -> Result<(), OpenError> {
-    let upgrade = Upgrade { dir: dir.to_owned(), identity: identity.clone(), store };
+    let upgrade = Upgrade {
+        dir: dir.to_owned(),
+        identity: identity.clone(),
+        store,
+    };
     upgrade.handle_interrupted()?;
     if !format_1::exists(&engine::directory(dir)) {
         let is_earlier = |file: StateFile| file.number("format").is_ok_and(|format| format < FORMAT);
         // A damaged identity file is rewritten by the repair.
         let is_earlier = StateFile::read(&Identity::path(dir)).is_ok_and(|file| file.is_some_and(is_earlier));
-        return if is_earlier { upgrade.refuse_older_releases() } else { Ok(()) };
+        return if is_earlier {
+            upgrade.refuse_older_releases()
+        } else {
+            Ok(())
+        };
     }
     tracing::info!(dir = %dir.display(), "upgrading the data from an older format");
     STEPS.iter().try_for_each(|step| step(&upgrade))?;
@@ -76,7 +84,10 @@ impl Upgrade {
         let old = engine::directory(&self.dir);
         let new = engine::new_directory(&self.dir);
         remove_directory(&new).map_err(OpenError::io("remove", &new))?;
-        let failed = |source| OpenError::Engine { path: new.clone(), source: Box::new(source) };
+        let failed = |source| OpenError::Engine {
+            path: new.clone(),
+            source: Box::new(source),
+        };
         let is_intact = format_1::convert(&old, &new).map_err(failed)?;
         if !is_intact {
             // Without the boot file, the store treats the directory as one that has lost data.
@@ -96,7 +107,11 @@ impl Upgrade {
     }
 
     fn install_new_engine(&self) -> Result<(), OpenError> {
-        rename(&self.dir, &engine::new_directory(&self.dir), &engine::directory(&self.dir))
+        rename(
+            &self.dir,
+            &engine::new_directory(&self.dir),
+            &engine::directory(&self.dir),
+        )
     }
 
     /// Removes the old engine. A failure is only logged, because the leftovers are harmless and the next

@@ -32,8 +32,10 @@ impl Store {
     /// far.
     pub fn verify(backup: &Path, progress: impl Fn(u64)) -> Result<VerifiedBackup, OpenError> {
         DirectoryLock::check_unused(backup)?;
-        let missing =
-            |name: &str| OpenError::Damaged { path: backup.join(name), reason: "it is missing".into() };
+        let missing = |name: &str| OpenError::Damaged {
+            path: backup.join(name),
+            reason: "it is missing".into(),
+        };
         let (owner, _) = Identity::read(backup)?.ok_or_else(|| missing("identity"))?;
         BootFile::read(backup)?.ok_or_else(|| missing("boot"))?;
         let has_cluster_state = cluster_file::check(backup)?;
@@ -41,13 +43,21 @@ impl Store {
             return Err(missing("engine"));
         }
         let path = engine::directory(backup);
-        let mut verified = VerifiedBackup { owner, records: None, damaged_records: 0, has_cluster_state };
+        let mut verified = VerifiedBackup {
+            owner,
+            records: None,
+            damaged_records: 0,
+            has_cluster_state,
+        };
         let checked = if format_1::exists(&path) {
             format_1::check(&path)
         } else {
             count_records(&path, &mut verified, progress)
         };
-        checked.map_err(|source| OpenError::Engine { path, source: Box::new(source) })?;
+        checked.map_err(|source| OpenError::Engine {
+            path,
+            source: Box::new(source),
+        })?;
         Ok(verified)
     }
 

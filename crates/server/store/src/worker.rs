@@ -45,11 +45,18 @@ impl WorkerState {
     pub fn run(mut self) {
         let engine = Arc::clone(&self.engine);
         let completions = Arc::clone(&self.completions);
-        fail_on_panic(&engine, &completions, || while self.step(IdlePolicy::Wait) != Step::Ended {});
+        fail_on_panic(&engine, &completions, || {
+            while self.step(IdlePolicy::Wait) != Step::Ended {}
+        });
     }
 
     fn step(&mut self, when_idle: IdlePolicy) -> Step {
-        let Self { engine, completions, job, .. } = self;
+        let Self {
+            engine,
+            completions,
+            job,
+            ..
+        } = self;
         let read = |tasks: &Queue<Task>, when_idle| {
             let next = match when_idle {
                 IdlePolicy::Wait => tasks.pop().ok_or(TryRecvError::Disconnected),
@@ -74,7 +81,14 @@ impl WorkerState {
             }
             Job::Read(requests) => read(requests, when_idle),
             Job::Scan(builder, requests) => {
-                let step = read(requests, if builder.is_idle { when_idle } else { IdlePolicy::Return });
+                let step = read(
+                    requests,
+                    if builder.is_idle {
+                        when_idle
+                    } else {
+                        IdlePolicy::Return
+                    },
+                );
                 if step != Step::Ended && build_trees(builder, engine, completions) {
                     Step::Done
                 } else {
@@ -141,7 +155,9 @@ impl Worker {
     /// Executes one step of the queued work: a commit, the sync after a commit, or a read.
     #[must_use]
     pub fn step(&self) -> Step {
-        lock(&self.0).as_mut().map_or(Step::Ended, |state| state.step(IdlePolicy::Return))
+        lock(&self.0)
+            .as_mut()
+            .map_or(Step::Ended, |state| state.step(IdlePolicy::Return))
     }
 
     /// Executes all queued work, and releases the store.

@@ -39,7 +39,11 @@ pub enum ContextFormat {
 impl ContextFormat {
     /// Returns the format for `cluster`. Takes time proportional to the number of members.
     pub fn of(cluster: &Cluster) -> Self {
-        if cluster.has_feature(Feature::PackedContexts) { Self::Packed } else { Self::Plain }
+        if cluster.has_feature(Feature::PackedContexts) {
+            Self::Packed
+        } else {
+            Self::Plain
+        }
     }
 
     /// Encodes a context. The same context always has the same encoding.
@@ -62,7 +66,9 @@ pub fn encode_packed_context(Context(vector): &Context) -> Bytes {
 }
 
 fn with_header(format: u8, body: &[u8]) -> Bytes {
-    [&[format][..], &checksum(format, body).to_le_bytes(), body].concat().into()
+    [&[format][..], &checksum(format, body).to_le_bytes(), body]
+        .concat()
+        .into()
 }
 
 /// # Errors

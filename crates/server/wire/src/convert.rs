@@ -53,7 +53,11 @@ fn decode_all<P, T: TryFrom<P, Error = DecodeError>>(items: Vec<P>) -> Result<Ve
 }
 
 pub fn checked_items<P, const MAX: usize>(what: &'static str, list: BoundedList<P, MAX>) -> Result<Vec<P>> {
-    if list.overflow { Err(DecodeError::TooMany { what, max: MAX }) } else { Ok(list.items) }
+    if list.overflow {
+        Err(DecodeError::TooMany { what, max: MAX })
+    } else {
+        Ok(list.items)
+    }
 }
 
 fn decode_list<P, T, L: FromIterator<T>, const MAX: usize>(
@@ -75,7 +79,10 @@ fn narrow_optional(field: &'static str, number: Option<u32>) -> Result<Option<u8
 }
 
 fn out_of_range(field: &'static str, got: impl TryInto<u64>) -> DecodeError {
-    DecodeError::OutOfRange { field, got: got.try_into().unwrap_or(u64::MAX) }
+    DecodeError::OutOfRange {
+        field,
+        got: got.try_into().unwrap_or(u64::MAX),
+    }
 }
 
 /// Pairs each value of a core enum with its value in a protobuf enum.
@@ -92,7 +99,10 @@ use codes;
 
 /// Returns the code of `value`, or 0, which readers reject, if it has none.
 fn to_code<T: PartialEq + Copy>(codes: &Codes<T, impl Copy + Into<i32>>, value: T) -> i32 {
-    codes.iter().find(|(known, _)| *known == value).map_or(0, |&(_, code)| code.into())
+    codes
+        .iter()
+        .find(|(known, _)| *known == value)
+        .map_or(0, |&(_, code)| code.into())
 }
 
 fn from_code<T: Copy>(what: &'static str, codes: &Codes<T, impl Copy + Into<i32>>, code: i32) -> Result<T> {
@@ -104,7 +114,10 @@ fn from_code<T: Copy>(what: &'static str, codes: &Codes<T, impl Copy + Into<i32>
 }
 
 fn unknown_code(what: &'static str, code: i32) -> DecodeError {
-    DecodeError::UnknownCode { what, code: code.cast_unsigned() }
+    DecodeError::UnknownCode {
+        what,
+        code: code.cast_unsigned(),
+    }
 }
 
 fn encode_nodes(nodes: &[NodeId]) -> Vec<u64> {

@@ -38,10 +38,13 @@ fn large_values(state: &Siblings) -> impl Iterator<Item = (Dot, &Arc<DataType>)>
 type Selector = fn(&DataType) -> bool;
 
 fn values(state: &Siblings, is_selected: Selector) -> impl Iterator<Item = (Dot, &Arc<DataType>)> {
-    state.versions().iter().filter_map(move |version| match &version.value {
-        Value::DataType(value) if is_selected(value) => Some((version.dot, value)),
-        _ => None,
-    })
+    state
+        .versions()
+        .iter()
+        .filter_map(move |version| match &version.value {
+            Value::DataType(value) if is_selected(value) => Some((version.dot, value)),
+            _ => None,
+        })
 }
 
 fn with_values(state: &Siblings, value_of: impl Fn(&Version) -> Option<Value>) -> Siblings {
@@ -66,8 +69,9 @@ fn with_large_values(state: &Siblings, values: &[(Dot, Arc<DataType>)]) -> Sibli
 }
 
 fn encode_difference(value: &DataType, base: &DataType) -> Option<large_value::Form> {
-    let difference =
-        value.difference_from(base).filter(|difference| difference.removed.len() <= DEFERRED_REMOVALS_MAX)?;
+    let difference = value
+        .difference_from(base)
+        .filter(|difference| difference.removed.len() <= DEFERRED_REMOVALS_MAX)?;
     Some(large_value::Form::Difference((&difference).into()))
 }
 
@@ -84,7 +88,9 @@ fn decode_value<'a>(
         }
         large_value::Form::Difference(difference) => {
             let difference = Difference::try_from(difference)?;
-            let value = bases.into_iter().find_map(|base| base.with_difference(&difference));
+            let value = bases
+                .into_iter()
+                .find_map(|base| base.with_difference(&difference));
             value.ok_or(DecodeError::NoBase)?
         }
     };
@@ -93,11 +99,18 @@ fn decode_value<'a>(
 
 fn put_delta(out: &mut impl BufMut, rest: Bytes, values: Vec<proto::LargeValue>) {
     out.put_u8(MARK);
-    proto::Delta { rest, values: Some(values.into_iter().collect()) }.encode_raw(out);
+    proto::Delta {
+        rest,
+        values: Some(values.into_iter().collect()),
+    }
+    .encode_raw(out);
 }
 
 fn decode_delta(bytes: &Bytes) -> Result<(Bytes, Vec<proto::LargeValue>), DecodeError> {
     check_limit("bytes of a message", bytes.len(), MESSAGE_BYTES_MAX)?;
     let proto::Delta { rest, values } = proto::Delta::decode(bytes.slice(bytes.len().min(1)..))?;
-    Ok((rest, checked_items("large values", present("delta.values", values)?)?))
+    Ok((
+        rest,
+        checked_items("large values", present("delta.values", values)?)?,
+    ))
 }

@@ -44,7 +44,11 @@ pub enum DecodeError {
 }
 
 pub fn check_limit(what: &'static str, got: usize, max: usize) -> Result<(), DecodeError> {
-    if got <= max { Ok(()) } else { Err(DecodeError::TooMany { what, max }) }
+    if got <= max {
+        Ok(())
+    } else {
+        Err(DecodeError::TooMany { what, max })
+    }
 }
 
 /// A record exceeds a limit, so it could not be decoded if it were written.

@@ -68,7 +68,10 @@ mod tests {
     fn the_format_is_frozen() {
         let key = Key::new(b"carts", b"a\0b");
         let entry = encode_index_key(&key, b"n_int", b"7");
-        assert_eq!(&entry[..], b"default\0\x01carts\0\x01n_int\0\x017\0\x01a\0\xffb\0\x01");
+        assert_eq!(
+            &entry[..],
+            b"default\0\x01carts\0\x01n_int\0\x017\0\x01a\0\xffb\0\x01"
+        );
         assert_eq!(
             &encode_index_key(&key, b"", b"")[..],
             b"default\0\x01carts\0\x01\0\x01\0\x01a\0\xffb\0\x01"

@@ -30,13 +30,25 @@ pub fn put_input(out: &mut SplitMessage, input: &Input, message: Option<&Bytes>)
             fixed64::encode(1, &from.0, &mut out.bytes);
             out.put_field(2, |out| out.put_encoded(encoded, values_of(message)));
         }),
-        (Input::Storage(StorageCompletion::Read { ticket, result: Ok(siblings) }), _) => {
+        (
+            Input::Storage(StorageCompletion::Read {
+                ticket,
+                result: Ok(siblings),
+            }),
+            _,
+        ) => {
             out.put_field(3, |out| {
                 uint64::encode(1, &ticket.0, &mut out.bytes);
                 out.put_field(2, |out| put_siblings(out, siblings, Source::Store));
             });
         }
-        (Input::Storage(StorageCompletion::Applied { ticket, result: Ok(Ok(change)) }), _) => {
+        (
+            Input::Storage(StorageCompletion::Applied {
+                ticket,
+                result: Ok(Ok(change)),
+            }),
+            _,
+        ) => {
             out.put_field(3, |out| {
                 uint64::encode(1, &ticket.0, &mut out.bytes);
                 out.put_field(3, |out| {
@@ -44,7 +56,10 @@ pub fn put_input(out: &mut SplitMessage, input: &Input, message: Option<&Bytes>)
                     if let Some(dot) = &join_dot_and_stamp(change.dot, change.stamp) {
                         message::encode(2, &proto::Dot::from(dot), &mut out.bytes);
                     }
-                    change.newly_owed.iter().for_each(|home| fixed64::encode(3, &home.0, &mut out.bytes));
+                    change
+                        .newly_owed
+                        .iter()
+                        .for_each(|home| fixed64::encode(3, &home.0, &mut out.bytes));
                 });
             });
         }
@@ -61,7 +76,9 @@ enum Source {
 fn put_siblings(out: &mut SplitMessage, siblings: &Siblings, source: Source) {
     for version in siblings.versions() {
         let mut fields = proto::Version::from(version);
-        let data = fields.value.take_if(|value| matches!(value, version::Value::Data(_)));
+        let data = fields
+            .value
+            .take_if(|value| matches!(value, version::Value::Data(_)));
         out.put_field(1, |out| {
             fields.encode_raw(&mut out.bytes);
             if let Some(version::Value::Data(data)) = data {
@@ -73,9 +90,10 @@ fn put_siblings(out: &mut SplitMessage, siblings: &Siblings, source: Source) {
 
 fn put_converted(out: &mut SplitMessage, mut input: proto::Input) {
     let data = match &mut input.kind {
-        Some(input::Kind::Client(ClientRequest { op: Some(client_request::Op::Put(put)), .. })) => {
-            put.value.take_if(|value| matches!(value, put::Value::Data(_)))
-        }
+        Some(input::Kind::Client(ClientRequest {
+            op: Some(client_request::Op::Put(put)),
+            ..
+        })) => put.value.take_if(|value| matches!(value, put::Value::Data(_))),
         _ => None,
     };
     input.encode_raw(&mut out.bytes);
@@ -90,17 +108,24 @@ fn put_converted(out: &mut SplitMessage, mut input: proto::Input) {
 fn values_of(message: &Message) -> impl Iterator<Item = &Bytes> {
     let (value, versions) = match message {
         Message::Replica(
-            ReplicaMessage::ReadReply { result: Ok(siblings), .. } | ReplicaMessage::Write { siblings, .. },
+            ReplicaMessage::ReadReply {
+                result: Ok(siblings), ..
+            }
+            | ReplicaMessage::Write { siblings, .. },
         ) => (None, siblings.versions()),
-        Message::Forward(ForwardMessage::Offer { value: WriteContent::Value(value), .. }) => {
-            (Some(value), &[][..])
-        }
+        Message::Forward(ForwardMessage::Offer {
+            value: WriteContent::Value(value),
+            ..
+        }) => (Some(value), &[][..]),
         _ => (None, &[][..]),
     };
-    value.into_iter().chain(versions.iter().map(|version| &version.value)).filter_map(|value| match value {
-        Value::Data(data) => Some(data),
-        Value::Tombstone | Value::DataType(_) => None,
-    })
+    value
+        .into_iter()
+        .chain(versions.iter().map(|version| &version.value))
+        .filter_map(|value| match value {
+            Value::Data(data) => Some(data),
+            Value::Tombstone | Value::DataType(_) => None,
+        })
 }
 
 /// Decodes an input. Its values are slices of `bytes`.

@@ -36,14 +36,19 @@ pub fn encode_key(key: &Key) -> Bytes {
 }
 
 pub fn decode_key(bytes: &[u8]) -> Result<Key, DecodeError> {
-    let (token, rest) =
-        bytes.split_first_chunk::<TOKEN_BYTES>().ok_or(DecodeError::Key("shorter than a token"))?;
+    let (token, rest) = bytes
+        .split_first_chunk::<TOKEN_BYTES>()
+        .ok_or(DecodeError::Key("shorter than a token"))?;
     let [bucket_type, bucket, key] = decode_parts(rest)?;
     check_parts([&bucket_type, &bucket, &key])?;
     let key = Key::typed(&bucket_type, &bucket, &key);
     let stored = u64::from_be_bytes(*token);
     let expected = key.token().0;
-    if stored == expected { Ok(key) } else { Err(DecodeError::Token { stored, expected }) }
+    if stored == expected {
+        Ok(key)
+    } else {
+        Err(DecodeError::Token { stored, expected })
+    }
 }
 
 pub fn check_parts(parts: [&[u8]; 3]) -> Result<(), DecodeError> {
@@ -77,7 +82,11 @@ pub fn decode_parts<const N: usize>(mut bytes: &[u8]) -> Result<[Vec<u8>; N], De
         }
         bytes = &bytes[2..];
     }
-    if bytes.is_empty() { Ok(parts) } else { Err(DecodeError::Key("trailing bytes")) }
+    if bytes.is_empty() {
+        Ok(parts)
+    } else {
+        Err(DecodeError::Key("trailing bytes"))
+    }
 }
 
 #[cfg(test)]
@@ -97,15 +106,24 @@ mod tests {
         fn holds(a: [Vec<u8>; 3], b: [Vec<u8>; 3]) -> bool {
             // Use only a few distinct bytes, so that common prefixes, zeros and escapes are likely.
             let few = |parts: [Vec<u8>; 3]| {
-                parts
-                    .map(|part| part.iter().map(|b| [0, 1, 2, 0xff][usize::from(b % 4)]).collect::<Vec<u8>>())
+                parts.map(|part| {
+                    part.iter()
+                        .map(|b| [0, 1, 2, 0xff][usize::from(b % 4)])
+                        .collect::<Vec<u8>>()
+                })
             };
             let a = few(a);
             let b = few(b);
             parts(&a).cmp(&parts(&b)) == a.cmp(&b)
         }
         cartwheel_laws::checker().quickcheck(holds as fn([Vec<u8>; 3], [Vec<u8>; 3]) -> bool);
-        for (a, b) in [("", "\0"), ("\0", "\0\0"), ("a", "a\0"), ("a\0", "a\u{1}"), ("\0", "\u{1}")] {
+        for (a, b) in [
+            ("", "\0"),
+            ("\0", "\0\0"),
+            ("a", "a\0"),
+            ("a\0", "a\u{1}"),
+            ("\0", "\u{1}"),
+        ] {
             let one = |part: &str| parts(&[part.as_bytes().to_vec()]);
             assert!(one(a) < one(b), "{a:?} {b:?}");
         }

@@ -21,7 +21,12 @@ struct Entry<V> {
 
 impl<K: Clone + Ord, V> LargeCache<K, V> {
     pub fn new(bytes_max: u64) -> Self {
-        Self { entries: BTreeMap::new(), bytes_max, bytes: 0, uses: 0 }
+        Self {
+            entries: BTreeMap::new(),
+            bytes_max,
+            bytes: 0,
+            uses: 0,
+        }
     }
 
     pub fn bytes(&self) -> u64 {
@@ -43,7 +48,9 @@ impl<K: Clone + Ord, V> LargeCache<K, V> {
 
     pub fn drain(&mut self) -> impl Iterator<Item = V> {
         self.bytes = 0;
-        std::mem::take(&mut self.entries).into_values().map(|entry| entry.value)
+        std::mem::take(&mut self.entries)
+            .into_values()
+            .map(|entry| entry.value)
     }
 
     /// Inserts an entry and returns the evicted ones, which never include the new entry.
@@ -51,7 +58,14 @@ impl<K: Clone + Ord, V> LargeCache<K, V> {
         self.remove(&key);
         self.uses += 1;
         self.bytes += bytes;
-        self.entries.insert(key, Entry { value, bytes, last_use: self.uses });
+        self.entries.insert(
+            key,
+            Entry {
+                value,
+                bytes,
+                last_use: self.uses,
+            },
+        );
         let mut evicted = Vec::new();
         while let Some(oldest) = self.next_victim() {
             evicted.extend(self.remove(&oldest).map(|value| (oldest, value)));
@@ -64,7 +78,10 @@ impl<K: Clone + Ord, V> LargeCache<K, V> {
         if self.entries.values().any(|entry| entry.bytes >= excess) {
             return None;
         }
-        self.entries.iter().min_by_key(|(_, entry)| entry.last_use).map(|(key, _)| key.clone())
+        self.entries
+            .iter()
+            .min_by_key(|(_, entry)| entry.last_use)
+            .map(|(key, _)| key.clone())
     }
 }
 

@@ -31,7 +31,15 @@ pub fn put_message_head(out: &mut BytesMut, message: &Message) -> Bytes {
     let mut envelope = Envelope::from(message);
     let last = take_last_value(&mut envelope);
     _ = envelope.encode(out);
-    let Some(LastValue { path, mut fields, tag, data }) = last else { return Bytes::new() };
+    let Some(LastValue {
+        path,
+        mut fields,
+        tag,
+        data,
+    }) = last
+    else {
+        return Bytes::new();
+    };
     // Protobuf merges repeated occurrences of a message, so this value completes the message that was written
     // without it.
     fields.extend(field_header(tag, data.len()));
@@ -63,19 +71,39 @@ fn take_last_value(envelope: &mut Envelope) -> Option<LastValue> {
             _ => None,
         },
         Conversation::Forward(message) => {
-            let forward::Body::Request(put) = message.body.as_mut()? else { return None };
-            let plain = put.value.take_if(|value| matches!(value, forwarded_put::Value::Data(_)));
-            let Some(forwarded_put::Value::Data(data)) = plain else { return None };
-            Some(LastValue { path: &[2, 2], fields: Vec::new(), tag: 8, data })
+            let forward::Body::Request(put) = message.body.as_mut()? else {
+                return None;
+            };
+            let plain = put
+                .value
+                .take_if(|value| matches!(value, forwarded_put::Value::Data(_)));
+            let Some(forwarded_put::Value::Data(data)) = plain else {
+                return None;
+            };
+            Some(LastValue {
+                path: &[2, 2],
+                fields: Vec::new(),
+                tag: 8,
+                data,
+            })
         }
         _ => None,
     }
 }
 
 fn take_last_version(versions: &mut VersionList, path: &'static [u32]) -> Option<LastValue> {
-    let mut last = versions.items.pop_if(|last| matches!(last.value, Some(version::Value::Data(_))))?;
-    let Some(version::Value::Data(data)) = last.value.take() else { unreachable!("the value is plain") };
-    Some(LastValue { path, fields: last.encode_to_vec(), tag: 6, data })
+    let mut last = versions
+        .items
+        .pop_if(|last| matches!(last.value, Some(version::Value::Data(_))))?;
+    let Some(version::Value::Data(data)) = last.value.take() else {
+        unreachable!("the value is plain")
+    };
+    Some(LastValue {
+        path,
+        fields: last.encode_to_vec(),
+        tag: 6,
+        data,
+    })
 }
 
 fn field_header(tag: u32, length: usize) -> Vec<u8> {

@@ -1,7 +1,11 @@
 //! The Rust types for the messages in the crate's `proto` directory. `just protos` generates the included
 //! files.
 
-#![allow(clippy::enum_variant_names, clippy::large_enum_variant, reason = "the code is generated")]
+#![allow(
+    clippy::enum_variant_names,
+    clippy::large_enum_variant,
+    reason = "the code is generated"
+)]
 
 mod bounded;
 mod elements;

@@ -26,7 +26,11 @@ pub fn encode_record_after(header: &[u8], record: &Record) -> Result<Vec<u8>, En
     let versions = record.siblings.versions();
     check_limit("siblings", versions.len(), SIBLINGS_MAX)?;
     for version in versions {
-        check_limit("entries of a version vector", version.past.entries().len(), VECTOR_ENTRIES_MAX)?;
+        check_limit(
+            "entries of a version vector",
+            version.past.entries().len(),
+            VECTOR_ENTRIES_MAX,
+        )?;
         if let Value::DataType(value) = &version.value {
             check_data_type(value)?;
         }
@@ -48,9 +52,17 @@ pub fn bytes_after_siblings(record: &Record) -> usize {
 }
 
 pub(crate) fn check_clock_and_deferred(value: &DataType) -> Result<(), EncodeError> {
-    check_limit("entries of a clock", value.clock().entries().len(), VECTOR_ENTRIES_MAX)?;
+    check_limit(
+        "entries of a clock",
+        value.clock().entries().len(),
+        VECTOR_ENTRIES_MAX,
+    )?;
     let deferred = &value.deferred().0;
-    check_limit("contexts of deferred removes", deferred.len(), DEFERRED_CONTEXTS_MAX)?;
+    check_limit(
+        "contexts of deferred removes",
+        deferred.len(),
+        DEFERRED_CONTEXTS_MAX,
+    )?;
     for removals in deferred.values() {
         check_limit("deferred removes", removals.len(), DEFERRED_REMOVALS_MAX)?;
     }
@@ -81,7 +93,11 @@ fn check_map(Map(fields): &Map) -> Result<(), EncodeError> {
 }
 
 fn check_limit(what: &'static str, got: usize, max: usize) -> Result<(), EncodeError> {
-    if got <= max { Ok(()) } else { Err(EncodeError { what, got, max }) }
+    if got <= max {
+        Ok(())
+    } else {
+        Err(EncodeError { what, got, max })
+    }
 }
 
 /// Decodes a record. Its values are slices of `bytes`.

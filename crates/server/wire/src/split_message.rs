@@ -37,7 +37,11 @@ pub struct LengthSlot {
 
 impl SplitMessage {
     pub fn with_capacity(bytes: usize, values: usize) -> Self {
-        Self { bytes: Vec::with_capacity(bytes), values: Vec::with_capacity(values), value_bytes: 0 }
+        Self {
+            bytes: Vec::with_capacity(bytes),
+            values: Vec::with_capacity(values),
+            value_bytes: 0,
+        }
     }
 
     /// Returns the total size, including the large values that were left out.
@@ -54,7 +58,10 @@ impl SplitMessage {
     pub fn reserve_length(&mut self) -> LengthSlot {
         let position = self.bytes.len();
         self.bytes.extend([0; LENGTH_BYTES]);
-        LengthSlot { position, begin: self.total_bytes() }
+        LengthSlot {
+            position,
+            begin: self.total_bytes(),
+        }
     }
 
     /// Writes the size of everything that was appended since `slot`.
@@ -88,7 +95,9 @@ impl SplitMessage {
             let Some((before, from_value)) = offset.and_then(|offset| rest.split_at_checked(offset)) else {
                 continue;
             };
-            let Some(after) = from_value.get(value.len()..) else { continue };
+            let Some(after) = from_value.get(value.len()..) else {
+                continue;
+            };
             self.bytes.extend_from_slice(before);
             self.leave_out(value.clone(), None);
             rest = after;
@@ -98,7 +107,11 @@ impl SplitMessage {
 
     fn leave_out(&mut self, data: Bytes, stored_as: Option<Dot>) {
         self.value_bytes += data.len();
-        self.values.push(LargeValue { position: self.bytes.len(), data, stored_as });
+        self.values.push(LargeValue {
+            position: self.bytes.len(),
+            data,
+            stored_as,
+        });
     }
 }
 

@@ -11,7 +11,10 @@ pub use crate::trace::operation_in_words;
 pub use crate::workload::AttemptFailure;
 pub use crate::workload::application::{AppInput, Ticket};
 
-#[deprecated(since = "0.1.2", note = "ignores the additional keys of a file; use `run_with_keys`")]
+#[deprecated(
+    since = "0.1.2",
+    note = "ignores the additional keys of a file; use `run_with_keys`"
+)]
 pub fn run<'a>(
     scenario: &'a Scenario,
     seed: u64,
@@ -30,14 +33,20 @@ pub fn run_with_keys<'a>(
     application: &'a mut dyn Application,
     observers: Observers<'a>,
 ) -> (Report, Scenario) {
-    let scenario = internal::Scenario { further: further.clone(), ..scenario.to_open() };
+    let scenario = internal::Scenario {
+        further: further.clone(),
+        ..scenario.to_open()
+    };
     let (report, explicit) =
         internal::application::run(&scenario, seed, application, Adapter::new(observers).observers());
     (report, Scenario::of(explicit))
 }
 
 /// Returns the smallest variant of `failing` for which `trial` still fails, and the number of runs used.
-#[expect(clippy::needless_pass_by_value, reason = "the released signature takes the scenario by value")]
+#[expect(
+    clippy::needless_pass_by_value,
+    reason = "the released signature takes the scenario by value"
+)]
 pub fn shrink(
     failing: Scenario,
     report: Report,

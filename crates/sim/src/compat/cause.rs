@@ -48,8 +48,21 @@ pub struct Suspects<'a> {
 impl Suspects<'_> {
     /// Performs the reruns, and adds a sentence about the required faults to `cause`.
     pub fn ask(&self, cause: &mut Cause) {
-        let Self { scenario, events, fails, loses_write, effort } = *self;
+        let Self {
+            scenario,
+            events,
+            fails,
+            loses_write,
+            effort,
+        } = *self;
         let fails = &|variant: &internal::Scenario, seed| fails(&Scenario::of(variant.clone()), seed);
-        cause::Suspects { scenario: &scenario.to_open(), events, fails, loses_write, effort }.ask(cause);
+        cause::Suspects {
+            scenario: &scenario.to_open(),
+            events,
+            fails,
+            loses_write,
+            effort,
+        }
+        .ask(cause);
     }
 }

@@ -68,11 +68,16 @@ where
     K: Frozen<Open: Copy> + Ord,
     V: Clone,
 {
-    open.iter().filter_map(|(key, value)| Some((K::from_open(*key)?, value.clone()))).collect()
+    open.iter()
+        .filter_map(|(key, value)| Some((K::from_open(*key)?, value.clone())))
+        .collect()
 }
 
 pub(super) fn open_counts(counts: &BTreeMap<Counter, u64>) -> BTreeMap<internal::Counter, u64> {
-    counts.iter().map(|(counter, count)| (counter.into_open(), *count)).collect()
+    counts
+        .iter()
+        .map(|(counter, count)| (counter.into_open(), *count))
+        .collect()
 }
 
 impl Report {
@@ -105,7 +110,9 @@ impl Report {
 
     pub(crate) fn set_counts(&mut self, counts: &BTreeMap<internal::Counter, u64>) {
         self.counters = released_entries(counts);
-        let newer = counts.iter().filter(|(counter, _)| Counter::from_open(**counter).is_none());
+        let newer = counts
+            .iter()
+            .filter(|(counter, _)| Counter::from_open(**counter).is_none());
         self.measurements.further_counters = newer.map(|(counter, count)| (counter.name(), *count)).collect();
     }
 
@@ -116,14 +123,19 @@ impl Report {
             Some(released) => self.promises.get(&released).cloned(),
             None => {
                 let ruling = self.oracles.get(&promise.to_string())?;
-                Some(Violations { count: ruling.violations(), examples: ruling.examples().to_vec() })
+                Some(Violations {
+                    count: ruling.violations(),
+                    examples: ruling.examples().to_vec(),
+                })
             }
         }
     }
 
     /// Returns the invariants that apply to this kind of run, with their violations.
     pub(crate) fn violations_by_promise(&self) -> impl Iterator<Item = (internal::Promise, Violations)> {
-        internal::Promise::ALL.iter().filter_map(|&promise| Some((promise, self.violations_of(promise)?)))
+        internal::Promise::ALL
+            .iter()
+            .filter_map(|&promise| Some((promise, self.violations_of(promise)?)))
     }
 
     pub(crate) fn set_violations(&mut self, violations: &BTreeMap<internal::Promise, Violations>) {

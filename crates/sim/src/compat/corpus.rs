@@ -36,7 +36,9 @@ pub struct KeptScenario {
 
 impl KeptScenario {
     fn of(kept: &corpus::KeptScenario) -> Option<Self> {
-        let Mark::Count(counter, power) = kept.first_to else { return None };
+        let Mark::Count(counter, power) = kept.first_to else {
+            return None;
+        };
         let first_to = (Counter::from_open(counter)?, power);
         Some(Self {
             scenario: Arc::new(Scenario::of((*kept.scenario).clone())),
@@ -56,7 +58,10 @@ impl Corpus {
     /// not exist. Invalid files are [skipped](Self::skipped).
     pub fn load(dir: &Path) -> Result<Self, String> {
         let open = corpus::Corpus::load(dir)?;
-        Ok(Self { kept: open.kept().iter().filter_map(KeptScenario::of).collect(), open })
+        Ok(Self {
+            kept: open.kept().iter().filter_map(KeptScenario::of).collect(),
+            open,
+        })
     }
 
     /// Returns the name and error of each file that could not be loaded.
@@ -71,7 +76,10 @@ impl Corpus {
 
     /// Returns how many (counter, power of two) pairs have been reached.
     pub fn covered(&self) -> usize {
-        self.open.marks().filter(|mark| matches!(mark, Mark::Count(..))).count()
+        self.open
+            .marks()
+            .filter(|mark| matches!(mark, Mark::Count(..)))
+            .count()
     }
 
     /// Writes the scenarios that this campaign found to `dir`, and returns how many there were.
@@ -93,7 +101,10 @@ impl Corpus {
         Scenario::of(self.open.scenario(seed, fresh(seed).into_open()))
     }
 
-    #[deprecated(since = "0.1.2", note = "runs without additional keys; use `fuzz::fuzz_files_with_corpus`")]
+    #[deprecated(
+        since = "0.1.2",
+        note = "runs without additional keys; use `fuzz::fuzz_files_with_corpus`"
+    )]
     pub fn learn(&mut self, ran: &BTreeMap<u64, BTreeMap<Counter, u64>>, of_seed: impl Fn(u64) -> Scenario) {
         let run = |seed: &u64| {
             let scenario = of_seed(*seed).into_open();
@@ -106,7 +117,8 @@ impl Corpus {
     pub(super) fn grow<T>(&mut self, change: impl FnOnce(&mut corpus::Corpus) -> T) -> T {
         let known = self.open.kept().len();
         let result = change(&mut self.open);
-        self.kept.extend(self.open.kept()[known..].iter().filter_map(KeptScenario::of));
+        self.kept
+            .extend(self.open.kept()[known..].iter().filter_map(KeptScenario::of));
         result
     }
 }

@@ -16,7 +16,10 @@ fn file(scenario: &Scenario) -> ScenarioFile {
     scenario.clone().into()
 }
 
-#[deprecated(since = "0.1.2", note = "ignores the additional keys of a file; use `ScenarioFile::run`")]
+#[deprecated(
+    since = "0.1.2",
+    note = "ignores the additional keys of a file; use `ScenarioFile::run`"
+)]
 pub fn run(scenario: &Scenario, seed: u64) -> Report {
     file(scenario).run(seed)
 }
@@ -26,7 +29,9 @@ pub fn run(scenario: &Scenario, seed: u64) -> Report {
     note = "ignores the additional keys of a file; use `ScenarioFile::run_observed`"
 )]
 pub fn run_observed<'a>(scenario: &'a Scenario, seed: u64, observers: Observers<'a>) -> Report {
-    scenario.to_open().run_observed(seed, Adapter::new(observers).observers())
+    scenario
+        .to_open()
+        .run_observed(seed, Adapter::new(observers).observers())
 }
 
 #[deprecated(
@@ -46,7 +51,10 @@ pub fn run_and_spell_out(scenario: &Scenario, seed: u64) -> (Report, Scenario) {
     (report, explicit.base)
 }
 
-#[deprecated(since = "0.1.2", note = "ignores the additional keys of a file; use `ScenarioFile::replay`")]
+#[deprecated(
+    since = "0.1.2",
+    note = "ignores the additional keys of a file; use `ScenarioFile::replay`"
+)]
 pub fn replay(
     scenario: &Scenario,
     seed: u64,
@@ -79,13 +87,19 @@ pub fn with_listed_faults(scenario: &Scenario, seed: u64) -> Scenario {
     file(scenario).with_listed_faults(seed).base
 }
 
-#[deprecated(since = "0.1.2", note = "ignores the additional keys of a file; use `ScenarioFile::explain`")]
+#[deprecated(
+    since = "0.1.2",
+    note = "ignores the additional keys of a file; use `ScenarioFile::explain`"
+)]
 pub fn explain(scenario: &Scenario, report: &Report, effort: &Effort<'_>) -> Option<Cause> {
     file(scenario).explain(report, effort)
 }
 
 impl Clients {
-    #[deprecated(since = "0.1.2", note = "ignores the additional keys of a file; use `Clients::of_file`")]
+    #[deprecated(
+        since = "0.1.2",
+        note = "ignores the additional keys of a file; use `Clients::of_file`"
+    )]
     pub fn of(scenario: &Scenario, streams: Streams) -> Self {
         Self::with_visits(&scenario.to_open(), streams)
     }

@@ -300,7 +300,11 @@ impl NemesisSpec {
         let weights = self.into_open().weights();
         std::array::from_fn(|index| {
             let (kind, name, weight) = weights[index];
-            (FaultKind::from_open(kind).expect("newer kinds come last"), name, weight)
+            (
+                FaultKind::from_open(kind).expect("newer kinds come last"),
+                name,
+                weight,
+            )
         })
     }
 }

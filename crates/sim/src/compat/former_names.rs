@@ -102,15 +102,25 @@ pub type Shrunk = crate::compat::shrink::ShrinkResult;
 #[doc(hidden)]
 #[deprecated(note = "use `ScenarioFile::run_observed` with `Observers::now_ns`")]
 pub fn run_watched(scenario: &Scenario, seed: u64, now_ns: &AtomicU64) -> Report {
-    ScenarioFile::from(scenario.clone())
-        .run_observed(seed, Observers { now_ns: Some(now_ns), ..Observers::default() })
+    ScenarioFile::from(scenario.clone()).run_observed(
+        seed,
+        Observers {
+            now_ns: Some(now_ns),
+            ..Observers::default()
+        },
+    )
 }
 
 #[doc(hidden)]
 #[deprecated(note = "use `ScenarioFile::run_observed` with `Observers::on_node_event`")]
 pub fn run_heard(scenario: &Scenario, seed: u64, listener: &mut dyn FnMut(NodeEvent<'_>)) -> Report {
-    ScenarioFile::from(scenario.clone())
-        .run_observed(seed, Observers { on_node_event: Some(listener), ..Observers::default() })
+    ScenarioFile::from(scenario.clone()).run_observed(
+        seed,
+        Observers {
+            on_node_event: Some(listener),
+            ..Observers::default()
+        },
+    )
 }
 
 #[doc(hidden)]

@@ -40,21 +40,49 @@ pub struct Campaign {
 
 impl Campaign {
     fn of(campaign: open::Campaign) -> Self {
-        let open::Campaign { seeds, simulated_ns, events, acked_writes, judgement, failures, .. } = campaign;
+        let open::Campaign {
+            seeds,
+            simulated_ns,
+            events,
+            acked_writes,
+            judgement,
+            failures,
+            ..
+        } = campaign;
         let happened = released_entries(&campaign.happened);
-        let mutants =
-            campaign.mutants.into_iter().map(|(seed, mutant)| (seed, Scenario::of(mutant))).collect();
-        Self { seeds, simulated_ns, events, acked_writes, happened, judgement, failures, mutants }
+        let mutants = campaign
+            .mutants
+            .into_iter()
+            .map(|(seed, mutant)| (seed, Scenario::of(mutant)))
+            .collect();
+        Self {
+            seeds,
+            simulated_ns,
+            events,
+            acked_writes,
+            happened,
+            judgement,
+            failures,
+            mutants,
+        }
     }
 
     /// Returns the events that did not occur in any run.
     pub fn never_happened(&self) -> impl Iterator<Item = Counter> {
-        Counter::ALL.iter().copied().filter(|counter| !self.happened.contains_key(counter))
+        Counter::ALL
+            .iter()
+            .copied()
+            .filter(|counter| !self.happened.contains_key(counter))
     }
 
     /// Returns `true` if the campaign passed vacuously: it ran no seeds, or its clients made no requests.
     pub fn has_checked_nothing(&self) -> bool {
-        self.failures.is_empty() && self.judgement.guarantees.values().all(|ruling| ruling.cases() == 0)
+        self.failures.is_empty()
+            && self
+                .judgement
+                .guarantees
+                .values()
+                .all(|ruling| ruling.cases() == 0)
     }
 }
 
@@ -100,12 +128,18 @@ pub fn fuzz_files_with_corpus(
     let fuzzer = open::Fuzzer::new(threads, on_failure);
     corpus.grow(|corpus| fuzzer.run_with_corpus(seeds, corpus, fresh, run, progress));
     let campaign = fuzzer.finish();
-    let mutants =
-        campaign.mutants.iter().map(|(seed, mutant)| (*seed, ScenarioFile::of(mutant.clone()))).collect();
+    let mutants = campaign
+        .mutants
+        .iter()
+        .map(|(seed, mutant)| (*seed, ScenarioFile::of(mutant.clone())))
+        .collect();
     (Campaign::of(campaign), mutants)
 }
 
-#[deprecated(since = "0.1.2", note = "runs without additional keys; use `fuzz_by` with `ScenarioFile::run`")]
+#[deprecated(
+    since = "0.1.2",
+    note = "runs without additional keys; use `fuzz_by` with `ScenarioFile::run`"
+)]
 pub fn fuzz(
     seeds: impl Iterator<Item = u64> + Send,
     threads: usize,
@@ -113,10 +147,19 @@ pub fn fuzz(
     scenario: impl Fn(u64) -> Scenario + Sync,
     progress: impl Fn(&Report) -> bool + Sync,
 ) -> Campaign {
-    fuzz_by(seeds, threads, on_failure, |seed| Some(scenario(seed).into_open().run(seed)), progress)
+    fuzz_by(
+        seeds,
+        threads,
+        on_failure,
+        |seed| Some(scenario(seed).into_open().run(seed)),
+        progress,
+    )
 }
 
-#[deprecated(since = "0.1.2", note = "runs without additional keys; use `fuzz_files_with_corpus`")]
+#[deprecated(
+    since = "0.1.2",
+    note = "runs without additional keys; use `fuzz_files_with_corpus`"
+)]
 pub fn fuzz_with_corpus(
     seeds: impl Iterator<Item = u64>,
     threads: usize,
@@ -126,11 +169,23 @@ pub fn fuzz_with_corpus(
     progress: impl Fn(&Report) -> bool + Sync,
 ) -> Campaign {
     let run = |file: &ScenarioFile, seed| Some(file.base.to_open().run(seed));
-    fuzz_files_with_corpus(seeds, threads, on_failure, corpus, |seed| fresh(seed).into(), run, progress).0
+    fuzz_files_with_corpus(
+        seeds,
+        threads,
+        on_failure,
+        corpus,
+        |seed| fresh(seed).into(),
+        run,
+        progress,
+    )
+    .0
 }
 
 #[doc(hidden)]
-#[deprecated(since = "0.1.2", note = "runs without additional keys; use `fuzz_files_with_corpus`")]
+#[deprecated(
+    since = "0.1.2",
+    note = "runs without additional keys; use `fuzz_files_with_corpus`"
+)]
 pub fn fuzz_with_corpus_by(
     seeds: impl Iterator<Item = u64>,
     threads: usize,
@@ -141,5 +196,14 @@ pub fn fuzz_with_corpus_by(
     progress: impl Fn(&Report) -> bool + Sync,
 ) -> Campaign {
     let run = |file: &ScenarioFile, seed| run(&file.base, seed);
-    fuzz_files_with_corpus(seeds, threads, on_failure, corpus, |seed| fresh(seed).into(), run, progress).0
+    fuzz_files_with_corpus(
+        seeds,
+        threads,
+        on_failure,
+        corpus,
+        |seed| fresh(seed).into(),
+        run,
+        progress,
+    )
+    .0
 }

@@ -112,7 +112,8 @@ impl ScenarioFile {
     ///
     /// Panics if a scenario with a leader has a planted bug, or a setting that [`Self::parse`] rejects.
     pub fn run_observed<'a>(&'a self, seed: u64, observers: Observers<'a>) -> Report {
-        self.to_open().run_observed(seed, Adapter::new(observers).observers())
+        self.to_open()
+            .run_observed(seed, Adapter::new(observers).observers())
     }
 
     /// Runs the scenario, and returns the report and the full recording.
@@ -174,7 +175,10 @@ impl Scenario {
     }
 
     /// Like [`ScenarioFile::of_table`], but rejects the keys that this type cannot hold.
-    #[expect(clippy::needless_pass_by_value, reason = "the released signature takes the table by value")]
+    #[expect(
+        clippy::needless_pass_by_value,
+        reason = "the released signature takes the table by value"
+    )]
     pub fn of_table(file: &str, table: toml::Table) -> Result<Self, ScenarioError> {
         Self::parse(file, &table.to_string()).map_err(ScenarioError::without_line)
     }

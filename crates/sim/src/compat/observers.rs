@@ -133,21 +133,38 @@ impl<'a> Adapter<'a> {
         let on_step: OnStep<'a> = Box::new(move |step| {
             with_released_step(step, |step| {
                 on_node_step.iter_mut().for_each(|on_step| on_step(step));
-                on_node_event.iter_mut().for_each(|on_event| pass_event_on(step, on_event));
+                on_node_event
+                    .iter_mut()
+                    .for_each(|on_event| pass_event_on(step, on_event));
             });
         });
-        let on_scenario = observers.on_explicit_scenario.take().map(|on_scenario| -> OnScenario<'a> {
-            Box::new(move |scenario| on_scenario(Scenario::of(scenario)))
-        });
-        Self { observers, on_step: wants_steps.then_some(on_step), on_scenario }
+        let on_scenario = observers
+            .on_explicit_scenario
+            .take()
+            .map(|on_scenario| -> OnScenario<'a> {
+                Box::new(move |scenario| on_scenario(Scenario::of(scenario)))
+            });
+        Self {
+            observers,
+            on_step: wants_steps.then_some(on_step),
+            on_scenario,
+        }
     }
 
     pub fn observers(&mut self) -> internal::Observers<'_> {
         internal::Observers {
             now_ns: self.observers.now_ns,
             is_stopped: self.observers.is_stopped,
-            on_operation: self.observers.on_operation.as_deref_mut().map(|callback| callback as _),
-            on_recording: self.observers.on_recording.as_deref_mut().map(|callback| callback as _),
+            on_operation: self
+                .observers
+                .on_operation
+                .as_deref_mut()
+                .map(|callback| callback as _),
+            on_recording: self
+                .observers
+                .on_recording
+                .as_deref_mut()
+                .map(|callback| callback as _),
             wants_whole_recording: self.observers.wants_whole_recording,
             on_node_step: self.on_step.as_deref_mut().map(|callback| callback as _),
             on_explicit_scenario: self.on_scenario.as_deref_mut().map(|callback| callback as _),
@@ -159,9 +176,23 @@ impl<'a> Adapter<'a> {
 
 /// Converts a step to its released form, omitting the inputs and outputs that have none.
 fn with_released_step(step: internal::NodeStep<'_>, observe: impl FnOnce(NodeStep<'_>)) {
-    let internal::NodeStep { node, now, cause, outputs, next } = step;
+    let internal::NodeStep {
+        node,
+        now,
+        cause,
+        outputs,
+        next,
+    } = step;
     let outputs: Vec<Output> = outputs.iter().cloned().filter_map(Output::from_open).collect();
-    let observe = |cause: StepCause<'_>| observe(NodeStep { node, now, cause, outputs: &outputs, next });
+    let observe = |cause: StepCause<'_>| {
+        observe(NodeStep {
+            node,
+            now,
+            cause,
+            outputs: &outputs,
+            next,
+        })
+    };
     match cause {
         internal::StepCause::Start(config, boot) => observe(StepCause::Start(config, boot)),
         internal::StepCause::Input(input) => {
@@ -173,14 +204,33 @@ fn with_released_step(step: internal::NodeStep<'_>, observe: impl FnOnce(NodeSte
 }
 
 fn pass_event_on(step: NodeStep<'_>, on_event: &mut dyn FnMut(NodeEvent<'_>)) {
-    let NodeStep { node, now, cause, outputs, next } = step;
+    let NodeStep {
+        node,
+        now,
+        cause,
+        outputs,
+        next,
+    } = step;
     match cause {
         StepCause::Start(config, boot) => {
-            on_event(NodeEvent::Born { node, config, boot, now, outputs, next });
+            on_event(NodeEvent::Born {
+                node,
+                config,
+                boot,
+                now,
+                outputs,
+                next,
+            });
         }
         StepCause::Input(input) => {
             if let Some(input) = &input.to_base() {
-                on_event(NodeEvent::Heard { node, now, input, outputs, next });
+                on_event(NodeEvent::Heard {
+                    node,
+                    now,
+                    input,
+                    outputs,
+                    next,
+                });
             }
         }
     }

@@ -140,7 +140,9 @@ impl ScenarioFile {
         newer.weights = NemesisSpec::default().with_newer(open.nemesis.unwrap_or_default());
         newer.nemesis = open.nemesis.filter(|nemesis| {
             !nemesis.is_idle()
-                && NemesisSpec::released_part(*nemesis).with_newer(internal::NemesisSpec::default()).is_idle()
+                && NemesisSpec::released_part(*nemesis)
+                    .with_newer(internal::NemesisSpec::default())
+                    .is_idle()
         });
         let expect = ExpectSpec {
             lost_writes_min: open.expect.lost_writes_min,
@@ -151,7 +153,9 @@ impl ScenarioFile {
             happened: released_entries(&open.expect.happened),
         };
         newer.happened = open.expect.happened;
-        newer.happened.retain(|counter, _| Counter::from_open(*counter).is_none());
+        newer
+            .happened
+            .retain(|counter, _| Counter::from_open(*counter).is_none());
         let base = Scenario {
             name: open.name,
             about: open.about,
@@ -174,14 +178,27 @@ impl ScenarioFile {
             flaw: open.flaw,
             custom_read_policy: open.custom_read_policy,
             fault,
-            nemesis: open.nemesis.filter(|_| newer.nemesis.is_none()).map(NemesisSpec::released_part),
+            nemesis: open
+                .nemesis
+                .filter(|_| newer.nemesis.is_none())
+                .map(NemesisSpec::released_part),
             expect,
         };
-        Self { base, further: open.further, origin: open.origin, newer }
+        Self {
+            base,
+            further: open.further,
+            origin: open.origin,
+            newer,
+        }
     }
 
     pub(super) fn to_open(&self) -> internal::Scenario {
-        let Self { base, further, origin, newer } = self.clone();
+        let Self {
+            base,
+            further,
+            origin,
+            newer,
+        } = self.clone();
         let mut fault = base.fault.into_open();
         for (index, listed) in newer.faults {
             fault.insert(index.min(fault.len()), listed);
@@ -217,7 +234,10 @@ impl ScenarioFile {
             flaw: base.flaw,
             custom_read_policy: base.custom_read_policy,
             fault,
-            nemesis: base.nemesis.map(|released| released.with_newer(newer.weights)).or(newer.nemesis),
+            nemesis: base
+                .nemesis
+                .map(|released| released.with_newer(newer.weights))
+                .or(newer.nemesis),
             expect,
             further,
             origin,
@@ -252,7 +272,12 @@ impl Frozen for Scenario {
 /// Leaves the additional keys at their defaults.
 impl From<Scenario> for ScenarioFile {
     fn from(base: Scenario) -> Self {
-        Self { base, further: FurtherKeys::default(), origin: None, newer: Newer::default() }
+        Self {
+            base,
+            further: FurtherKeys::default(),
+            origin: None,
+            newer: Newer::default(),
+        }
     }
 }
 

@@ -53,15 +53,29 @@ impl ScenarioFile {
     /// Like [`Self::shrink_failure`], but returns `None` unless the run has a [`Symptom`].
     pub fn shrink(&self, seed: u64, may_continue: &dyn Fn() -> bool) -> Option<ShrinkResult> {
         let symptom = Symptom::of(&self.run(seed))?;
-        let ShrunkRun { scenario, report, runs, .. } = self.shrink_failure(seed, may_continue)?;
-        Some(ShrinkResult { scenario, report, symptom, runs })
+        let ShrunkRun {
+            scenario,
+            report,
+            runs,
+            ..
+        } = self.shrink_failure(seed, may_continue)?;
+        Some(ShrinkResult {
+            scenario,
+            report,
+            symptom,
+            runs,
+        })
     }
 
     /// Shrinks a scenario that fails with `seed`, until nothing more can be removed or `may_continue` returns
     /// `false`. Returns the smallest scenario found, or `None` if the run has a leader or no [`Failure`].
     pub fn shrink_failure(&self, seed: u64, may_continue: &dyn Fn() -> bool) -> Option<ShrunkRun> {
-        let open::ShrunkRun { scenario, report, failure, runs } =
-            self.to_open().shrink_failure(seed, may_continue)?;
+        let open::ShrunkRun {
+            scenario,
+            report,
+            failure,
+            runs,
+        } = self.to_open().shrink_failure(seed, may_continue)?;
         let file = Self::of(scenario);
         Some(ShrunkRun {
             scenario: file.base.clone(),

@@ -20,7 +20,10 @@ pub fn large_data_types_file(seed: u64) -> ScenarioFile {
     ScenarioFile::of(swarm::large_data_types(seed))
 }
 
-#[deprecated(since = "0.1.2", note = "drops the additional keys that the seed generates; use `swarm::file`")]
+#[deprecated(
+    since = "0.1.2",
+    note = "drops the additional keys that the seed generates; use `swarm::file`"
+)]
 pub fn scenario(seed: u64) -> Scenario {
     file(seed).base
 }

@@ -66,7 +66,13 @@ pub fn write(
     recording: &Recording,
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    write_with_cause(scenario, report, Cause::of_recording(report, recording).as_ref(), recording, out)
+    write_with_cause(
+        scenario,
+        report,
+        Cause::of_recording(report, recording).as_ref(),
+        recording,
+        out,
+    )
 }
 
 #[doc(hidden)]
@@ -89,6 +95,7 @@ impl Clients {
 
     /// Returns the report counters that the clients maintain, such as missed visits.
     pub fn counters(&self) -> &BTreeMap<Counter, u64> {
-        self.released_counters.get_or_init(|| released_entries(self.counts()))
+        self.released_counters
+            .get_or_init(|| released_entries(self.counts()))
     }
 }

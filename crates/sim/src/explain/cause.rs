@@ -94,7 +94,9 @@ impl fmt::Display for Mechanism {
         if !self.steps.is_empty() {
             write!(f, " with {}", join(&self.steps, ", "))?;
         }
-        self.exemption.iter().try_for_each(|exemption| write!(f, ", under {}", exemption.name()))
+        self.exemption
+            .iter()
+            .try_for_each(|exemption| write!(f, ", under {}", exemption.name()))
     }
 }
 
@@ -161,7 +163,13 @@ impl Scenario {
             Some(_) => self.run_and_spell_out(seed).1.fault,
             None => self.fault.clone(),
         };
-        Self { seed: Some(seed), fault, nemesis: None, ..self.clone() }.into_variant()
+        Self {
+            seed: Some(seed),
+            fault,
+            nemesis: None,
+            ..self.clone()
+        }
+        .into_variant()
     }
 
     /// Explains the run that produced `report`. Returns `None` if it did not fail, or if it uses the
@@ -170,7 +178,11 @@ impl Scenario {
         // Leader-based runs produce no recording.
         let failure = failure(report).filter(|_| !self.has_leader())?;
         // A report read from JSON lacks the structured violations.
-        let again = report.judgement.violations.is_empty().then(|| self.run(report.seed));
+        let again = report
+            .judgement
+            .violations
+            .is_empty()
+            .then(|| self.run(report.seed));
         let mut trail = self.trail(again.as_ref().unwrap_or(report))?;
         let mut cause = Cause::of_trail(&trail);
         if effort.seeds != Some(0) {
@@ -186,11 +198,22 @@ impl Scenario {
             }
             // With too little time to converge, a variant could fail for that reason alone, unlike the
             // original run.
-            if report.oracles.get(CONVERGE).is_some_and(|ruling| ruling.violations() == 0) {
+            if report
+                .oracles
+                .get(CONVERGE)
+                .is_some_and(|ruling| ruling.violations() == 0)
+            {
                 scenario.settle = scenario.settle.max(SETTLE_MIN);
             }
             let scenario = &scenario;
-            Suspects { scenario, events, fails: &fails, loses_write, effort }.ask(&mut cause);
+            Suspects {
+                scenario,
+                events,
+                fails: &fails,
+                loses_write,
+                effort,
+            }
+            .ask(&mut cause);
         }
         Some(cause)
     }
@@ -206,7 +229,10 @@ impl Scenario {
             let mut on_recording = |part: Recording| add(&part);
             self.run_observed(
                 report.seed,
-                Observers { on_recording: Some(&mut on_recording), ..Observers::default() },
+                Observers {
+                    on_recording: Some(&mut on_recording),
+                    ..Observers::default()
+                },
             );
         }))
     }
@@ -247,28 +273,43 @@ impl Cause {
         symptom: Symptom,
         run: impl FnOnce(&mut dyn FnMut(Recording)),
     ) -> Self {
-        Self::of_trail(&Trail::new(report, Failure::Symptom(symptom), |add| run(&mut |part| add(&part))))
+        Self::of_trail(&Trail::new(report, Failure::Symptom(symptom), |add| {
+            run(&mut |part| add(&part))
+        }))
     }
 
     /// Returns only the chain, without any additional runs.
     pub fn of_recording(report: &Report, recording: &Recording) -> Option<Self> {
-        Some(Self::of_trail(&Trail::new(report, failure(report)?, |add| add(recording))))
+        Some(Self::of_trail(&Trail::new(report, failure(report)?, |add| {
+            add(recording)
+        })))
     }
 
     fn of_trail(trail: &Trail) -> Self {
         let violation @ &Violation { kind, exemption, .. } = &trail.violation;
-        let mechanism = Mechanism { kind, exemption, steps: BTreeSet::new() };
+        let mechanism = Mechanism {
+            kind,
+            exemption,
+            steps: BTreeSet::new(),
+        };
         let has_slow_disks = !trail.slow_disks.is_empty();
         let has_connections = trail.has_connections;
-        let mut cause =
-            Self { key: trail.key_name(), mechanism, has_slow_disks, has_connections, ..Self::default() };
+        let mut cause = Self {
+            key: trail.key_name(),
+            mechanism,
+            has_slow_disks,
+            has_connections,
+            ..Self::default()
+        };
         let is_whole = rule(violation)(trail, violation, &mut cause).is_some() && !cause.is_incomplete;
         if cause.sentences.is_empty() {
             cause.add(trail.nearest(violation), &trail.summary);
         }
         // If a checker finds a violation only at the end of the run, the cluster may just have needed more
         // time.
-        let is_at_end = violation.at_ns.is_none_or(|at_ns| at_ns >= trail.report.simulated_ns);
+        let is_at_end = violation
+            .at_ns
+            .is_none_or(|at_ns| at_ns >= trail.report.simulated_ns);
         if !(is_whole || is_at_end && settling::out_of_time(trail, &mut cause).is_some()) {
             cause.sentences.truncate(CHAIN_MAX - 1);
             last_events::quote(trail, &mut cause);
@@ -287,7 +328,10 @@ impl Cause {
     fn has_same_chain(&self, other: &Self) -> bool {
         let [own, others] = [self, other].map(|cause| {
             let chain = &cause.sentences[..cause.sentences.len() - cause.quotes];
-            chain.iter().skip(usize::from(chain.len() > 1)).map(|sentence| &sentence.text)
+            chain
+                .iter()
+                .skip(usize::from(chain.len() > 1))
+                .map(|sentence| &sentence.text)
         });
         self.key == other.key && own.eq(others)
     }
@@ -302,19 +346,29 @@ impl Cause {
     }
 
     fn add(&mut self, event: Option<&Event>, text: impl fmt::Display) {
-        self.sentences.push(Sentence { text: format!("{text}."), event: event.map(|event| event.seq) });
+        self.sentences.push(Sentence {
+            text: format!("{text}."),
+            event: event.map(|event| event.seq),
+        });
     }
 
     /// Adds the fault of `event` to the suspects and returns its description.
     fn blame(&mut self, event: &Event) -> String {
-        let Some(fault) = event.fault() else { return event.text.clone() };
+        let Some(fault) = event.fault() else {
+            return event.text.clone();
+        };
         self.note(fault.name());
-        suspects::name(self.faults.push_mut(fault.clone().struck_at(Span::from_ns(event.at_ns))))
+        suspects::name(
+            self.faults
+                .push_mut(fault.clone().struck_at(Span::from_ns(event.at_ns))),
+        )
     }
 
     /// Like [`Self::blame`], but prefixed with `preposition`. Returns an empty string if there is no fault.
     fn blame_with(&mut self, preposition: &str, fault: Option<&Event>) -> String {
-        fault.map(|fault| format!("{preposition} {}", self.blame(fault))).unwrap_or_default()
+        fault
+            .map(|fault| format!("{preposition} {}", self.blame(fault)))
+            .unwrap_or_default()
     }
 
     fn has_step(&self, step: &str) -> bool {

@@ -96,7 +96,14 @@ pub fn write_run(
 ) -> io::Result<()> {
     let window = &format!("{}, seed {}", report.scenario, report.seed);
     let head = &PageHead::of_run(scenario, report);
-    Page { window, head, cause, explorer: None, recording }.write_with_badge(&Badge::of_run(report), out)
+    Page {
+        window,
+        head,
+        cause,
+        explorer: None,
+        recording,
+    }
+    .write_with_badge(&Badge::of_run(report), out)
 }
 
 /// Writes the page for a recording, with the texts in `head`. `title` is the title of the browser window.
@@ -106,7 +113,14 @@ pub fn write_with_head(
     recording: &Recording,
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    Page { window: title, head, cause: None, explorer: None, recording }.write(out)
+    Page {
+        window: title,
+        head,
+        cause: None,
+        explorer: None,
+        recording,
+    }
+    .write(out)
 }
 
 impl Page<'_> {
@@ -148,15 +162,24 @@ pub fn with_payload(title: &str, data: &impl Serialize, payload: &str) -> String
 /// Returns `data` as JSON in which no text can close a `<script>` element or open a comment.
 #[doc(hidden)]
 pub fn embeddable(data: &impl Serialize) -> String {
-    serde_json::to_string(data).expect("the data consists of JSON's types").replace('<', "\\u003c")
+    serde_json::to_string(data)
+        .expect("the data consists of JSON's types")
+        .replace('<', "\\u003c")
 }
 
 /// Concatenates the modules. Each import must be on a line of its own.
 fn script() -> String {
-    let lines = MODULES.iter().flat_map(|module| module.lines()).filter(|line| !line.starts_with("import "));
-    lines.flat_map(|line| [line.strip_prefix("export ").unwrap_or(line), "\n"]).collect()
+    let lines = MODULES
+        .iter()
+        .flat_map(|module| module.lines())
+        .filter(|line| !line.starts_with("import "));
+    lines
+        .flat_map(|line| [line.strip_prefix("export ").unwrap_or(line), "\n"])
+        .collect()
 }
 
 fn escape_html(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
+    text.replace('&', "&amp;")
+        .replace('<', "&lt;")
+        .replace('>', "&gt;")
 }

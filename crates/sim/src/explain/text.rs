@@ -15,7 +15,11 @@ use crate::report::Report;
 /// Formats the full report, including all lists.
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&[verdict::verdict(self), checks::broken(self), details(self)].concat().join("\n"))
+        f.write_str(
+            &[verdict::verdict(self), checks::broken(self), details(self)]
+                .concat()
+                .join("\n"),
+        )
     }
 }
 
@@ -26,7 +30,9 @@ impl Report {
     /// Returns the report's text without the long lists.
     #[doc(hidden)]
     pub fn brief(&self) -> impl fmt::Display {
-        [verdict::verdict(self), checks::broken(self), overview(self)].concat().join("\n")
+        [verdict::verdict(self), checks::broken(self), overview(self)]
+            .concat()
+            .join("\n")
     }
 }
 
@@ -38,19 +44,38 @@ pub fn row(label: &str, text: impl fmt::Display) -> String {
 /// Returns the rows that follow the verdict by default: faults, availability, latency, and how much was
 /// checked.
 pub fn overview(report: &Report) -> Vec<String> {
-    [faults::brief(report), measurements::service(report), checks::brief(report), identity(report)].concat()
+    [
+        faults::brief(report),
+        measurements::service(report),
+        checks::brief(report),
+        identity(report),
+    ]
+    .concat()
 }
 
 /// Returns the rows that replace the [`overview`] to show all measurements, checks and examples.
 pub fn details(report: &Report) -> Vec<String> {
     let measured = [measurements::service(report), measurements::details(report)].concat();
-    [faults::details(report), measured, checks::details(report), identity(report)].concat()
+    [
+        faults::details(report),
+        measured,
+        checks::details(report),
+        identity(report),
+    ]
+    .concat()
 }
 
 fn identity(report: &Report) -> Vec<String> {
-    let flaw = report.flaw.as_ref().map(|flaw| format!(", flaw {flaw}")).unwrap_or_default();
+    let flaw = report
+        .flaw
+        .as_ref()
+        .map(|flaw| format!(", flaw {flaw}"))
+        .unwrap_or_default();
     vec![
-        row("scenario", format!("{}, seed {}{flaw}", report.scenario, report.seed)),
+        row(
+            "scenario",
+            format!("{}, seed {}{flaw}", report.scenario, report.seed),
+        ),
         row("build", &report.build),
         row("trace digest", &report.trace_digest),
     ]

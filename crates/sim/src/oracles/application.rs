@@ -60,11 +60,15 @@ impl Oracle {
         undone: &[RangeInclusive<u64>],
     ) {
         for (key, state) in final_states {
-            let Some(log) = self.change_logs.get_mut(key) else { continue };
+            let Some(log) = self.change_logs.get_mut(key) else {
+                continue;
+            };
             log.note_expired(state);
             let history = log.history(&self.data_types.settings, state, undone);
-            self.findings
-                .count(Promise::Merged, history.writes().iter().filter(|write| write.is_certain).count());
+            self.findings.count(
+                Promise::Merged,
+                history.writes().iter().filter(|write| write.is_certain).count(),
+            );
             self.data_types.recounted.extend(log.recounted(&history));
             for problem in log.check(key, &history, state) {
                 // Only a counter without a bucket type can lose its siblings through a change of bucket
@@ -72,8 +76,11 @@ impl Oracle {
                 if key.bucket_type() == Key::DEFAULT_TYPE && self.findings.one_value.contains(key) {
                     self.findings.exempt(Exemption::OneValueBucket);
                 } else {
-                    self.findings
-                        .add(Promise::Merged, Violation::of(ViolationKind::Other).key(key), || problem);
+                    self.findings.add(
+                        Promise::Merged,
+                        Violation::of(ViolationKind::Other).key(key),
+                        || problem,
+                    );
                 }
             }
         }
@@ -81,7 +88,10 @@ impl Oracle {
 
     /// Returns the requests of the logged writes to `key` that `state` has seen.
     pub fn updates_in(&self, key: &Key, state: &Siblings) -> Vec<RequestId> {
-        self.change_logs.get(key).map(|log| log.requests_in(state)).unwrap_or_default()
+        self.change_logs
+            .get(key)
+            .map(|log| log.requests_in(state))
+            .unwrap_or_default()
     }
 
     /// Returns whether a version of the data type at `key` has expired on any node.

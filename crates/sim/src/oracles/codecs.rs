@@ -43,7 +43,12 @@ pub struct Origin {
 
 impl Default for CodecOracle {
     fn default() -> Self {
-        Self { messages: [0; 128], records: 0, clusters: 0, contexts: 0 }
+        Self {
+            messages: [0; 128],
+            records: 0,
+            clusters: 0,
+            contexts: 0,
+        }
     }
 }
 
@@ -53,7 +58,13 @@ impl CodecOracle {
             let mut bytes = BytesMut::new();
             let end = wire::put_message_head(&mut bytes, message);
             bytes.extend_from_slice(&end);
-            check(origin, "a message", message, wire::decode_message(bytes.freeze()), findings);
+            check(
+                origin,
+                "a message",
+                message,
+                wire::decode_message(bytes.freeze()),
+                findings,
+            );
         }
     }
 
@@ -68,7 +79,13 @@ impl CodecOracle {
             && let Some(record) = record()
             && let Ok(bytes) = wire::encode_record(record)
         {
-            check(origin, "a record", record, wire::decode_record(bytes.into()), findings);
+            check(
+                origin,
+                "a record",
+                record,
+                wire::decode_record(bytes.into()),
+                findings,
+            );
         }
     }
 
@@ -83,8 +100,17 @@ impl CodecOracle {
     /// them.
     pub fn on_context(&mut self, origin: Origin, context: &Context, findings: &mut Findings) {
         if is_sample(&mut self.contexts) {
-            for bytes in [wire::encode_context(context), wire::encode_packed_context(context)] {
-                check(origin, "a context", context, wire::decode_context(&bytes), findings);
+            for bytes in [
+                wire::encode_context(context),
+                wire::encode_packed_context(context),
+            ] {
+                check(
+                    origin,
+                    "a context",
+                    context,
+                    wire::decode_context(&bytes),
+                    findings,
+                );
             }
         }
     }
@@ -108,7 +134,12 @@ pub fn check<T: Debug + PartialEq>(
     match decoded {
         Ok(decoded) if decoded == *original => return Some(decoded),
         Ok(decoded) => {
-            report(origin, what, &describe_difference(&readable(original), &readable(&decoded)), findings);
+            report(
+                origin,
+                what,
+                &describe_difference(&readable(original), &readable(&decoded)),
+                findings,
+            );
         }
         Err(error) => on_undecodable(origin, what, &error, findings),
     }
@@ -121,17 +152,30 @@ pub fn on_undecodable(origin: Origin, what: &str, error: &dyn Display, findings:
 
 fn report(origin: Origin, what: &str, problem: &str, findings: &mut Findings) {
     let Origin { node, at_ns } = origin;
-    findings.add(Promise::CodecTruth, found(ViolationKind::Other, node, at_ns), || {
-        format!("{what} of {node} at {} {problem}", seconds(at_ns))
-    });
+    findings.add(
+        Promise::CodecTruth,
+        found(ViolationKind::Other, node, at_ns),
+        || format!("{what} of {node} at {} {problem}", seconds(at_ns)),
+    );
 }
 
 fn describe_difference(original: &str, decoded: &str) -> String {
-    let same = original.chars().zip(decoded.chars()).take_while(|(one, other)| one == other).count();
+    let same = original
+        .chars()
+        .zip(decoded.chars())
+        .take_while(|(one, other)| one == other)
+        .count();
     let excerpt = |text: &str| -> String {
-        text.chars().skip(same.saturating_sub(EXCERPT_CHARS / 2)).take(EXCERPT_CHARS).collect()
+        text.chars()
+            .skip(same.saturating_sub(EXCERPT_CHARS / 2))
+            .take(EXCERPT_CHARS)
+            .collect()
     };
-    format!("has `{}` before encoding, and `{}` afterwards", excerpt(original), excerpt(decoded))
+    format!(
+        "has `{}` before encoding, and `{}` afterwards",
+        excerpt(original),
+        excerpt(decoded)
+    )
 }
 
 #[cfg(test)]
@@ -140,13 +184,21 @@ mod tests {
 
     #[test]
     fn a_value_that_changes_or_cannot_be_read_is_reported() {
-        let origin = Origin { node: NodeId(2), at_ns: 0 };
+        let origin = Origin {
+            node: NodeId(2),
+            at_ns: 0,
+        };
         let mut findings = Findings::default();
         for decoded in [Ok(Some(7)), Ok(None), Err(wire::DecodeError::ContextChecksum)] {
             check(origin, "a number", &Some(7), decoded, &mut findings);
         }
-        let [changed, unreadable] = findings.examples(Promise::CodecTruth) else { panic!("{findings:?}") };
-        assert_eq!(changed, "a number of n2 at 0.000 s has `Some(7)` before encoding, and `None` afterwards");
+        let [changed, unreadable] = findings.examples(Promise::CodecTruth) else {
+            panic!("{findings:?}")
+        };
+        assert_eq!(
+            changed,
+            "a number of n2 at 0.000 s has `Some(7)` before encoding, and `None` afterwards"
+        );
         assert!(unreadable.contains("cannot be decoded"), "{unreadable}");
     }
 }

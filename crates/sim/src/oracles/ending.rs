@@ -30,14 +30,18 @@ impl Oracle {
             .filter(|(_, process)| !process.exists && process.starts > 0)
         {
             if self.known.losses.on_node_destroyed(snapshot.at_ns, node.id()) {
-                self.overlap.on_data_lost(node.id(), |key| snapshot.homes(key).contains(&node.id()));
+                self.overlap
+                    .on_data_lost(node.id(), |key| snapshot.homes(key).contains(&node.id()));
             }
         }
         let existing = NodeIndex::all(snapshot.processes.len())
             .zip(snapshot.processes)
             .filter(|(_, process)| process.exists);
         let lost_ns = existing.map(|(node, process)| {
-            self.known.losses.disk_lost_ns(node.id()).filter(|_| process.node.is_none())
+            self.known
+                .losses
+                .disk_lost_ns(node.id())
+                .filter(|_| process.node.is_none())
         });
         // All nodes are down, and got stale or empty disks at the same moment.
         if let [Some(_)] = Vec::from_iter(BTreeSet::from_iter(lost_ns))[..] {
@@ -49,15 +53,22 @@ impl Oracle {
         self.data_types.on_copies_lost(snapshot, is_hit);
         for (key, log) in self.change_logs.iter_mut().filter(|(key, _)| is_hit(key)) {
             let copies = Vec::from_iter(snapshot.readable_copies(key));
-            log.on_copies_lost(|dot| copies.iter().any(|held| crate::workload::changes::has_seen(held, dot)));
+            log.on_copies_lost(|dot| {
+                copies
+                    .iter()
+                    .any(|held| crate::workload::changes::has_seen(held, dot))
+            });
         }
-        self.ledger.on_copies_lost(snapshot, &self.outdated_disks, is_hit, &mut self.findings);
+        self.ledger
+            .on_copies_lost(snapshot, &self.outdated_disks, is_hit, &mut self.findings);
         for (key, example, acked) in self.handoff.acked().filter(|(key, ..)| is_hit(key)) {
             let mut kept = WriteSet::default();
             for held in snapshot.readable_copies(key) {
                 kept.join(&self.known.reaped_tombstones.shown_by(snapshot.truth, key, held));
             }
-            let missing = acked.without(&kept).filter_map(|place| snapshot.truth.write_at(example, place));
+            let missing = acked
+                .without(&kept)
+                .filter_map(|place| snapshot.truth.write_at(example, place));
             // The fault is not to blame for a write that a node had already dropped, unless it destroyed the
             // winner in a single-value bucket.
             let has_one_value = self.findings.one_value.period(key).is_some();
@@ -84,7 +95,11 @@ impl Oracle {
         let is_recovering = |other: &NodeId| {
             *other != node
                 && snapshot.status(node).is_some_and(|status| {
-                    status.cluster().members.get(other).is_some_and(|member| member.lost.value)
+                    status
+                        .cluster()
+                        .members
+                        .get(other)
+                        .is_some_and(|member| member.lost.value)
                 })
         };
         self.settled_n.1 == 1
@@ -104,14 +119,19 @@ impl Oracle {
     pub(super) fn note_import(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, input: &Input) {
         let is_import = match input {
             Input::Client(request) => matches!(request.op, ClientOp::Merge { .. }),
-            Input::Peer { message: Message::Replica(ReplicaMessage::Write { .. }), .. } => {
-                snapshot.status(node).is_some_and(|status| status.cluster().homes_per_key() == 1)
-            }
+            Input::Peer {
+                message: Message::Replica(ReplicaMessage::Write { .. }),
+                ..
+            } => snapshot
+                .status(node)
+                .is_some_and(|status| status.cluster().homes_per_key() == 1),
             _ => false,
         };
         if is_import {
             let is_outdated = self.outdated_disks.contains(&node);
-            self.first_imports.entry((node, is_outdated)).or_insert(snapshot.process(node).starts);
+            self.first_imports
+                .entry((node, is_outdated))
+                .or_insert(snapshot.process(node).starts);
         }
     }
 
@@ -120,7 +140,8 @@ impl Oracle {
     /// with imports.
     pub(super) fn on_old_copy(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
         if self.outdated_disks.contains(&node) {
-            self.node_outages.on_old_copy(snapshot.at_ns, NodeIndex::from_id(node));
+            self.node_outages
+                .on_old_copy(snapshot.at_ns, NodeIndex::from_id(node));
         }
         // Only an operator's `n_val` counts. A stale node may believe that N is still 1.
         let is_single = |key: &Key, _| {
@@ -134,8 +155,11 @@ impl Oracle {
         let lone_boots = saved.and_then(|cluster| cluster.metadata.get(&b"cluster-lone-boots"[..]));
         // After a restart, a node knows only the buckets of its imports.
         let starts = snapshot.processes[NodeIndex::from_id(node).position()].starts;
-        let has_imported =
-            |was_outdated| self.first_imports.get(&(node, was_outdated)).is_some_and(|at| *at < starts);
+        let has_imported = |was_outdated| {
+            self.first_imports
+                .get(&(node, was_outdated))
+                .is_some_and(|at| *at < starts)
+        };
         if self.outdated_disks.contains(&node)
             && (has_imported(true) || (lone_boots.is_some() && has_imported(false)))
         {
@@ -158,7 +182,11 @@ impl Oracle {
         let disk = snapshot.disk(node);
         let reaped = &self.known.reaped_tombstones;
         for key in disk.keys().filter(|_| self.outdated_disks.contains(&node)) {
-            let kept = disk.read(key).versions().iter().filter(|version| is_kept(key, version.dot.actor));
+            let kept = disk
+                .read(key)
+                .versions()
+                .iter()
+                .filter(|version| is_kept(key, version.dot.actor));
             let writes = kept.filter_map(|version| snapshot.truth.of_version(version));
             // In a single-value bucket, a tombstone also covers writes that its client had not seen.
             let keeps_one = self.findings.one_value.period(key).is_some();
@@ -170,13 +198,18 @@ impl Oracle {
     }
 
     pub fn destroyed_writes(&self, clients: &Clients) -> BTreeSet<WriteId> {
-        let changes = self.data_types.destroyed.iter().filter_map(|request| clients.log.change_of(*request));
+        let changes = self
+            .data_types
+            .destroyed
+            .iter()
+            .filter_map(|request| clients.log.change_of(*request));
         self.destroyed.iter().copied().chain(changes).collect()
     }
 
     /// Called when all nodes are up, no request is in flight, and no hint is left.
     pub fn on_drained(&mut self, snapshot: &ClusterSnapshot<'_>, ring: &Ring) {
-        self.hints_suffice.on_drained(snapshot, ring, &self.known, &mut self.findings);
+        self.hints_suffice
+            .on_drained(snapshot, ring, &self.known, &mut self.findings);
     }
 
     /// Checks that the nodes have been idle for `rest_ns`.
@@ -200,15 +233,21 @@ impl Oracle {
                 Outcome::Acked if undone.contains(&write.id) => Outcome::Unknown,
                 outcome => outcome,
             };
-            known.record(Operation { outcome, ..write.clone() });
+            known.record(Operation {
+                outcome,
+                ..write.clone()
+            });
         }
         known
     }
 
     /// Checks the clients' history, using the oracles' explanations for what it finds.
     pub fn check_history(&self, history: &History, copies: &Copies) -> Verdict {
-        let destroyed =
-            |lost| self.destroyed.contains(&lost).then(|| "is gone: faults destroyed all its copies".into());
+        let destroyed = |lost| {
+            self.destroyed
+                .contains(&lost)
+                .then(|| "is gone: faults destroyed all its copies".into())
+        };
         let cause = |lost| self.version_drops.explain(lost).or_else(|| destroyed(lost));
         let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
         // The tombstone of an expired value may be reaped, like that of a delete.
@@ -223,7 +262,10 @@ impl Oracle {
             all
         });
         let history = with_expired.as_ref().unwrap_or(history);
-        let explanations = Explanations { cause: &cause, may_return: &may_return };
+        let explanations = Explanations {
+            cause: &cause,
+            may_return: &may_return,
+        };
         let mut verdict = check_history(history, copies, &explanations);
         if !verdict.resurrected.is_empty() {
             verdict.resurrected = check_history(&self.lasting(history), copies, &explanations).resurrected;
@@ -247,12 +289,17 @@ impl Oracle {
         verdict: &Verdict,
     ) {
         self.ring_converge.finish(snapshot, &mut self.findings);
-        self.operator_acts.finish(snapshot, &self.known.losses, &mut self.findings);
+        self.operator_acts
+            .finish(snapshot, &self.known.losses, &mut self.findings);
         PlacementOracle::finish(snapshot, ring, &mut self.findings);
         self.findings.count(Promise::RingConverge, 1);
         self.findings.count(Promise::Placement, 1);
         self.data_types.finish(snapshot, ring, &mut self.findings);
-        self.ledger.finish(snapshot, self.data_types.settings.names_remembered, &mut self.findings);
+        self.ledger.finish(
+            snapshot,
+            self.data_types.settings.names_remembered,
+            &mut self.findings,
+        );
         for node in NodeIndex::all(snapshot.processes.len()) {
             self.check_trees(snapshot, node, "at the end");
         }
@@ -271,19 +318,39 @@ impl Oracle {
         };
         let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
         let superseded: [(_, _, fn(&_, &_) -> _, _); 2] = [
-            (Promise::NoResurrect, ViolationKind::Returned, resurrected, &verdict.resurrected),
-            (Promise::SiblingBound, ViolationKind::KeptBeside, false_siblings, &verdict.false_siblings),
+            (
+                Promise::NoResurrect,
+                ViolationKind::Returned,
+                resurrected,
+                &verdict.resurrected,
+            ),
+            (
+                Promise::SiblingBound,
+                ViolationKind::KeptBeside,
+                false_siblings,
+                &verdict.false_siblings,
+            ),
         ];
         for (promise, kind, find, sentences) in superseded.into_iter().filter(|check| !check.3.is_empty()) {
-            let cases = find(&self.lasting(history), copies).into_iter().filter(|case| !may_return(case.old));
+            let cases = find(&self.lasting(history), copies)
+                .into_iter()
+                .filter(|case| !may_return(case.old));
             for (SupersededVersion { old, successor }, sentence) in cases.zip(sentences) {
-                self.findings.add(promise, of_write(kind, old).successor(successor), || sentence.clone());
+                self.findings
+                    .add(promise, of_write(kind, old).successor(successor), || {
+                        sentence.clone()
+                    });
             }
         }
-        for (write, sentence) in refused_but_done(history, copies).into_iter().zip(&verdict.refused_but_done)
+        for (write, sentence) in refused_but_done(history, copies)
+            .into_iter()
+            .zip(&verdict.refused_but_done)
         {
-            self.findings
-                .add(Promise::RefusedNotDone, of_write(ViolationKind::Other, write.id), || sentence.clone());
+            self.findings.add(
+                Promise::RefusedNotDone,
+                of_write(ViolationKind::Other, write.id),
+                || sentence.clone(),
+            );
         }
     }
 
@@ -297,15 +364,22 @@ impl Oracle {
             } else {
                 has_one_value.then_some(Exemption::OneValueBucket)
             };
-            let facts = Violation::of(ViolationKind::Lost).key(&write.key).write(write.id).at_ns(at_ns);
-            self.lost.push(facts.exemption(exemption).found_by(NO_LOST_ACK, why.clone()));
+            let facts = Violation::of(ViolationKind::Lost)
+                .key(&write.key)
+                .write(write.id)
+                .at_ns(at_ns);
+            self.lost
+                .push(facts.exemption(exemption).found_by(NO_LOST_ACK, why.clone()));
         }
     }
 
     /// Counts the writes in `history` as cases of the invariants that were checked for them.
     pub fn count_cases(&mut self, history: &History) {
         let replacing = history.acked().filter(|write| !write.seen.is_empty()).count();
-        let refused = history.writes().filter(|write| write.outcome == Outcome::Refused).count();
+        let refused = history
+            .writes()
+            .filter(|write| write.outcome == Outcome::Refused)
+            .count();
         self.findings.count(Promise::NoResurrect, replacing);
         self.findings.count(Promise::SiblingBound, replacing);
         self.findings.count(Promise::RefusedNotDone, refused);

@@ -56,7 +56,10 @@ impl Fixture {
     fn at(&mut self, seconds: u64, act: impl FnOnce(&mut Oracle, &ClusterSnapshot<'_>)) {
         act(
             &mut self.oracle,
-            &ClusterSnapshot { processes: &self.processes, ..self.history.snapshot(seconds * SECOND) },
+            &ClusterSnapshot {
+                processes: &self.processes,
+                ..self.history.snapshot(seconds * SECOND)
+            },
         );
     }
 
@@ -68,7 +71,10 @@ impl Fixture {
             policy: Policy::KeepSiblings,
         };
         let disk = &mut self.processes[node.position()].disk;
-        self.oracle.facts.hint_room.on_update(node, &disk.apply(Ticket(1 << 40), &key(), &merge).unwrap());
+        self.oracle
+            .facts
+            .hint_room
+            .on_update(node, &disk.apply(Ticket(1 << 40), &key(), &merge).unwrap());
         disk.write_batch().unwrap();
         disk.log.sync(false).unwrap();
     }
@@ -81,7 +87,9 @@ impl Fixture {
         let write = self.write;
         let ring = self.ring.clone();
         self.at(20, |oracle, now| {
-            oracle.hints_suffice.on_put_acknowledged(now, coordinator, now.at_ns, &key(), write);
+            oracle
+                .hints_suffice
+                .on_put_acknowledged(now, coordinator, now.at_ns, &key(), write);
             oracle.on_drained(now, &ring);
         });
         self.excuse(Promise::HintsSuffice)
@@ -95,20 +103,45 @@ impl Fixture {
         let call = cartwheel_core::id::CallId(1);
         self.at(20, |oracle, now| {
             oracle.overlap.on_put(now, homes[0], RequestId(1));
-            oracle.overlap.on_put_acknowledged(now, (homes[0], RequestId(1)), &key(), write, &homes);
+            oracle
+                .overlap
+                .on_put_acknowledged(now, (homes[0], RequestId(1)), &key(), write, &homes);
         });
         events(&mut self);
-        let answer = Answer { siblings: siblings(&[]), seen: None, dot: None, by: homes.clone() };
-        self.at(30, |Oracle { overlap, known, findings, .. }, now| {
-            overlap.on_get(now, homes[0], call, &key());
-            overlap.on_get_response(now, (homes[0], call), Some(&answer), &known.reaped_tombstones, findings);
-        });
+        let answer = Answer {
+            siblings: siblings(&[]),
+            seen: None,
+            dot: None,
+            by: homes.clone(),
+        };
+        self.at(
+            30,
+            |Oracle {
+                 overlap,
+                 known,
+                 findings,
+                 ..
+             },
+             now| {
+                overlap.on_get(now, homes[0], call, &key());
+                overlap.on_get_response(
+                    now,
+                    (homes[0], call),
+                    Some(&answer),
+                    &known.reaped_tombstones,
+                    findings,
+                );
+            },
+        );
         self.excuse(Promise::Overlap)
     }
 
     fn excuse(&self, promise: Promise) -> Option<Exemption> {
         let excuse = self.oracle.findings.exemptions.keys().next().copied();
-        assert_eq!(self.oracle.findings.violations(promise).count, u64::from(excuse.is_none()));
+        assert_eq!(
+            self.oracle.findings.violations(promise).count,
+            u64::from(excuse.is_none())
+        );
         excuse
     }
 
@@ -125,10 +158,15 @@ fn a_refused_hint_needs_a_full_disk_during_the_put() {
         let home = fixture.nodes[2];
         let fallback = fixture.nodes[3];
         (0..hints).for_each(|_| fixture.store(3, Some(home)));
-        fixture.at(second, |oracle, now| oracle.on_hint_refused(now, fallback, home, &key()));
+        fixture.at(second, |oracle, now| {
+            oracle.on_hint_refused(now, fallback, home, &key())
+        });
         fixture.excuse_of_missing_hint()
     };
-    assert_eq!([excuse(1, 20), excuse(0, 20), excuse(1, 19)], [Some(Exemption::HintRefused), None, None]);
+    assert_eq!(
+        [excuse(1, 20), excuse(0, 20), excuse(1, 19)],
+        [Some(Exemption::HintRefused), None, None]
+    );
 }
 
 #[test]
@@ -137,7 +175,10 @@ fn a_lost_copy_must_have_mattered_and_excuses_nothing_after_its_repair() {
         let mut fixture = Fixture::new();
         fixture.lose_key(place);
         assert_eq!(fixture.excuse_of_missing_hint(), excuse);
-        assert_eq!(Fixture::new().excuse_of_stale_get(|fixture| fixture.lose_key(place)), excuse);
+        assert_eq!(
+            Fixture::new().excuse_of_stale_get(|fixture| fixture.lose_key(place)),
+            excuse
+        );
     }
     let lose_and_repair = |fixture: &mut Fixture| {
         fixture.lose_key(2);
@@ -155,7 +196,13 @@ fn the_last_copy_may_be_dropped_only_if_its_receiver_has_acknowledged_it_and_los
         let write = fixture.write;
         let state = siblings(&[version(dot(1, 1), &[], 1)]);
         let op = cartwheel_core::id::OpId(1);
-        let message = ReplicaMessage::Write { op, key: key(), siblings: state.clone(), owed: None, fence: 0 };
+        let message = ReplicaMessage::Write {
+            op,
+            key: key(),
+            siblings: state.clone(),
+            owed: None,
+            fence: 0,
+        };
         let requests = &mut fixture.oracle.known.replica_requests;
         requests.on_message(sent_second * SECOND, node, &message);
         if is_acknowledged {
@@ -164,13 +211,20 @@ fn the_last_copy_may_be_dropped_only_if_its_receiver_has_acknowledged_it_and_los
         fixture.lose_key(0);
         fixture.at(22, |oracle, now| {
             oracle.handoff.on_write_acknowledged(now, &key(), write);
-            let removal =
-                repair::handoff::Removal { node, key: &key(), state: &state, requested_ns: now.at_ns };
+            let removal = repair::handoff::Removal {
+                node,
+                key: &key(),
+                state: &state,
+                requested_ns: now.at_ns,
+            };
             oracle.check_last_copy(now, removal, &[vec![home]]);
         });
         fixture.oracle.findings.violations(Promise::HandoffSafe).count
     };
-    assert_eq!([violations(19, true), violations(19, false), violations(21, true)], [0, 1, 1]);
+    assert_eq!(
+        [violations(19, true), violations(19, false), violations(21, true)],
+        [0, 1, 1]
+    );
 }
 
 #[test]
@@ -183,8 +237,12 @@ fn a_handoff_needs_all_homes_of_the_moment_when_it_was_requested() {
         fixture.at(20, |oracle, now| {
             oracle.handoff.on_drop_requested(now, node, &key());
             let homes = oracle.handoff.receivers(node, &key()).unwrap();
-            let removal =
-                repair::handoff::Removal { node, key: &key(), state: &state, requested_ns: now.at_ns };
+            let removal = repair::handoff::Removal {
+                node,
+                key: &key(),
+                state: &state,
+                requested_ns: now.at_ns,
+            };
             HandoffOracle::on_handoff(now, &oracle.known.losses, removal, &homes, &mut oracle.findings);
         });
         fixture.oracle.findings.violations(Promise::HandoffSafe).count
@@ -199,9 +257,16 @@ fn a_write_without_a_ttl_may_expire_only_as_an_attempt_of_a_retried_request() {
         if is_repeated {
             fixture.history.mark_repeated(fixture.write);
         }
-        let scenario = Scenario { expiry: Some(Default::default()), ..fixture.scenario.clone() };
+        let scenario = Scenario {
+            expiry: Some(Default::default()),
+            ..fixture.scenario.clone()
+        };
         let mut expiry = ExpiryOracle::new(&scenario);
-        let ended = Version { written_at, expiry: Expiry(WallTime(1)), ..version(dot(1, 1), &[], 1) };
+        let ended = Version {
+            written_at,
+            expiry: Expiry(WallTime(1)),
+            ..version(dot(1, 1), &[], 1)
+        };
         let ended = siblings(&[ended]);
         let node = fixture.nodes[0];
         fixture.at(20, |oracle, now| {
@@ -218,12 +283,18 @@ fn a_write_without_a_ttl_may_expire_only_as_an_attempt_of_a_retried_request() {
 fn a_restored_disk_with_the_latest_ring_is_no_rival() {
     let excuse = |saved: fn(&Ring) -> Option<&Ring>| {
         Fixture::new().excuse_of_stale_get(|fixture| {
-            fixture
-                .at(20, |oracle, now| oracle.overlap.on_ring_changed(now, NodeId(1), &mut oracle.findings));
+            fixture.at(20, |oracle, now| {
+                oracle
+                    .overlap
+                    .on_ring_changed(now, NodeId(1), &mut oracle.findings)
+            });
             fixture.oracle.overlap.on_disk_restored(saved(&fixture.ring));
         })
     };
-    assert_eq!([excuse(|_| None), excuse(|ring| Some(ring))], [Some(Exemption::RivalRings), None]);
+    assert_eq!(
+        [excuse(|_| None), excuse(|ring| Some(ring))],
+        [Some(Exemption::RivalRings), None]
+    );
 }
 
 #[test]
@@ -239,7 +310,9 @@ fn old_data_may_be_kept_only_after_another_loss() {
 fn a_bucket_with_one_value_may_not_drop_a_write_without_a_rival() {
     let mut findings = Findings::new(Policy::LastWriteWins);
     let mut violations_after = |write, time| {
-        findings.one_value.on_version(&key(), (Some(WriteId(write)), dot(1, write)), WallTime(time));
+        findings
+            .one_value
+            .on_version(&key(), (Some(WriteId(write)), dot(1, write)), WallTime(time));
         findings.add_missing(
             Promise::Regular,
             &key(),
@@ -256,8 +329,15 @@ fn a_bucket_with_one_value_may_not_drop_a_write_without_a_rival() {
 fn a_write_is_too_large_by_the_limit_of_the_scenario_and_not_by_that_of_its_node() {
     let mut fixture = Fixture::new();
     let disk = &mut fixture.processes[NodeIndex::from_id(fixture.nodes[0]).position()].disk;
-    let empty = Version { value: Value::Data(Default::default()), ..version(dot(1, 1), &[], 1) };
-    let merge = Update::Merge { siblings: siblings(&[empty]), owed: None, policy: Policy::KeepSiblings };
+    let empty = Version {
+        value: Value::Data(Default::default()),
+        ..version(dot(1, 1), &[], 1)
+    };
+    let merge = Update::Merge {
+        siblings: siblings(&[empty]),
+        owed: None,
+        policy: Policy::KeepSiblings,
+    };
     disk.apply(Ticket(1 << 40), &key(), &merge).unwrap();
     let is_excused = |bytes| {
         let value = Value::Data(vec![0_u8; bytes].into()).into();
@@ -282,7 +362,10 @@ fn a_write_is_too_large_by_the_limit_of_the_scenario_and_not_by_that_of_its_node
             &fixture.scenario.cluster,
             disk,
             &key(),
-            &Update::CoordinateWithin { siblings_bytes_max: 1, coordinate },
+            &Update::CoordinateWithin {
+                siblings_bytes_max: 1,
+                coordinate,
+            },
         )
     };
     assert_eq!([is_excused(100), is_excused(101)], [false, true]);
@@ -293,11 +376,17 @@ fn a_lost_disk_is_no_first_start_in_a_founded_cluster() {
     let mut fixture = Fixture::new();
     let home = fixture.nodes[0];
     let reader = fixture.nodes[1];
-    fixture.at(20, |Oracle { recovery, findings, .. }, now| {
-        recovery.on_disk_lost(now, home);
-        recovery.on_start(now, home, findings);
-        recovery.on_empty_reply(now, home, reader, &key(), findings);
-    });
+    fixture.at(
+        20,
+        |Oracle {
+             recovery, findings, ..
+         },
+         now| {
+            recovery.on_disk_lost(now, home);
+            recovery.on_start(now, home, findings);
+            recovery.on_empty_reply(now, home, reader, &key(), findings);
+        },
+    );
     assert_eq!(fixture.excuse(Promise::QuorumTruth), None);
 }
 

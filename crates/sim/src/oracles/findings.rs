@@ -35,7 +35,10 @@ pub struct Findings {
 impl Findings {
     /// `policy` is the cluster's default.
     pub fn new(policy: Policy) -> Self {
-        Self { one_value: OneValueBuckets::new(policy), ..Self::default() }
+        Self {
+            one_value: OneValueBuckets::new(policy),
+            ..Self::default()
+        }
     }
 
     /// Counts cases that an oracle checked, whatever the result.
@@ -89,11 +92,14 @@ impl Findings {
     }
 
     pub fn ruling(&self, promise: Promise) -> Ruling {
-        self.violations(promise).ruling(self.cases[promise as usize], promise.lack_of_cases())
+        self.violations(promise)
+            .ruling(self.cases[promise as usize], promise.lack_of_cases())
     }
 
     #[cfg(test)]
     pub fn examples(&self, promise: Promise) -> &[String] {
-        self.violations.get(&promise).map_or(&[], |broken| &broken.examples)
+        self.violations
+            .get(&promise)
+            .map_or(&[], |broken| &broken.examples)
     }
 }

@@ -22,7 +22,12 @@ impl Oracle {
             self.regular_reads.forget_before(key, floor);
             self.overlap.forget_before(key, floor);
             self.handoff.forget_before(key, floor);
-            self.known.losses.spent.get_mut(key).into_iter().for_each(|spent| spent.forget_before(floor));
+            self.known
+                .losses
+                .spent
+                .get_mut(key)
+                .into_iter()
+                .for_each(|spent| spent.forget_before(floor));
             self.contexts.forget_before(key, floor);
             self.known.reaped_tombstones.forget_before(key, floor);
         }
@@ -36,7 +41,8 @@ impl Oracle {
         self.dots.forget(&is_old);
         self.quorums.forget(&is_old);
         self.overlap.forget(&is_old);
-        self.once_per_request.forget(&is_old, |request| truth.of_request(request).is_some());
+        self.once_per_request
+            .forget(&is_old, |request| truth.of_request(request).is_some());
         self.data_types.forget(&obsolete.changes);
         self.findings.count(Promise::Merged, obsolete.changes.len());
     }

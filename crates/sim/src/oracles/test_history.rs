@@ -21,7 +21,15 @@ pub fn key() -> Key {
 }
 
 pub fn dot(node: u64, counter: u64) -> Dot {
-    Dot { actor: Actor { node: NodeId(node), store: StoreId(1), boot: 1, sequence: 1 }, counter }
+    Dot {
+        actor: Actor {
+            node: NodeId(node),
+            store: StoreId(1),
+            boot: 1,
+            sequence: 1,
+        },
+        counter,
+    }
 }
 
 pub fn version(dot: Dot, past: &[Dot], request: u128) -> Version {
@@ -65,9 +73,19 @@ pub struct TestHistory {
 impl TestHistory {
     pub fn new(nodes: u64) -> Self {
         let members: Vec<NodeId> = (1..=nodes).map(NodeId).collect();
-        let network = Network::new(NetworkSpec::default(), Sites::default(), nodes as usize, Streams::new(1));
+        let network = Network::new(
+            NetworkSpec::default(),
+            Sites::default(),
+            nodes as usize,
+            Streams::new(1),
+        );
         let rings = Rings::new(Ring::new(&members, 8, 3).unwrap(), 3);
-        Self { rings, truth: Truth::default(), network, queue: EventQueue::new(&scenario(), Streams::new(1)) }
+        Self {
+            rings,
+            truth: Truth::default(),
+            network,
+            queue: EventQueue::new(&scenario(), Streams::new(1)),
+        }
     }
 
     pub fn write(&mut self, seen: &[WriteId]) -> WriteId {

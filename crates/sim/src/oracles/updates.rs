@@ -39,9 +39,22 @@ impl Oracle {
         if update.write().is_some() {
             self.once_per_request.on_put_applied(node.id());
         }
-        let origin = Origin { node: node.id(), at_ns: snapshot.at_ns };
-        self.codecs.on_record(origin, || snapshot.disk(node.id()).record(key), &mut self.findings);
-        self.growth.on_update((snapshot.at_ns, node), key, update, (before, change), &mut self.findings);
+        let origin = Origin {
+            node: node.id(),
+            at_ns: snapshot.at_ns,
+        };
+        self.codecs.on_record(
+            origin,
+            || snapshot.disk(node.id()).record(key),
+            &mut self.findings,
+        );
+        self.growth.on_update(
+            (snapshot.at_ns, node),
+            key,
+            update,
+            (before, change),
+            &mut self.findings,
+        );
         let entries_max = snapshot.processes[node.position()].config.past_entries_max as usize;
         match update {
             _ if self.ledger.owns(key) => {
@@ -66,13 +79,18 @@ impl Oracle {
             Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => {
                 let truth = snapshot.truth;
                 let at = (snapshot.at_ns, node);
-                self.version_drops.record(truth, at, before, siblings.versions(), &change.siblings);
+                self.version_drops
+                    .record(truth, at, before, siblings.versions(), &change.siblings);
                 self.check_for_reaped(snapshot, node, key, siblings, &change.siblings);
                 if matches!(update, Update::Salvage { .. }) {
                     self.check_rebuilt_record(snapshot, node.id(), key, &change.siblings);
                 }
             }
-            Update::Settle { home, delivered, settled } => {
+            Update::Settle {
+                home,
+                delivered,
+                settled,
+            } => {
                 let is_gone =
                     *settled == LastHintAction::DropRecord && snapshot.disk(node.id()).read(key).is_empty();
                 if before.digest() == *delivered {
@@ -114,18 +132,34 @@ impl Oracle {
         self.note_stored(snapshot.at_ns, node, key, before, change);
         self.follow_hints(snapshot, node, key, update, &change.siblings);
         if self.findings.one_value.contains(key) {
-            let incoming_writes =
-                incoming_writes(snapshot.truth, update).into_iter().chain(snapshot.truth.of_siblings(before));
-            self.undo.on_update((snapshot, node), key, incoming_writes, &change.siblings, &mut self.findings);
+            let incoming_writes = incoming_writes(snapshot.truth, update)
+                .into_iter()
+                .chain(snapshot.truth.of_siblings(before));
+            self.undo.on_update(
+                (snapshot, node),
+                key,
+                incoming_writes,
+                &change.siblings,
+                &mut self.findings,
+            );
         }
         self.check_attempts(snapshot, node, key, &change.siblings);
-        self.listing.on_key_changed(key, || snapshot.disk(node.id()).read(key));
+        self.listing
+            .on_key_changed(key, || snapshot.disk(node.id()).read(key));
         let is_applied_twice = |version: &Version| {
-            self.once_per_request.is_excused(snapshot.truth.own_request(version.request, &version.value))
+            self.once_per_request
+                .is_excused(snapshot.truth.own_request(version.request, &version.value))
         };
         let states = (before, &change.siblings);
-        self.expiry.on_update(snapshot, node.id(), key, states, &mut self.findings);
-        self.siblings.on_update((snapshot, node), key, states, is_applied_twice, &mut self.findings);
+        self.expiry
+            .on_update(snapshot, node.id(), key, states, &mut self.findings);
+        self.siblings.on_update(
+            (snapshot, node),
+            key,
+            states,
+            is_applied_twice,
+            &mut self.findings,
+        );
     }
 
     /// Stale disks hold and share deleted versions until their nodes find out. Those versions must not spread
@@ -169,12 +203,17 @@ impl Oracle {
             Update::Coordinate { owed: Some(home), .. }
             | Update::Merge { owed: Some(home), .. }
             | Update::Owe { home } => {
-                self.handoff.hinted.insert((node.id(), *home, key.clone()), state.clone());
+                self.handoff
+                    .hinted
+                    .insert((node.id(), *home, key.clone()), state.clone());
             }
             Update::Redirect { home, to } => {
                 if let Some(hinted) = self.handoff.hinted.remove(&(node.id(), *home, key.clone()))
                     && to.is_empty()
-                    && snapshot.homes_by_ring(key).iter().all(|homes| homes.contains(home))
+                    && snapshot
+                        .homes_by_ring(key)
+                        .iter()
+                        .all(|homes| homes.contains(home))
                 {
                     let removal = self.removal(snapshot, node, key, &hinted);
                     HandoffOracle::on_hint_deleted(
@@ -198,7 +237,12 @@ impl Oracle {
         let disk = snapshot.disk(node);
         for key in disk.keys().filter(|key| !self.ledger.owns(key)) {
             if !self.findings.skip_if(self.may_lack_data(node), Skip::DataLost) {
-                let removal = Removal { node, key, state: disk.read(key), requested_ns: snapshot.at_ns };
+                let removal = Removal {
+                    node,
+                    key,
+                    state: disk.read(key),
+                    requested_ns: snapshot.at_ns,
+                };
                 let homes = snapshot.homes_by_ring(key);
                 HandoffOracle::on_handoff(snapshot, &self.known.losses, removal, &homes, &mut self.findings);
             }
@@ -247,7 +291,12 @@ impl Oracle {
         key: &'a Key,
         state: &'a Siblings,
     ) -> Removal<'a> {
-        Removal { node: node.id(), key, state, requested_ns: self.facts.stall_began_ns(snapshot.at_ns, node) }
+        Removal {
+            node: node.id(),
+            key,
+            state,
+            requested_ns: self.facts.stall_began_ns(snapshot.at_ns, node),
+        }
     }
 
     fn on_drop(&mut self, snapshot: &ClusterSnapshot<'_>, removal: Removal<'_>) {
@@ -255,12 +304,24 @@ impl Oracle {
         let receivers = self.handoff.receivers(node, key);
         if receivers.is_none() && !state.is_found() {
             let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
-            HandoffOracle::on_reaped(snapshot, removal, may_return, &self.outdated_disks, &mut self.findings);
+            HandoffOracle::on_reaped(
+                snapshot,
+                removal,
+                may_return,
+                &self.outdated_disks,
+                &mut self.findings,
+            );
             self.retention.on_reaped(snapshot, removal, &mut self.findings);
             self.known.reaped_tombstones.on_reaped(snapshot, key, state);
         } else {
             let receivers = receivers.unwrap_or_else(|| snapshot.homes_by_ring(key));
-            HandoffOracle::on_handoff(snapshot, &self.known.losses, removal, &receivers, &mut self.findings);
+            HandoffOracle::on_handoff(
+                snapshot,
+                &self.known.losses,
+                removal,
+                &receivers,
+                &mut self.findings,
+            );
             self.check_last_copy(snapshot, removal, &receivers);
             self.regular_reads.on_copy_lost(node, Some(key));
         }
@@ -279,7 +340,8 @@ impl Oracle {
         if self.have_lost_record(removal, receivers) {
             self.new_losses.push(Some(removal.key.clone()));
         } else {
-            self.handoff.check_last_copy(snapshot, &self.known.losses, removal, &mut self.findings);
+            self.handoff
+                .check_last_copy(snapshot, &self.known.losses, removal, &mut self.findings);
         }
     }
 
@@ -287,7 +349,11 @@ impl Oracle {
         let Removal { node, key, state, .. } = removal;
         let losses = &self.known.losses;
         let has_lost_it = |home: &NodeId| {
-            let sent_ns = || self.known.replica_requests.last_acknowledged_ns(node, *home, key, state);
+            let sent_ns = || {
+                self.known
+                    .replica_requests
+                    .last_acknowledged_ns(node, *home, key, state)
+            };
             losses.is_hit_since(0, *home, key)
                 && sent_ns().is_some_and(|ns| losses.is_hit_since(ns, *home, key))
         };
@@ -312,7 +378,11 @@ impl Oracle {
         }
         if let Some((write, dot)) = update.write().zip(change.dot)
             && before.counter(dot.actor) < dot.counter
-            && let Some(version) = change.siblings.versions().iter().find(|version| version.dot == dot)
+            && let Some(version) = change
+                .siblings
+                .versions()
+                .iter()
+                .find(|version| version.dot == dot)
         {
             self.log_version(snapshot.at_ns, key, write, before, version);
         }
@@ -321,7 +391,12 @@ impl Oracle {
             Update::Drop { .. } if before.is_found() => snapshot.homes_by_ring(key),
             _ => Vec::new(),
         };
-        let removal = Removal { node: node.id(), key, state: before, requested_ns: snapshot.at_ns };
+        let removal = Removal {
+            node: node.id(),
+            key,
+            state: before,
+            requested_ns: snapshot.at_ns,
+        };
         if self.have_lost_record(removal, &receivers) && snapshot.disk(node.id()).read(key).is_empty() {
             self.new_losses.push(Some(key.clone()));
         }
@@ -333,7 +408,8 @@ impl Oracle {
             &mut self.findings,
         );
         self.facts.hint_room.on_update(node, change);
-        self.listing.on_key_changed(key, || snapshot.disk(node.id()).read(key));
+        self.listing
+            .on_key_changed(key, || snapshot.disk(node.id()).read(key));
     }
 
     fn on_coordinated(
@@ -366,7 +442,13 @@ impl Oracle {
         let attempt = write.context.0.attempt_of(write.request);
         let is_renewal = held.is_some_and(|held| is_renewal(held.past.attempt_of(write.request), attempt));
         let held = held.filter(|_| !is_renewal).map(|version| version.dot);
-        let issued = IssuedDot { at_ns: snapshot.at_ns, node, key, dot, request };
+        let issued = IssuedDot {
+            at_ns: snapshot.at_ns,
+            node,
+            key,
+            dot,
+            request,
+        };
         let may_skip = matches!(write.value, WriteContent::Changed(_)) && dot.counter == write.written_at.0;
         self.dots.on_dot_issued(issued, may_skip, &mut self.findings);
         if attempt > 0 && matches!(write.value, WriteContent::Value(_)) {
@@ -376,8 +458,11 @@ impl Oracle {
         if let Some(id) = id {
             self.contexts.on_dot_issued(snapshot.truth, key, dot, id);
         }
-        self.expiry.on_dot_issued((snapshot.at_ns, key), id, write, &mut self.findings);
-        let has_skipped = self.once_per_request.skips_an_attempt(node.id(), request, attempt);
+        self.expiry
+            .on_dot_issued((snapshot.at_ns, key), id, write, &mut self.findings);
+        let has_skipped = self
+            .once_per_request
+            .skips_an_attempt(node.id(), request, attempt);
         let keeps_one_value = self.findings.one_value.contains(key);
         let is_forgotten = |since_ns| {
             self.known.losses.is_lost_since(since_ns, node.id(), key)
@@ -388,8 +473,13 @@ impl Oracle {
                 || has_skipped
         };
         let is_repeated = snapshot.truth.is_repeated(request);
-        self.once_per_request.on_dot_issued(issued, (held, is_repeated), is_forgotten, &mut self.findings);
-        let version = change.siblings.versions().iter().find(|version| version.dot == dot);
+        self.once_per_request
+            .on_dot_issued(issued, (held, is_repeated), is_forgotten, &mut self.findings);
+        let version = change
+            .siblings
+            .versions()
+            .iter()
+            .find(|version| version.dot == dot);
         let past = write.context.0.clone();
         let raw = match (&write.value, version) {
             (WriteContent::Value(value), _) => Version {
@@ -404,7 +494,8 @@ impl Oracle {
             // seen it.
             (WriteContent::Changed(_), Some(version)) => {
                 self.data_types.on_dot_issued(request, write, before, version);
-                self.expiry.on_changed(snapshot, node.id(), key, before, version, &mut self.findings);
+                self.expiry
+                    .on_changed(snapshot, node.id(), key, before, version, &mut self.findings);
                 if let Some(lineage) = &mut self.data_types.lineage {
                     lineage.on_version(before, version, coordinator_time(write));
                 }
@@ -421,15 +512,22 @@ impl Oracle {
         if let Some(id) = id {
             self.requests.insert(id, request);
         }
-        self.version_drops.record(snapshot.truth, (snapshot.at_ns, node), before, &[raw], &change.siblings);
+        self.version_drops.record(
+            snapshot.truth,
+            (snapshot.at_ns, node),
+            before,
+            &[raw],
+            &change.siblings,
+        );
     }
 }
 
 fn incoming_writes(truth: &Truth, update: &Update) -> Vec<WriteId> {
     match update {
-        Update::Coordinate { write, .. } => {
-            truth.of_request(truth.own_request_of(write.request, &write.value)).into_iter().collect()
-        }
+        Update::Coordinate { write, .. } => truth
+            .of_request(truth.own_request_of(write.request, &write.value))
+            .into_iter()
+            .collect(),
         Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => {
             truth.of_siblings(siblings).collect()
         }

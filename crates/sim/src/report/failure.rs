@@ -45,9 +45,9 @@ impl Failure {
     /// Returns the name of the check that found this failure in `report`.
     pub fn check(self, report: &Report) -> String {
         match self {
-            Self::Symptom(symptom) => {
-                symptom.judge(report).map_or_else(|| symptom.oracle(), |judge| judge.to_string())
-            }
+            Self::Symptom(symptom) => symptom
+                .judge(report)
+                .map_or_else(|| symptom.oracle(), |judge| judge.to_string()),
             Self::StaleReads => STALE_READS.into(),
             Self::LowAvailability => AVAILABILITY.into(),
             Self::NotLinearizable => Report::LINEARIZABLE.into(),
@@ -64,7 +64,9 @@ impl Failure {
                 return self
                     .violations(report)
                     .next()
-                    .map_or("A history is not linearizable".into(), |violation| violation.sentence.clone());
+                    .map_or("A history is not linearizable".into(), |violation| {
+                        violation.sentence.clone()
+                    });
             }
         };
         self.violations(report)

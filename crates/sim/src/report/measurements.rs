@@ -99,10 +99,18 @@ impl Measurements {
 
     /// Sets the load of the nodes and the metrics derived from it.
     pub(crate) fn with_nodes(self, nodes: Vec<NodeLoad>) -> Self {
-        let loads: Vec<f64> =
-            nodes.iter().filter(|node| node.is_member).map(|node| node.disk_requests as f64).collect();
+        let loads: Vec<f64> = nodes
+            .iter()
+            .filter(|node| node.is_member)
+            .map(|node| node.disk_requests as f64)
+            .collect();
         let mean = Some(loads.iter().sum::<f64>() / loads.len() as f64).filter(|mean| *mean > 0.0);
-        let outside = |mean: f64| loads.iter().filter(|load| (*load - mean).abs() > 0.15 * mean).count();
+        let outside = |mean: f64| {
+            loads
+                .iter()
+                .filter(|load| (*load - mean).abs() > 0.15 * mean)
+                .count()
+        };
         Self {
             imbalance: mean.map(|mean| loads.iter().copied().fold(0.0, f64::max) / mean),
             out_of_balance: mean.map(|mean| outside(mean) as f64 / loads.len() as f64),

@@ -70,17 +70,29 @@ impl FeaturePairs {
     /// Adds the pairs of another run.
     pub fn add(&mut self, other: &Self) {
         self.0.resize(Feature::VARIANTS.len(), 0);
-        self.0.iter_mut().zip(&other.0).for_each(|(own, theirs)| *own |= theirs);
+        self.0
+            .iter_mut()
+            .zip(&other.0)
+            .for_each(|(own, theirs)| *own |= theirs);
     }
 
     /// Returns the names of the pairs that are possible on a real node but never occurred.
     pub fn missing(&self) -> Vec<[&'static str; 2]> {
         let all = || Feature::VARIANTS.iter().copied();
-        let allowed =
-            all().flat_map(|a| all().filter(move |b| a < *b && !a.excludes(*b)).map(move |b| [a, b]));
-        let is_missing =
-            |[a, b]: &[Feature; 2]| self.0.get(*a as usize).is_none_or(|partners| partners & b.bit() == 0);
-        allowed.filter(is_missing).map(|pair| pair.map(Into::into)).collect()
+        let allowed = all().flat_map(|a| {
+            all()
+                .filter(move |b| a < *b && !a.excludes(*b))
+                .map(move |b| [a, b])
+        });
+        let is_missing = |[a, b]: &[Feature; 2]| {
+            self.0
+                .get(*a as usize)
+                .is_none_or(|partners| partners & b.bit() == 0)
+        };
+        allowed
+            .filter(is_missing)
+            .map(|pair| pair.map(Into::into))
+            .collect()
     }
 }
 
@@ -96,7 +108,11 @@ mod tests {
         run.meet(Feature::Cancel.bit(), Feature::Import.bit() | Feature::Set.bit());
         campaign.add(&run);
         let missing = campaign.missing();
-        let met: Vec<_> = allowed.iter().copied().filter(|pair| !missing.contains(pair)).collect();
+        let met: Vec<_> = allowed
+            .iter()
+            .copied()
+            .filter(|pair| !missing.contains(pair))
+            .collect();
         assert_eq!(met, [["set", "cancel"], ["import", "cancel"]]);
         assert!(!allowed.contains(&["set", "one_value"]) && allowed.contains(&["plain_value", "one_value"]));
     }

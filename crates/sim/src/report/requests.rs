@@ -67,7 +67,13 @@ mod unknown_as_null {
         let fields = BTreeMap::<String, Option<u64>>::deserialize(from)?;
         let [p50_us, p95_us, p99_us, p999_us, max_us] =
             NAMES.map(|name| fields.get(name).copied().flatten().unwrap_or(0));
-        Ok(Quantiles { p50_us, p95_us, p99_us, p999_us, max_us })
+        Ok(Quantiles {
+            p50_us,
+            p95_us,
+            p99_us,
+            p999_us,
+            max_us,
+        })
     }
 }
 

@@ -125,20 +125,32 @@ impl ReachedStates {
 
     /// Adds the states of another run.
     pub fn add(&mut self, other: &Self) {
-        self.0.iter_mut().zip(other.0).for_each(|(own, theirs)| *own |= theirs);
+        self.0
+            .iter_mut()
+            .zip(other.0)
+            .for_each(|(own, theirs)| *own |= theirs);
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (State, Situation)> {
-        Situation::VARIANTS.iter().zip(self.0).flat_map(|(situation, states)| {
-            let reached = State::VARIANTS.iter().filter(move |state| states >> **state as u32 & 1 == 1);
-            reached.map(|state| (*state, *situation))
-        })
+        Situation::VARIANTS
+            .iter()
+            .zip(self.0)
+            .flat_map(|(situation, states)| {
+                let reached = State::VARIANTS
+                    .iter()
+                    .filter(move |state| states >> **state as u32 & 1 == 1);
+                reached.map(|state| (*state, *situation))
+            })
     }
 
     /// Returns the names of the states and the situations that were never reached.
     pub fn missing(&self) -> Vec<&'static str> {
-        let states = State::VARIANTS.iter().filter(|state| self.iter().all(|(other, _)| other != **state));
-        let situations = Situation::VARIANTS.iter().filter(|situation| self.0[**situation as usize] == 0);
+        let states = State::VARIANTS
+            .iter()
+            .filter(|state| self.iter().all(|(other, _)| other != **state));
+        let situations = Situation::VARIANTS
+            .iter()
+            .filter(|situation| self.0[**situation as usize] == 0);
         states.map(Into::into).chain(situations.map(Into::into)).collect()
     }
 }

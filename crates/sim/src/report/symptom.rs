@@ -51,8 +51,9 @@ impl Symptom {
     pub(crate) fn all_in(report: &Report) -> impl Iterator<Item = Self> {
         // A collapse also delays hints and repairs, but what clients see is the failed requests.
         let recovers = report.judgement.service.get(&Service::Recovers);
-        let collapse =
-            recovers.filter(|ruling| ruling.violations() > 0).map(|_| Self::Guarantee(Guarantee::Writable));
+        let collapse = recovers
+            .filter(|ruling| ruling.violations() > 0)
+            .map(|_| Self::Guarantee(Guarantee::Writable));
         let [lost, codec, others @ ..] = LEADING;
         [lost, codec]
             .into_iter()
@@ -105,7 +106,9 @@ impl Symptom {
     pub fn is_in(self, report: &Report) -> bool {
         match self {
             Self::LostWrite => report.lost_writes > 0 && report.misses(LOSSES),
-            Self::Broken(promise) => report.violations_of(promise).is_some_and(|broken| broken.count > 0),
+            Self::Broken(promise) => report
+                .violations_of(promise)
+                .is_some_and(|broken| broken.count > 0),
             Self::Guarantee(_) => self.judge(report).is_some(),
             Self::Diverged => report.misses(DIVERGED_KEYS),
             Self::HintsLeft => report.hints_left > 0,
@@ -126,28 +129,43 @@ impl Symptom {
 
     /// Describes what went wrong in `report`, in general terms if possible.
     pub(crate) fn problem_in(self, report: &Report) -> String {
-        let example = self.examples(report).into_iter().next().filter(|_| self.has_many_rules());
-        example.unwrap_or_else(|| self.judge(report).map_or_else(|| self.problem(), Judge::problem).into())
+        let example = self
+            .examples(report)
+            .into_iter()
+            .next()
+            .filter(|_| self.has_many_rules());
+        example.unwrap_or_else(|| {
+            self.judge(report)
+                .map_or_else(|| self.problem(), Judge::problem)
+                .into()
+        })
     }
 
     /// Returns whether the check covers such different rules that only an example can say what happened.
     fn has_many_rules(self) -> bool {
         use Promise::{CodecTruth, DurableAck, Expires, QuorumTruth, RingConverge};
-        matches!(self, Self::Broken(CodecTruth | DurableAck | Expires | QuorumTruth | RingConverge))
+        matches!(
+            self,
+            Self::Broken(CodecTruth | DurableAck | Expires | QuorumTruth | RingConverge)
+        )
     }
 
     fn examples(self, report: &Report) -> Vec<String> {
         match self {
             Self::LostWrite => report.lost.clone(),
-            Self::Broken(promise) => {
-                report.violations_of(promise).map(|broken| broken.examples).unwrap_or_default()
-            }
-            Self::Guarantee(_) => {
-                self.conviction(report).map(|(_, ruling)| ruling.examples().to_vec()).unwrap_or_default()
-            }
-            Self::Diverged => {
-                report.diverged.iter().map(|key| format!("{}: {}", key.key, describe_copies(key))).collect()
-            }
+            Self::Broken(promise) => report
+                .violations_of(promise)
+                .map(|broken| broken.examples)
+                .unwrap_or_default(),
+            Self::Guarantee(_) => self
+                .conviction(report)
+                .map(|(_, ruling)| ruling.examples().to_vec())
+                .unwrap_or_default(),
+            Self::Diverged => report
+                .diverged
+                .iter()
+                .map(|key| format!("{}: {}", key.key, describe_copies(key)))
+                .collect(),
             Self::HintsLeft => vec![plural(report.hints_left, "hint is left", "hints are left")],
             Self::Unfinished => report.unfinished.clone(),
         }
@@ -184,18 +202,31 @@ mod tests {
     #[test]
     fn a_check_with_many_rules_says_which_was_broken() {
         let mut report = Report::default();
-        let broken = crate::report::Violations { count: 1, examples: vec!["n1 ignored a fence".into()] };
+        let broken = crate::report::Violations {
+            count: 1,
+            examples: vec!["n1 ignored a fence".into()],
+        };
         report.promises.insert(crate::report::Promise::DurableAck, broken);
-        assert_eq!(Symptom::of(&report).unwrap().cause(&report), "n1 ignored a fence (DurableAck)");
+        assert_eq!(
+            Symptom::of(&report).unwrap().cause(&report),
+            "n1 ignored a fence (DurableAck)"
+        );
     }
 
     #[test]
     fn a_judge_of_the_service_is_named_as_itself() {
         let mut report = Report::default();
-        let ruling = Ruling::Broken { cases: 1, violations: 1, examples: vec!["at n1".into()] };
+        let ruling = Ruling::Broken {
+            cases: 1,
+            violations: 1,
+            examples: vec!["at n1".into()],
+        };
         report.judgement.service.insert(Service::Readable, ruling);
         let cause = Symptom::of(&report).unwrap().cause(&report);
-        assert_eq!(cause, "A get failed although enough nodes could be reached (Readable): at n1");
+        assert_eq!(
+            cause,
+            "A get failed although enough nodes could be reached (Readable): at n1"
+        );
         assert_eq!(Symptom::seen_by(&report), ["Readable".to_owned()].into());
     }
 }

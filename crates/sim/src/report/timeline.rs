@@ -52,10 +52,16 @@ impl Timeline {
         self.latencies_us.sort_unstable();
         let rank = (self.latencies_us.len() * 99).div_ceil(100);
         let p99_us = rank.checked_sub(1).map(|index| self.latencies_us[index]);
-        self.entries.push(TimelineEntry { requests: self.latencies_us.len() as u64, p99_us, ..self.current });
+        self.entries.push(TimelineEntry {
+            requests: self.latencies_us.len() as u64,
+            p99_us,
+            ..self.current
+        });
         self.latencies_us.clear();
-        self.current =
-            TimelineEntry { from_ms: self.current.from_ms + Self::ENTRY_MS, ..TimelineEntry::default() };
+        self.current = TimelineEntry {
+            from_ms: self.current.from_ms + Self::ENTRY_MS,
+            ..TimelineEntry::default()
+        };
     }
 }
 

@@ -66,16 +66,28 @@ impl Checkpoint {
     fn new(run: &Evidence<'_>) -> Self {
         let truth = run.clients.truth();
         let is_in_flight = |event: &Event| {
-            matches!(event, Event::Deliver { .. } | Event::Request { .. } | Event::Storage { .. })
+            matches!(
+                event,
+                Event::Deliver { .. } | Event::Request { .. } | Event::Storage { .. }
+            )
         };
-        let arrivals = run.queue.iter().filter(|(_, event)| is_in_flight(event)).map(|(due_ns, _)| due_ns);
-        let waits = run
+        let arrivals = run
+            .queue
+            .iter()
+            .filter(|(_, event)| is_in_flight(event))
+            .map(|(due_ns, _)| due_ns);
+        let waits = run.nodes.iter().map(|process| {
+            process
+                .downtime
+                .paused_until_ns
+                .max(process.disk_errors.stalled_until(None))
+        });
+        let mut states: BTreeMap<&Key, Vec<&Siblings>> = BTreeMap::new();
+        for (key, state) in run
             .nodes
             .iter()
-            .map(|process| process.downtime.paused_until_ns.max(process.disk_errors.stalled_until(None)));
-        let mut states: BTreeMap<&Key, Vec<&Siblings>> = BTreeMap::new();
-        for (key, state) in
-            run.nodes.iter().flat_map(|process| process.disks()).flat_map(|disk| disk.states())
+            .flat_map(|process| process.disks())
+            .flat_map(|disk| disk.states())
         {
             states.entry(key).or_default().push(state);
         }
@@ -86,15 +98,25 @@ impl Checkpoint {
             floors: truth.last_places().collect(),
             settled_changes: BTreeSet::new(),
         };
-        run.clients.pending_writes().for_each(|write| checkpoint.keep(truth, write.id));
+        run.clients
+            .pending_writes()
+            .for_each(|write| checkpoint.keep(truth, write.id));
         for (key, states) in &states {
             let held: BTreeSet<WriteId> = states.iter().flat_map(|state| truth.of_siblings(state)).collect();
             // An unacknowledged version may be the only one that carries an acknowledged write.
-            let carried = held.iter().filter_map(|write| truth.latest_acknowledged_in(*write));
-            held.iter().copied().chain(carried).for_each(|write| checkpoint.keep(truth, write));
+            let carried = held
+                .iter()
+                .filter_map(|write| truth.latest_acknowledged_in(*write));
+            held.iter()
+                .copied()
+                .chain(carried)
+                .for_each(|write| checkpoint.keep(truth, write));
             // If a single version wins, the writes that only the losers had seen are lost.
             if run.oracle.findings.one_value.contains(key) {
-                truth.first_disputed(&held).into_iter().for_each(|write| checkpoint.keep(truth, write));
+                truth
+                    .first_disputed(&held)
+                    .into_iter()
+                    .for_each(|write| checkpoint.keep(truth, write));
             }
         }
         // The last write to a reaped key may have lost on timestamp to an earlier delete that is no longer on
@@ -154,7 +176,9 @@ impl Checkpoint {
         let keys = run.clients.keys();
         let until_ns = run.clients.overwritten_until_ns(|key| {
             let disks = run.nodes.iter().flat_map(|process| process.disks());
-            let oldest = disks.flat_map(|disk| truth.of_siblings(disk.read(&keys[key]))).min();
+            let oldest = disks
+                .flat_map(|disk| truth.of_siblings(disk.read(&keys[key])))
+                .min();
             truth.known_to(oldest.into_iter())
         });
         for write in run.clients.history().acked() {
@@ -174,7 +198,9 @@ impl Checkpoint {
     }
 
     fn keep_from(&mut self, key: usize, place: usize) {
-        self.floors.entry(key).and_modify(|floor| *floor = place.min(*floor));
+        self.floors
+            .entry(key)
+            .and_modify(|floor| *floor = place.min(*floor));
     }
 }
 
@@ -218,7 +244,9 @@ impl Checkpoints {
     pub fn take_judgement(&mut self, reads: &FinalReads) -> Judgement {
         let mut judgement = mem::take(&mut self.judgement);
         let is_read = reads.are_complete();
-        judgement.guarantees.retain(|_, ruling| ruling.violations() > 0 || (is_read && ruling.cases() > 0));
+        judgement
+            .guarantees
+            .retain(|_, ruling| ruling.violations() > 0 || (is_read && ruling.cases() > 0));
         judgement.service.retain(|_, ruling| ruling.cases() > 0);
         judgement
     }
@@ -232,9 +260,18 @@ impl Checkpoints {
         }
         let visits = run.clients.visits_ended();
         let is_crowded = visits - self.visits >= VISITS_MAX.max(run.clients.keys().len() as u64);
-        let every_ns = if is_crowded { every_ns.min(MARGIN_NS) } else { every_ns };
-        let timeout_ns = self.abandoned_ns_max.max(run.scenario.cluster.request_timeout.ns());
-        if let Some(checkpoint) = self.open.take_if(|open| open.try_close(run, timeout_ns, every_ns)) {
+        let every_ns = if is_crowded {
+            every_ns.min(MARGIN_NS)
+        } else {
+            every_ns
+        };
+        let timeout_ns = self
+            .abandoned_ns_max
+            .max(run.scenario.cluster.request_timeout.ns());
+        if let Some(checkpoint) = self
+            .open
+            .take_if(|open| open.try_close(run, timeout_ns, every_ns))
+        {
             self.check_and_forget(run, checkpoint);
         }
         let has_use = (is_crowded || run.queue.now() >= every_ns)
@@ -246,16 +283,35 @@ impl Checkpoints {
     }
 
     fn check_and_forget(&mut self, run: &mut Evidence<'_>, checkpoint: Checkpoint) {
-        let Checkpoint { at_ns, requests_begun, mut floors, settled_changes, .. } = checkpoint;
+        let Checkpoint {
+            at_ns,
+            requests_begun,
+            mut floors,
+            settled_changes,
+            ..
+        } = checkpoint;
         let undone = run.clients.undo(&run.faults.undone_periods());
         let truth = run.clients.truth();
         floors.retain(|key, floor| *floor > truth.first_place(*key));
         run.oracle.data_types.note_recounts(truth);
-        let obsolete = Obsolete { floors, ..run.oracle.data_types.obsolete(truth, &settled_changes) };
-        let changed = truth.changes().iter().filter(|(change, _)| obsolete.changes.contains(&change.request));
-        let keys = obsolete.floors.keys().copied().chain(changed.map(|(change, _)| change.key));
+        let obsolete = Obsolete {
+            floors,
+            ..run.oracle.data_types.obsolete(truth, &settled_changes)
+        };
+        let changed = truth
+            .changes()
+            .iter()
+            .filter(|(change, _)| obsolete.changes.contains(&change.request));
+        let keys = obsolete
+            .floors
+            .keys()
+            .copied()
+            .chain(changed.map(|(change, _)| change.key));
         let states: BTreeMap<usize, Siblings> = keys.map(|key| (key, Siblings::default())).collect();
-        let states = states.into_keys().map(|key| (key, run.state_on_disks(key))).collect();
+        let states = states
+            .into_keys()
+            .map(|key| (key, run.state_on_disks(key)))
+            .collect();
 
         self.check_obsolete_writes(run, &obsolete, &states, &undone);
         let with_old_writes = run.check_keys(&states);
@@ -264,12 +320,22 @@ impl Checkpoints {
         let without_them = run.check_keys(&states);
         self.judgement.add(&difference(&with_old_writes, &without_them));
 
-        run.oracle.forget(run.clients.truth(), run.clients.keys(), &obsolete, is_old);
+        run.oracle
+            .forget(run.clients.truth(), run.clients.keys(), &obsolete, is_old);
         let old_gets = run.oracle.facts.service.take_gets_before(at_ns);
         self.judgement.add(&run.judge_service(&old_gets));
         let delays = run.delays();
-        let gets = run.oracle.facts.service.log.failed_gets.iter().map(|get| get.attempt.began_ns);
-        let oldest_ns = gets.chain(run.clients.log.first_failure_ns()).fold(at_ns, u64::min);
+        let gets = run
+            .oracle
+            .facts
+            .service
+            .log
+            .failed_gets
+            .iter()
+            .map(|get| get.attempt.began_ns);
+        let oldest_ns = gets
+            .chain(run.clients.log.first_failure_ns())
+            .fold(at_ns, u64::min);
         let needed_ns = oldest_ns.saturating_sub(delays.detection_ns + delays.recovery_ns);
         run.network.outages.forget_before(needed_ns);
         run.oracle.node_outages.forget_before(needed_ns);
@@ -286,19 +352,33 @@ impl Checkpoints {
     ) {
         let truth = run.clients.truth();
         let mut history = run.oracle.with_known_outcomes(run.clients.history(), undone);
-        run.clients.pending_writes().for_each(|write| history.record(write));
-        history.retain(|write| truth.key_of(write.id).is_some_and(|key| states.contains_key(&key)));
-        let copy =
-            |state| vec![Copy { node: "all nodes".into(), versions: truth.of_siblings(state).collect() }];
-        let copies: Copies =
-            states.iter().map(|(key, state)| (run.clients.keys()[*key].to_string(), copy(state))).collect();
+        run.clients
+            .pending_writes()
+            .for_each(|write| history.record(write));
+        history.retain(|write| {
+            truth
+                .key_of(write.id)
+                .is_some_and(|key| states.contains_key(&key))
+        });
+        let copy = |state| {
+            vec![Copy {
+                node: "all nodes".into(),
+                versions: truth.of_siblings(state).collect(),
+            }]
+        };
+        let copies: Copies = states
+            .iter()
+            .map(|(key, state)| (run.clients.keys()[*key].to_string(), copy(state)))
+            .collect();
         let mut lost = run.check_history(&history, &copies).lost;
         lost.retain(|lost| truth.is_obsolete(lost.write.id, obsolete));
         history.retain(|write| truth.is_obsolete(write.id, obsolete));
         run.oracle.count_cases(&history);
         self.acked_writes += history.acked().count() as u64;
-        self.deletes +=
-            history.writes().filter(|write| write.deletes && write.outcome == Outcome::Acked).count() as u64;
+        self.deletes += history
+            .writes()
+            .filter(|write| write.deletes && write.outcome == Outcome::Acked)
+            .count() as u64;
         run.note_lost(&lost);
         self.lost.count += lost.len() as u64;
         self.lost.examples.extend(lost.into_iter().map(|lost| lost.why));
@@ -307,27 +387,51 @@ impl Checkpoints {
 }
 
 fn has_begun(requests_begun: &[u64], request: RequestId) -> bool {
-    let id = if request.is_anonymous() { request.0 ^ RequestId::anonymous(0).0 } else { request.0 };
-    requests_begun.get((id >> 64) as usize).is_some_and(|begun| id as u64 <= *begun)
+    let id = if request.is_anonymous() {
+        request.0 ^ RequestId::anonymous(0).0
+    } else {
+        request.0
+    };
+    requests_begun
+        .get((id >> 64) as usize)
+        .is_some_and(|begun| id as u64 <= *begun)
 }
 
 /// Returns the cases, violations and exemptions that are in `whole` but not in `part`.
 fn difference(whole: &Judgement, part: &Judgement) -> Judgement {
     let mut rest = Judgement::default();
-    rest.violations
-        .extend(whole.violations.iter().filter(|violation| !part.violations.contains(violation)).cloned());
+    rest.violations.extend(
+        whole
+            .violations
+            .iter()
+            .filter(|violation| !part.violations.contains(violation))
+            .cloned(),
+    );
     for ((guarantee, whole), part) in whole.guarantees.iter().zip(part.guarantees.values()) {
-        let examples =
-            whole.examples().iter().filter(|example| !part.examples().contains(example)).cloned().collect();
-        let violations = Violations { count: whole.violations().saturating_sub(part.violations()), examples };
+        let examples = whole
+            .examples()
+            .iter()
+            .filter(|example| !part.examples().contains(example))
+            .cloned()
+            .collect();
+        let violations = Violations {
+            count: whole.violations().saturating_sub(part.violations()),
+            examples,
+        };
         let ruling: Ruling = violations.ruling(whole.cases().saturating_sub(part.cases()), "");
         rest.guarantees.insert(*guarantee, ruling);
     }
     for (reason, cases) in &whole.skipped {
-        rest.skip(*reason, cases.saturating_sub(part.skipped.get(reason).copied().unwrap_or(0)));
+        rest.skip(
+            *reason,
+            cases.saturating_sub(part.skipped.get(reason).copied().unwrap_or(0)),
+        );
     }
     for (exemption, uses) in &whole.exemptions {
-        rest.exempt(*exemption, uses.saturating_sub(part.exemptions.get(exemption).copied().unwrap_or(0)));
+        rest.exempt(
+            *exemption,
+            uses.saturating_sub(part.exemptions.get(exemption).copied().unwrap_or(0)),
+        );
     }
     rest
 }

@@ -23,7 +23,10 @@ use crate::world::event_queue::event_seeds::{EventPlace, Subject};
 impl Simulator<'_> {
     pub fn begin_visit(&mut self, client: usize) {
         let now_ns = self.queue.now();
-        match (self.queue.is_fault_phase() || self.clients.has_late_visit(client, now_ns), &self.host) {
+        match (
+            self.queue.is_fault_phase() || self.clients.has_late_visit(client, now_ns),
+            &self.host,
+        ) {
             (true, Some(_)) => self.begin_application_visit(client),
             (true, None) => {
                 if self.clients.is_ring_due(now_ns) {
@@ -34,7 +37,8 @@ impl Simulator<'_> {
             }
             (false, Some(_)) => {}
             (false, None) => {
-                self.clients.end_visits(client, now_ns, &mut |row| self.audience.emit_operation(|| row));
+                self.clients
+                    .end_visits(client, now_ns, &mut |row| self.audience.emit_operation(|| row));
             }
         }
     }
@@ -42,11 +46,16 @@ impl Simulator<'_> {
     pub fn send_request(&mut self, client: usize, ask: OutgoingRequest) -> CallId {
         let call = self.calls.next_id();
         let node = NodeIndex::from_position(ask.node);
-        let seed = self.queue.seed(EventPlace::Request { node }, Subject::key(&ask.key));
+        let seed = self
+            .queue
+            .seed(EventPlace::Request { node }, Subject::key(&ask.key));
         let arrives_ns = self.queue.now() + self.network.request_latency_ns(client, node, &mut seed.draws());
         // An application's client has its own timeouts.
-        let from_ns =
-            if self.host.is_some() { arrives_ns.max(self.scenario.duration.ns()) } else { arrives_ns };
+        let from_ns = if self.host.is_some() {
+            arrives_ns.max(self.scenario.duration.ns())
+        } else {
+            arrives_ns
+        };
         let expires_ns = call_expires_ns(self.scenario, from_ns, ask.timeout);
         self.calls.insert(
             call,
@@ -66,7 +75,13 @@ impl Simulator<'_> {
             },
         );
         let timeout = ask.timeout.map(Span::duration);
-        let request = ClientRequest { call, request: ask.request, key: ask.key, op: ask.op, timeout };
+        let request = ClientRequest {
+            call,
+            request: ask.request,
+            key: ask.key,
+            op: ask.op,
+            timeout,
+        };
         self.record(|recorder, snapshot| recorder.record_request(snapshot, client, node, &request));
         if let Some(after) = ask.crash_after {
             self.queue.schedule(after.ns(), Event::ClientCrash { call });
@@ -75,7 +90,13 @@ impl Simulator<'_> {
             self.lose_client_message(call, expires_ns);
             return call;
         }
-        self.queue.schedule_at(arrives_ns, Event::Request { node, request: Box::new(request) });
+        self.queue.schedule_at(
+            arrives_ns,
+            Event::Request {
+                node,
+                request: Box::new(request),
+            },
+        );
         if self.nodes[node].downtime.paused_until_ns > self.queue.now() {
             self.queue.schedule_at(expires_ns, Event::ClientTimeout { call });
         }
@@ -102,7 +123,12 @@ impl Simulator<'_> {
         }
         self.nodes[node].client_requests += u64::from(self.clients.is_measuring(self.queue.now()));
         let is_ledger_get = matches!(request.op, ClientOp::Get(_)) && self.ledger.awaits(request.call);
-        if is_ledger_get || self.host.as_mut().is_some_and(|host| host.gets_for_write.remove(&request.call)) {
+        if is_ledger_get
+            || self
+                .host
+                .as_mut()
+                .is_some_and(|host| host.gets_for_write.remove(&request.call))
+        {
             self.handle(node, Input::GetForWrite(request));
         } else {
             self.handle(node, Input::Client(request));
@@ -112,13 +138,27 @@ impl Simulator<'_> {
     /// Sends the response to `call`. `None` breaks the connection instead, which also takes time to reach the
     /// client.
     pub fn respond(&mut self, call: CallId, result: Option<Result<Answer, ClientError>>) {
-        self.meter.features.on_response(call, matches!(result, Some(Ok(_))));
+        self.meter
+            .features
+            .on_response(call, matches!(result, Some(Ok(_))));
         if self.ledger.awaits(call) {
             return self.ledger.on_response(call, result);
         }
-        let Some(&Call { seed, client, node, expires_ns, .. }) = self.calls.get(call) else {
-            self.rest.pace.on_response(self.queue.now(), call, matches!(result, Some(Ok(_))));
-            return self.rest.final_reads.on_response(self.queue.now(), &mut self.clients, call, result);
+        let Some(&Call {
+            seed,
+            client,
+            node,
+            expires_ns,
+            ..
+        }) = self.calls.get(call)
+        else {
+            self.rest
+                .pace
+                .on_response(self.queue.now(), call, matches!(result, Some(Ok(_))));
+            return self
+                .rest
+                .final_reads
+                .on_response(self.queue.now(), &mut self.clients, call, result);
         };
         let seed = self.queue.reply_seed(seed, u8::from(result.is_some()));
         if let [_, true] = self.network.cuts_off(client, node) {
@@ -131,7 +171,16 @@ impl Simulator<'_> {
     pub fn on_response(&mut self, call: CallId, result: Option<Result<Answer, ClientError>>) {
         self.record(|recorder, snapshot| recorder.record_response(snapshot, call, result.as_ref()));
         let id = call;
-        let Some(call @ Call { client, has_reached_node, .. }) = self.calls.remove(id) else { return };
+        let Some(
+            call @ Call {
+                client,
+                has_reached_node,
+                ..
+            },
+        ) = self.calls.remove(id)
+        else {
+            return;
+        };
         if self.host.is_some() {
             return self.end_application_call(id, &call, AttemptFailure::of(result, has_reached_node), false);
         }
@@ -145,12 +194,16 @@ impl Simulator<'_> {
             None => {}
         }
         if let (Some(Ok(_)), Some(began)) = (&result, self.clients.waiting_since(client)) {
-            self.meter.timeline.record_request(self.queue.now(), self.queue.now() - began);
+            self.meter
+                .timeline
+                .record_request(self.queue.now(), self.queue.now() - began);
         }
         if call.is_not_applied && result.is_some() {
             self.clients.note_not_applied(client);
         }
-        let next = self.clients.on_response(client, self.queue.now(), result, has_reached_node);
+        let next = self
+            .clients
+            .on_response(client, self.queue.now(), result, has_reached_node);
         self.schedule_client(client, next);
     }
 
@@ -179,13 +232,17 @@ impl Simulator<'_> {
         self.record(|recorder, _| recorder.record_lost_client_message(call));
         self.meter.count(Counter::ClientMessagesLost);
         let latest_ns = call_expires_ns(self.scenario, self.scenario.duration.ns(), None);
-        self.queue
-            .schedule_at(expires_ns.min(latest_ns).max(self.queue.now()), Event::ClientTimeout { call });
+        self.queue.schedule_at(
+            expires_ns.min(latest_ns).max(self.queue.now()),
+            Event::ClientTimeout { call },
+        );
     }
 
     /// Crashes the client of `call`, which retries the request after it restarts.
     pub fn crash_client(&mut self, call: CallId) {
-        let Some(client) = self.abandon_call(call) else { return };
+        let Some(client) = self.abandon_call(call) else {
+            return;
+        };
         self.record(|recorder, snapshot| recorder.record_client_crash(snapshot, call));
         let downtime = self.clients.on_crash(client);
         self.queue.schedule(downtime, Event::ClientRestart { client });
@@ -207,20 +264,30 @@ impl Simulator<'_> {
     /// request, but the client ignores the response.
     pub fn expire_call(&mut self, call: CallId) {
         if self.host.is_some() {
-            let Some(running) = self.calls.remove(call) else { return };
+            let Some(running) = self.calls.remove(call) else {
+                return;
+            };
             self.record(|recorder, snapshot| recorder.record_client_timeout(snapshot, call));
             return self.end_application_call(call, &running, Err(AttemptFailure::Disconnected), true);
         }
-        let Some(client) = self.abandon_call(call) else { return };
+        let Some(client) = self.abandon_call(call) else {
+            return;
+        };
         self.record(|recorder, snapshot| recorder.record_client_timeout(snapshot, call));
         let timeout = ClientError::Timeout { needed: 1, got: 0 };
-        let next = self.clients.on_response(client, self.queue.now(), Some(Err(timeout)), true);
+        let next = self
+            .clients
+            .on_response(client, self.queue.now(), Some(Err(timeout)), true);
         self.schedule_client(client, next);
     }
 
     fn measure_finished_request(&mut self) {
-        let Some(request) = self.clients.finished.take() else { return };
-        let staleness = self.meter.measure_request(&mut self.clients, &self.oracle, &request);
+        let Some(request) = self.clients.finished.take() else {
+            return;
+        };
+        let staleness = self
+            .meter
+            .measure_request(&mut self.clients, &self.oracle, &request);
         let missed = staleness.and_then(|staleness| staleness.oldest);
         self.oracle.request_samples.add(
             &self.scenario.expect,
@@ -228,7 +295,8 @@ impl Simulator<'_> {
             (self.queue.now(), &request),
             missed,
         );
-        self.audience.emit_operation(|| self.clients.row(self.queue.now(), &request, staleness));
+        self.audience
+            .emit_operation(|| self.clients.row(self.queue.now(), &request, staleness));
     }
 
     /// Starts the next listing of the fault phase, and schedules the one after it.
@@ -247,7 +315,13 @@ impl Simulator<'_> {
     /// Requests the next part of a listing, unless the node has restarted.
     pub fn continue_listing(&mut self, node: NodeIndex, start: u32, call: CallId) {
         if self.nodes[node].starts == start {
-            self.handle(node, Input::Coverage(ListingRequest { call, op: ListingOp::Next }));
+            self.handle(
+                node,
+                Input::Coverage(ListingRequest {
+                    call,
+                    op: ListingOp::Next,
+                }),
+            );
         }
     }
 
@@ -272,7 +346,9 @@ impl Simulator<'_> {
 
     pub fn begin_listing(&mut self, call: CallId, node: NodeIndex, number: u64) {
         if let Some(request) =
-            self.calls.listings.begin(&self.nodes, call, node, listings::query(self.scenario, number))
+            self.calls
+                .listings
+                .begin(&self.nodes, call, node, listings::query(self.scenario, number))
         {
             self.meter.features.note(Feature::Listing);
             self.handle(node, Input::Coverage(request));

@@ -23,8 +23,19 @@ impl Simulator<'_> {
 
     pub(crate) fn begin_clock_readings(&mut self, started: NodeIndex) {
         for (process, node) in self.nodes.indexed().filter(|(process, _)| process.node.is_some()) {
-            let event = if node == started { ClockEvent::Round } else { ClockEvent::Call(started) };
-            self.queue.schedule(0, Event::Clock { node, start: process.starts, event });
+            let event = if node == started {
+                ClockEvent::Round
+            } else {
+                ClockEvent::Call(started)
+            };
+            self.queue.schedule(
+                0,
+                Event::Clock {
+                    node,
+                    start: process.starts,
+                    event,
+                },
+            );
         }
     }
 
@@ -35,7 +46,9 @@ impl Simulator<'_> {
         }
         match event {
             ClockEvent::Round => {
-                self.nodes.indexes().for_each(|peer| self.ask_for_time_if_due(node, peer));
+                self.nodes
+                    .indexes()
+                    .for_each(|peer| self.ask_for_time_if_due(node, peer));
                 self.queue.schedule(ROUND_NS, Event::Clock { node, start, event });
             }
             ClockEvent::Call(peer) => {
@@ -46,8 +59,17 @@ impl Simulator<'_> {
                 let last = &mut process.peer_clocks.last;
                 let peer = NodeIndex::from_id(reading.peer);
                 // A real node has only one query outstanding per peer, so the replies stay in order.
-                if last.get(&peer).is_none_or(|last| last.asked_ns <= measurement.asked_ns) {
-                    last.insert(peer, Measurement { arrived_ns: self.queue.now(), ..*measurement });
+                if last
+                    .get(&peer)
+                    .is_none_or(|last| last.asked_ns <= measurement.asked_ns)
+                {
+                    last.insert(
+                        peer,
+                        Measurement {
+                            arrived_ns: self.queue.now(),
+                            ..*measurement
+                        },
+                    );
                     self.handle(node, Input::Clock(*reading));
                 }
             }
@@ -68,7 +90,9 @@ impl Simulator<'_> {
         let jumps = process.status().map_or(0, |status| status.clock_jumps());
         if std::mem::replace(&mut process.peer_clocks.jumps, jumps) != jumps {
             process.peer_clocks.due_ns.clear();
-            self.nodes.indexes().for_each(|peer| self.ask_for_time_if_due(node, peer));
+            self.nodes
+                .indexes()
+                .for_each(|peer| self.ask_for_time_if_due(node, peer));
         }
     }
 
@@ -76,15 +100,23 @@ impl Simulator<'_> {
         let asked_ns = self.queue.now();
         let asker = &self.nodes[node];
         let asked = &self.nodes[peer];
-        let is_due = asker.peer_clocks.due_ns.get(&peer).is_none_or(|due_ns| *due_ns <= asked_ns);
+        let is_due = asker
+            .peer_clocks
+            .due_ns
+            .get(&peer)
+            .is_none_or(|due_ns| *due_ns <= asked_ns);
         if node == peer
             || !is_due
-            || [asker, asked].iter().any(|process| process.up_since(asked_ns).is_none())
+            || [asker, asked]
+                .iter()
+                .any(|process| process.up_since(asked_ns).is_none())
         {
             return;
         }
         let delays = [(node, peer), (peer, node)].map(|link| self.network.inquiry_delay(asked_ns, link));
-        let [Some(there_ns), Some(back_ns)] = delays else { return };
+        let [Some(there_ns), Some(back_ns)] = delays else {
+            return;
+        };
         let arrived_ns = asked_ns + there_ns + back_ns;
         let shown = asked.clock.read(asked_ns + there_ns).wall;
         let reading = ClockReading::new(peer.id(), asker.clock.read(asked_ns), shown);
@@ -96,7 +128,17 @@ impl Simulator<'_> {
             peer_drift_ppb: asked.clock.drift_ppb,
         };
         let event = ClockEvent::Answer(Box::new(reading), Box::new(measurement));
-        self.queue.schedule_at(arrived_ns, Event::Clock { node, start: asker.starts, event });
-        self.nodes[node].peer_clocks.due_ns.insert(peer, asked_ns + reading.repeat_after().as_nanos() as u64);
+        self.queue.schedule_at(
+            arrived_ns,
+            Event::Clock {
+                node,
+                start: asker.starts,
+                event,
+            },
+        );
+        self.nodes[node]
+            .peer_clocks
+            .due_ns
+            .insert(peer, asked_ns + reading.repeat_after().as_nanos() as u64);
     }
 }

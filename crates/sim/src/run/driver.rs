@@ -34,7 +34,9 @@ impl Simulator<'_> {
         }
         let process = &mut self.nodes[node];
         if process.disk.has_lost_data {
-            let uncovered = process.disk.repair(StoreId(process.store_ids.bits()), self.scenario.flaw);
+            let uncovered = process
+                .disk
+                .repair(StoreId(process.store_ids.bits()), self.scenario.flaw);
             self.meter.count(Counter::StoresRenewed);
             for key in &uncovered {
                 self.meter.count(Counter::UncoveredValuesRemoved);
@@ -43,15 +45,21 @@ impl Simulator<'_> {
             self.inform(|oracle, snapshot| oracle.on_store_renewed(snapshot, node));
         }
         self.nodes[node].config.compares_clocks = self.compares_clocks();
-        let seed = self.nodes.streams.seed(Component::Boot { node: node.index(), at_ns: self.queue.now() });
+        let seed = self.nodes.streams.seed(Component::Boot {
+            node: node.index(),
+            at_ns: self.queue.now(),
+        });
         let process = &mut self.nodes[node];
         let boot = process.disk.next_boot(seed);
         if process.starts > 0 && boot.cluster.is_none() {
             self.oracle.in_doubt.insert(node.id());
         }
         process.reset_for_start(self.queue.now());
-        let start =
-            NodeStart { store: boot.store, boot: boot.number, continuous_since: boot.continuous_since };
+        let start = NodeStart {
+            store: boot.store,
+            boot: boot.number,
+            continuous_since: boot.continuous_since,
+        };
         self.inform(|oracle, snapshot| oracle.on_start(snapshot, node, start));
         self.oracle.facts.hint_room.on_start(node, &self.nodes[node].disk);
         self.meter.on_start(node);
@@ -82,7 +90,8 @@ impl Simulator<'_> {
             self.report_durable_commits(node);
         }
         self.nodes.schedule_timer(&mut self.queue, node);
-        self.faults.on_trigger(&mut self.queue, &mut self.meter, node, Trigger::Started);
+        self.faults
+            .on_trigger(&mut self.queue, &mut self.meter, node, Trigger::Started);
     }
 
     pub fn on_timer(&mut self, node: NodeIndex, start: u32) {
@@ -93,7 +102,12 @@ impl Simulator<'_> {
         process.timer_at = None;
         process.timer_for = None;
         let now = process.clock.read(self.queue.now()).monotonic;
-        if process.node.as_ref().and_then(Node::next_timeout).is_some_and(|wanted| wanted <= now) {
+        if process
+            .node
+            .as_ref()
+            .and_then(Node::next_timeout)
+            .is_some_and(|wanted| wanted <= now)
+        {
             self.handle(node, Input::Timeout);
         } else {
             self.nodes.schedule_timer(&mut self.queue, node);
@@ -111,14 +125,25 @@ impl Simulator<'_> {
         if DeltaWriter::uses_delta(&message) && self.nodes.links.is_none() {
             let starts = [from, to].map(|node| self.nodes[node].starts);
             let decoded = self.nodes[to].connections.carry(from, starts, &message);
-            let origin = Origin { node: from.id(), at_ns: self.queue.now() };
+            let origin = Origin {
+                node: from.id(),
+                at_ns: self.queue.now(),
+            };
             message = codecs::check(origin, "a delta", &message, decoded, &mut self.oracle.findings)
                 .unwrap_or(message);
         }
-        self.faults.copy_processes.note_original_heard(self.queue.now(), &self.nodes, from, to);
+        self.faults
+            .copy_processes
+            .note_original_heard(self.queue.now(), &self.nodes, from, to);
         self.report_attached_load(from, to, &message);
         let bytes_before = self.meter.bytes_received();
-        self.handle(to, Input::Peer { from: from.id(), message });
+        self.handle(
+            to,
+            Input::Peer {
+                from: from.id(),
+                message,
+            },
+        );
         self.meter.on_delivery(
             self.clients.is_measuring(self.queue.now()),
             traffic,
@@ -172,12 +197,15 @@ impl Simulator<'_> {
         for output in outbox.outputs_mut() {
             self.inform(|oracle, snapshot| oracle.on_output(snapshot, node, output));
             self.record(|recorder, snapshot| recorder.record_output(snapshot, node, output));
-            if let Some((state, peer)) = self.nodes[node].status().and_then(|status| state_of(output, status))
+            if let Some((state, peer)) = self.nodes[node]
+                .status()
+                .and_then(|status| state_of(output, status))
             {
                 self.note_state(node, state, peer);
             }
             if self.faults.has_aimed_faults() {
-                self.faults.watch_output(&mut self.queue, &mut self.meter, node, output);
+                self.faults
+                    .watch_output(&mut self.queue, &mut self.meter, node, output);
             }
             match output {
                 Output::Reply(reply) => {
@@ -187,7 +215,13 @@ impl Simulator<'_> {
                 Output::Send { to, message } => self.send(node, *to, message),
                 Output::Storage(request) => {
                     let op = mem::replace(&mut request.op, StorageOp::Occupied);
-                    self.submit(node, StorageRequest { ticket: request.ticket, op });
+                    self.submit(
+                        node,
+                        StorageRequest {
+                            ticket: request.ticket,
+                            op,
+                        },
+                    );
                 }
                 Output::AdminReply(reply) => {
                     self.on_application_change(reply);
@@ -196,14 +230,22 @@ impl Simulator<'_> {
                 Output::Coverage(reply) if self.host.is_some() => self.on_application_listing(reply),
                 Output::Coverage(reply) => {
                     self.ledger.on_listing(reply);
-                    self.calls.listings.on_reply(&mut self.queue, &mut self.meter, reply);
+                    self.calls
+                        .listings
+                        .on_reply(&mut self.queue, &mut self.meter, reply);
                 }
                 Output::StartOver { .. } => starts_over = true,
                 // Simulated nodes need no addresses to reach each other.
                 Output::Contact { .. } => {}
                 &mut Output::Event(CoreEvent::StoreStalled { ticket }) => {
-                    self.queue
-                        .schedule(0, Event::CancelUpdate { node, start: self.nodes[node].starts, ticket });
+                    self.queue.schedule(
+                        0,
+                        Event::CancelUpdate {
+                            node,
+                            start: self.nodes[node].starts,
+                            ticket,
+                        },
+                    );
                 }
                 Output::Event(CoreEvent::NotApplied { call }) => {
                     if let Some(call) = self.calls.get_mut(*call) {
@@ -225,8 +267,13 @@ impl Simulator<'_> {
         }
         outbox.clear();
         if starts_over {
-            self.queue
-                .schedule_at(self.queue.now(), Event::StartOver { node, start: self.nodes[node].starts });
+            self.queue.schedule_at(
+                self.queue.now(),
+                Event::StartOver {
+                    node,
+                    start: self.nodes[node].starts,
+                },
+            );
         }
     }
 
@@ -234,12 +281,18 @@ impl Simulator<'_> {
     #[inline(always)]
     pub fn send(&mut self, from: NodeIndex, to: NodeId, message: &mut Message) {
         let to = NodeIndex::from_id(to);
-        let to = if self.nodes[to].exists { to } else { self.nodes.names.receiver(from, to, message) };
+        let to = if self.nodes[to].exists {
+            to
+        } else {
+            self.nodes.names.receiver(from, to, message)
+        };
         if let Message::Replica(ReplicaMessage::DigestReply { .. }) = message {
             self.meter.count(Counter::DigestReplies);
         }
         self.attach_load(from, to, message);
-        let traffic = self.meter.traffic_of(self.queue.now(), &self.nodes, from, to, message);
+        let traffic = self
+            .meter
+            .traffic_of(self.queue.now(), &self.nodes, from, to, message);
         if self.nodes.links.is_some() {
             return self.send_on_link(
                 (from, to),
@@ -257,12 +310,27 @@ impl Simulator<'_> {
         if let Some(second) = second {
             self.queue.schedule(
                 second,
-                Event::Deliver { from, to, traffic, delta_bytes: None, message: message.clone() },
+                Event::Deliver {
+                    from,
+                    to,
+                    traffic,
+                    delta_bytes: None,
+                    message: message.clone(),
+                },
             );
         }
         if let Some(first) = first {
             let message = mem::replace(message, Message::Liveness(LivenessMessage::Ping));
-            self.queue.schedule(first, Event::Deliver { from, to, traffic, delta_bytes: None, message });
+            self.queue.schedule(
+                first,
+                Event::Deliver {
+                    from,
+                    to,
+                    traffic,
+                    delta_bytes: None,
+                    message,
+                },
+            );
         }
     }
 
@@ -271,7 +339,8 @@ impl Simulator<'_> {
         let situation = situation_of(&self.nodes[node], self.queue.now());
         let state = in_situation(state, situation);
         if let Some(beginning) = self.meter.states.note(self.queue.now(), state, situation) {
-            self.faults.on_beginning(&mut self.queue, beginning, node, peer.map(NodeIndex::from_id));
+            self.faults
+                .on_beginning(&mut self.queue, beginning, node, peer.map(NodeIndex::from_id));
         }
     }
 
@@ -281,9 +350,12 @@ impl Simulator<'_> {
         let now_ns = self.queue.now();
         let cluster = &self.scenario.cluster;
         let since_ns = now_ns.saturating_sub(cluster.request_timeout.max(cluster.swim_interval).ns());
-        let has_run = self.nodes[suspect].up_since(now_ns).is_some_and(|up_ns| up_ns <= since_ns);
-        let was_cut =
-            [(node, suspect), (suspect, node)].iter().any(|link| self.network.was_cut_since(*link, since_ns));
+        let has_run = self.nodes[suspect]
+            .up_since(now_ns)
+            .is_some_and(|up_ns| up_ns <= since_ns);
+        let was_cut = [(node, suspect), (suspect, node)]
+            .iter()
+            .any(|link| self.network.was_cut_since(*link, since_ns));
         self.meter.false_suspicions += u64::from(has_run && !was_cut);
     }
 

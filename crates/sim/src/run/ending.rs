@@ -112,7 +112,8 @@ impl Simulator<'_> {
             interval += CHECK_SHIFT;
         }
         if !self.rest.is_over {
-            self.queue.schedule(interval.as_nanos() as u64, Event::CheckConvergence);
+            self.queue
+                .schedule(interval.as_nanos() as u64, Event::CheckConvergence);
         }
     }
 
@@ -123,7 +124,11 @@ impl Simulator<'_> {
     fn all_keys_agree(&self) -> bool {
         let ring = self.nodes.latest_ring();
         let ledger = self.ledger.keys().filter(|_| self.scenario.cluster.anti_entropy);
-        self.clients.keys().iter().chain(ledger).all(|key| self.nodes.homes_agree_on(&ring, key))
+        self.clients
+            .keys()
+            .iter()
+            .chain(ledger)
+            .all(|key| self.nodes.homes_agree_on(&ring, key))
     }
 
     /// Returns the work that must finish before the cluster can converge.
@@ -158,7 +163,11 @@ impl Simulator<'_> {
     /// Reads some keys, and ends the run once the final reads are done and the cluster has been idle long
     /// enough, or at the time limit.
     fn continue_rest(&mut self) {
-        let rest_ns = if self.scenario.cluster.converges() { self.scenario.rest.ns() } else { 0 };
+        let rest_ns = if self.scenario.cluster.converges() {
+            self.scenario.rest.ns()
+        } else {
+            0
+        };
         // The run must not end while members are still gossiping a new cluster state.
         let mut may_end = self.continue_final_reads() && (rest_ns > 0 || self.nodes.cluster_states_agree());
         let since_ns = self.rest.began_ns.unwrap_or(0).max(self.rest.final_reads.last_ns);
@@ -188,17 +197,31 @@ impl Simulator<'_> {
     /// knows only one node.
     fn read_keys(&mut self, checks: u64) {
         let allowance = self.rest.pace.allowance(self.queue.now(), &self.scenario.cluster);
-        let count = (self.clients.keys().len() as u64).div_ceil(checks).min(allowance as u64);
+        let count = (self.clients.keys().len() as u64)
+            .div_ceil(checks)
+            .min(allowance as u64);
         let nodes = self.nodes.serving();
         // Only a get that requires all homes is certain to query and repair them.
         let repairs_all = self.scenario.read_policy() == ReadPolicy::AllAtOnce
             && self.scenario.further.cluster.read_repair_chance.is_none();
         let r = if repairs_all { Quorum::Default } else { Quorum::All };
         for _ in 0..count {
-            let Some(key) = (self.rest.reads as usize).checked_rem(self.clients.keys().len()) else { return };
-            let Some(node) = nodes.get(key % nodes.len().max(1)).copied() else { return };
+            let Some(key) = (self.rest.reads as usize).checked_rem(self.clients.keys().len()) else {
+                return;
+            };
+            let Some(node) = nodes.get(key % nodes.len().max(1)).copied() else {
+                return;
+            };
             let call = self.calls.next_id();
-            self.read_key(call, node, key, ReadOptions { r, ..ReadOptions::default() });
+            self.read_key(
+                call,
+                node,
+                key,
+                ReadOptions {
+                    r,
+                    ..ReadOptions::default()
+                },
+            );
         }
     }
 
@@ -209,21 +232,46 @@ impl Simulator<'_> {
         let request = RequestId(u128::MAX - u128::from(self.rest.reads));
         let key = self.clients.keys()[key].clone();
         let op = ClientOp::Get(options);
-        self.handle(node, Input::Client(ClientRequest { call, request, key, op, timeout: None }));
+        self.handle(
+            node,
+            Input::Client(ClientRequest {
+                call,
+                request,
+                key,
+                op,
+                timeout: None,
+            }),
+        );
     }
 
     /// Starts more final reads, and returns whether all keys have been read.
     fn continue_final_reads(&mut self) -> bool {
         let allowance = self.rest.pace.allowance(self.queue.now(), &self.scenario.cluster);
         let keys = self.rest.final_reads.next_keys(&self.clients, allowance);
-        let nodes = if keys.is_empty() { Vec::new() } else { self.nodes.serving() };
+        let nodes = if keys.is_empty() {
+            Vec::new()
+        } else {
+            self.nodes.serving()
+        };
         // If no mechanism makes the homes converge, the state of a key is only known by reading all of them.
-        let r = if self.scenario.cluster.converges() { Quorum::Default } else { Quorum::All };
+        let r = if self.scenario.cluster.converges() {
+            Quorum::Default
+        } else {
+            Quorum::All
+        };
         for key in keys {
             let call = self.calls.next_id();
-            let node = nodes.get(call.0 as usize % nodes.len().max(1)).copied().unwrap_or(NodeIndex::FIRST);
+            let node = nodes
+                .get(call.0 as usize % nodes.len().max(1))
+                .copied()
+                .unwrap_or(NodeIndex::FIRST);
             self.rest.final_reads.begin(call, key, node);
-            let options = ReadOptions { r, sloppy: false, notfound_ok: Some(true), ..ReadOptions::default() };
+            let options = ReadOptions {
+                r,
+                sloppy: false,
+                notfound_ok: Some(true),
+                ..ReadOptions::default()
+            };
             self.read_key(call, node, key, options);
         }
         self.rest.final_reads.are_complete()
@@ -254,14 +302,17 @@ impl Simulator<'_> {
     /// Sends the observers their remaining output, and checks the run.
     pub fn finish(mut self, seed: u64) -> Report {
         self.audience.emit_last_part(&self.queue, self.end_ns());
-        self.audience.emit_results(self.scenario, seed, &self.clients, &self.faults);
+        self.audience
+            .emit_results(self.scenario, seed, &self.clients, &self.faults);
         let (gets, puts) = self.clients.requests();
         let (checkpoints, mut evidence) = self.evidence();
         let verdict = evidence.check_disks(checkpoints);
         let violations = evidence.violations(&verdict);
         let unfinished = self.unfinished();
         let listings =
-            self.calls.listings.final_listings(self.scenario, &self.clients, &self.rest.final_reads);
+            self.calls
+                .listings
+                .final_listings(self.scenario, &self.clients, &self.rest.final_reads);
         let earlier = self.checkpoints.take_judgement(&self.rest.final_reads);
         let mut judgement = self.evidence().1.judge_guarantees(listings);
         if self.host.is_none() {
@@ -298,7 +349,9 @@ impl Simulator<'_> {
             unfinished,
             measurements: Measurements {
                 unused_fault_kinds: self.faults.log.unused_kinds(),
-                ..self.meter.measurements(self.scenario, &self.nodes, &self.network, &self.clients)
+                ..self
+                    .meter
+                    .measurements(self.scenario, &self.nodes, &self.network, &self.clients)
             },
             acked_writes: self.checkpoints.acked_writes,
             lost_writes: self.checkpoints.lost.count,

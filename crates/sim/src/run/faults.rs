@@ -93,7 +93,10 @@ impl Faults {
     }
 
     pub fn undone_periods(&self) -> Vec<RangeInclusive<u64>> {
-        self.rollbacks.iter().map(|rollback| rollback.copied_ns..=rollback.at_ns).collect()
+        self.rollbacks
+            .iter()
+            .map(|rollback| rollback.copied_ns..=rollback.at_ns)
+            .collect()
     }
 
     /// Returns the time of the first random fault, if the scenario has any.
@@ -106,12 +109,18 @@ impl Faults {
 
     /// Asks the nemesis for a fault. Returns the delay until its next turn, and the fault.
     pub fn draw(&mut self, now_ns: u64, census: &Census) -> (u64, Option<(Origin, Fault)>) {
-        let nemesis = self.nemesis.as_mut().expect("only a scenario with a nemesis generates faults");
+        let nemesis = self
+            .nemesis
+            .as_mut()
+            .expect("only a scenario with a nemesis generates faults");
         let (kind, fault) = nemesis.draw(&census.up, census.down);
         let pause_ns = nemesis.pause();
         let origin = self.log.drawn(kind);
-        let fault = fault.inspect_err(|reason| self.log.note(origin, Err(reason))).ok();
-        self.drawn.extend(fault.clone().map(|fault| fault.struck_at(Span::from_ns(now_ns))));
+        let fault = fault
+            .inspect_err(|reason| self.log.note(origin, Err(reason)))
+            .ok();
+        self.drawn
+            .extend(fault.clone().map(|fault| fault.struck_at(Span::from_ns(now_ns))));
         (pause_ns, fault.map(|fault| (origin, fault)))
     }
 
@@ -140,16 +149,24 @@ impl Faults {
         peer: Option<NodeIndex>,
     ) -> Option<(Origin, Fault)> {
         let nemesis = self.nemesis.as_mut().filter(|_| queue.is_fault_phase())?;
-        let (kind, fault) =
-            nemesis.draw_coinciding(node.number(), peer.map(NodeIndex::number), &census.up, census.down)?;
-        self.drawn.push(fault.clone().struck_at(Span::from_ns(queue.now())));
+        let (kind, fault) = nemesis.draw_coinciding(
+            node.number(),
+            peer.map(NodeIndex::number),
+            &census.up,
+            census.down,
+        )?;
+        self.drawn
+            .push(fault.clone().struck_at(Span::from_ns(queue.now())));
         Some((self.log.drawn(kind), fault))
     }
 
     /// Takes a census. `existing` yields each existing node, and whether it is running steadily.
     pub fn census(&self, now_ns: u64, existing: impl Iterator<Item = (NodeIndex, bool)>) -> Census {
         // A rolling restart can stop another node at any time, so it counts as one more node that is down.
-        let mut census = Census { up: Vec::new(), down: usize::from(self.rolling_restart_until_ns > now_ns) };
+        let mut census = Census {
+            up: Vec::new(),
+            down: usize::from(self.rolling_restart_until_ns > now_ns),
+        };
         for (node, is_steady) in existing {
             if is_steady {
                 census.up.push(node.number());

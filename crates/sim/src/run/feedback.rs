@@ -52,7 +52,9 @@ impl Simulator<'_> {
         if let Some(feedback) = &mut self.feedback
             && let Some(op) = read_of_reply(message)
         {
-            feedback.0.add(self.queue.now(), (from, to), op, self.nodes[from].load());
+            feedback
+                .0
+                .add(self.queue.now(), (from, to), op, self.nodes[from].load());
         }
     }
 

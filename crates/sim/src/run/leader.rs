@@ -63,17 +63,43 @@ pub(super) fn simulate<'a>(scenario: &'a Scenario, seed: u64, observers: Observe
 /// their call has ended.
 #[derive(Debug)]
 enum Event {
-    Node { node: NodeIndex, start: u32, input: NodeInput },
-    Visit { client: usize },
-    Attempt { client: usize, crash_after_ns: Option<u64> },
-    Arrival { node: NodeIndex, call: CallId, request: Rc<Request>, timeout_ns: u64 },
-    Response { call: CallId, response: Response },
-    ClientCrash { call: CallId },
+    Node {
+        node: NodeIndex,
+        start: u32,
+        input: NodeInput,
+    },
+    Visit {
+        client: usize,
+    },
+    Attempt {
+        client: usize,
+        crash_after_ns: Option<u64>,
+    },
+    Arrival {
+        node: NodeIndex,
+        call: CallId,
+        request: Rc<Request>,
+        timeout_ns: u64,
+    },
+    Response {
+        call: CallId,
+        response: Response,
+    },
+    ClientCrash {
+        call: CallId,
+    },
     Fault(Origin, Fault),
     NemesisFault,
-    Start { node: NodeIndex },
-    Resume { node: NodeIndex },
-    Reconnect { links: Vec<(NodeIndex, NodeIndex)>, effect: LinkFault },
+    Start {
+        node: NodeIndex,
+    },
+    Resume {
+        node: NodeIndex,
+    },
+    Reconnect {
+        links: Vec<(NodeIndex, NodeIndex)>,
+        effect: LinkFault,
+    },
     AllFaultsEnd,
     CheckConvergence,
 }
@@ -115,7 +141,9 @@ impl Meter {
     }
 
     fn add_to_digest(&mut self, words: &[u64]) {
-        words.iter().for_each(|word| self.digest.update(&word.to_le_bytes()));
+        words
+            .iter()
+            .for_each(|word| self.digest.update(&word.to_le_bytes()));
     }
 }
 
@@ -158,16 +186,29 @@ impl<'a> Run<'a> {
     }
 
     fn run(&mut self) {
-        let end_ns = self.scenario.duration.ns().saturating_add(self.scenario.settle.ns());
-        while let Some(at_ns) = self.queue.next_time().filter(|at_ns| *at_ns <= end_ns && !self.has_converged)
+        let end_ns = self
+            .scenario
+            .duration
+            .ns()
+            .saturating_add(self.scenario.settle.ns());
+        while let Some(at_ns) = self
+            .queue
+            .next_time()
+            .filter(|at_ns| *at_ns <= end_ns && !self.has_converged)
         {
             self.now_ns = at_ns;
             self.meter.events += 1;
-            self.observers.now_ns.inspect(|clock| clock.store(at_ns, Ordering::Relaxed));
+            self.observers
+                .now_ns
+                .inspect(|clock| clock.store(at_ns, Ordering::Relaxed));
             if self.meter.events.is_multiple_of(4_096) {
                 self.observers.on_progress.inspect(|report| report(at_ns));
             }
-            if self.observers.is_stopped.is_some_and(|flag| flag.load(Ordering::Relaxed)) {
+            if self
+                .observers
+                .is_stopped
+                .is_some_and(|flag| flag.load(Ordering::Relaxed))
+            {
                 return;
             }
             match self.queue.pop().expect("an event is due") {
@@ -176,8 +217,16 @@ impl<'a> Run<'a> {
                 }
                 Event::Node { .. } => {}
                 Event::Visit { client } => self.begin_visit(client),
-                Event::Attempt { client, crash_after_ns } => self.begin_attempt(client, crash_after_ns),
-                Event::Arrival { node, call, request, timeout_ns } => {
+                Event::Attempt {
+                    client,
+                    crash_after_ns,
+                } => self.begin_attempt(client, crash_after_ns),
+                Event::Arrival {
+                    node,
+                    call,
+                    request,
+                    timeout_ns,
+                } => {
                     self.on_arrival(node, call, request, timeout_ns);
                 }
                 Event::Response { call, response } => self.on_response(call, response),

@@ -99,9 +99,15 @@ impl Ledger {
             sent: None,
             response: None,
         };
-        let keys = entries::keys(scenario).into_iter().chain((0..writers).flat_map(|_| shared.clone()));
+        let keys = entries::keys(scenario)
+            .into_iter()
+            .chain((0..writers).flat_map(|_| shared.clone()));
         let owners = keys.zip(FIRST_CLIENT..).map(owner).collect();
-        Self { owners, every_ns: scenario.further.workload.ledger_every.map_or(0, Span::ns), listing: None }
+        Self {
+            owners,
+            every_ns: scenario.further.workload.ledger_every.map_or(0, Span::ns),
+            listing: None,
+        }
     }
 
     pub fn keys(&self) -> impl Iterator<Item = &Key> {
@@ -123,7 +129,12 @@ impl Ledger {
     }
 
     pub fn on_listing(&mut self, reply: &ListingReply) {
-        let Some(part) = reply.result.as_ref().ok().filter(|_| self.listing == Some(reply.call)) else {
+        let Some(part) = reply
+            .result
+            .as_ref()
+            .ok()
+            .filter(|_| self.listing == Some(reply.call))
+        else {
             return;
         };
         for owner in &mut self.owners {
@@ -134,7 +145,9 @@ impl Ledger {
 
 impl Owner {
     fn awaits(&self, call: CallId) -> bool {
-        self.sent.as_ref().is_some_and(|(request, ..)| request.call == call)
+        self.sent
+            .as_ref()
+            .is_some_and(|(request, ..)| request.call == call)
     }
 }
 
@@ -145,8 +158,9 @@ impl Simulator<'_> {
         let is_broken = |(_, node, start): &(ClientRequest, NodeIndex, u32)| {
             self.nodes[*node].starts != *start || !self.nodes[*node].exists
         };
-        if let Some((request, node, _)) =
-            owner.sent.take_if(|sent| owner.response.is_some() || is_broken(sent))
+        if let Some((request, node, _)) = owner
+            .sent
+            .take_if(|sent| owner.response.is_some() || is_broken(sent))
         {
             let result = owner.response.take().unwrap_or(Err(AttemptFailure::Disconnected));
             match (std::mem::replace(&mut owner.step, Step::Idle), result) {
@@ -172,16 +186,21 @@ impl Simulator<'_> {
         } else {
             0
         };
-        self.queue.schedule(pause_ns.max(POLL_NS), Event::Ledger { owner: index });
+        self.queue
+            .schedule(pause_ns.max(POLL_NS), Event::Ledger { owner: index });
     }
 
     fn draw_ledger_node(&mut self, index: usize) -> Option<NodeIndex> {
         let serving = self.nodes.serving();
-        serving.get(self.ledger.owners[index].stream.index(serving.len().max(1))).copied()
+        serving
+            .get(self.ledger.owners[index].stream.index(serving.len().max(1)))
+            .copied()
     }
 
     fn begin_ledger_task(&mut self, index: usize) {
-        let Some(node) = self.draw_ledger_node(index) else { return };
+        let Some(node) = self.draw_ledger_node(index) else {
+            return;
+        };
         let owner = &mut self.ledger.owners[index];
         let process = &self.nodes[node];
         let Some(status) = process.status() else { return };
@@ -244,21 +263,32 @@ impl Simulator<'_> {
     fn finish_ledger_task(&mut self, index: usize, node: NodeIndex, task: Task, read: &Answer) {
         let owner = &mut self.ledger.owners[index];
         let is_found = read.siblings.is_found();
-        let condition = if is_found { Condition::NotModified(read.context()) } else { Condition::NoneMatch };
+        let condition = if is_found {
+            Condition::NotModified(read.context())
+        } else {
+            Condition::NoneMatch
+        };
         let options = WriteOptions {
             condition: (owner.stream.below(5) == 0).then_some(condition),
             ..WriteOptions::default()
         };
-        let delete = |options| ClientOp::Put { context: read.context(), value: Value::Tombstone, options };
+        let delete = |options| ClientOp::Put {
+            context: read.context(),
+            value: Value::Tombstone,
+            options,
+        };
         let (intent, op, name, feature) = match (task, &owner.export) {
             (Task::Export, _) if is_found => {
                 owner.is_export_new = false;
                 return owner.export = Some(read.siblings.clone());
             }
             (Task::Delete, _) if is_found => (Intent::Delete, delete(options), None, None),
-            (Task::BucketDelete, _) if is_found => {
-                (Intent::Delete, delete(WriteOptions::default()), None, Some(Feature::BucketDelete))
-            }
+            (Task::BucketDelete, _) if is_found => (
+                Intent::Delete,
+                delete(WriteOptions::default()),
+                None,
+                Some(Feature::BucketDelete),
+            ),
             (Task::Remove, _) if owner.entries > 0 => {
                 let number = (owner.entries - 1).saturating_sub(owner.stream.below(3) as u8);
                 (
@@ -276,18 +306,35 @@ impl Simulator<'_> {
                     owner.kind,
                     number,
                     read.context(),
-                    WriteOptions { ttl: Some(ttl), ..options },
+                    WriteOptions {
+                        ttl: Some(ttl),
+                        ..options
+                    },
                 );
                 // All owners use the same request ID for their entry with this number.
                 let name = number
                     .is_multiple_of(2)
                     .then_some(RequestId(u128::from(FIRST_CLIENT) << 65 | u128::from(number)));
-                (Intent::Write(entries::entry(number)), op, name, name.map(|_| Feature::SharedName))
+                (
+                    Intent::Write(entries::entry(number)),
+                    op,
+                    name,
+                    name.map(|_| Feature::SharedName),
+                )
             }
             (Task::Import(target, homes), Some(export)) => {
-                let deletes = if owner.stream.below(2) == 0 { Deletes::Keep } else { Deletes::Undo };
-                let (outcome, Some(siblings)) = target.decide(export, (read, homes), deletes) else { return };
-                let op = ClientOp::Merge { siblings, options: WriteOptions::default() };
+                let deletes = if owner.stream.below(2) == 0 {
+                    Deletes::Keep
+                } else {
+                    Deletes::Undo
+                };
+                let (outcome, Some(siblings)) = target.decide(export, (read, homes), deletes) else {
+                    return;
+                };
+                let op = ClientOp::Merge {
+                    siblings,
+                    options: WriteOptions::default(),
+                };
                 let intent = if std::mem::take(&mut owner.is_export_new) && outcome == Outcome::Imported {
                     Intent::ForeignImport(entries::of(export))
                 } else if self.oracle.has_rival_rings()
@@ -297,7 +344,12 @@ impl Simulator<'_> {
                 } else {
                     Intent::Import(entries::of(export), outcome)
                 };
-                (intent, op, None, (outcome == Outcome::Undeleted).then_some(Feature::Undelete))
+                (
+                    intent,
+                    op,
+                    None,
+                    (outcome == Outcome::Undeleted).then_some(Feature::Undelete),
+                )
             }
             _ => return,
         };
@@ -309,7 +361,9 @@ impl Simulator<'_> {
         self.send_ledger_request(
             index,
             node,
-            Step::Writing { features: feature.map_or(0, Feature::bit) },
+            Step::Writing {
+                features: feature.map_or(0, Feature::bit),
+            },
             name,
             op,
         );
@@ -319,17 +373,24 @@ impl Simulator<'_> {
     fn write_shared_key(&mut self, index: usize, node: NodeIndex, read: &Answer) {
         let Owner { kind, stream, .. } = &mut self.ledger.owners[index];
         let number = stream.below(10) as u8;
-        let options = WriteOptions { ttl: Some(0), ..WriteOptions::default() };
+        let options = WriteOptions {
+            ttl: Some(0),
+            ..WriteOptions::default()
+        };
         let op = match stream.below(8) {
-            0 | 1 if read.siblings.is_found() => {
-                ClientOp::Put { context: read.context(), value: Value::Tombstone, options }
-            }
+            0 | 1 if read.siblings.is_found() => ClientOp::Put {
+                context: read.context(),
+                value: Value::Tombstone,
+                options,
+            },
             2 | 3 if read.siblings.is_found() && *kind != Some(Kind::Counter) => {
                 entries::remove(*kind, number, Some(read.context()))
             }
-            2 | 3 if *kind == Some(Kind::Counter) => {
-                ClientOp::Update { op: Op::Counter(-(entries::entry(number) as i64)), context: None, options }
-            }
+            2 | 3 if *kind == Some(Kind::Counter) => ClientOp::Update {
+                op: Op::Counter(-(entries::entry(number) as i64)),
+                context: None,
+                options,
+            },
             _ => entries::write(*kind, number, read.context(), options),
         };
         self.send_ledger_request(index, node, Step::Writing { features: 0 }, None, op);
@@ -349,21 +410,33 @@ impl Simulator<'_> {
         }
         let is_first = features & Feature::RepeatedName.bit() == 0;
         let repeats = is_first && (result.is_err() || self.ledger.owners[index].stream.below(20) == 0);
-        if result.as_ref().map_or_else(AttemptFailure::is_maybe_done, |_| repeats) {
+        if result
+            .as_ref()
+            .map_or_else(AttemptFailure::is_maybe_done, |_| repeats)
+        {
             self.oracle.ledger.on_unknown_outcome(&sent.key);
         }
         if repeats && let Some(node) = self.draw_ledger_node(index) {
-            let step = Step::Writing { features: features | Feature::RepeatedName.bit() };
+            let step = Step::Writing {
+                features: features | Feature::RepeatedName.bit(),
+            };
             self.send_ledger_request(index, node, step, Some(sent.request), sent.op);
         } else if result.is_ok() {
             self.oracle.ledger.on_acknowledged(&sent.key);
             self.meter.features.note_key(sent.key, features);
             let owner = &mut self.ledger.owners[index];
-            if matches!(sent.op, ClientOp::Put { value: Value::Tombstone, .. })
-                && owner.export.is_some()
+            if matches!(
+                sent.op,
+                ClientOp::Put {
+                    value: Value::Tombstone,
+                    ..
+                }
+            ) && owner.export.is_some()
                 && owner.stream.below(2) == 0
             {
-                owner.step = Step::AwaitingReaping { until_ns: self.queue.now() + REAPING_WAIT_NS };
+                owner.step = Step::AwaitingReaping {
+                    until_ns: self.queue.now() + REAPING_WAIT_NS,
+                };
             }
         }
     }
@@ -379,9 +452,21 @@ impl Simulator<'_> {
         let owner = &mut self.ledger.owners[index];
         let call = self.calls.next_id();
         let request = name.unwrap_or(RequestId(u128::from(FIRST_CLIENT) << 64 | u128::from(call.0)));
-        let request = ClientRequest { call, request, key: owner.key.clone(), op, timeout: None };
+        let request = ClientRequest {
+            call,
+            request,
+            key: owner.key.clone(),
+            op,
+            timeout: None,
+        };
         owner.step = step;
         owner.sent = Some((request.clone(), node, self.nodes[node].starts));
-        self.queue.schedule(0, Event::Request { node, request: Box::new(request) });
+        self.queue.schedule(
+            0,
+            Event::Request {
+                node,
+                request: Box::new(request),
+            },
+        );
     }
 }

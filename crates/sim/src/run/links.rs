@@ -26,7 +26,9 @@ impl Simulator<'_> {
     /// Queues a message that the core of `ends.0` has sent.
     pub(crate) fn send_on_link(&mut self, ends: Ends, traffic: Traffic, message: Message) {
         let now_ns = self.queue.now();
-        let Some(status) = self.nodes[ends.0].status() else { return };
+        let Some(status) = self.nodes[ends.0].status() else {
+            return;
+        };
         let priority = Priority::of(&message, |op| status.purpose_of(op));
         let mut recorded = None;
         self.record(|recorder, snapshot| {
@@ -38,7 +40,16 @@ impl Simulator<'_> {
         self.with_link(ends, |_, link| {
             let turn = link.oracle.on_queued(now_ns, &message, priority);
             let id = link.sender.push(message.clone(), priority);
-            link.queued.insert(id, Tracked { message, traffic, sent_ns: now_ns, turn, recorded });
+            link.queued.insert(
+                id,
+                Tracked {
+                    message,
+                    traffic,
+                    sent_ns: now_ns,
+                    turn,
+                    recorded,
+                },
+            );
         });
     }
 
@@ -47,7 +58,10 @@ impl Simulator<'_> {
         self.with_link(ends, |simulator, link| {
             if !is_suspected {
                 link.sender.on_peer_returned();
-            } else if link.sender.is_stalled_if_suspected(Instant(simulator.queue.now())) {
+            } else if link
+                .sender
+                .is_stalled_if_suspected(Instant(simulator.queue.now()))
+            {
                 simulator.close(link);
             }
         });
@@ -56,7 +70,9 @@ impl Simulator<'_> {
     /// Runs everything that is due on a link.
     pub fn on_link_event(&mut self, ends: Ends) {
         let now_ns = self.queue.now();
-        let Some(mut link) = self.take_link(ends) else { return };
+        let Some(mut link) = self.take_link(ends) else {
+            return;
+        };
         link.wake_ns.take_if(|at| *at <= now_ns);
         self.receive(&mut link);
         if self.nodes[ends.0].up_since(now_ns).is_some() {
@@ -73,7 +89,8 @@ impl Simulator<'_> {
         for link in self.nodes.links.iter().flat_map(|links| links.by_ends.values()) {
             if let Some(sent_ns) = link.tracked().map(|tracked| tracked.sent_ns).min() {
                 let faults_ns = self.oracle.facts.queues.strained_until_ns();
-                self.network.note_time_on_link(link.ends, sent_ns..self.queue.now(), faults_ns);
+                self.network
+                    .note_time_on_link(link.ends, sent_ns..self.queue.now(), faults_ns);
             }
             if let Some(period) = link.time_without_connection(self.queue.now()) {
                 self.network.outages.on_disruption(link.ends, period);
@@ -82,17 +99,26 @@ impl Simulator<'_> {
     }
 
     fn with_link(&mut self, ends: Ends, act: impl FnOnce(&mut Self, &mut Link)) {
-        let Some(mut link) = self.take_link(ends) else { return };
+        let Some(mut link) = self.take_link(ends) else {
+            return;
+        };
         act(self, &mut link);
         self.put_link(link, Some(self.queue.now()));
     }
 
     /// Takes the link of the running process, dropping any link of an earlier process.
     fn take_link(&mut self, ends: Ends) -> Option<Box<Link>> {
-        let start = self.nodes[ends.0].node.is_some().then_some(self.nodes[ends.0].starts);
+        let start = self.nodes[ends.0]
+            .node
+            .is_some()
+            .then_some(self.nodes[ends.0].starts);
         let links = self.nodes.links.as_mut()?;
         let limits = links.limits;
-        let bandwidth_kib = if links.has_chunks { self.scenario.network.bandwidth_kib } else { 0 };
+        let bandwidth_kib = if links.has_chunks {
+            self.scenario.network.bandwidth_kib
+        } else {
+            0
+        };
         match links.by_ends.remove(&ends) {
             Some(link) if Some(link.start) == start => return Some(link),
             Some(link) => link.tracked().for_each(|tracked| self.lose(ends, tracked)),
@@ -139,20 +165,29 @@ impl Simulator<'_> {
             .map(|at| at.max(self.nodes[from].downtime.paused_until_ns));
         let arrival = connection.and_then(|connection| connection.forward.next_arrival_ns());
         let of_receiver = arrival.map(|at| at.max(self.nodes[to].downtime.paused_until_ns));
-        if let Some(at_ns) =
-            [wake_ns, of_sender, of_receiver].into_iter().flatten().min().map(|at| at.max(now_ns))
+        if let Some(at_ns) = [wake_ns, of_sender, of_receiver]
+            .into_iter()
+            .flatten()
+            .min()
+            .map(|at| at.max(now_ns))
             && link.wake_ns.is_none_or(|scheduled| at_ns < scheduled)
         {
             link.wake_ns = Some(at_ns);
             self.queue.schedule_at(at_ns, Event::Link { from, to });
         }
-        self.nodes.links.as_mut().expect("the run has links").by_ends.insert(link.ends, link);
+        self.nodes
+            .links
+            .as_mut()
+            .expect("the run has links")
+            .by_ends
+            .insert(link.ends, link);
     }
 
     fn on_dropped(&mut self, link: &mut Link, id: MessageId, cause: DropCause) {
         if cause == DropCause::TooManyBytes {
             let queued = link.queued.values().map(|tracked| &tracked.message);
-            link.oracle.on_full_queue(self.queue.now(), queued, &mut self.oracle.findings);
+            link.oracle
+                .on_full_queue(self.queue.now(), queued, &mut self.oracle.findings);
         }
         if matches!(cause, DropCause::TooManyBytes | DropCause::TooManyMessages) {
             self.meter.count(Counter::QueueOverflows);
@@ -171,14 +206,21 @@ impl Simulator<'_> {
 
     fn lose(&mut self, ends: Ends, tracked: &Tracked) {
         let faults_ns = self.oracle.facts.queues.strained_until_ns();
-        self.network.note_loss_on_link(ends, tracked.sent_ns..self.queue.now(), faults_ns);
+        self.network
+            .note_loss_on_link(ends, tracked.sent_ns..self.queue.now(), faults_ns);
         self.record(|recorder, _| recorder.record_end_of_link(tracked.recorded, ends, None));
     }
 
     fn deliver_report(&mut self, (from, to): Ends, message: Message) {
         self.queue.schedule(
             0,
-            Event::Deliver { from, to, traffic: Traffic::FailureDetection, delta_bytes: None, message },
+            Event::Deliver {
+                from,
+                to,
+                traffic: Traffic::FailureDetection,
+                delta_bytes: None,
+                message,
+            },
         );
     }
 
@@ -187,7 +229,10 @@ impl Simulator<'_> {
     }
 
     fn close_undecodable(&mut self, link: &mut Link, sender: NodeIndex, error: &dyn Display) {
-        let origin = Origin { node: sender.id(), at_ns: self.queue.now() };
+        let origin = Origin {
+            node: sender.id(),
+            at_ns: self.queue.now(),
+        };
         codecs::on_undecodable(origin, "a message", error, &mut self.oracle.findings);
         self.close(link);
     }
@@ -196,11 +241,18 @@ impl Simulator<'_> {
         let now_ns = self.queue.now();
         if let Some(connection) = link.connection.take() {
             self.meter.count(Counter::ConnectionsClosed);
-            connection.written.iter().for_each(|tracked| self.lose(link.ends, tracked));
+            connection
+                .written
+                .iter()
+                .for_each(|tracked| self.lose(link.ends, tracked));
         }
         self.network.set_disrupted(now_ns, link.ends, true);
         link.oracle.on_obstacle(u64::MAX);
-        record(&mut link.sender, Instant(now_ns), self.network.draws_of_link(now_ns, link.ends).bits());
+        record(
+            &mut link.sender,
+            Instant(now_ns),
+            self.network.draws_of_link(now_ns, link.ends).bits(),
+        );
     }
 
     fn connect(&mut self, link: &mut Link) {
@@ -222,53 +274,81 @@ impl Simulator<'_> {
                 _ => ((Instant(now_ns) + CONNECT_TIMEOUT).0, false),
             });
         }
-        let Some((_, has_answer)) = link.attempt.take_if(|(at_ns, _)| *at_ns <= now_ns) else { return };
+        let Some((_, has_answer)) = link.attempt.take_if(|(at_ns, _)| *at_ns <= now_ns) else {
+            return;
+        };
         if !has_answer || self.nodes[to].node.is_none() {
             self.network.outages.hinder(link.ends, now_ns);
             link.failed_ns = Some(now_ns);
-            return self.close_with(link, if has_answer { Sender::on_refused } else { Sender::on_failed });
+            return self.close_with(
+                link,
+                if has_answer {
+                    Sender::on_refused
+                } else {
+                    Sender::on_failed
+                },
+            );
         }
         if let Some(period) = link.time_without_connection(now_ns) {
             self.network.outages.on_disruption(link.ends, period);
         }
         link.failed_ns = None;
-        link.sender
-            .on_connected(Instant(now_ns), self.nodes.links.as_ref().expect("the run has links").version);
-        link.connection = Some(Connection { start: self.nodes[to].starts, ..Connection::default() });
+        link.sender.on_connected(
+            Instant(now_ns),
+            self.nodes.links.as_ref().expect("the run has links").version,
+        );
+        link.connection = Some(Connection {
+            start: self.nodes[to].starts,
+            ..Connection::default()
+        });
         link.oracle.on_connected(now_ns);
         self.network.set_disrupted(now_ns, link.ends, false);
         self.with_link((to, from), |_, back| back.sender.on_peer_returned());
     }
 
     fn has_room(&self, connection: &Connection) -> bool {
-        let queue_bytes_max = self.nodes.links.as_ref().map_or(0, |links| links.limits.bytes_max);
+        let queue_bytes_max = self
+            .nodes
+            .links
+            .as_ref()
+            .map_or(0, |links| links.limits.bytes_max);
         connection.forward.bytes() < SOCKET_BYTES_MAX.min(queue_bytes_max)
     }
 
     fn transmit(&mut self, link: &mut Link) {
         let now_ns = self.queue.now();
-        let Some(connection) = link.connection.as_mut() else { return };
+        let Some(connection) = link.connection.as_mut() else {
+            return;
+        };
         if !self.has_room(connection) || now_ns < connection.writable_ns || !link.sender.can_transmit() {
             return;
         }
         let mut bytes = BytesMut::new();
         let mut sent = Vec::new();
-        link.sender.transmit(Instant(now_ns), &mut bytes, |id| sent.extend(link.queued.remove(&id)));
+        link.sender.transmit(Instant(now_ns), &mut bytes, |id| {
+            sent.extend(link.queued.remove(&id))
+        });
         if bytes.is_empty() {
             return;
         }
         let segment = self.network.send_segment(now_ns, link.ends, bytes.len() as u64);
-        let unsent_max = self.nodes.links.as_ref().map_or(0, |links| links.limits.small_bytes_max);
+        let unsent_max = self
+            .nodes
+            .links
+            .as_ref()
+            .map_or(0, |links| links.limits.small_bytes_max);
         let buffered_ns = segment.transmission_ns.saturating_mul(unsent_max) / bytes.len() as u64;
         connection.writable_ns =
             now_ns + (segment.queued_ns + segment.transmission_ns).saturating_sub(buffered_ns);
         link.oracle.on_latency(segment.latency_ns);
         for turn in sent.iter().filter_map(|tracked| tracked.turn) {
-            link.oracle.on_written(turn, now_ns + segment.queued_ns, &mut self.oracle.findings);
+            link.oracle
+                .on_written(turn, now_ns + segment.queued_ns, &mut self.oracle.findings);
         }
-        connection
-            .written
-            .extend(sent.into_iter().filter(|tracked| !matches!(tracked.message, Message::Link(_))));
+        connection.written.extend(
+            sent.into_iter()
+                .filter(|tracked| !matches!(tracked.message, Message::Link(_))),
+        );
         connection.forward.push(now_ns, segment, bytes);
         if segment.is_reset {
             self.close(link);
@@ -278,10 +358,16 @@ impl Simulator<'_> {
     fn receive(&mut self, link: &mut Link) {
         let (from, to) = link.ends;
         let now_ns = self.queue.now();
-        let Some(connection) = &mut link.connection else { return };
+        let Some(connection) = &mut link.connection else {
+            return;
+        };
         let process = &self.nodes[to];
-        link.oracle
-            .on_obstacle(process.downtime.paused_until_ns.max(self.nodes[from].downtime.paused_until_ns));
+        link.oracle.on_obstacle(
+            process
+                .downtime
+                .paused_until_ns
+                .max(self.nodes[from].downtime.paused_until_ns),
+        );
         if process.downtime.paused_until_ns > now_ns
             || connection.forward.next_arrival_ns().is_none_or(|at| at > now_ns)
         {
@@ -298,7 +384,9 @@ impl Simulator<'_> {
             self.network.outages.hinder(link.ends, now_ns);
             return self.close(link);
         }
-        connection.forward.take_arrived(now_ns, connection.receiver.buffer());
+        connection
+            .forward
+            .take_arrived(now_ns, connection.receiver.buffer());
         loop {
             let received = match connection.receiver.next_message() {
                 Ok(Some(received)) => received,
@@ -344,21 +432,45 @@ impl Simulator<'_> {
         message: Message,
     ) {
         let now_ns = self.queue.now();
-        let origin = Origin { node: from.id(), at_ns: now_ns };
-        let decoded =
-            codecs::check(origin, "a message", &tracked.message, Ok(message), &mut self.oracle.findings);
+        let origin = Origin {
+            node: from.id(),
+            at_ns: now_ns,
+        };
+        let decoded = codecs::check(
+            origin,
+            "a message",
+            &tracked.message,
+            Ok(message),
+            &mut self.oracle.findings,
+        );
         let message = decoded.unwrap_or(tracked.message);
         let faults_ns = self.oracle.facts.queues.strained_until_ns();
-        self.network.note_time_on_link((from, to), tracked.sent_ns..now_ns, faults_ns);
+        self.network
+            .note_time_on_link((from, to), tracked.sent_ns..now_ns, faults_ns);
         self.record(|recorder, _| recorder.record_end_of_link(tracked.recorded, (from, to), Some(now_ns)));
-        self.queue.schedule(0, Event::Deliver { from, to, traffic: tracked.traffic, delta_bytes, message });
+        self.queue.schedule(
+            0,
+            Event::Deliver {
+                from,
+                to,
+                traffic: tracked.traffic,
+                delta_bytes,
+                message,
+            },
+        );
     }
 
     fn take_acknowledgements(&mut self, link: &mut Link) {
         let (from, to) = link.ends;
         let now_ns = self.queue.now();
-        let Some(connection) = &mut link.connection else { return };
-        if connection.backward.next_arrival_ns().is_some_and(|at| at <= now_ns) {
+        let Some(connection) = &mut link.connection else {
+            return;
+        };
+        if connection
+            .backward
+            .next_arrival_ns()
+            .is_some_and(|at| at <= now_ns)
+        {
             if self.network.is_cut((to, from)) {
                 let retry_ns = connection.backward.hold_back(now_ns);
                 self.network.outages.hinder(link.ends, retry_ns);

@@ -88,7 +88,11 @@ impl<'a> Audience<'a> {
                 (ring, nodes.rings.n),
             ))
         });
-        Self { observers, recorder, parts: PendingParts::default() }
+        Self {
+            observers,
+            recorder,
+            parts: PendingParts::default(),
+        }
     }
 
     pub fn recorder(&mut self) -> Option<&mut Recorder> {
@@ -107,9 +111,14 @@ impl<'a> Audience<'a> {
 
     /// Publishes the simulated time. Returns whether the run should continue.
     pub fn note_progress(&self, now_ns: u64) -> bool {
-        self.observers.now_ns.inspect(|clock| clock.store(now_ns, Ordering::Relaxed));
+        self.observers
+            .now_ns
+            .inspect(|clock| clock.store(now_ns, Ordering::Relaxed));
         self.observers.on_progress.inspect(|report| report(now_ns));
-        !self.observers.is_stopped.is_some_and(|flag| flag.load(Ordering::Relaxed))
+        !self
+            .observers
+            .is_stopped
+            .is_some_and(|flag| flag.load(Ordering::Relaxed))
     }
 
     pub fn emit_operation<'r, R: Borrow<OperationRow<'r>>>(&mut self, row: impl FnOnce() -> R) {
@@ -142,7 +151,9 @@ impl<'a> Audience<'a> {
     }
 
     pub fn finish_recording(&mut self, queue: &EventQueue, end_ns: u64) -> Recording {
-        let Some(mut recorder) = self.recorder.take() else { return Recording::default() };
+        let Some(mut recorder) = self.recorder.take() else {
+            return Recording::default();
+        };
         for (due_ns, event) in queue.iter() {
             match event {
                 Event::Request { request, .. } => recorder.set_request_due(request.call, due_ns),
@@ -180,10 +191,18 @@ impl Observers<'_> {
         if let Some((on_transcript, transcript)) = self.on_transcript.as_mut().zip(clients.transcript()) {
             on_transcript(transcript);
         }
-        let Some(on_scenario) = &mut self.on_explicit_scenario else { return };
+        let Some(on_scenario) = &mut self.on_explicit_scenario else {
+            return;
+        };
         let visit = clients.visits();
         let fault = faults.spelled_out(scenario);
-        let mut explicit = Scenario { seed: Some(seed), visit, fault, nemesis: None, ..scenario.clone() };
+        let mut explicit = Scenario {
+            seed: Some(seed),
+            visit,
+            fault,
+            nemesis: None,
+            ..scenario.clone()
+        };
         explicit.workload.requests.listed = clients.unusual_visits();
         on_scenario(explicit);
     }

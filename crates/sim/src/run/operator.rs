@@ -99,22 +99,31 @@ impl Simulator<'_> {
     pub fn request_membership_change(&mut self, origin: Origin, fault: &Fault) -> Strike {
         let node = NodeIndex::from_number(fault.nodes()[0]);
         let (counter, change) = match *fault {
-            Fault::Join { .. } => {
-                (Counter::Joins, Change::Join(self.scenario.shares().swap_remove(node.position())))
-            }
+            Fault::Join { .. } => (
+                Counter::Joins,
+                Change::Join(self.scenario.shares().swap_remove(node.position())),
+            ),
             Fault::Leave { .. } => (Counter::Leaves, Change::Leave),
             Fault::Reshare { weight, zone, .. } => (Counter::Reshares, Change::Reshare(share(weight, zone))),
             Fault::Replace { with, .. } => {
                 let is_down = self.nodes[node].node.is_none();
-                let departure = if is_down { Departure::Dead } else { Departure::Alive };
+                let departure = if is_down {
+                    Departure::Dead
+                } else {
+                    Departure::Alive
+                };
                 (
                     Counter::Replacements,
-                    Change::Replace { with: NodeIndex::from_number(with).id(), departure },
+                    Change::Replace {
+                        with: NodeIndex::from_number(with).id(),
+                        departure,
+                    },
                 )
             }
             _ => (Counter::Removals, Change::Remove),
         };
-        self.operator.check_possible(self.scenario, &self.nodes, node, &change)?;
+        self.operator
+            .check_possible(self.scenario, &self.nodes, node, &change)?;
         match change {
             Change::Join(_) => self.start_new_node(node),
             Change::Replace { with, .. } => self.start_new_node(NodeIndex::from_id(with)),
@@ -123,7 +132,8 @@ impl Simulator<'_> {
         if change.is_forced() {
             self.destroy(node);
         }
-        self.operator.add_membership_task(&mut self.queue, node, change, origin, counter);
+        self.operator
+            .add_membership_task(&mut self.queue, node, change, origin, counter);
         Err("the cluster never accepted the change")
     }
 
@@ -149,7 +159,9 @@ impl Simulator<'_> {
                 .all(|status| status.cluster().is_gone(node.id()));
             is_known && !serving.is_empty() && nodes[*node].is_gone() && nodes.names.heir(*node).is_none()
         };
-        let Some(gone) = nodes.indexes().find(is_free) else { return };
+        let Some(gone) = nodes.indexes().find(is_free) else {
+            return;
+        };
         if nodes[gone].exists {
             self.destroy(gone);
         }
@@ -158,21 +170,36 @@ impl Simulator<'_> {
     }
 
     pub fn request_setting(&mut self, origin: Origin, fault: &Fault) {
-        let Some((node, op)) = setting_of(self.scenario, fault) else { return };
-        self.faults.log.note(origin, Err("the node never accepted the change"));
+        let Some((node, op)) = setting_of(self.scenario, fault) else {
+            return;
+        };
+        self.faults
+            .log
+            .note(origin, Err("the node never accepted the change"));
         self.add_setting_task(node, op, Some(origin));
     }
 
     pub fn request_bucket_ttls(&mut self) {
-        let Some(ttl) = self.scenario.expiry.as_ref().map(|expiry| expiry.bucket_ttl).filter(|ttl| *ttl > 0)
+        let Some(ttl) = self
+            .scenario
+            .expiry
+            .as_ref()
+            .map(|expiry| expiry.bucket_ttl)
+            .filter(|ttl| *ttl > 0)
         else {
             return;
         };
         for number in 0..self.scenario.workload.buckets {
-            let props = Props { ttl: Some(ttl), ..Props::default() };
+            let props = Props {
+                ttl: Some(ttl),
+                ..Props::default()
+            };
             self.add_setting_task(
                 NodeIndex::FIRST,
-                AdminOp::SetProps { bucket: bucket_of(self.scenario, number), props },
+                AdminOp::SetProps {
+                    bucket: bucket_of(self.scenario, number),
+                    props,
+                },
                 None,
             );
         }
@@ -183,21 +210,43 @@ impl Simulator<'_> {
     }
 
     fn console(&mut self) -> (&mut Operator, Console<'_>) {
-        let Self { operator, scenario, nodes, queue, calls, faults, meter, .. } = self;
-        (operator, Console { scenario, nodes, queue, calls, fault_log: &mut faults.log, meter })
+        let Self {
+            operator,
+            scenario,
+            nodes,
+            queue,
+            calls,
+            faults,
+            meter,
+            ..
+        } = self;
+        (
+            operator,
+            Console {
+                scenario,
+                nodes,
+                queue,
+                calls,
+                fault_log: &mut faults.log,
+                meter,
+            },
+        )
     }
 }
 
 /// Returns whether `op` would have to wait for an unreachable node. Operators ignore risks to last copies,
 /// because a node is destroyed before it is removed.
 fn needs_unreachable_node(nodes: &Nodes, asked: NodeIndex, op: &AdminOp) -> bool {
-    let Some(status) = nodes[asked].status() else { return false };
+    let Some(status) = nodes[asked].status() else {
+        return false;
+    };
     let unreachable = status.unreachable(|node| nodes[NodeIndex::from_id(node)].node.is_none());
     let cluster = status.cluster();
     let risks = match op {
-        AdminOp::Commit { .. } => {
-            cluster.plan().ok().map(|plan| cluster.risks_of_commit(&plan, &unreachable))
-        }
+        AdminOp::Commit { .. } => cluster
+            .plan()
+            .ok()
+            .map(|plan| cluster.risks_of_commit(&plan, &unreachable)),
         AdminOp::Cancel { dead } => Some(cluster.risks_of_cancel(dead, &unreachable)),
         _ => None,
     };

@@ -41,7 +41,11 @@ pub enum ReplayError {
 }
 
 fn nodes_to(last: u32) -> String {
-    if last == 1 { "n1".into() } else { format!("n1 to n{last}") }
+    if last == 1 {
+        "n1".into()
+    } else {
+        format!("n1 to n{last}")
+    }
 }
 
 /// Joins `names`, or shows only the first and the last if the list is long.
@@ -207,7 +211,11 @@ impl View {
         let down = status.down();
         let member = |(name, member): (&NodeId, &Member)| MemberView {
             node: name.to_string(),
-            status: status.cluster().status(*name).unwrap_or(member.status).to_string(),
+            status: status
+                .cluster()
+                .status(*name)
+                .unwrap_or(member.status)
+                .to_string(),
             liveness: match () {
                 () if down.contains(name) => "down",
                 () if suspected.contains(name) => "suspect",
@@ -219,7 +227,10 @@ impl View {
         Self {
             serves: status.serves(),
             ring: cluster.ring.version().to_string(),
-            phase: cluster.ring.phase().map(|phase| format!("{phase:?}").to_lowercase()),
+            phase: cluster
+                .ring
+                .phase()
+                .map(|phase| format!("{phase:?}").to_lowercase()),
             members: cluster.members.iter().map(member).collect(),
             requests_running: status.requests_running() as u64,
         }

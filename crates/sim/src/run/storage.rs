@@ -42,9 +42,15 @@ impl Simulator<'_> {
         let mut draws = storage_draws(&mut self.queue, node, &request.op);
         let took = latency_of(&self.scenario.disk, &request.op).sample(&mut draws);
         let is_update = matches!(request.op, StorageOp::Apply { .. });
-        let begins_ns = self.queue.now().max(if is_update { self.nodes[node].disk_free_at } else { 0 });
+        let begins_ns = self.queue.now().max(if is_update {
+            self.nodes[node].disk_free_at
+        } else {
+            0
+        });
         let took = self.disk_speeds.took_ns(node.number(), begins_ns, took);
-        self.oracle.facts.on_disk_work(self.queue.now(), node, Some(&request.op), took);
+        self.oracle
+            .facts
+            .on_disk_work(self.queue.now(), node, Some(&request.op), took);
         let process = &mut self.nodes[node];
         if let StorageOp::Read { .. } = request.op {
             process.read_took_ns = took;
@@ -58,7 +64,14 @@ impl Simulator<'_> {
         if is_update {
             process.disk_free_at = at;
         }
-        self.queue.schedule_at(at, Event::Storage { node, start: process.starts, request });
+        self.queue.schedule_at(
+            at,
+            Event::Storage {
+                node,
+                start: process.starts,
+                request,
+            },
+        );
     }
 
     pub fn on_storage(&mut self, node: NodeIndex, start: u32, request: StorageRequest) {
@@ -67,18 +80,25 @@ impl Simulator<'_> {
             return;
         }
         let StorageRequest { ticket, op } = request;
-        self.oracle.facts.queues.on_completed(self.queue.now(), node, ticket);
+        self.oracle
+            .facts
+            .queues
+            .on_completed(self.queue.now(), node, ticket);
         if matches!(op, StorageOp::Apply { .. }) && process.take_update(ticket, 0).is_none() {
             return self.finish_job(node);
         }
-        let early = process.early_reads.extract_if(.., |(read, _)| *read == ticket).next();
+        let early = process
+            .early_reads
+            .extract_if(.., |(read, _)| *read == ticket)
+            .next();
         let rate = process.disk_errors.rate_of(&op);
         let fails = self.fails(node, rate, classify(&op).1);
         let completion = match op {
             StorageOp::Read { .. } if !fails && let Some((_, completion)) = early => completion,
-            StorageOp::Apply { key, update } if !fails => {
-                StorageCompletion::Applied { ticket, result: self.apply(node, ticket, &key, &update) }
-            }
+            StorageOp::Apply { key, update } if !fails => StorageCompletion::Applied {
+                ticket,
+                result: self.apply(node, ticket, &key, &update),
+            },
             StorageOp::Scan { scan } if !fails && let Some(host) = &self.host => StorageCompletion::Found {
                 ticket,
                 result: Ok(self.nodes[node].disk.scan(&scan, host.indexer)),
@@ -88,18 +108,30 @@ impl Simulator<'_> {
             StorageOp::ScanExpired { limit, .. } if self.host.is_some() && !self.queue.is_fault_phase() => {
                 self.nodes[node].disk.execute(
                     ticket,
-                    StorageOp::ScanExpired { now: WallTime(0), stamped_by: WallTime(0), limit },
+                    StorageOp::ScanExpired {
+                        now: WallTime(0),
+                        stamped_by: WallTime(0),
+                        limit,
+                    },
                     fails,
                 )
             }
             op => self.nodes[node].disk.execute(ticket, op, fails),
         };
-        if let StorageCompletion::Applied { result: Err(error), .. }
-        | StorageCompletion::Read { result: Err(error), .. }
-        | StorageCompletion::Saved { result: Err(error), .. } = completion
+        if let StorageCompletion::Applied {
+            result: Err(error), ..
+        }
+        | StorageCompletion::Read {
+            result: Err(error), ..
+        }
+        | StorageCompletion::Saved {
+            result: Err(error), ..
+        } = completion
             && (fails || error == StorageError::Corrupt)
         {
-            self.oracle.facts.on_disk_fault(node, self.queue.now(), self.queue.now());
+            self.oracle
+                .facts
+                .on_disk_fault(node, self.queue.now(), self.queue.now());
         }
         self.finish_job(node);
         self.report_own_load(node);
@@ -111,16 +143,26 @@ impl Simulator<'_> {
     pub fn cancel_update(&mut self, node: NodeIndex, start: u32, ticket: Ticket) {
         let process = &mut self.nodes[node];
         if process.starts == start && process.take_update(ticket, 1).is_some() {
-            self.oracle.facts.queues.on_completed(self.queue.now(), node, ticket);
+            self.oracle
+                .facts
+                .queues
+                .on_completed(self.queue.now(), node, ticket);
             let result = Err(StorageError::Failed);
-            self.handle(node, Input::Storage(StorageCompletion::Applied { ticket, result }));
+            self.handle(
+                node,
+                Input::Storage(StorageCompletion::Applied { ticket, result }),
+            );
         }
     }
 
     /// Decides whether a disk operation fails, and counts it if so.
     fn fails(&mut self, node: NodeIndex, (rate, counter): (ErrorRate, Counter), subject: Subject) -> bool {
         let fails = self.queue.now() < rate.until_ns
-            && self.queue.disk_draws(node, DiskWork::Fail, subject).below(rate.one_in.into()) == 0;
+            && self
+                .queue
+                .disk_draws(node, DiskWork::Fail, subject)
+                .below(rate.one_in.into())
+                == 0;
         if let Some(origin) = rate.origin.filter(|_| fails) {
             self.meter.count(counter);
             self.faults.log.note(origin, Ok(()));
@@ -159,7 +201,10 @@ impl Simulator<'_> {
         } else if let Some(write) = update.write()
             && is_too_large(&self.scenario.cluster, &self.nodes[node].disk, key, update)
         {
-            self.oracle.facts.too_large.insert(write.request, self.queue.now());
+            self.oracle
+                .facts
+                .too_large
+                .insert(write.request, self.queue.now());
         }
         self.record(|recorder, snapshot| {
             recorder.record_update(snapshot, node, key, &before, update, &result);
@@ -237,7 +282,10 @@ impl Simulator<'_> {
                 // A cancelled update takes no time.
                 Job::Request(request)
                     if matches!(request.op, StorageOp::Apply { .. })
-                        && self.nodes[node].queued_updates.binary_search(&request.ticket).is_err() =>
+                        && self.nodes[node]
+                            .queued_updates
+                            .binary_search(&request.ticket)
+                            .is_err() =>
                 {
                     continue;
                 }
@@ -247,7 +295,14 @@ impl Simulator<'_> {
                     let latency = latency_of(disk_spec, &request.op);
                     let waits: u64 = (0..accesses).map(|_| latency.sample(&mut draws)).sum();
                     let took = waits + records as u64 * spec.scanned.ns() + bytes * spec.kib.ns() / 1_024;
-                    (took, Event::Storage { node, start, request: *request })
+                    (
+                        took,
+                        Event::Storage {
+                            node,
+                            start,
+                            request: *request,
+                        },
+                    )
                 }
                 Job::Sync => {
                     if !self.write_batch(node) {
@@ -258,7 +313,11 @@ impl Simulator<'_> {
                 }
             };
             let took = self.disk_speeds.took_ns(node.number(), self.queue.now(), took);
-            let op = if let Event::Storage { request, .. } = &event { Some(&request.op) } else { None };
+            let op = if let Event::Storage { request, .. } = &event {
+                Some(&request.op)
+            } else {
+                None
+            };
             self.oracle.facts.on_disk_work(self.queue.now(), node, op, took);
             if let Some(StorageOp::Read { .. }) = op {
                 self.nodes[node].read_took_ns = took;

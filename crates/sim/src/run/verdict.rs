@@ -44,17 +44,24 @@ impl Evidence<'_> {
         let undone = self.clients.undo(&self.faults.undone_periods());
         let mut history = self.oracle.with_known_outcomes(self.clients.history(), &undone);
         // If `settle` ran out, a write that is still pending may have superseded acknowledged ones.
-        self.clients.pending_writes().for_each(|write| history.record(write));
+        self.clients
+            .pending_writes()
+            .for_each(|write| history.record(write));
         let copies = self.copies(self.scenario.cluster.converges());
         let mut verdict = self.check_history(&history, &copies);
         self.note_lost(&verdict.lost);
         verdict.diverged = self.diverged_keys();
-        let deletes = history.writes().filter(|write| write.deletes && write.outcome == Outcome::Acked);
+        let deletes = history
+            .writes()
+            .filter(|write| write.deletes && write.outcome == Outcome::Acked);
         for (counter, count) in [
             (Counter::MessagesLost, self.network.lost),
             (Counter::MessagesDuplicated, self.network.duplicated),
             (Counter::MessagesDelayed, self.network.delayed),
-            (Counter::RequestsDoneTwice, self.oracle.once_per_request.applied_twice_count()),
+            (
+                Counter::RequestsDoneTwice,
+                self.oracle.once_per_request.applied_twice_count(),
+            ),
             (Counter::FalseSiblingsExplained, verdict.explained),
             (Counter::ValuesExpired, self.oracle.expiry.expired_count),
             (Counter::Deletes, deletes.count() as u64 + checkpoints.deletes),
@@ -65,9 +72,12 @@ impl Evidence<'_> {
         }
         self.meter.set_counts(self.clients.counts().clone());
         let ring = self.nodes.latest_ring();
-        let snapshot = self.nodes.snapshot(self.queue, self.clients.truth(), self.network);
+        let snapshot = self
+            .nodes
+            .snapshot(self.queue, self.clients.truth(), self.network);
         let shared = self.oracle.ledger.shared_states(&snapshot);
-        self.oracle.check_change_logs(shared.iter(), &self.faults.undone_periods());
+        self.oracle
+            .check_change_logs(shared.iter(), &self.faults.undone_periods());
         self.oracle.finish(&snapshot, &ring, &history, &copies, &verdict);
         verdict
     }
@@ -79,7 +89,12 @@ impl Evidence<'_> {
 
     /// Returns everything the oracles found, plus sample requests that can explain a missed expectation.
     pub fn violations(&self, verdict: &Verdict) -> Vec<Violation> {
-        let Oracle { findings, lost, request_samples, .. } = &*self.oracle;
+        let Oracle {
+            findings,
+            lost,
+            request_samples,
+            ..
+        } = &*self.oracle;
         let mut violations: Vec<_> = lost.iter().chain(&findings.facts).cloned().collect();
         for DivergedKey { key, .. } in verdict.diverged.iter().take(Violations::EXAMPLES_MAX) {
             let facts = Violation::of(ViolationKind::Diverged).key(key);
@@ -94,9 +109,15 @@ impl Evidence<'_> {
         for (process, node) in self.nodes.existing_processes() {
             for (home, keys) in &process.disk.hint_index {
                 let Some(key) = keys.first() else { continue };
-                let facts = Violation::of(ViolationKind::HintLeft).key(key).node(node.number());
+                let facts = Violation::of(ViolationKind::HintLeft)
+                    .key(key)
+                    .node(node.number());
                 let sentence = format!("{node} still has a hint with {key} for {home} at the end");
-                return Some(facts.peer(NodeIndex::from_id(*home).number()).found_by(CONVERGE, sentence));
+                return Some(
+                    facts
+                        .peer(NodeIndex::from_id(*home).number())
+                        .found_by(CONVERGE, sentence),
+                );
             }
         }
         None
@@ -127,9 +148,15 @@ impl Evidence<'_> {
             survivors
         });
         lost.retain(|LostWrite { write, .. }| {
-            let Some((_, dropped_ns)) = self.oracle.version_drops.replacement(write.id) else { return true };
-            let Some(key) = truth.key_of(write.id) else { return true };
-            let Some(period) = self.oracle.findings.one_value.period(&keys[key]) else { return true };
+            let Some((_, dropped_ns)) = self.oracle.version_drops.replacement(write.id) else {
+                return true;
+            };
+            let Some(key) = truth.key_of(write.id) else {
+                return true;
+            };
+            let Some(period) = self.oracle.findings.one_value.period(&keys[key]) else {
+                return true;
+            };
             dropped_ns < *period.start() || until_ns.get(&key).is_none_or(|ns| *ns < write.ended_ns)
         });
     }
@@ -137,9 +164,17 @@ impl Evidence<'_> {
     /// Two homes also count as diverged if they hold different versions of the same write.
     fn diverged_keys(&self) -> Vec<DivergedKey> {
         let ring = self.nodes.latest_ring();
-        let keys = self.clients.keys().iter().filter(|key| !self.nodes.homes_agree_on(&ring, key));
+        let keys = self
+            .clients
+            .keys()
+            .iter()
+            .filter(|key| !self.nodes.homes_agree_on(&ring, key));
         let names: BTreeSet<String> = keys.map(Key::to_string).collect();
-        let copies = if names.is_empty() { Copies::new() } else { self.copies(true) };
+        let copies = if names.is_empty() {
+            Copies::new()
+        } else {
+            self.copies(true)
+        };
         copies
             .into_iter()
             .filter(|(key, _)| names.contains(key))
@@ -155,7 +190,9 @@ impl Evidence<'_> {
         for key in self.clients.keys() {
             let states = self.nodes.home_states(&ring, key);
             let of_key = if is_by_home {
-                states.map(|(home, state)| self.copy(home.to_string(), state)).collect()
+                states
+                    .map(|(home, state)| self.copy(home.to_string(), state))
+                    .collect()
             } else {
                 let merged = states.fold(Siblings::default(), |all, (_, state)| all.merge(state, policy));
                 vec![self.copy("all homes".into(), &merged)]
@@ -168,16 +205,24 @@ impl Evidence<'_> {
     /// Describes the `state` of `node` by the writes that created its versions.
     fn copy(&self, node: String, state: &Siblings) -> Copy {
         let writes = state.versions().iter().filter_map(|version| {
-            self.clients.truth().of_version(version).or_else(|| self.clients.log.change_of(version.request))
+            self.clients
+                .truth()
+                .of_version(version)
+                .or_else(|| self.clients.log.change_of(version.request))
         });
-        Copy { node, versions: writes.collect() }
+        Copy {
+            node,
+            versions: writes.collect(),
+        }
     }
 
     pub fn judge_guarantees(&mut self, final_listings: Vec<cartwheel_check::Listing>) -> Judgement {
         let mut observations = self.observations();
         observations.final_listings = final_listings;
         let histories = self.clients.take_key_histories().into_iter().enumerate();
-        observations.keys = histories.map(|(key, history)| self.with_kind(key, history)).collect();
+        observations.keys = histories
+            .map(|(key, history)| self.with_kind(key, history))
+            .collect();
         judge_guarantees(&observations)
     }
 
@@ -204,20 +249,28 @@ impl Evidence<'_> {
         observations.revived = self.oracle.siblings.revived.clone();
         observations.expired = self.oracle.expiry.expired.clone();
         let changes = self.oracle.data_types.expired.iter();
-        observations.expired.extend(changes.filter_map(|request| self.clients.log.change_of(*request)));
+        observations
+            .expired
+            .extend(changes.filter_map(|request| self.clients.log.change_of(*request)));
         observations.has_exact_clocks = self.oracle.undo.has_exact_clocks;
         observations.rollbacks = self.faults.undone_periods();
         observations.delays = self.delays();
-        let internals = observations.internals.insert(self.oracle.facts.internals(self.queue.now()));
+        let internals = observations
+            .internals
+            .insert(self.oracle.facts.internals(self.queue.now()));
         let recounted = self.oracle.data_types.recounted.iter();
-        internals.recounted = recounted.filter_map(|request| self.clients.log.change_of(*request)).collect();
+        internals.recounted = recounted
+            .filter_map(|request| self.clients.log.change_of(*request))
+            .collect();
         internals.message_times = self.network.outages.times.clone();
         observations.outages = self.oracle.node_outages.until(self.queue.now());
-        observations.outages.extend(self.network.outages.iter().map(|outage| Outage {
-            part: Part::Link(outage.link.0.number(), outage.link.1.number()),
-            period: outage.from_ns..=outage.until_ns,
-            is_total: outage.fault == Some(LinkFault::Cut),
-        }));
+        observations
+            .outages
+            .extend(self.network.outages.iter().map(|outage| Outage {
+                part: Part::Link(outage.link.0.number(), outage.link.1.number()),
+                period: outage.from_ns..=outage.until_ns,
+                is_total: outage.fault == Some(LinkFault::Cut),
+            }));
         observations
     }
 
@@ -239,11 +292,19 @@ impl Evidence<'_> {
     pub(crate) fn state_on_disks(&self, key: usize) -> Siblings {
         let key = &self.clients.keys()[key];
         let truth = self.clients.truth();
-        let states = self.nodes.iter().filter(|process| process.exists).map(|process| process.disk.read(key));
-        let all = states.fold(Siblings::default(), |all, state| all.merge(state, Policy::KeepSiblings));
+        let states = self
+            .nodes
+            .iter()
+            .filter(|process| process.exists)
+            .map(|process| process.disk.read(key));
+        let all = states.fold(Siblings::default(), |all, state| {
+            all.merge(state, Policy::KeepSiblings)
+        });
         let is_reaped = |write| self.oracle.reaped_tombstones().is_optional(truth, key, write);
-        let versions =
-            all.versions().iter().filter(|version| !truth.of_version(version).is_some_and(is_reaped));
+        let versions = all
+            .versions()
+            .iter()
+            .filter(|version| !truth.of_version(version).is_some_and(is_reaped));
         Siblings::from_versions(versions.cloned().collect())
     }
 
@@ -251,8 +312,12 @@ impl Evidence<'_> {
         let mut observations = self.observations();
         for (key, state) in states {
             let histories =
-                self.clients.log.histories_ending_with(self.clients.truth(), *key, self.queue.now(), state);
-            observations.keys.extend(histories.into_iter().map(|history| self.with_kind(*key, history)));
+                self.clients
+                    .log
+                    .histories_ending_with(self.clients.truth(), *key, self.queue.now(), state);
+            observations
+                .keys
+                .extend(histories.into_iter().map(|history| self.with_kind(*key, history)));
         }
         judge_guarantees(&observations)
     }
@@ -273,7 +338,11 @@ pub fn promises(scenario: &Scenario, oracle: &Oracle) -> BTreeMap<Promise, Viola
         Promise::Expires => scenario.expiry.is_some() || oracle.data_types.is_of_application,
         _ => true,
     };
-    Promise::ALL.iter().filter(applies).map(|promise| (*promise, findings.violations(*promise))).collect()
+    Promise::ALL
+        .iter()
+        .filter(applies)
+        .map(|promise| (*promise, findings.violations(*promise)))
+        .collect()
 }
 
 impl Report {

@@ -56,11 +56,21 @@ impl Scenario {
         let mut scenario = Self::parse(file, text)?;
         if scenario.has_leader() {
             let message = "leader; allowed for an application: leaderless".into();
-            return Err(ScenarioError::at_key(file, text, "cluster.replication".into(), message));
+            return Err(ScenarioError::at_key(
+                file,
+                text,
+                "cluster.replication".into(),
+                message,
+            ));
         }
         scenario.adopt_real(text, |key| REAL_KEYS.contains(&key));
         let workload = &mut scenario.further.workload;
-        (workload.file, workload.routing, workload.backoff, workload.backoff_max) = Default::default();
+        (
+            workload.file,
+            workload.routing,
+            workload.backoff,
+            workload.backoff_max,
+        ) = Default::default();
         (workload.value_bytes, workload.value_bytes_sigma) = Default::default();
         (workload.warmup, workload.avoided_nodes, workload.request_ids) = Default::default();
         Ok(scenario.for_application())
@@ -68,7 +78,10 @@ impl Scenario {
 
     /// Returns the keys that differ from their defaults, but have no effect on an application.
     pub fn keys_ignored_by_applications(&self) -> Vec<String> {
-        let unseeded = Self { seed: None, ..self.clone() };
+        let unseeded = Self {
+            seed: None,
+            ..self.clone()
+        };
         let file: toml::Table = unseeded.to_file().parse().expect("a scenario is written as TOML");
         let kind = &self.workload.kind;
         let mut ignored = Vec::new();
@@ -76,7 +89,10 @@ impl Scenario {
             match file.get(section) {
                 Some(toml::Value::Table(values)) if !used.is_empty() => {
                     let of_kind = values.get(kind.name()).and_then(toml::Value::as_table);
-                    for key in values.keys().chain(of_kind.into_iter().flat_map(toml::Table::keys)) {
+                    for key in values
+                        .keys()
+                        .chain(of_kind.into_iter().flat_map(toml::Table::keys))
+                    {
                         // Every file is written with its number of keys.
                         if !used.contains(&&**key) && key != kind.name() && key != kind.keys_name() {
                             ignored.push(format!("{section}.{key}"));
@@ -100,13 +116,31 @@ impl Scenario {
     pub fn for_application(mut self) -> Self {
         let never = Probability::default();
         if let KindSpec::Ycsb { .. } | KindSpec::DataTypes { .. } = self.workload.kind {
-            self.workload.kind = KindSpec::Cart { remove: never, blind: never };
+            self.workload.kind = KindSpec::Cart {
+                remove: never,
+                blind: never,
+            };
         }
         self.workload.requests = RequestMix::default();
-        let ExpectSpec { lost_writes_max, diverged_keys_max, .. } = self.expect;
-        let expect = ExpectSpec { lost_writes_max, diverged_keys_max, ..ExpectSpec::default() };
+        let ExpectSpec {
+            lost_writes_max,
+            diverged_keys_max,
+            ..
+        } = self.expect;
+        let expect = ExpectSpec {
+            lost_writes_max,
+            diverged_keys_max,
+            ..ExpectSpec::default()
+        };
         // An application can send an old context at any time, so the run must remember all writes.
-        Self { visit: Vec::new(), listing: None, museum: None, judge_every: Span::default(), expect, ..self }
+        Self {
+            visit: Vec::new(),
+            listing: None,
+            museum: None,
+            judge_every: Span::default(),
+            expect,
+            ..self
+        }
     }
 }
 
@@ -116,13 +150,25 @@ mod tests {
 
     #[test]
     fn keys_without_an_effect_on_an_application_are_named() {
-        let ignored = |text| Scenario::parse("a.toml", text).unwrap().keys_ignored_by_applications();
-        assert_eq!(ignored("cluster.w = 1\nworkload.cart = { clients = 2, carts = 1, rate = 5 }"), [""; 0]);
+        let ignored = |text| {
+            Scenario::parse("a.toml", text)
+                .unwrap()
+                .keys_ignored_by_applications()
+        };
+        assert_eq!(
+            ignored("cluster.w = 1\nworkload.cart = { clients = 2, carts = 1, rate = 5 }"),
+            [""; 0]
+        );
         let text = "workload.value_bytes = 900\nworkload.cart.delete = 0.5\nexpect.availability_min = 0.5\n\
                     listing.every = '1s'";
         assert_eq!(
             ignored(text),
-            ["workload.value_bytes", "workload.delete", "expect.availability_min", "listing"]
+            [
+                "workload.value_bytes",
+                "workload.delete",
+                "expect.availability_min",
+                "listing"
+            ]
         );
     }
 }

@@ -32,9 +32,13 @@ pub struct FurtherNetworkKeys {
 impl FurtherNetworkKeys {
     pub(crate) fn limits(&self) -> Limits {
         let mut limits = Limits::default();
-        limits.messages_max = self.peer_queue_max.map_or(limits.messages_max, |max| max as usize);
+        limits.messages_max = self
+            .peer_queue_max
+            .map_or(limits.messages_max, |max| max as usize);
         limits.bytes_max = self.peer_queue_bytes_max.map_or(limits.bytes_max, u64::from);
-        limits.small_bytes_max = self.small_message_bytes_max.map_or(limits.small_bytes_max, u64::from);
+        limits.small_bytes_max = self
+            .small_message_bytes_max
+            .map_or(limits.small_bytes_max, u64::from);
         limits.bases_bytes_max = limits.bases_bytes_max.min(limits.bytes_max);
         limits
     }
@@ -51,7 +55,11 @@ impl Scenario {
         let numbers = [
             ("network.connection_version", keys.connection_version, VERSIONS),
             ("network.peer_queue_max", keys.peer_queue_max, 1..=1 << 24),
-            ("network.peer_queue_bytes_max", keys.peer_queue_bytes_max, 1_024..=real.bytes_max as u32),
+            (
+                "network.peer_queue_bytes_max",
+                keys.peer_queue_bytes_max,
+                1_024..=real.bytes_max as u32,
+            ),
             (
                 "network.small_message_bytes_max",
                 keys.small_message_bytes_max,
@@ -64,11 +72,16 @@ impl Scenario {
             ""
         };
         let refuse = |key: &str, allowed: &str| {
-            Err((key.to_owned(), format!("allowed: only {allowed} `connections = true`{implied}")))
+            Err((
+                key.to_owned(),
+                format!("allowed: only {allowed} `connections = true`{implied}"),
+            ))
         };
         if !self.has_connections() {
             let set = numbers.iter().find_map(|(key, value, _)| value.map(|_| *key));
-            return set.or(keys.reset.map(|_| "network.reset")).map_or(Ok(()), |key| refuse(key, "with"));
+            return set
+                .or(keys.reset.map(|_| "network.reset"))
+                .map_or(Ok(()), |key| refuse(key, "with"));
         }
         // A byte stream has a single latency, and never delivers duplicates.
         let network = &self.network;

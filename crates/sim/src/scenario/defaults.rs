@@ -81,17 +81,28 @@ impl Scenario {
             #[serde(default)]
             cluster: std::collections::BTreeMap<String, serde::de::IgnoredAny>,
         }
-        let stated = cartwheel_toml::parse::<Stated>(text).expect("the file has been parsed").cluster;
-        self.cluster.adopt_real(|key| is_selected(key) && !stated.contains_key(key));
-        let retention = real_node().tombstone_retention.filter(|_| !stated.contains_key("reap_after"));
-        self.further.cluster.tombstone_retention.get_or_insert(span(retention.unwrap_or_default()));
+        let stated = cartwheel_toml::parse::<Stated>(text)
+            .expect("the file has been parsed")
+            .cluster;
+        self.cluster
+            .adopt_real(|key| is_selected(key) && !stated.contains_key(key));
+        let retention = real_node()
+            .tombstone_retention
+            .filter(|_| !stated.contains_key("reap_after"));
+        self.further
+            .cluster
+            .tombstone_retention
+            .get_or_insert(span(retention.unwrap_or_default()));
     }
 
     /// Applies `cluster.defaults` to the scenario that was parsed from `text`.
     pub(crate) fn with_defaults(mut self, text: &str) -> Self {
         if self.has_real_defaults() {
             self.adopt_real(text, |_| true);
-            self.further.cluster.founding_wait.get_or_insert(span(real_node().founding_wait));
+            self.further
+                .cluster
+                .founding_wait
+                .get_or_insert(span(real_node().founding_wait));
             self.further.network.connections.get_or_insert(true);
         }
         self
@@ -106,7 +117,9 @@ mod tests {
     fn parse(cluster: &str) -> Scenario {
         let head = "name = 'a'\nabout = ''\nduration = '1s'\nsettle = '1m'";
         let workload = "workload.cart = { clients = 1, carts = 1, rate = 1 }";
-        format!("{head}\n{workload}\n[cluster]\nnodes = 3\n{cluster}").parse().unwrap()
+        format!("{head}\n{workload}\n[cluster]\nnodes = 3\n{cluster}")
+            .parse()
+            .unwrap()
     }
 
     #[test]
@@ -123,7 +136,10 @@ mod tests {
     #[test]
     fn a_stated_setting_stays_even_if_it_is_the_default_of_the_simulator() {
         let scenario = parse("defaults = 'real'\nrequest_timeout = '1s'\nbackground_pause_factor = 0");
-        assert_eq!(scenario.cluster.request_timeout, parse("").cluster.request_timeout);
+        assert_eq!(
+            scenario.cluster.request_timeout,
+            parse("").cluster.request_timeout
+        );
         for text in [scenario.to_file(), scenario.to_file_with_defaults()] {
             assert_eq!(text.parse::<Scenario>().unwrap(), scenario, "{text}");
         }

@@ -18,7 +18,9 @@ pub struct ExpirySpec {
 impl ExpirySpec {
     /// Returns the time to live requested by write number `write`.
     pub(crate) fn ttl_of(&self, write: u64) -> Option<u32> {
-        self.write_ttls.get((write % (self.write_ttls.len() as u64 + 1)) as usize).copied()
+        self.write_ttls
+            .get((write % (self.write_ttls.len() as u64 + 1)) as usize)
+            .copied()
     }
 }
 
@@ -29,7 +31,10 @@ impl Scenario {
         let most = u32::try_from(self.settle.duration().as_secs() / 2).unwrap_or(u32::MAX);
         let check = |key, ttl| check_range(key, ttl, 0..=most, Some("half of settle"));
         check("expiry.bucket_ttl", expiry.bucket_ttl)?;
-        expiry.write_ttls.iter().try_for_each(|ttl| check("expiry.write_ttls", *ttl))?;
+        expiry
+            .write_ttls
+            .iter()
+            .try_for_each(|ttl| check("expiry.write_ttls", *ttl))?;
         // The oracles can identify an expired value's tombstone only by its request ID.
         let requests = &self.workload.requests;
         if requests.reuse_id.value() > 0.0 || requests.listed.iter().any(|visit| visit.reuse_id) {

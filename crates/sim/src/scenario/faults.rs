@@ -31,11 +31,27 @@ pub enum Fault {
     /// A clean restart: the node drops its in-flight requests, syncs everything, and stops.
     Restart { at: Span, lasts: Span, node: u32 },
     /// A crash after which the node has a stale copy of its disk.
-    RestoreDisk { at: Span, lasts: Span, node: u32, back: Span },
+    RestoreDisk {
+        at: Span,
+        lasts: Span,
+        node: u32,
+        back: Span,
+    },
     /// Like `restore_disk`, but the copy has been started `starts` times, so it may have a higher boot count.
-    StartCopy { at: Span, lasts: Span, node: u32, back: Span, starts: u32 },
+    StartCopy {
+        at: Span,
+        lasts: Span,
+        node: u32,
+        back: Span,
+        starts: u32,
+    },
     /// While the node runs, a second process runs under the same name, on a copy of the node's disk.
-    CopyBeside { at: Span, lasts: Span, node: u32, back: Span },
+    CopyBeside {
+        at: Span,
+        lasts: Span,
+        node: u32,
+        back: Span,
+    },
     /// A crash after which the node has an empty disk.
     WipeDisk { at: Span, lasts: Span, node: u32 },
     /// Keys vanish from the disk of a running node, and the node does not notice.
@@ -55,26 +71,68 @@ pub enum Fault {
     /// The nodes in `side` cannot communicate with any of the others.
     Partition { at: Span, lasts: Span, side: Vec<u32> },
     /// Messages in one direction are lost. The other direction works.
-    OneWay { at: Span, lasts: Span, from: Vec<u32>, to: Vec<u32> },
+    OneWay {
+        at: Span,
+        lasts: Span,
+        from: Vec<u32>,
+        to: Vec<u32>,
+    },
     /// The nodes of each pair cannot communicate with each other, but may both reach a third node.
-    PartialPartition { at: Span, lasts: Span, pairs: Vec<[u32; 2]> },
+    PartialPartition {
+        at: Span,
+        lasts: Span,
+        pairs: Vec<[u32; 2]>,
+    },
     /// Replies to reads and writes are lost. All other messages arrive.
-    DropAcks { at: Span, lasts: Span, from: Vec<u32>, to: Vec<u32> },
+    DropAcks {
+        at: Span,
+        lasts: Span,
+        from: Vec<u32>,
+        to: Vec<u32>,
+    },
     /// Messages to and from this node take `factor` times as long.
-    SlowNode { at: Span, lasts: Span, node: u32, factor: u32 },
+    SlowNode {
+        at: Span,
+        lasts: Span,
+        node: u32,
+        factor: u32,
+    },
     /// `percent` of the messages are delayed by `by` on average, as on a connection that has to retransmit.
-    LateLink { at: Span, lasts: Span, from: Vec<u32>, to: Vec<u32>, percent: u32, by: Span },
+    LateLink {
+        at: Span,
+        lasts: Span,
+        from: Vec<u32>,
+        to: Vec<u32>,
+        percent: u32,
+        by: Span,
+    },
     /// The links from the nodes in `from` to those in `to` carry only `kib` KiB per second.
-    NarrowLink { at: Span, lasts: Span, from: Vec<u32>, to: Vec<u32>, kib: u32 },
+    NarrowLink {
+        at: Span,
+        lasts: Span,
+        from: Vec<u32>,
+        to: Vec<u32>,
+        kib: u32,
+    },
     /// The process is paused while its clocks keep running, as after `SIGSTOP`. Messages to it are queued
     /// until it resumes.
     Pause { at: Span, lasts: Span, node: u32 },
     /// The machine sleeps. Like `pause`, but the monotonic clock stops too. The wall clock keeps running.
     Suspend { at: Span, lasts: Span, node: u32 },
     /// The power fails repeatedly, and is off for half of each interval.
-    CrashLoop { at: Span, lasts: Span, node: u32, every: Span },
+    CrashLoop {
+        at: Span,
+        lasts: Span,
+        node: u32,
+        every: Span,
+    },
     /// A network partition that comes and goes, and is active for half of each interval.
-    Flapping { at: Span, lasts: Span, side: Vec<u32>, every: Span },
+    Flapping {
+        at: Span,
+        lasts: Span,
+        side: Vec<u32>,
+        every: Span,
+    },
     /// An operator restarts the members one at a time, as for an upgrade. Each is down for `lasts`.
     RollingRestart { at: Span, lasts: Span, every: Span },
     /// The disk acknowledges syncs without performing them. If the power fails before a later sync succeeds,
@@ -82,7 +140,12 @@ pub enum Fault {
     /// loss.
     LyingSync { at: Span, lasts: Span, node: u32 },
     /// A crash that damages data the disk had already synced.
-    DamageDisk { at: Span, lasts: Span, node: u32, what: DiskDamage },
+    DamageDisk {
+        at: Span,
+        lasts: Span,
+        node: u32,
+        what: DiskDamage,
+    },
     /// Some syncs fail. The disk still returns the data, and later syncs succeed, but the data never becomes
     /// durable.
     SyncErrors {
@@ -149,7 +212,13 @@ pub enum Fault {
     Remove { at: Span, node: u32 },
     /// An operator changes a bucket type, retrying until that succeeds. No workload key has this type, but
     /// all nodes must learn about it.
-    SetType { at: Span, node: u32, name: String, step: TypeStep, node_confirms: Option<u8> },
+    SetType {
+        at: Span,
+        node: u32,
+        name: String,
+        step: TypeStep,
+        node_confirms: Option<u8>,
+    },
     /// All nodes lose power at the same moment.
     PowerCut { at: Span, lasts: Span },
     /// All nodes lose power, and an operator restores each from its backup. The nodes in `empty` have no
@@ -216,7 +285,12 @@ pub enum Fault {
     },
     /// The faults in `then` wait for the first `event` after `at`, on `node` if given and on any node
     /// otherwise. Their own `at` is the delay after the event.
-    After { at: Span, event: Trigger, node: Option<u32>, then: Vec<Fault> },
+    After {
+        at: Span,
+        event: Trigger,
+        node: Option<u32>,
+        then: Vec<Fault>,
+    },
     /// An operator raises N, as soon as the cluster has enough members.
     RaiseN { at: Span, n: u8 },
     /// An operator cancels the next ring change that copies data. The nodes it was adding leave again, except
@@ -399,27 +473,43 @@ impl Fault {
 
     /// Expands a periodic fault into its individual faults, whose `at` is relative to its start.
     pub(crate) fn repetitions(&self, members: impl Iterator<Item = u32>) -> Vec<Self> {
-        let Some(every) = self.every() else { return Vec::new() };
+        let Some(every) = self.every() else {
+            return Vec::new();
+        };
         let times = (0..).map(|turn| Span::from_ns(turn * every.ns()));
         let half = Span::from_ns(every.ns() / 2);
         match *self {
-            Self::CrashLoop { lasts, node, .. } => {
-                times.take_while(|at| *at < lasts).map(|at| Self::Crash { at, lasts: half, node }).collect()
-            }
+            Self::CrashLoop { lasts, node, .. } => times
+                .take_while(|at| *at < lasts)
+                .map(|at| Self::Crash {
+                    at,
+                    lasts: half,
+                    node,
+                })
+                .collect(),
             Self::Flapping { lasts, ref side, .. } => {
-                let cut = |at| Self::Partition { at, lasts: half, side: side.clone() };
+                let cut = |at| Self::Partition {
+                    at,
+                    lasts: half,
+                    side: side.clone(),
+                };
                 times.take_while(|at| *at < lasts).map(cut).collect()
             }
-            Self::RollingRestart { lasts, .. } => {
-                members.zip(times).map(|(node, at)| Self::Restart { at, lasts, node }).collect()
-            }
+            Self::RollingRestart { lasts, .. } => members
+                .zip(times)
+                .map(|(node, at)| Self::Restart { at, lasts, node })
+                .collect(),
             _ => Vec::new(),
         }
     }
 
     /// Returns the faults inside an `after` fault, or otherwise the fault itself.
     pub(crate) fn parts(&self) -> &[Self] {
-        if let Self::After { then, .. } = self { then } else { std::slice::from_ref(self) }
+        if let Self::After { then, .. } = self {
+            then
+        } else {
+            std::slice::from_ref(self)
+        }
     }
 
     /// Returns the start and end of the period in which the fault keeps its node down or paused. Returns

@@ -111,7 +111,9 @@ impl Scenario {
             (None, ReadPolicySpec::Own(policy)) => ReadPolicy::Stateful(policy),
             (None, ReadPolicySpec::Hedged) => {
                 let after = self.cluster.hedge_after;
-                ReadPolicy::Hedged { after: (!after.is_zero()).then(|| after.duration()) }
+                ReadPolicy::Hedged {
+                    after: (!after.is_zero()).then(|| after.duration()),
+                }
             }
         }
     }
@@ -125,9 +127,17 @@ impl Scenario {
     /// Returns whether any listed or random fault may need an earlier snapshot of a running node's disk.
     pub fn may_restore_disks(&self) -> bool {
         let is_copy = |fault: &Fault| {
-            matches!(fault, Fault::RestoreDisk { .. } | Fault::StartCopy { .. } | Fault::CopyBeside { .. })
-                || matches!(fault, Fault::RestoreCluster { back, .. } if !back.is_zero())
-                || matches!(fault, Fault::DamageDisk { what: DiskDamage::Block | DiskDamage::Table, .. })
+            matches!(
+                fault,
+                Fault::RestoreDisk { .. } | Fault::StartCopy { .. } | Fault::CopyBeside { .. }
+            ) || matches!(fault, Fault::RestoreCluster { back, .. } if !back.is_zero())
+                || matches!(
+                    fault,
+                    Fault::DamageDisk {
+                        what: DiskDamage::Block | DiskDamage::Table,
+                        ..
+                    }
+                )
         };
         let generates_copies = |nemesis: NemesisSpec| {
             nemesis.restore_disk + nemesis.start_copy + nemesis.copy_beside + nemesis.damage_disk > 0

@@ -24,7 +24,14 @@ impl Scenario {
     /// Fails if the number of partitions or homes is invalid, which cannot happen in a scenario parsed from a
     /// file.
     pub fn first_ring(&self) -> Result<Ring, RingError> {
-        let ClusterSpec { nodes, partitions, n, ref homes, old_ring, .. } = self.cluster;
+        let ClusterSpec {
+            nodes,
+            partitions,
+            n,
+            ref homes,
+            old_ring,
+            ..
+        } = self.cluster;
         if !homes.is_empty() {
             let homes = homes.iter().cycle().take(partitions as usize).flatten();
             let homes = homes.map(|home| NodeId((*home).into())).collect();
@@ -35,8 +42,11 @@ impl Scenario {
         if old_ring {
             return Ok(ring);
         }
-        let claimants: Vec<_> =
-            self.founders_shares().iter().map(|(node, share)| share.claimant(*node)).collect();
+        let claimants: Vec<_> = self
+            .founders_shares()
+            .iter()
+            .map(|(node, share)| share.claimant(*node))
+            .collect();
         if !claimants.is_empty() {
             return Ok(Ring::founded(&claimants, partitions, n));
         }
@@ -51,7 +61,9 @@ impl Scenario {
         if self.further.cluster.shuffle_homes != Some(true) {
             return ring;
         }
-        let ClusterSpec { nodes, partitions, n, .. } = self.cluster;
+        let ClusterSpec {
+            nodes, partitions, n, ..
+        } = self.cluster;
         let mut stream = streams.of_homes();
         let mut founders: Vec<NodeId> = (1..=u64::from(nodes)).map(NodeId).collect();
         for last in (1..founders.len()).rev() {
@@ -59,7 +71,9 @@ impl Scenario {
         }
         let lists = (0..partitions).map(|partition| ring.partition_preference_list(Partition(partition), n));
         let homes = lists.flat_map(|list| list.homes().to_vec());
-        let homes = homes.map(|home| founders[NodeIndex::from_id(home).position()]).collect();
+        let homes = homes
+            .map(|home| founders[NodeIndex::from_id(home).position()])
+            .collect();
         Ring::from_homes(RingEpoch::FIRST, partitions, homes, None)
             .expect("the same homes make a valid ring in any order")
     }
@@ -90,8 +104,14 @@ impl Scenario {
         let listed = self.assign(nodes, |zone| &zone.nodes);
         let mut weights = cluster.weights.iter().cycle();
         let share_of = |node: u32| {
-            let zone = listed.get(node as usize).map(|zone| *zone as u32).or(node.checked_rem(cluster.zones));
-            share(*weights.next().unwrap_or(&Share::default().weight), zone.map_or(0, |zone| zone + 1))
+            let zone = listed
+                .get(node as usize)
+                .map(|zone| *zone as u32)
+                .or(node.checked_rem(cluster.zones));
+            share(
+                *weights.next().unwrap_or(&Share::default().weight),
+                zone.map_or(0, |zone| zone + 1),
+            )
         };
         (0..nodes).map(share_of).collect()
     }
@@ -100,13 +120,21 @@ impl Scenario {
 impl ClusterSpec {
     pub(crate) fn check_homes(&self) -> Result<(), (String, String)> {
         let wrong = |message: String| Err(("cluster.homes".to_owned(), message));
-        let Self { nodes, partitions, n, ref homes, .. } = *self;
+        let Self {
+            nodes,
+            partitions,
+            n,
+            ref homes,
+            ..
+        } = *self;
         let is_valid = |homes: &&Vec<u32>| {
             let founders: BTreeSet<&u32> = homes.iter().filter(|home| (1..=nodes).contains(home)).collect();
             founders.len() == homes.len() && homes.len() == usize::from(n)
         };
         if let Some(homes) = homes.iter().find(|homes| !is_valid(homes)) {
-            return wrong(format!("{homes:?}; allowed: {n} (cluster.n) different nodes of 1 to {nodes}"));
+            return wrong(format!(
+                "{homes:?}; allowed: {n} (cluster.n) different nodes of 1 to {nodes}"
+            ));
         }
         // The cluster would immediately rebalance to give such a member its share.
         let listed: BTreeSet<&u32> = homes.iter().flatten().collect();
@@ -133,7 +161,14 @@ impl ClusterSpec {
 
 /// Creates a share. Zone 0 means no zone.
 pub(crate) fn share(weight: u16, zone: u32) -> Share {
-    Share { weight, zone: if zone == 0 { String::new() } else { format!("z{zone}") } }
+    Share {
+        weight,
+        zone: if zone == 0 {
+            String::new()
+        } else {
+            format!("z{zone}")
+        },
+    }
 }
 
 /// Returns the owner of each partition. Each round lists every node once, in the same order. If there are too
@@ -145,9 +180,12 @@ fn owners(nodes: u32, partitions: u32) -> Vec<NodeId> {
     let groups = surplus.div_ceil(group_size);
     let nodes_of = |round| {
         let group = (0..groups).find(|group| group * rounds / groups == round);
-        let left_out =
-            group.map_or(0..0, |group| group * group_size..((group + 1) * group_size).min(surplus));
-        (0..nodes).filter(move |node| !left_out.contains(node)).map(|node| NodeIndex::new(node).id())
+        let left_out = group.map_or(0..0, |group| {
+            group * group_size..((group + 1) * group_size).min(surplus)
+        });
+        (0..nodes)
+            .filter(move |node| !left_out.contains(node))
+            .map(|node| NodeIndex::new(node).id())
     };
     (0..rounds).flat_map(nodes_of).collect()
 }
@@ -157,24 +195,43 @@ mod tests {
     use super::*;
 
     fn first_ring(cluster: ClusterSpec) -> Ring {
-        Scenario { cluster, zone: Vec::new(), ..crate::search::swarm::scenario(0) }.first_ring().unwrap()
+        Scenario {
+            cluster,
+            zone: Vec::new(),
+            ..crate::search::swarm::scenario(0)
+        }
+        .first_ring()
+        .unwrap()
     }
 
     #[test]
     fn a_scenario_can_list_the_homes() {
-        let with = |homes| ClusterSpec { partitions: 8, n: 2, homes, ..ClusterSpec::of(4) };
+        let with = |homes| ClusterSpec {
+            partitions: 8,
+            n: 2,
+            homes,
+            ..ClusterSpec::of(4)
+        };
         let ring = first_ring(with(vec![vec![4, 1], vec![2, 3], vec![1, 2]]));
         assert_eq!(ring.read_homes(Partition(7), 2), [NodeId(2), NodeId(3)]);
         for wrong in [vec![1, 1], vec![1, 5], vec![1]] {
-            assert!(with(vec![wrong]).check_homes().is_err_and(|(_, why)| why.ends_with("nodes of 1 to 4")));
+            assert!(
+                with(vec![wrong])
+                    .check_homes()
+                    .is_err_and(|(_, why)| why.ends_with("nodes of 1 to 4"))
+            );
         }
         assert!(with(vec![vec![1, 2]; 9]).check_homes().is_err());
     }
 
     #[test]
     fn partitions_are_assigned_round_robin() {
-        let names =
-            |nodes, partitions| owners(nodes, partitions).iter().map(|node| node.0).collect::<Vec<_>>();
+        let names = |nodes, partitions| {
+            owners(nodes, partitions)
+                .iter()
+                .map(|node| node.0)
+                .collect::<Vec<_>>()
+        };
         assert_eq!(names(3, 8), [2, 3, 1, 2, 3, 1, 2, 3]);
         assert_eq!(names(5, 8), [2, 3, 4, 5, 1, 3, 4, 5]);
         assert_eq!(names(4, 8), [1, 2, 3, 4, 1, 2, 3, 4]);
@@ -183,12 +240,21 @@ mod tests {
     #[test]
     fn the_kind_of_ring_does_not_change_preference_lists() {
         for nodes in 1..12 {
-            let cluster = ClusterSpec { partitions: 32, ..ClusterSpec::of(nodes) };
-            let old = first_ring(ClusterSpec { old_ring: true, ..cluster.clone() });
+            let cluster = ClusterSpec {
+                partitions: 32,
+                ..ClusterSpec::of(nodes)
+            };
+            let old = first_ring(ClusterSpec {
+                old_ring: true,
+                ..cluster.clone()
+            });
             let new = first_ring(cluster.clone());
             for partition in (0..32).map(Partition) {
-                let list =
-                    |ring: &Ring| ring.partition_preference_list(partition, cluster.n).nodes().to_vec();
+                let list = |ring: &Ring| {
+                    ring.partition_preference_list(partition, cluster.n)
+                        .nodes()
+                        .to_vec()
+                };
                 assert_eq!(list(&new), list(&old));
             }
         }

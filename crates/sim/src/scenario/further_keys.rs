@@ -160,9 +160,15 @@ pub struct FurtherClusterKeys {
 impl FurtherClusterKeys {
     pub(crate) fn record_limits(&self) -> Limits {
         let mut limits = Limits::default();
-        limits.names_max = self.counter_names_max.map_or(limits.names_max, |max| max as usize);
-        limits.retries_max = self.retries_remembered_max.map_or(limits.retries_max, |max| max as usize);
-        limits.deferred_max = self.deferred_removes_max.map_or(limits.deferred_max, |max| max as usize);
+        limits.names_max = self
+            .counter_names_max
+            .map_or(limits.names_max, |max| max as usize);
+        limits.retries_max = self
+            .retries_remembered_max
+            .map_or(limits.retries_max, |max| max as usize);
+        limits.deferred_max = self
+            .deferred_removes_max
+            .map_or(limits.deferred_max, |max| max as usize);
         limits
     }
 

@@ -63,7 +63,8 @@ pub struct Bucket {
 impl Latency {
     /// Validates the parameters. `key` is the setting's name in the error.
     pub(super) fn check(&self, key: &str) -> Result<(), (String, String)> {
-        self.problem().map_or(Ok(()), |(name, message)| Err((format!("{key}.{name}"), message)))
+        self.problem()
+            .map_or(Ok(()), |(name, message)| Err((format!("{key}.{name}"), message)))
     }
 
     /// Returns the name of an invalid parameter, and a message with the allowed values.
@@ -87,8 +88,10 @@ impl Latency {
             }
             Self::Histogram { buckets } => {
                 let falls = buckets.windows(2).find(|pair| pair[1].up_to <= pair[0].up_to)?;
-                let message =
-                    format!("{} after {}; allowed: ascending order", falls[1].up_to, falls[0].up_to);
+                let message = format!(
+                    "{} after {}; allowed: ascending order",
+                    falls[1].up_to, falls[0].up_to
+                );
                 Some(("buckets", message))
             }
             _ => None,
@@ -106,13 +109,39 @@ mod tests {
 
     #[test]
     fn wrong_parameters_are_reported() {
-        let problem = |latency: Latency| latency.problem().map(|(key, message)| format!("{key}: {message}"));
-        let empty =
-            Latency::Mixture { of: vec![Share { weight: 0, latency: Latency::Fixed { value: ms(1) } }] };
-        assert_eq!(problem(empty).unwrap(), "of: no weight; allowed: at least one above 0");
-        let bucket = |up_to| Bucket { up_to: ms(up_to), count: 1 };
-        let falling = Latency::Histogram { buckets: vec![bucket(2), bucket(1)] };
-        assert_eq!(problem(falling).unwrap(), "buckets: 1ms after 2ms; allowed: ascending order");
-        assert!(problem(Latency::Pareto { min: ms(1), alpha: 0.0, max: ms(2) }).is_some());
+        let problem = |latency: Latency| {
+            latency
+                .problem()
+                .map(|(key, message)| format!("{key}: {message}"))
+        };
+        let empty = Latency::Mixture {
+            of: vec![Share {
+                weight: 0,
+                latency: Latency::Fixed { value: ms(1) },
+            }],
+        };
+        assert_eq!(
+            problem(empty).unwrap(),
+            "of: no weight; allowed: at least one above 0"
+        );
+        let bucket = |up_to| Bucket {
+            up_to: ms(up_to),
+            count: 1,
+        };
+        let falling = Latency::Histogram {
+            buckets: vec![bucket(2), bucket(1)],
+        };
+        assert_eq!(
+            problem(falling).unwrap(),
+            "buckets: 1ms after 2ms; allowed: ascending order"
+        );
+        assert!(
+            problem(Latency::Pareto {
+                min: ms(1),
+                alpha: 0.0,
+                max: ms(2)
+            })
+            .is_some()
+        );
     }
 }

@@ -91,53 +91,99 @@ impl Scenario {
         }
         let n = self.cluster.n;
         if n < 2 {
-            return Err(("cluster.n".into(), format!("{n}; allowed {WITH_LEADER}: 2 or more")));
+            return Err((
+                "cluster.n".into(),
+                format!("{n}; allowed {WITH_LEADER}: 2 or more"),
+            ));
         }
         let resolve = |quorum: Quorum| quorum.resolve(Quorum::Majority, n).ok();
         let is_no_majority = |(_, quorum): &(_, QuorumSpec)| resolve(quorum.0) != resolve(Quorum::Majority);
-        if let Some((key, _)) =
-            [("cluster.r", self.cluster.r), ("cluster.w", self.cluster.w)].into_iter().find(is_no_majority)
+        if let Some((key, _)) = [("cluster.r", self.cluster.r), ("cluster.w", self.cluster.w)]
+            .into_iter()
+            .find(is_no_majority)
         {
             return Err((
                 key.into(),
                 format!("this is not a majority of {n}; allowed {WITH_LEADER}: quorum"),
             ));
         }
-        let listed =
-            self.fault.iter().enumerate().map(|(index, fault)| (format!("fault[{index}]"), fault.name()));
-        let weights =
-            self.nemesis.iter().flat_map(|nemesis| nemesis.weights()).filter(|(.., weight)| *weight > 0);
+        let listed = self
+            .fault
+            .iter()
+            .enumerate()
+            .map(|(index, fault)| (format!("fault[{index}]"), fault.name()));
+        let weights = self
+            .nemesis
+            .iter()
+            .flat_map(|nemesis| nemesis.weights())
+            .filter(|(.., weight)| *weight > 0);
         let mut faults = listed.chain(weights.map(|(_, name, _)| (format!("nemesis.{name}"), name)));
         if let Some((key, name)) = faults.find(|(_, name)| !FAULTS.contains(name)) {
-            return Err((key, format!("{name}; allowed {WITH_LEADER}: {}", FAULTS.join(", "))));
+            return Err((
+                key,
+                format!("{name}; allowed {WITH_LEADER}: {}", FAULTS.join(", ")),
+            ));
         }
-        match self.unmodelled_setting().map(str::to_owned).or_else(|| self.unmodelled_requests()) {
-            Some(key) => Err((key, format!("the simulator does not model this {WITH_LEADER}; remove it"))),
+        match self
+            .unmodelled_setting()
+            .map(str::to_owned)
+            .or_else(|| self.unmodelled_requests())
+        {
+            Some(key) => Err((
+                key,
+                format!("the simulator does not model this {WITH_LEADER}; remove it"),
+            )),
             None => Ok(()),
         }
     }
 
     fn unmodelled_setting(&self) -> Option<&'static str> {
         let cluster = &self.cluster;
-        let FurtherKeys { cluster: further, workload, .. } = &self.further;
+        let FurtherKeys {
+            cluster: further,
+            workload,
+            ..
+        } = &self.further;
         let is_on = |span: Option<Span>| span.is_some_and(|span| !span.is_zero());
         let settings = [
             ("cluster.spares", cluster.spares > 0),
             ("cluster.last_write_wins", cluster.last_write_wins),
-            ("cluster.read_policy", cluster.read_policy != ReadPolicySpec::AllAtOnce),
+            (
+                "cluster.read_policy",
+                cluster.read_policy != ReadPolicySpec::AllAtOnce,
+            ),
             ("cluster.siblings_bytes_max", cluster.siblings_bytes_max.is_some()),
             ("cluster.storage_wait_max", is_on(further.storage_wait_max)),
-            ("cluster.careful_operators", further.careful_operators == Some(true)),
+            (
+                "cluster.careful_operators",
+                further.careful_operators == Some(true),
+            ),
             ("workload.warmup", workload.warmup.is_some()),
             ("network.connections", self.has_connections()),
             ("disk.device", self.disk.device.is_some()),
-            ("disk.record_bytes_max", self.disk.record_bytes_max != DiskSpec::default().record_bytes_max),
+            (
+                "disk.record_bytes_max",
+                self.disk.record_bytes_max != DiskSpec::default().record_bytes_max,
+            ),
             ("clock.drift_max_ppm", self.clock.drift_max_ppm > 0),
-            ("workload.data_types", matches!(self.workload.kind, KindSpec::DataTypes { .. })),
-            ("workload.conditional_every", workload.conditional_every.is_some_and(|every| every > 0)),
+            (
+                "workload.data_types",
+                matches!(self.workload.kind, KindSpec::DataTypes { .. }),
+            ),
+            (
+                "workload.conditional_every",
+                workload.conditional_every.is_some_and(|every| every > 0),
+            ),
             ("workload.ledger_every", is_on(workload.ledger_every)),
-            ("nemesis.follow_up", self.nemesis.is_some_and(|nemesis| nemesis.follow_up.value() > 0.0)),
-            ("nemesis.coincide", self.nemesis.is_some_and(|nemesis| nemesis.coincide.value() > 0.0)),
+            (
+                "nemesis.follow_up",
+                self.nemesis
+                    .is_some_and(|nemesis| nemesis.follow_up.value() > 0.0),
+            ),
+            (
+                "nemesis.coincide",
+                self.nemesis.is_some_and(|nemesis| nemesis.coincide.value() > 0.0),
+            ),
             ("rest", !self.rest.is_zero()),
             ("listing", self.listing.is_some()),
             ("expiry", self.expiry.is_some()),
@@ -146,7 +192,9 @@ impl Scenario {
             ("flaw", self.bug().is_some()),
             ("custom_read_policy", self.custom_read_policy.is_some()),
         ];
-        settings.into_iter().find_map(|(key, is_set)| is_set.then_some(key))
+        settings
+            .into_iter()
+            .find_map(|(key, is_set)| is_set.then_some(key))
     }
 
     fn unmodelled_requests(&self) -> Option<String> {
@@ -157,7 +205,12 @@ impl Scenario {
             ("stale_context", mix.stale_context != never),
             ("foreign_context", mix.foreign_context != never),
             ("blind_delete", mix.blind_delete != never),
-            ("listed", mix.listed.iter().any(|visit| visit.reuse_id || visit.context != ContextSpec::Read)),
+            (
+                "listed",
+                mix.listed
+                    .iter()
+                    .any(|visit| visit.reuse_id || visit.context != ContextSpec::Read),
+            ),
         ];
         let (key, _) = requests.into_iter().find(|(_, is_set)| *is_set)?;
         Some(format!("workload.{}.requests.{key}", self.workload.kind.name()))

@@ -74,7 +74,10 @@ pub(crate) struct DiskSpeeds {
 
 impl DiskSpeeds {
     pub fn new(slow: Option<&[SlowDisk]>, duration: Span) -> Self {
-        Self { slow: slow.unwrap_or_default().to_vec(), end_ns: duration.ns() }
+        Self {
+            slow: slow.unwrap_or_default().to_vec(),
+            end_ns: duration.ns(),
+        }
     }
 
     /// Returns the duration of work that starts at `now_ns` and takes `usual_ns` on a healthy disk. Work that
@@ -82,10 +85,14 @@ impl DiskSpeeds {
     #[inline]
     pub fn took_ns(&self, node: u32, now_ns: u64, usual_ns: u64) -> u64 {
         let took_ns = |disk: &SlowDisk| {
-            let end_ns =
-                disk.lasts.map_or(u64::MAX, |lasts| disk.at.ns().saturating_add(lasts.ns())).min(self.end_ns);
+            let end_ns = disk
+                .lasts
+                .map_or(u64::MAX, |lasts| disk.at.ns().saturating_add(lasts.ns()))
+                .min(self.end_ns);
             (disk.node == node && (disk.at.ns()..end_ns).contains(&now_ns)).then(|| {
-                usual_ns.saturating_mul(disk.factor.into()).min((end_ns - now_ns).saturating_add(usual_ns))
+                usual_ns
+                    .saturating_mul(disk.factor.into())
+                    .min((end_ns - now_ns).saturating_add(usual_ns))
             })
         };
         self.slow.iter().filter_map(took_ns).max().unwrap_or(usual_ns)
@@ -105,25 +112,49 @@ impl Scenario {
 
     /// Errors are `(key, message)` pairs, where the message gives the allowed values.
     pub(super) fn check_load(&self) -> Result<(), (String, String)> {
-        let FurtherWorkloadKeys { value_bytes, value_bytes_sigma, backoff, backoff_max, .. } =
-            self.further.workload;
+        let FurtherWorkloadKeys {
+            value_bytes,
+            value_bytes_sigma,
+            backoff,
+            backoff_max,
+            ..
+        } = self.further.workload;
         let wrong = |key: &str, message: String| Err((format!("workload.{key}"), message));
         let kind = &self.workload.kind;
         if let Some(writers) = self.further.workload.ledger_writers
             && (writers > 16 || self.further.workload.ledger_every.is_none_or(Span::is_zero))
         {
-            return wrong("ledger_writers", format!("{writers}; allowed: 0 to 16, with `ledger_every`"));
+            return wrong(
+                "ledger_writers",
+                format!("{writers}; allowed: 0 to 16, with `ledger_every`"),
+            );
         }
-        if value_bytes.is_some() && matches!(kind, KindSpec::DataTypes { of: TypeSpec::Counter, .. }) {
+        if value_bytes.is_some()
+            && matches!(
+                kind,
+                KindSpec::DataTypes {
+                    of: TypeSpec::Counter,
+                    ..
+                }
+            )
+        {
             return wrong(
                 "value_bytes",
                 "with counters; allowed: only with plain values, sets and maps".into(),
             );
         }
         if value_bytes_sigma.is_some() && matches!(kind, KindSpec::DataTypes { .. }) {
-            return wrong("value_bytes_sigma", "with data types; allowed: only with plain values".into());
+            return wrong(
+                "value_bytes_sigma",
+                "with data types; allowed: only with plain values".into(),
+            );
         }
-        check_range("workload.value_bytes", value_bytes.unwrap_or(0), 0..=VALUE_BYTES_MAX, None)?;
+        check_range(
+            "workload.value_bytes",
+            value_bytes.unwrap_or(0),
+            0..=VALUE_BYTES_MAX,
+            None,
+        )?;
         match (value_bytes_sigma, value_bytes) {
             (Some(_), None) => return wrong("value_bytes_sigma", "allowed: only with `value_bytes`".into()),
             (Some(sigma), _) if !(0.0..=3.0).contains(&sigma) => {
@@ -135,7 +166,10 @@ impl Scenario {
         match (backoff, backoff_max) {
             (None, Some(_)) => return wrong("backoff_max", "allowed: only with `backoff`".into()),
             (Some(first), Some(max)) if max < first => {
-                return wrong("backoff_max", format!("{max}; allowed: {first} (workload.backoff) or more"));
+                return wrong(
+                    "backoff_max",
+                    format!("{max}; allowed: {first} (workload.backoff) or more"),
+                );
             }
             _ => {}
         }
@@ -161,7 +195,10 @@ impl Scenario {
             .as_ref()
             .is_some_and(|avoided| (1..=self.cluster.nodes).all(|node| avoided.contains(&node)))
         {
-            return Err(("workload.avoided_nodes".into(), "every node; allowed: all but one".into()));
+            return Err((
+                "workload.avoided_nodes".into(),
+                "every node; allowed: all but one".into(),
+            ));
         }
         let nodes = 1..=self.cluster.nodes + self.cluster.spares;
         keys.avoided_nodes.iter().flatten().try_for_each(|node| {
@@ -180,15 +217,27 @@ impl Scenario {
         for (index, change) in workload.rate_changes.iter().flatten().enumerate() {
             let RateChange { at, rate, over } = *change;
             let (key, message) = if workload.file.is_some() {
-                ("", "the times come from `workload.file`; allowed: one of the two".into())
+                (
+                    "",
+                    "the times come from `workload.file`; allowed: one of the two".into(),
+                )
             } else if !matches!(self.workload.arrivals, ArrivalSpec::Open { .. }) {
-                ("", "a closed loop has no rate; allowed: only with `rate` instead of `think`".into())
+                (
+                    "",
+                    "a closed loop has no rate; allowed: only with `rate` instead of `think`".into(),
+                )
             } else if !(0.0..=1e6).contains(&rate) {
                 (".rate", format!("{rate}; allowed: 0 to 1000000 visits a second"))
             } else if at < earliest {
-                (".at", format!("{at}; allowed: {earliest} (the end of the change before it) or later"))
+                (
+                    ".at",
+                    format!("{at}; allowed: {earliest} (the end of the change before it) or later"),
+                )
             } else if at > self.duration {
-                (".at", format!("{at}; allowed: up to {} (duration)", self.duration))
+                (
+                    ".at",
+                    format!("{at}; allowed: up to {} (duration)", self.duration),
+                )
             } else {
                 earliest = Span::from_ns(at.ns().saturating_add(over.ns()));
                 continue;
@@ -202,10 +251,18 @@ impl Scenario {
         let nodes = 1..=self.cluster.nodes + self.cluster.spares;
         for (index, disk) in self.further.disk.slow.iter().flatten().enumerate() {
             let key = |name| format!("disk.slow[{index}].{name}");
-            check_range(&key("node"), disk.node, nodes.clone(), Some("cluster.nodes + cluster.spares"))?;
+            check_range(
+                &key("node"),
+                disk.node,
+                nodes.clone(),
+                Some("cluster.nodes + cluster.spares"),
+            )?;
             check_range(&key("factor"), disk.factor, 1..=10_000, None)?;
             if disk.at > self.duration {
-                return Err((key("at"), format!("{}; allowed: up to {} (duration)", disk.at, self.duration)));
+                return Err((
+                    key("at"),
+                    format!("{}; allowed: up to {} (duration)", disk.at, self.duration),
+                ));
             }
         }
         Ok(())

@@ -40,7 +40,10 @@ pub struct NetworkSpec {
 impl Default for NetworkSpec {
     fn default() -> Self {
         Self {
-            latency: Latency::LogNormal { median: Span::from_us(500), sigma: 0.5 },
+            latency: Latency::LogNormal {
+                median: Span::from_us(500),
+                sigma: 0.5,
+            },
             between_zones: None,
             published: None,
             write: None,
@@ -51,7 +54,10 @@ impl Default for NetworkSpec {
             loss: Probability::default(),
             duplication: Probability::default(),
             reordering: Probability::default(),
-            reordering_delay: Latency::Exponential { min: Span::default(), mean: Span::from_ms(20) },
+            reordering_delay: Latency::Exponential {
+                min: Span::default(),
+                mean: Span::from_ms(20),
+            },
             bandwidth_kib: 0,
         }
     }
@@ -60,8 +66,10 @@ impl Default for NetworkSpec {
 impl NetworkSpec {
     /// Returns the latencies of writes, acks, reads and responses.
     pub(crate) fn wars(&self) -> [Latency; 4] {
-        let usual =
-            self.published.map_or_else(|| [(); 4].map(|()| self.latency.clone()), PublishedLatencies::wars);
+        let usual = self.published.map_or_else(
+            || [(); 4].map(|()| self.latency.clone()),
+            PublishedLatencies::wars,
+        );
         let mut own = [&self.write, &self.ack, &self.read, &self.response].into_iter();
         usual.map(|usual| own.next().and_then(Clone::clone).unwrap_or(usual))
     }
@@ -123,15 +131,33 @@ impl PublishedLatencies {
 
     /// Returns the latency added to each message between two sites.
     pub fn between_sites(self) -> Option<Latency> {
-        (self == Self::Wan).then_some(Latency::Fixed { value: Span::from_ms(75) })
+        (self == Self::Wan).then_some(Latency::Fixed {
+            value: Span::from_ms(75),
+        })
     }
 }
 
 /// Returns a mixture of a Pareto body, with weight `body` out of 10,000, and an exponential tail with rate
 /// `lambda` per millisecond.
 fn fit(body: u32, min_us: u64, alpha: f64, lambda: f64) -> Latency {
-    let pareto = Latency::Pareto { min: Span::from_us(min_us), alpha, max: Span::from_ms(10_000) };
-    let tail = Latency::Exponential { min: Span::default(), mean: Span::from_ns((1e6 / lambda) as u64) };
-    let of = vec![Share { weight: body, latency: pareto }, Share { weight: 10_000 - body, latency: tail }];
+    let pareto = Latency::Pareto {
+        min: Span::from_us(min_us),
+        alpha,
+        max: Span::from_ms(10_000),
+    };
+    let tail = Latency::Exponential {
+        min: Span::default(),
+        mean: Span::from_ns((1e6 / lambda) as u64),
+    };
+    let of = vec![
+        Share {
+            weight: body,
+            latency: pareto,
+        },
+        Share {
+            weight: 10_000 - body,
+            latency: tail,
+        },
+    ];
     Latency::Mixture { of }
 }

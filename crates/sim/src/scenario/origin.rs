@@ -32,15 +32,26 @@ impl Origin {
     /// Extracts the origin from a file's comments. `seed` is the file's seed.
     pub(crate) fn read(text: &str, seed: u64) -> Option<Self> {
         let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
-        let comments: Vec<&str> =
-            lines.filter_map(|line| Some(line.strip_prefix('#')?.trim_start())).collect();
+        let comments: Vec<&str> = lines
+            .filter_map(|line| Some(line.strip_prefix('#')?.trim_start()))
+            .collect();
         let written = comments.iter().find_map(|line| line.strip_prefix(WRITTEN_BY));
         let replay = comments.iter().find_map(|line| line.strip_prefix(REPLAY));
-        let after =
-            |mark| [written, replay].into_iter().flatten().find_map(|line| word(line.split_once(mark)?.1));
+        let after = |mark| {
+            [written, replay]
+                .into_iter()
+                .flatten()
+                .find_map(|line| word(line.split_once(mark)?.1))
+        };
         let (version, commit) = written.map(build).unwrap_or_default();
         written.or(replay)?;
-        Some(Self { version, commit, digest: after(WITH_DIGEST), flaw: after(WITH_FLAW), seed })
+        Some(Self {
+            version,
+            commit,
+            digest: after(WITH_DIGEST),
+            flaw: after(WITH_FLAW),
+            seed,
+        })
     }
 
     /// If a different build wrote the file, returns a message that says so and explains how to install that
@@ -91,20 +102,36 @@ mod tests {
     use crate::report::Report;
 
     fn report(digest: &str, flaw: Option<&str>) -> Report {
-        Report { seed: 7, trace_digest: digest.into(), flaw: flaw.map(Into::into), ..Report::default() }
+        Report {
+            seed: 7,
+            trace_digest: digest.into(),
+            flaw: flaw.map(Into::into),
+            ..Report::default()
+        }
     }
 
     #[test]
     fn a_file_of_this_build_is_compared_only_with_its_own_seed_and_planted_bug() {
         let recorded = report("ab12", Some("reap-on-quorum"));
-        let text =
-            format!("\u{feff}# A write is lost.\r\n# {}\r\n\r\nname = 'a'", Origin::comment(&recorded));
+        let text = format!(
+            "\u{feff}# A write is lost.\r\n# {}\r\n\r\nname = 'a'",
+            Origin::comment(&recorded)
+        );
         let origin = Origin::read(&text, 7).unwrap();
         assert_eq!((origin.other_build(), origin.compare(&recorded)), (None, None));
         assert_eq!(origin.compare(&report("cd34", None)), None);
-        assert_eq!(origin.compare(&Report { seed: 8, ..report("cd34", Some("reap-on-quorum")) }), None);
+        assert_eq!(
+            origin.compare(&Report {
+                seed: 8,
+                ..report("cd34", Some("reap-on-quorum"))
+            }),
+            None
+        );
         let changed = origin.compare(&report("cd34", Some("reap-on-quorum"))).unwrap();
-        assert!(changed.contains("DIFFERS") && changed.contains("ab12; if you have changed"), "{changed}");
+        assert!(
+            changed.contains("DIFFERS") && changed.contains("ab12; if you have changed"),
+            "{changed}"
+        );
     }
 
     #[test]
@@ -116,13 +143,31 @@ mod tests {
             shrunk.ends_with("\ncargo install --locked --git \"file://$PWD\" --rev a55af26b12 cartwheel")
         );
         assert!(
-            other("# Lost.\n# Replay: cartwheel sim run a.toml").unwrap().starts_with("a release before")
+            other("# Lost.\n# Replay: cartwheel sim run a.toml")
+                .unwrap()
+                .starts_with("a release before")
         );
-        assert!(other("# Written by cartwheel 0.0.9.").unwrap().ends_with("has the version 0.0.9"));
-        assert!(other("# Written by cartwheel 0.1.0 (ab;rm x).").unwrap().ends_with("--rev ab cartwheel"));
+        assert!(
+            other("# Written by cartwheel 0.0.9.")
+                .unwrap()
+                .ends_with("has the version 0.0.9")
+        );
+        assert!(
+            other("# Written by cartwheel 0.1.0 (ab;rm x).")
+                .unwrap()
+                .ends_with("--rev ab cartwheel")
+        );
         assert_eq!(other("name = 'Written by cartwheel 0.0.9.'"), None);
-        let saved = Origin::read("# Written by cartwheel 0.1.0 (a55af26b12), with the trace digest ab12.", 7)
-            .unwrap();
-        assert!(saved.compare(&report("cd34", None)).unwrap().ends_with("whose trace digest is ab12"));
+        let saved = Origin::read(
+            "# Written by cartwheel 0.1.0 (a55af26b12), with the trace digest ab12.",
+            7,
+        )
+        .unwrap();
+        assert!(
+            saved
+                .compare(&report("cd34", None))
+                .unwrap()
+                .ends_with("whose trace digest is ab12")
+        );
     }
 }

@@ -42,7 +42,12 @@ impl ScenarioError {
     }
 
     pub(super) fn at_key(file: &str, text: &str, key: String, message: String) -> Self {
-        Self { file: file.to_string(), line: find_line(text, &key), key, message }
+        Self {
+            file: file.to_string(),
+            line: find_line(text, &key),
+            key,
+            message,
+        }
     }
 
     #[doc(hidden)]
@@ -77,7 +82,12 @@ impl Scenario {
         let (scenario, further) = deserialize(stated.clone())
             .map_err(|(key, message)| ScenarioError::at_key(file, text, key, message))?;
         let origin = Origin::read(text, scenario.seed.unwrap_or(1));
-        let mut scenario = Self { further, origin, ..scenario }.with_defaults(text);
+        let mut scenario = Self {
+            further,
+            origin,
+            ..scenario
+        }
+        .with_defaults(text);
         scenario.derive_unstated(file, &mut stated);
         let scenario = scenario.checked(file, text)?;
         let checked = scenario
@@ -96,7 +106,8 @@ impl Scenario {
     }
 
     pub(crate) fn checked(self, file: &str, text: &str) -> Result<Self, ScenarioError> {
-        self.check().map_err(|(key, message)| ScenarioError::at_key(file, text, key, message))?;
+        self.check()
+            .map_err(|(key, message)| ScenarioError::at_key(file, text, key, message))?;
         Ok(self)
     }
 }
@@ -125,7 +136,9 @@ pub(crate) fn read(path: &Path) -> Result<String, ScenarioError> {
 }
 
 fn in_terms_of_toml(message: &str) -> String {
-    let is_too_large = ["integer `", "too large"].iter().any(|mark| message.contains(mark))
+    let is_too_large = ["integer `", "too large"]
+        .iter()
+        .any(|mark| message.contains(mark))
         && !message.contains("integer `-");
     let mut words: Vec<&str> = Vec::new();
     let mut rest = message.split_whitespace().peekable();
@@ -203,7 +216,10 @@ think = { fixed = { value = "5ms" } }
             let with = |span: &str| GOOD.replace("nodes = 3", &format!("nodes = 3\n{key} = \"{span}\""));
             assert!(with("1us").parse::<Scenario>().is_ok(), "{key}");
             let why = with("999ns").parse::<Scenario>().unwrap_err().to_string();
-            assert!(why.ends_with(&format!("cluster.{key}: 999ns; allowed: 1us or more")), "{why}");
+            assert!(
+                why.ends_with(&format!("cluster.{key}: 999ns; allowed: 1us or more")),
+                "{why}"
+            );
         }
     }
 
@@ -217,11 +233,17 @@ think = { fixed = { value = "5ms" } }
             or \"1m 30s\""
         );
         let typo = error_after("settle", "setle");
-        assert!(typo.starts_with("a.toml:5: setle: unknown field `setle`; did you mean `settle`?"), "{typo}");
+        assert!(
+            typo.starts_with("a.toml:5: setle: unknown field `setle`; did you mean `settle`?"),
+            "{typo}"
+        );
         let many = error_after("nodes = 3", "nodes = 2");
         assert_eq!(many, "a.toml:6: cluster.n: 3; allowed: 1 to 2 (cluster.nodes)");
         let count = error_after("nodes = 3", "nodes = -5");
-        assert!(count.ends_with("integer `-5`, expected a whole number of 0 or more"), "{count}");
+        assert!(
+            count.ends_with("integer `-5`, expected a whole number of 0 or more"),
+            "{count}"
+        );
         assert!(
             error_after("nodes = 3", "nodes = 3\nn = 300").ends_with("expected a whole number up to 255")
         );
@@ -241,23 +263,35 @@ think = { fixed = { value = "5ms" } }
         let syntax = error_after("nodes = 3", "nodes 3");
         assert!(syntax.starts_with("a.toml:7: "), "{syntax}");
         let quorum = error_after("nodes = 3", "nodes = 3\nw = 4");
-        assert!(quorum.contains("cluster.w") && quorum.contains("1 to 3"), "{quorum}");
+        assert!(
+            quorum.contains("cluster.w") && quorum.contains("1 to 3"),
+            "{quorum}"
+        );
         let loss = error_after("[workload", "[network]\nloss = 1.5\n[workload");
         assert!(loss.contains("network.loss") && loss.contains("0 to 1"), "{loss}");
         let node = error_after(
             "[workload",
             "[[fault]]\ncrash = { at = \"1s\", lasts = \"1s\", node = 4 }\n[workload",
         );
-        assert_eq!(node, "a.toml:8: fault[0]: node 4; allowed: 1 to 3 (cluster.nodes + cluster.spares)");
+        assert_eq!(
+            node,
+            "a.toml:8: fault[0]: node 4; allowed: 1 to 3 (cluster.nodes + cluster.spares)"
+        );
         let second = "[[fault]]\ncrash = { at = \"1s\", lasts = \"1s\", node = 1 }\n\n[[fault]]\n\
                       clock_jump = { at = \"1s\", by_ms = 1, node = 4 }\n";
         let second = error_after("[workload", &format!("{second}[workload"));
         assert!(second.starts_with("a.toml:11: fault[1]: node 4"), "{second}");
         let visit = |visit: &str| error_after("[workload", &format!("[[visit]]\n{visit}\n[workload"));
         let client = visit("at = \"1s\"\nclient = 3\ncart = 0\nread = { node = 1 }");
-        assert_eq!(client, "a.toml:10: visit[0].client: 3; allowed: 1 to 2 (workload.cart.clients)");
+        assert_eq!(
+            client,
+            "a.toml:10: visit[0].client: 3; allowed: 1 to 2 (workload.cart.clients)"
+        );
         let blind = visit("at = \"1s\"\nclient = 1\ncart = 0\ndoes = \"add_blindly\"\nread = { node = 1 }");
-        assert!(blind.starts_with("a.toml:8: visit[0]: a visit needs a `read`"), "{blind}");
+        assert!(
+            blind.starts_with("a.toml:8: visit[0]: a visit needs a `read`"),
+            "{blind}"
+        );
         for line in [negative, typo, many, kind, syntax, quorum, loss, node] {
             assert!(!line.contains('\n'), "{line}");
         }
@@ -267,10 +301,16 @@ think = { fixed = { value = "5ms" } }
     fn additional_keys_are_checked_and_suggested_like_the_others() {
         let with = |line: &str| error_after("nodes = 3", &format!("nodes = 3\n{line}"));
         let value = with("storage_wait_max = 5");
-        assert!(value.starts_with("a.toml:8: cluster.storage_wait_max: invalid type"), "{value}");
+        assert!(
+            value.starts_with("a.toml:8: cluster.storage_wait_max: invalid type"),
+            "{value}"
+        );
         assert!(with("storage_wait = '5s'").ends_with("did you mean `storage_wait_max`?"));
         let typo = with("colour = 5");
-        assert!(typo.contains("`hints`, `fallbacks_fill_reads`, `storage_wait_max`"), "{typo}");
+        assert!(
+            typo.contains("`hints`, `fallbacks_fill_reads`, `storage_wait_max`"),
+            "{typo}"
+        );
     }
 
     #[test]
@@ -290,7 +330,10 @@ think = { fixed = { value = "5ms" } }
             "a.toml:11: workload.counters.rate: 0; allowed: 0.001 to 1000000 visits a second"
         );
         let both = kind(&format!("counters]\nclients = 1\nkeys = 1\nrate = 5\n{think}"));
-        assert!(both.ends_with("both `think` and `rate`; allowed: one of them"), "{both}");
+        assert!(
+            both.ends_with("both `think` and `rate`; allowed: one of them"),
+            "{both}"
+        );
         let foreign = kind("registers]\nclients = 1\nkeys = 1\nrate = 1\nmix = \"a\"");
         assert!(
             foreign.starts_with("a.toml:12: workload.registers.mix: unknown field `mix`, expected one of"),
@@ -305,7 +348,9 @@ think = { fixed = { value = "5ms" } }
         );
         let zipf = "popularity = { zipfian = { theta = -1 } }";
         assert_eq!(
-            kind(&format!("ycsb]\nclients = 1\nkeys = 1\nrate = 1\nmix = \"a\"\n{zipf}")),
+            kind(&format!(
+                "ycsb]\nclients = 1\nkeys = 1\nrate = 1\nmix = \"a\"\n{zipf}"
+            )),
             "a.toml:13: workload.ycsb.popularity.zipfian.theta: -1; allowed: 0 to 10"
         );
         let section = kind("queues]\nclients = 1");

@@ -64,18 +64,33 @@ impl Sites {
 
     /// Returns the latencies that distance adds to a request and to its response.
     pub fn round_trip(&self, client: usize, node: usize) -> [Option<&Latency>; 2] {
-        let Some(&zone) = self.of_client.get(client) else { return [None; 2] };
-        [self.between(zone, self.of_node[node]), self.between(self.of_node[node], zone)]
+        let Some(&zone) = self.of_client.get(client) else {
+            return [None; 2];
+        };
+        [
+            self.between(zone, self.of_node[node]),
+            self.between(self.of_node[node], zone),
+        ]
     }
 
     /// Returns the founding members in a client's zone, which it prefers over all other nodes.
     pub(crate) fn near_nodes(&self, client: usize) -> &[usize] {
-        self.of_client.get(client).map_or(&[], |zone| &self.founders[*zone])
+        self.of_client
+            .get(client)
+            .map_or(&[], |zone| &self.founders[*zone])
     }
 
     fn between(&self, from: usize, to: usize) -> Option<&Latency> {
-        let route = || self.routes.get(&(from, to)).or_else(|| self.routes.get(&(to, from)));
-        if from == to { None } else { route().or(self.between_zones.as_ref()) }
+        let route = || {
+            self.routes
+                .get(&(from, to))
+                .or_else(|| self.routes.get(&(to, from)))
+        };
+        if from == to {
+            None
+        } else {
+            route().or(self.between_zones.as_ref())
+        }
     }
 }
 
@@ -84,39 +99,68 @@ impl Scenario {
     pub fn sites(&self) -> Sites {
         let network = &self.network;
         let nodes = self.cluster.nodes + self.cluster.spares;
-        let between_zones = network.between_zones.clone().or_else(|| network.published?.between_sites());
+        let between_zones = network
+            .between_zones
+            .clone()
+            .or_else(|| network.published?.between_sites());
         if self.zone.is_empty() {
             // In the PBS wide-area model, each replica has its own site.
-            let own_sites =
-                if network.published == Some(PublishedLatencies::Wan) { nodes as usize } else { 0 };
-            return Sites { of_node: (0..own_sites).collect(), between_zones, ..Sites::default() };
+            let own_sites = if network.published == Some(PublishedLatencies::Wan) {
+                nodes as usize
+            } else {
+                0
+            };
+            return Sites {
+                of_node: (0..own_sites).collect(),
+                between_zones,
+                ..Sites::default()
+            };
         }
         let of_node = self.assign(nodes, |zone| &zone.nodes);
         let of_client = self.assign(self.workload.clients, |zone| &zone.clients);
         let mut founders = vec![Vec::new(); self.zone.len()];
         (0..self.cluster.nodes as usize).for_each(|node| founders[of_node[node]].push(node));
-        let mut turns: Vec<_> = founders.iter().map(|nodes| nodes.iter().copied().cycle()).collect();
+        let mut turns: Vec<_> = founders
+            .iter()
+            .map(|nodes| nodes.iter().copied().cycle())
+            .collect();
         let neighbours = of_client.iter().map(|zone| turns[*zone].next()).collect();
         let names: Vec<String> = self.zone.iter().map(|zone| zone.name.clone()).collect();
         let mut routes = BTreeMap::new();
         for (from, zone) in self.zone.iter().enumerate() {
             for (name, latency) in &zone.latency_to {
                 routes.extend(
-                    names.iter().position(|other| other == name).map(|to| ((from, to), latency.clone())),
+                    names
+                        .iter()
+                        .position(|other| other == name)
+                        .map(|to| ((from, to), latency.clone())),
                 );
             }
         }
-        Sites { names, of_node, of_client, founders, neighbours, between_zones, routes }
+        Sites {
+            names,
+            of_node,
+            of_client,
+            founders,
+            neighbours,
+            between_zones,
+            routes,
+        }
     }
 
     /// Returns the zone of each of `count` nodes or clients.
     pub(super) fn assign(&self, count: u32, listed: fn(&ZoneSpec) -> &Vec<u32>) -> Vec<usize> {
         let mut zones = vec![None; count as usize];
         for (zone, spec) in self.zone.iter().enumerate() {
-            listed(spec).iter().for_each(|number| zones[*number as usize - 1] = Some(zone));
+            listed(spec)
+                .iter()
+                .for_each(|number| zones[*number as usize - 1] = Some(zone));
         }
         let mut turns = (0..self.zone.len()).cycle();
-        zones.into_iter().filter_map(|zone| zone.or_else(|| turns.next())).collect()
+        zones
+            .into_iter()
+            .filter_map(|zone| zone.or_else(|| turns.next()))
+            .collect()
     }
 
     pub(crate) fn check_zones(&self) -> Result<(), (String, String)> {
@@ -138,21 +182,33 @@ impl Scenario {
         for (index, zone) in self.zone.iter().enumerate() {
             let wrong = |key: &str, message: String| Err((format!("zone[{index}].{key}"), message));
             if zone.name.is_empty() || !names.insert(&zone.name) {
-                return wrong("name", format!("{:?}; allowed: a name that no other zone has", zone.name));
+                return wrong(
+                    "name",
+                    format!("{:?}; allowed: a name that no other zone has", zone.name),
+                );
             }
             for (key, listed, taken, count) in [
-                ("nodes", &zone.nodes, &mut nodes, self.cluster.nodes + self.cluster.spares),
+                (
+                    "nodes",
+                    &zone.nodes,
+                    &mut nodes,
+                    self.cluster.nodes + self.cluster.spares,
+                ),
                 ("clients", &zone.clients, &mut clients, self.workload.clients),
             ] {
-                if let Some(number) =
-                    listed.iter().find(|number| !(1..=count).contains(*number) || !taken.insert(**number))
+                if let Some(number) = listed
+                    .iter()
+                    .find(|number| !(1..=count).contains(*number) || !taken.insert(**number))
                 {
                     return wrong(key, format!("{number}; allowed: 1 to {count}, each in one zone"));
                 }
             }
             for (name, latency) in &zone.latency_to {
                 if *name == zone.name || self.zone.iter().all(|other| other.name != *name) {
-                    return wrong("latency_to", format!("{name:?}; allowed: the name of another zone"));
+                    return wrong(
+                        "latency_to",
+                        format!("{name:?}; allowed: the name of another zone"),
+                    );
                 }
                 latency.check(&format!("zone[{index}].latency_to.{name}"))?;
             }
@@ -180,13 +236,20 @@ mod tests {
         let zones = "[[zone]]\nname = 'east'\nnodes = [2]\n[[zone]]\nname = 'west'\nclients = [1, 2]\n\
                      [[zone]]\nname = 'north'\nlatency_to.east = { fixed = { value = '7ms' } }";
         let sites = parse(zones).unwrap().sites();
-        assert_eq!((&sites.of_node, &sites.of_client), (&vec![0, 0, 1, 2, 0, 1], &vec![1, 1, 0, 1]));
+        assert_eq!(
+            (&sites.of_node, &sites.of_client),
+            (&vec![0, 0, 1, 2, 0, 1], &vec![1, 1, 0, 1])
+        );
         assert_eq!(
             (sites.near_nodes(2), sites.near_nodes(0)),
             (&[0, 1, 4][..], &[2][..]),
             "no spare is asked"
         );
-        let fixed = |ms| Some(Latency::Fixed { value: Span::from_ms(ms) });
+        let fixed = |ms| {
+            Some(Latency::Fixed {
+                value: Span::from_ms(ms),
+            })
+        };
         let between = |from, to| sites.between_nodes(from, to).cloned();
         assert_eq!(
             [between(0, 1), between(0, 2), between(0, 3), between(3, 0)],
@@ -197,7 +260,10 @@ mod tests {
     #[test]
     fn wrong_zones_are_refused_with_their_line() {
         for (zones, end) in [
-            ("", "a.toml:7: network.between_zones: there are no zones; add `[[zone]]` sections"),
+            (
+                "",
+                "a.toml:7: network.between_zones: there are no zones; add `[[zone]]` sections",
+            ),
             (
                 "[[zone]]\nname = 'a'\nnodes = [7]",
                 "a.toml:10: zone[0].nodes: 7; allowed: 1 to 6, each in one zone",
@@ -206,7 +272,10 @@ mod tests {
                 "[[zone]]\nname = 'a'\nclients = [1, 1]",
                 "zone[0].clients: 1; allowed: 1 to 4, each in one zone",
             ),
-            ("[[zone]]\nname = 'a'\n[[zone]]\nname = 'a'", "\"a\"; allowed: a name that no other zone has"),
+            (
+                "[[zone]]\nname = 'a'\n[[zone]]\nname = 'a'",
+                "\"a\"; allowed: a name that no other zone has",
+            ),
             (
                 "[[zone]]\nname = 'a'\nlatency_to.b.fixed.value = '1s'",
                 "\"b\"; allowed: the name of another zone",

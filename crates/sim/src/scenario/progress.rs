@@ -9,7 +9,9 @@ const VISIT_TIME_MIN: Span = Span::from_us(1);
 impl Scenario {
     /// Checks that the visits of a closed loop take some time. Errors are `(key, message)` pairs.
     pub(super) fn check_progress(&self) -> Result<(), (String, String)> {
-        let ArrivalSpec::Closed { think } = &self.workload.arrivals else { return Ok(()) };
+        let ArrivalSpec::Closed { think } = &self.workload.arrivals else {
+            return Ok(());
+        };
         let mut latencies = vec![think, self.network.client_latency(), &self.disk.read];
         if self.workload.has_writes() {
             latencies.extend([&self.disk.write, &self.disk.sync]);
@@ -50,10 +52,12 @@ impl Latency {
             Self::Exponential { min, mean } => min.ns().saturating_add(mean.ns()) < limit.ns(),
             Self::LogNormal { median, .. } => *median < limit,
             Self::Pareto { min, max, .. } => min.is_zero() || *max < limit,
-            Self::Mixture { of } => of.iter().all(|share| share.weight == 0 || share.latency.is_below(limit)),
-            Self::Histogram { buckets } => {
-                buckets.iter().all(|bucket| bucket.count == 0 || bucket.up_to < limit)
-            }
+            Self::Mixture { of } => of
+                .iter()
+                .all(|share| share.weight == 0 || share.latency.is_below(limit)),
+            Self::Histogram { buckets } => buckets
+                .iter()
+                .all(|bucket| bucket.count == 0 || bucket.up_to < limit),
         }
     }
 }
@@ -78,8 +82,14 @@ mod tests {
         let instant = "sync = { fixed = { value = \"1ns\" } }";
         let slow = "";
         let error = parse("registers]", instant).unwrap_err();
-        assert!(error.starts_with("a.toml:16: workload.registers.think: below 1us, and so are"), "{error}");
+        assert!(
+            error.starts_with("a.toml:16: workload.registers.think: below 1us, and so are"),
+            "{error}"
+        );
         assert!(parse("registers]", slow).is_ok());
-        assert!(parse("registers]\nread = 1", slow).is_err(), "gets do not wait for syncs");
+        assert!(
+            parse("registers]\nread = 1", slow).is_err(),
+            "gets do not wait for syncs"
+        );
     }
 }

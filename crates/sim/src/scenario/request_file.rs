@@ -34,7 +34,13 @@ pub struct ListedRequest {
 impl ListedRequest {
     /// Creates a row. The values are not validated until [`RequestFile::scan`].
     pub fn new(at: Span, key: String, kind: RequestKind, size: Option<u32>, line: u64) -> Self {
-        Self { at, line, key, kind, size }
+        Self {
+            at,
+            line,
+            key,
+            kind,
+            size,
+        }
     }
 }
 
@@ -80,13 +86,26 @@ impl RequestFile {
         let mut rows = 0;
         let mut digest = 0;
         for row in InOrder::new(&name, open()?) {
-            let ListedRequest { at, key, kind, size, line } = row?;
-            let words =
-                [at.ns(), xxh3_64(key.as_bytes()), kind as u64, size.map_or(u64::MAX, u64::from), digest];
+            let ListedRequest {
+                at,
+                key,
+                kind,
+                size,
+                line,
+            } = row?;
+            let words = [
+                at.ns(),
+                xxh3_64(key.as_bytes()),
+                kind as u64,
+                size.map_or(u64::MAX, u64::from),
+                digest,
+            ];
             digest = xxh3_64(words.map(u64::to_le_bytes).as_flattened());
             let number = *numbers.entry(key).or_insert(sizes.len() as u32) as usize;
             if number == COUNT_MAX as usize {
-                return Err(format!("{name}:{line}: key: one too many; allowed: {COUNT_MAX} different keys"));
+                return Err(format!(
+                    "{name}:{line}: key: one too many; allowed: {COUNT_MAX} different keys"
+                ));
             } else if number == sizes.len() {
                 sizes.push(None);
             }
@@ -96,7 +115,14 @@ impl RequestFile {
         if rows == 0 {
             return Err(format!("{name}: it has no requests"));
         }
-        Ok(Self(Arc::new(Scanned { name, open: Box::new(open), numbers, sizes, rows, digest })))
+        Ok(Self(Arc::new(Scanned {
+            name,
+            open: Box::new(open),
+            numbers,
+            sizes,
+            rows,
+            digest,
+        })))
     }
 
     /// Returns the number of requests in the file.
@@ -127,7 +153,12 @@ impl RequestFile {
         let rows = (file.open)().unwrap_or_else(|error| Box::new(std::iter::once(Err(error))));
         Box::new(InOrder::new(&file.name, rows).map(move |row| {
             let row = row?;
-            let changed = || format!("{}:{}: the file has changed since it was checked", file.name, row.line);
+            let changed = || {
+                format!(
+                    "{}:{}: the file has changed since it was checked",
+                    file.name, row.line
+                )
+            };
             Ok((*file.numbers.get(&row.key).ok_or_else(changed)?, row))
         }))
     }
@@ -156,17 +187,31 @@ struct InOrder {
 
 impl InOrder {
     fn new(name: &str, rows: Rows) -> Self {
-        Self { name: name.into(), rows: rows.fuse(), ahead: BinaryHeap::new(), last: Default::default() }
+        Self {
+            name: name.into(),
+            rows: rows.fuse(),
+            ahead: BinaryHeap::new(),
+            last: Default::default(),
+        }
     }
 
     fn check(&self, row: ListedRequest) -> Result<ListedRequest, String> {
-        let ListedRequest { at, line, ref key, size, .. } = row;
+        let ListedRequest {
+            at,
+            line,
+            ref key,
+            size,
+            ..
+        } = row;
         let problem = if !(1..=KEY_BYTES_MAX).contains(&key.len()) {
             format!("key: {} bytes; allowed: 1 to {KEY_BYTES_MAX}", key.len())
         } else if let Some(size) = size.filter(|size| *size > VALUE_BYTES_MAX) {
             format!("size: {size}; allowed: 0 to {VALUE_BYTES_MAX} bytes")
         } else if at < self.last.0 {
-            format!("time: {at} is before the {} of line {}; sort the file by time", self.last.0, self.last.1)
+            format!(
+                "time: {at} is before the {} of line {}; sort the file by time",
+                self.last.0, self.last.1
+            )
         } else {
             return Ok(row);
         };
@@ -199,7 +244,13 @@ mod tests {
     fn scan(times_ms: Vec<u64>) -> Result<RequestFile, String> {
         RequestFile::scan("a.csv", move || {
             let row = |(ms, line)| {
-                Ok(ListedRequest::new(Span::from_ms(ms), "k".into(), RequestKind::Get, None, line))
+                Ok(ListedRequest::new(
+                    Span::from_ms(ms),
+                    "k".into(),
+                    RequestKind::Get,
+                    None,
+                    line,
+                ))
             };
             Ok(Box::new(times_ms.clone().into_iter().zip(2..).map(row)))
         })
@@ -207,14 +258,20 @@ mod tests {
 
     #[test]
     fn rows_that_are_a_little_out_of_order_are_sorted() {
-        let lines = scan(vec![5, 3, 5, 1]).unwrap().read().map(|row| row.unwrap().1.line);
+        let lines = scan(vec![5, 3, 5, 1])
+            .unwrap()
+            .read()
+            .map(|row| row.unwrap().1.line);
         assert_eq!(Vec::from_iter(lines), [5, 3, 2, 4]);
     }
 
     #[test]
     fn a_row_that_comes_much_too_late_is_reported() {
         let error = scan((1..=10_001).chain([0]).collect()).unwrap_err();
-        assert_eq!(error, "a.csv:10003: time: 0s is before the 1ms of line 2; sort the file by time");
+        assert_eq!(
+            error,
+            "a.csv:10003: time: 0s is before the 1ms of line 2; sort the file by time"
+        );
         assert_eq!(scan(Vec::new()).unwrap_err(), "a.csv: it has no requests");
     }
 }

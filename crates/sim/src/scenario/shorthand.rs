@@ -14,8 +14,18 @@ pub(super) const WORKLOADS: [&str; 5] = ["cart", "registers", "counters", "data_
 /// The keys of a workload whose values can be tables, unlike a misspelled kind of workload.
 const WORKLOAD_TABLES: [&str; 4] = ["think", "popularity", "requests", "restart_after"];
 
-const NODE_KEYS: [&str; 10] =
-    ["node", "nodes", "side", "from", "to", "pairs", "with", "empty", "dead", "avoided_nodes"];
+const NODE_KEYS: [&str; 10] = [
+    "node",
+    "nodes",
+    "side",
+    "from",
+    "to",
+    "pairs",
+    "with",
+    "empty",
+    "dead",
+    "avoided_nodes",
+];
 
 /// The values of missing keys, by the first word of their table's path.
 const DEFAULTS: [(&str, &str, &str); 15] = [
@@ -55,7 +65,10 @@ fn wrapped<'i>(key: impl Into<std::borrow::Cow<'i, str>>, value: DeValue<'i>) ->
 pub(super) fn expand(document: &mut DeTable<'_>) -> Result<(), (String, String)> {
     // More likely a failed export than a wish for all defaults.
     if document.is_empty() {
-        return Err((String::new(), "the file is empty; `cartwheel help sim run` has an example".into()));
+        return Err((
+            String::new(),
+            "the file is empty; `cartwheel help sim run` has an example".into(),
+        ));
     }
     for name in ["fault", "zone", "visit"] {
         if let Some(value @ DeValue::Table(_)) = value_at(document, name) {
@@ -68,7 +81,11 @@ pub(super) fn expand(document: &mut DeTable<'_>) -> Result<(), (String, String)>
     for (key, value) in document.iter_mut().filter(|(key, _)| key.get_ref() != "cluster") {
         expand_values(key.get_ref(), value.get_mut());
     }
-    match document.entry(unspanned("workload".into())).or_insert(literal("{}")).get_mut() {
+    match document
+        .entry(unspanned("workload".into()))
+        .or_insert(literal("{}"))
+        .get_mut()
+    {
         DeValue::Table(workload) => expand_workload(workload),
         _ => Ok(()),
     }
@@ -90,16 +107,21 @@ fn expand_kind(value: &mut DeValue<'_>) {
 fn expand_values(key: &str, value: &mut DeValue<'_>) {
     match value {
         DeValue::Table(table) => {
-            table.iter_mut().for_each(|(key, value)| expand_values(key.get_ref(), value.get_mut()));
+            table
+                .iter_mut()
+                .for_each(|(key, value)| expand_values(key.get_ref(), value.get_mut()));
         }
-        DeValue::Array(items) => items.iter_mut().for_each(|item| expand_values(key, item.get_mut())),
+        DeValue::Array(items) => items
+            .iter_mut()
+            .for_each(|item| expand_values(key, item.get_mut())),
         DeValue::String(std::borrow::Cow::Borrowed(name)) => {
             let digits = match key {
                 "client" | "clients" => name.strip_prefix('c'),
                 _ => name.strip_prefix('n').filter(|_| NODE_KEYS.contains(&key)),
             };
-            if let Some(Ok(number)) =
-                digits.filter(|digits| digits.parse::<u32>().is_ok()).map(DeValue::parse)
+            if let Some(Ok(number)) = digits
+                .filter(|digits| digits.parse::<u32>().is_ok())
+                .map(DeValue::parse)
             {
                 *value = number.into_inner();
             }
@@ -111,7 +133,9 @@ fn expand_values(key: &str, value: &mut DeValue<'_>) {
 /// Moves each key to `[workload]` or to the section of its kind, whichever has it, and adds a pace.
 fn expand_workload(workload: &mut DeTable<'_>) -> Result<(), (String, String)> {
     let is_shared = |key: &str| FURTHER_PATHS.contains(&("workload", key));
-    let named = workload.get("kind").and_then(|kind| kind.get_ref().as_str().map(str::to_owned));
+    let named = workload
+        .get("kind")
+        .and_then(|kind| kind.get_ref().as_str().map(str::to_owned));
     if let Some(kind) = named {
         workload.remove("kind");
         workload.entry(unspanned(kind.into())).or_insert(literal("{}"));
@@ -121,11 +145,17 @@ fn expand_workload(workload: &mut DeTable<'_>) -> Result<(), (String, String)> {
             && !WORKLOAD_TABLES.contains(&&**key.get_ref())
             && !is_shared(key.get_ref())
     });
-    let kind = kinds.next().map_or("cart".into(), |(key, _)| key.get_ref().clone());
+    let kind = kinds
+        .next()
+        .map_or("cart".into(), |(key, _)| key.get_ref().clone());
     if kinds.next().is_some() {
         return Ok(());
     }
-    let DeValue::Table(stated) = workload.remove(&*kind).unwrap_or_else(|| literal("{}")).into_inner() else {
+    let DeValue::Table(stated) = workload
+        .remove(&*kind)
+        .unwrap_or_else(|| literal("{}"))
+        .into_inner()
+    else {
         return Err(("workload.cart".into(), "expected a table".into()));
     };
     let mut own = DeTable::new();
@@ -136,9 +166,16 @@ fn expand_workload(workload: &mut DeTable<'_>) -> Result<(), (String, String)> {
         if let ("strict" | "primary", DeValue::Boolean(is_on)) = (&**key.get_ref(), value.get_ref()) {
             value = literal(if *is_on { "1" } else { "0" });
         }
-        let section = if is_shared(key.get_ref()) { &mut *workload } else { &mut own };
+        let section = if is_shared(key.get_ref()) {
+            &mut *workload
+        } else {
+            &mut own
+        };
         if section.insert(key.clone(), value).is_some() {
-            return Err((format!("workload.{kind}.{key}"), "stated twice; remove one".into()));
+            return Err((
+                format!("workload.{kind}.{key}"),
+                "stated twice; remove one".into(),
+            ));
         }
     }
     // The request file supplies the keys and times. Until it is read, faults may refer to any key.
@@ -147,11 +184,13 @@ fn expand_workload(workload: &mut DeTable<'_>) -> Result<(), (String, String)> {
             let message = "allowed: only with [workload.registers], and without `think`";
             return Err(("workload.file".into(), message.into()));
         }
-        own.entry(unspanned("keys".into())).or_insert(literal("1_000_000"));
+        own.entry(unspanned("keys".into()))
+            .or_insert(literal("1_000_000"));
         own.entry(unspanned("rate".into())).or_insert(literal("1"));
     }
     if !own.contains_key("rate") {
-        own.entry(unspanned("think".into())).or_insert(literal("{ exponential = { mean = '100ms' } }"));
+        own.entry(unspanned("think".into()))
+            .or_insert(literal("{ exponential = { mean = '100ms' } }"));
     }
     workload.insert(unspanned(kind), unspanned(DeValue::Table(own)));
     Ok(())
@@ -165,8 +204,9 @@ pub(super) fn complete(document: &mut DeTable<'_>, error: &ValueError) -> Option
         Problem::MissingKey(key) => {
             let section = path.split(['.', '[']).next()?;
             let is_nested = section == "workload" && path.matches('.').count() > 1;
-            let (.., value) =
-                DEFAULTS.iter().find(|entry| (entry.0, entry.1) == (section, key) && !is_nested)?;
+            let (.., value) = DEFAULTS
+                .iter()
+                .find(|entry| (entry.0, entry.1) == (section, key) && !is_nested)?;
             let table = match section {
                 "" => document,
                 _ => match value_at(document, &path)? {
@@ -174,7 +214,10 @@ pub(super) fn complete(document: &mut DeTable<'_>, error: &ValueError) -> Option
                     _ => return None,
                 },
             };
-            table.insert(unspanned((*key).into()), literal(value)).is_none().then_some(())
+            table
+                .insert(unspanned((*key).into()), literal(value))
+                .is_none()
+                .then_some(())
         }
         Problem::UnknownVariant(name, known)
             if known.contains(&"fixed") && name.starts_with(char::is_numeric) =>
@@ -192,7 +235,11 @@ impl Scenario {
     pub(super) fn derive_unstated(&mut self, file: &str, stated: &mut DeTable<'_>) {
         let mut lacks = |path| value_at(stated, path).is_none();
         if lacks("name") {
-            self.name = std::path::Path::new(file).file_stem().unwrap_or_default().to_string_lossy().into();
+            self.name = std::path::Path::new(file)
+                .file_stem()
+                .unwrap_or_default()
+                .to_string_lossy()
+                .into();
         }
         if lacks("cluster.spares") {
             let joiners = self.all_faults().filter_map(|fault| match fault {
@@ -202,10 +249,17 @@ impl Scenario {
             self.cluster.spares = joiners.max().unwrap_or(0).saturating_sub(self.cluster.nodes);
         }
         if lacks("duration") {
-            let ends =
-                self.fault.iter().map(|fault| fault.at().ns().saturating_add(fault.lasts_ns().unwrap_or(0)));
-            let last_ns = ends.chain(self.visit.iter().map(|visit| visit.at.ns())).max().unwrap_or(0);
-            self.duration = self.duration.max(Span::from_ns(last_ns.saturating_add(TAIL.ns())));
+            let ends = self
+                .fault
+                .iter()
+                .map(|fault| fault.at().ns().saturating_add(fault.lasts_ns().unwrap_or(0)));
+            let last_ns = ends
+                .chain(self.visit.iter().map(|visit| visit.at.ns()))
+                .max()
+                .unwrap_or(0);
+            self.duration = self
+                .duration
+                .max(Span::from_ns(last_ns.saturating_add(TAIL.ns())));
         }
         if lacks("settle") {
             self.settle_while_progressing();

@@ -7,8 +7,9 @@ use super::file::Scenario;
 use super::further_keys::FURTHER_PATHS;
 use super::shorthand::WORKLOADS;
 
-const SECTIONS: [&str; 9] =
-    ["cluster", "", "workload", "network", "disk", "clock", "nemesis", "expiry", "expect"];
+const SECTIONS: [&str; 9] = [
+    "cluster", "", "workload", "network", "disk", "clock", "nemesis", "expiry", "expect",
+];
 
 const SIMILARITY_MIN: f64 = 0.6;
 
@@ -46,7 +47,11 @@ fn keys_of(section: &str) -> Vec<&'static str> {
         let text = format!("{table}\n'?' = 0");
         let parsed = cartwheel_toml::document(&text)
             .map(|document| cartwheel_toml::split::<Scenario, FurtherKeys>(document, &[]));
-        if let Ok(Err(ValueError { problem: Problem::UnknownKey(known), .. })) = parsed {
+        if let Ok(Err(ValueError {
+            problem: Problem::UnknownKey(known),
+            ..
+        })) = parsed
+        {
             keys.extend(known);
         }
     }
@@ -54,12 +59,19 @@ fn keys_of(section: &str) -> Vec<&'static str> {
 }
 
 fn further_keys_of(section: &str) -> Vec<&'static str> {
-    FURTHER_PATHS.iter().filter(|path| path.0 == section).map(|path| path.1).collect()
+    FURTHER_PATHS
+        .iter()
+        .filter(|path| path.0 == section)
+        .map(|path| path.1)
+        .collect()
 }
 
 /// Returns the sections that have `key`, with `cluster` first. The top level has an empty name.
 pub fn sections_with(key: &str) -> Vec<&'static str> {
-    SECTIONS.into_iter().filter(|section| keys_of(section).contains(&key)).collect()
+    SECTIONS
+        .into_iter()
+        .filter(|section| keys_of(section).contains(&key))
+        .collect()
 }
 
 fn closest<'a>(word: &str, known: &[&'a str]) -> Option<&'a str> {
@@ -69,7 +81,11 @@ fn closest<'a>(word: &str, known: &[&'a str]) -> Option<&'a str> {
             || (word.len() > 1 && strsim::levenshtein(&word, key) == 1);
         strsim::normalized_damerau_levenshtein(&word, key).max(if is_near { SIMILARITY_MIN } else { 0.0 })
     };
-    let best = known.iter().copied().rev().max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
+    let best = known
+        .iter()
+        .copied()
+        .rev()
+        .max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
     best.filter(|key| similarity(key) >= SIMILARITY_MIN)
 }
 
@@ -79,11 +95,15 @@ pub(super) fn explain(error: &ValueError) -> String {
     let (table, key) = path.rsplit_once('.').unwrap_or(("", &path));
     match &error.problem {
         Problem::UnknownKey(known) => {
-            let is_workload = table.strip_prefix("workload.").is_some_and(|kind| WORKLOADS.contains(&kind));
+            let is_workload = table
+                .strip_prefix("workload.")
+                .is_some_and(|kind| WORKLOADS.contains(&kind));
             let further = further_keys_of(if is_workload { "workload" } else { table });
             match tip(table, key, &[known, &further[..]].concat()) {
                 Some(tip) => format!("unknown field `{key}`; {tip}"),
-                None => further.iter().fold(error.message.clone(), |list, key| format!("{list}, `{key}`")),
+                None => further
+                    .iter()
+                    .fold(error.message.clone(), |list, key| format!("{list}, `{key}`")),
             }
         }
         Problem::UnknownVariant(name, known) => match closest(name, known) {
@@ -97,7 +117,10 @@ pub(super) fn explain(error: &ValueError) -> String {
 
 fn tip(table: &str, key: &str, known: &[&str]) -> Option<String> {
     let question = |other: &str| format!("did you mean `{other}`?");
-    if let Some((_, ours)) = SYNONYMS.iter().find(|(theirs, ours)| *theirs == key && known.contains(ours)) {
+    if let Some((_, ours)) = SYNONYMS
+        .iter()
+        .find(|(theirs, ours)| *theirs == key && known.contains(ours))
+    {
         return Some(question(ours));
     }
     if let Some(stem) = key.strip_suffix("_ms").filter(|stem| known.contains(stem)) {
@@ -113,5 +136,9 @@ fn tip(table: &str, key: &str, known: &[&str]) -> Option<String> {
         "" => "at the top of the file, before any section".into(),
         _ => format!("in [{section}]"),
     }));
-    if places.is_empty() { close.map(question) } else { Some(format!("it belongs {}", places.join(" or "))) }
+    if places.is_empty() {
+        close.map(question)
+    } else {
+        Some(format!("it belongs {}", places.join(" or ")))
+    }
 }

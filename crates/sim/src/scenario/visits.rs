@@ -108,6 +108,8 @@ impl VisitSpec {
     /// Returns the node of each listed request, and the node of its retry after a crash.
     pub fn nodes(&self) -> impl Iterator<Item = u32> {
         let requests = self.read.iter().chain(self.write.iter());
-        requests.flat_map(|request| [Some(request.node), request.crash.map(|crash| crash.node)]).flatten()
+        requests
+            .flat_map(|request| [Some(request.node), request.crash.map(|crash| crash.node)])
+            .flatten()
     }
 }

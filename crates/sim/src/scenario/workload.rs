@@ -62,7 +62,11 @@ pub enum KindSpec {
     Counters { read: Probability },
     /// A visit either updates a value without reading first, with a request that counts once even if retried,
     /// or reads the value and removes something from it using the context.
-    DataTypes { of: TypeSpec, read: Probability, remove: Probability },
+    DataTypes {
+        of: TypeSpec,
+        read: Probability,
+        remove: Probability,
+    },
     /// One of the core workloads of YCSB. A scan reads at most `scan_max` keys.
     Ycsb { mix: Mix, scan_max: u32 },
 }
@@ -125,7 +129,10 @@ pub enum PopularitySpec {
     },
     /// The first keys get most of the visits. `keys` is their fraction of all keys, and `operations` their
     /// fraction of the visits.
-    Hotspot { keys: Probability, operations: Probability },
+    Hotspot {
+        keys: Probability,
+        operations: Probability,
+    },
     /// Like `zipfian`, but newer keys are more popular. The most recently inserted key ranks first.
     Latest {
         #[serde(default = "PopularitySpec::default_theta")]
@@ -141,7 +148,11 @@ impl PopularitySpec {
     fn problem(&self) -> Option<(&'static str, String)> {
         match self {
             Self::Zipfian { theta } | Self::Latest { theta } if !(0.0..=10.0).contains(theta) => {
-                let key = if let Self::Latest { .. } = self { "latest.theta" } else { "zipfian.theta" };
+                let key = if let Self::Latest { .. } = self {
+                    "latest.theta"
+                } else {
+                    "zipfian.theta"
+                };
                 Some((key, format!("{theta}; allowed: 0 to 10")))
             }
             Self::Hotspot { keys, .. } if keys.value() <= 0.0 => {
@@ -160,13 +171,21 @@ impl KindSpec {
 
     /// Returns the word for keys in scenario files.
     pub fn keys_name(&self) -> &'static str {
-        if let Self::Cart { .. } = self { "carts" } else { "keys" }
+        if let Self::Cart { .. } = self {
+            "carts"
+        } else {
+            "keys"
+        }
     }
 
     /// Returns a name such as `carts` for bucket 0, and `carts-1` for bucket 1.
     pub fn bucket(&self, number: u32) -> String {
         let name = self.names()[1];
-        if number == 0 { name.to_owned() } else { format!("{name}-{number}") }
+        if number == 0 {
+            name.to_owned()
+        } else {
+            format!("{name}-{number}")
+        }
     }
 
     /// Returns the word for a single key in reports.
@@ -198,7 +217,9 @@ impl KindSpec {
 impl WorkloadSpec {
     /// Returns the key distribution, falling back to the default of the workload's kind.
     pub fn popularity(&self) -> PopularitySpec {
-        self.popularity.clone().unwrap_or_else(|| self.kind.default_popularity())
+        self.popularity
+            .clone()
+            .unwrap_or_else(|| self.kind.default_popularity())
     }
 
     /// Errors are `(key, message)` pairs, where the message gives the allowed values.
@@ -208,11 +229,19 @@ impl WorkloadSpec {
         let keys = format!("{section}.{}", self.kind.keys_name());
         check_range(&format!("{section}.clients"), self.clients, 1..=COUNT_MAX, None)?;
         check_range(&keys, self.keys, 1..=COUNT_MAX, None)?;
-        check_range(&format!("{section}.buckets"), self.buckets, 1..=self.keys, Some(&keys))?;
+        check_range(
+            &format!("{section}.buckets"),
+            self.buckets,
+            1..=self.keys,
+            Some(&keys),
+        )?;
         match &self.arrivals {
             ArrivalSpec::Closed { think } => think.check(&format!("{section}.think"))?,
             ArrivalSpec::Open { rate } if !(0.001..=1e6).contains(rate) => {
-                return wrong("rate", format!("{rate}; allowed: 0.001 to 1000000 visits a second"));
+                return wrong(
+                    "rate",
+                    format!("{rate}; allowed: 0.001 to 1000000 visits a second"),
+                );
             }
             ArrivalSpec::Open { .. } => {}
         }
@@ -224,12 +253,16 @@ impl WorkloadSpec {
             return wrong(&format!("popularity.{key}"), message);
         }
         match self.kind {
-            KindSpec::DataTypes { .. } if self.delete.value() > 0.0 => {
-                wrong("delete", format!("{}; allowed: only 0 for data types", self.delete.value()))
-            }
+            KindSpec::DataTypes { .. } if self.delete.value() > 0.0 => wrong(
+                "delete",
+                format!("{}; allowed: only 0 for data types", self.delete.value()),
+            ),
             KindSpec::DataTypes { .. } if self.requests.blind_delete.value() > 0.0 => {
                 let given = self.requests.blind_delete.value();
-                wrong("requests.blind_delete", format!("{given}; allowed: only 0 for data types"))
+                wrong(
+                    "requests.blind_delete",
+                    format!("{given}; allowed: only 0 for data types"),
+                )
             }
             KindSpec::Ycsb { scan_max: 0, .. } => wrong("scan_max", "0; allowed: 1 or more".into()),
             _ => Ok(()),

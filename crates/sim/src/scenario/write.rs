@@ -22,11 +22,17 @@ impl Scenario {
     pub(super) fn text(&self, defaults: &Table) -> String {
         // A `Table` cannot hold integers of 2^63 or more, so write the seed separately, and cap the limits,
         // which no run reaches anyway.
-        let mut scenario = Self { seed: None, ..self.clone() };
+        let mut scenario = Self {
+            seed: None,
+            ..self.clone()
+        };
         let cluster = &mut scenario.cluster;
         let expect = &mut scenario.expect;
         let limits = [&mut cluster.hint_bytes_max, &mut expect.diverged_keys_max].into_iter();
-        let sizes = cluster.siblings_bytes_max.iter_mut().chain(&mut cluster.data_type_bytes_max);
+        let sizes = cluster
+            .siblings_bytes_max
+            .iter_mut()
+            .chain(&mut cluster.data_type_bytes_max);
         for limit in limits.chain(sizes).chain(&mut expect.lost_writes_max) {
             *limit = (*limit).min(i64::MAX as u64);
         }
@@ -40,25 +46,43 @@ impl Scenario {
             && let Some(Value::Table(cluster)) = whole.get_mut("cluster")
         {
             // The released serialization omits this 0, which is not a real node's default.
-            cluster.entry("background_pause_factor").or_insert(Value::Integer(0));
+            cluster
+                .entry("background_pause_factor")
+                .or_insert(Value::Integer(0));
         }
         if self.settles_while_progressing() {
             whole.remove("settle");
         }
         let mut text = String::new();
-        for key in ["name", "about", "seed", "duration", "settle", "rest", "judge_every"] {
+        for key in [
+            "name",
+            "about",
+            "seed",
+            "duration",
+            "settle",
+            "rest",
+            "judge_every",
+        ] {
             let seed = self.seed.filter(|_| key == "seed").map(|seed| seed.to_string());
             if let Some(value) = seed.or_else(|| whole.get(key).map(ToString::to_string)) {
                 text += &format!("{key} = {value}\n");
             }
         }
         for section in SECTIONS {
-            let Some(Value::Table(values)) = whole.get(section) else { continue };
-            let defaults = defaults.get(section).and_then(Value::as_table).cloned().unwrap_or_default();
+            let Some(Value::Table(values)) = whole.get(section) else {
+                continue;
+            };
+            let defaults = defaults
+                .get(section)
+                .and_then(Value::as_table)
+                .cloned()
+                .unwrap_or_default();
             write_section(&mut text, section, values, &defaults);
         }
         for section in ["nemesis", "listing", "expiry"] {
-            whole.get(section).inspect(|values| write_table(&mut text, &format!("[{section}]"), values));
+            whole
+                .get(section)
+                .inspect(|values| write_table(&mut text, &format!("[{section}]"), values));
         }
         for list in ["zone", "visit", "app_visit", "fault"] {
             for entry in whole.get(list).and_then(Value::as_array).into_iter().flatten() {
@@ -83,12 +107,17 @@ impl Scenario {
                 _ => "",
             },
         );
-        let Ok(mut minimum) = cartwheel_toml::parse::<Self>(&minimum) else { return Table::new() };
-        minimum.cluster.adopt_real(|key| self.has_real_defaults() || real_keys.contains(&key));
+        let Ok(mut minimum) = cartwheel_toml::parse::<Self>(&minimum) else {
+            return Table::new();
+        };
+        minimum
+            .cluster
+            .adopt_real(|key| self.has_real_defaults() || real_keys.contains(&key));
         // The required settings have no default, so they are always written.
         let mut defaults = table(&minimum);
-        let workload =
-            defaults.get_mut("workload").and_then(|kinds| kinds.get_mut(self.workload.kind.name()));
+        let workload = defaults
+            .get_mut("workload")
+            .and_then(|kinds| kinds.get_mut(self.workload.kind.name()));
         if let Some(Value::Table(workload)) = workload {
             for key in ["clients", self.workload.kind.keys_name(), "rate", "mix", "of"] {
                 workload.remove(key);
@@ -105,10 +134,17 @@ fn table(scenario: &Scenario) -> Table {
 fn write_section(text: &mut String, name: &str, values: &Table, defaults: &Table) {
     let mut lines = String::new();
     let mut inner = String::new();
-    for (key, value) in values.iter().filter(|(key, value)| defaults.get(*key) != Some(value)) {
+    for (key, value) in values
+        .iter()
+        .filter(|(key, value)| defaults.get(*key) != Some(value))
+    {
         match value {
             Value::Table(values) if name == "workload" || name == "expect" => {
-                let defaults = defaults.get(key).and_then(Value::as_table).cloned().unwrap_or_default();
+                let defaults = defaults
+                    .get(key)
+                    .and_then(Value::as_table)
+                    .cloned()
+                    .unwrap_or_default();
                 write_section(&mut inner, &format!("{name}.{key}"), values, &defaults);
             }
             _ => lines += &format!("{key} = {value}\n"),

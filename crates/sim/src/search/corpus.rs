@@ -74,10 +74,18 @@ struct Origin {
 
 impl Mark {
     fn all_of(report: &Report) -> impl Iterator<Item = Self> {
-        let counts = report.counts().into_iter().filter(|(counter, _)| !Counter::FAULTS.contains(counter));
+        let counts = report
+            .counts()
+            .into_iter()
+            .filter(|(counter, _)| !Counter::FAULTS.contains(counter));
         let counts = counts.filter_map(|(counter, count)| Some(Self::Count(counter, count.checked_ilog2()?)));
-        counts
-            .chain(report.measurements.states.iter().map(|(state, situation)| Self::State(state, situation)))
+        counts.chain(
+            report
+                .measurements
+                .states
+                .iter()
+                .map(|(state, situation)| Self::State(state, situation)),
+        )
     }
 
     /// Returns the file name for the scenario that first reached this mark.
@@ -155,7 +163,9 @@ impl Corpus {
         let weights = self.kept.iter().zip(&self.weights);
         let chosen = stream
             .weighted(weights.map(|(kept, weight)| weight * u64::from(kept.scenario.name == fresh.name)));
-        let Some(chosen) = chosen.filter(|_| stream.below(2) == 0) else { return fresh };
+        let Some(chosen) = chosen.filter(|_| stream.below(2) == 0) else {
+            return fresh;
+        };
         let base = &self.kept[chosen].scenario;
         let is_one_run = !base.visit.is_empty();
         let is_meant_to_exceed = fresh.name != swarm::NAME && !fresh.is_within_budget();
@@ -167,7 +177,10 @@ impl Corpus {
             let donor = &self.kept[stream.index(self.kept.len())].scenario;
             mutate(base, donor, &mut stream)
         } else if may_move_faults || is_safe_as_it_is {
-            Scenario { seed: None, ..Scenario::clone(base) }
+            Scenario {
+                seed: None,
+                ..Scenario::clone(base)
+            }
         } else {
             return fresh;
         };
@@ -201,8 +214,17 @@ impl Corpus {
             *self.reached.entry(mark).or_default() += 1;
         }
         if let Some(first_to) = first_to {
-            let kept = Scenario { seed: Some(report.seed), ..scenario.clone() }.into_variant().with_bug(None);
-            self.kept.push(KeptScenario { scenario: Arc::new(kept), first_to, is_new });
+            let kept = Scenario {
+                seed: Some(report.seed),
+                ..scenario.clone()
+            }
+            .into_variant()
+            .with_bug(None);
+            self.kept.push(KeptScenario {
+                scenario: Arc::new(kept),
+                first_to,
+                is_new,
+            });
             self.origins.push(Arc::new(Origin { scenario, report }));
         }
     }
@@ -210,7 +232,9 @@ impl Corpus {
     fn weigh(&mut self) {
         let weight = |origin: &Arc<Origin>| {
             let states = origin.report.measurements.states.iter();
-            let runs = states.map(|(state, situation)| self.reached[&Mark::State(state, situation)]).min();
+            let runs = states
+                .map(|(state, situation)| self.reached[&Mark::State(state, situation)])
+                .min();
             1 + (1 << 40) / runs.unwrap_or(u64::MAX) / (COSTLY_EVENTS + origin.report.events)
         };
         self.weights = self.origins.iter().map(weight).collect();
@@ -236,11 +260,17 @@ impl Corpus {
         self.new_ones().map(move |(kept, origin)| {
             let path = dir.join(kept.first_to.file_name());
             let text = std::fs::read_to_string(&path).map_err(|error| format!("cannot read it: {error}"));
-            (path, text.and_then(|text| origin.scenario.check_copy(&text, &origin.report)))
+            (
+                path,
+                text.and_then(|text| origin.scenario.check_copy(&text, &origin.report)),
+            )
         })
     }
 
     fn new_ones(&self) -> impl Iterator<Item = (&KeptScenario, &Arc<Origin>)> {
-        self.kept.iter().zip(&self.origins).filter(|(kept, _)| kept.is_new)
+        self.kept
+            .iter()
+            .zip(&self.origins)
+            .filter(|(kept, _)| kept.is_new)
     }
 }

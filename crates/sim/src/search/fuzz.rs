@@ -142,12 +142,19 @@ pub struct Fuzzer {
 impl Fuzzer {
     /// Creates a campaign that has run no seeds.
     pub fn new(threads: usize, on_failure: FailurePolicy) -> Self {
-        Self { threads, on_failure, is_stopped: AtomicBool::new(false), campaign: Mutex::default() }
+        Self {
+            threads,
+            on_failure,
+            is_stopped: AtomicBool::new(false),
+            campaign: Mutex::default(),
+        }
     }
 
     /// Returns the results so far. They include a run by the time that `progress` receives its report.
     pub fn campaign(&self) -> MutexGuard<'_, Campaign> {
-        self.campaign.lock().expect("no thread has panicked with the lock")
+        self.campaign
+            .lock()
+            .expect("no thread has panicked with the lock")
     }
 
     /// Runs `seeds` as described for [`fuzz`].
@@ -200,14 +207,22 @@ impl Fuzzer {
             // All seeds below the first failing one were run. Which later ones ran depends on thread timing,
             // so drop them.
             campaign.failures.truncate(1);
-            campaign.mutants.retain(|seed, _| *seed == campaign.failures[0].seed);
+            campaign
+                .mutants
+                .retain(|seed, _| *seed == campaign.failures[0].seed);
         }
         campaign
     }
 
     /// Unlike `take_while`, this consumes no seed after the stop.
     fn until_stopped(&self, mut seeds: impl Iterator<Item = u64>) -> impl Iterator<Item = u64> {
-        std::iter::from_fn(move || if self.is_stopped.load(Ordering::Relaxed) { None } else { seeds.next() })
+        std::iter::from_fn(move || {
+            if self.is_stopped.load(Ordering::Relaxed) {
+                None
+            } else {
+                seeds.next()
+            }
+        })
     }
 
     fn stop(&self) {
@@ -237,13 +252,21 @@ impl Fuzzer {
 impl Campaign {
     /// Returns the counters whose event occurred in no run.
     pub fn never_happened(&self) -> impl Iterator<Item = Counter> {
-        Counter::ALL.iter().copied().filter(|counter| !self.happened.contains_key(counter))
+        Counter::ALL
+            .iter()
+            .copied()
+            .filter(|counter| !self.happened.contains_key(counter))
     }
 
     /// Returns whether the campaign proves nothing even though no seed failed, because it ran no seeds or its
     /// clients made no requests.
     pub fn has_checked_nothing(&self) -> bool {
-        self.failures.is_empty() && self.judgement.guarantees.values().all(|ruling| ruling.cases() == 0)
+        self.failures.is_empty()
+            && self
+                .judgement
+                .guarantees
+                .values()
+                .all(|ruling| ruling.cases() == 0)
     }
 
     /// Returns the total simulated time in hours.
@@ -256,7 +279,10 @@ impl Campaign {
     pub fn add_missed_faults(&mut self, report: &Report) {
         for sentence in &report.missed_faults {
             *self.missed_faults.entry(sentence.clone()).or_default() += 1;
-            *self.missed_fault_rows.entry(missed_fault(report, sentence)).or_default() += 1;
+            *self
+                .missed_fault_rows
+                .entry(missed_fault(report, sentence))
+                .or_default() += 1;
         }
     }
 

@@ -94,9 +94,14 @@ pub fn find_bug(
         });
         let seed = campaign.failures.first()?.seed;
         if swarm::scenario(seed).run(seed).expectations_hold {
-            let simulated_ns = simulated_ns.into_inner().expect("no thread has panicked with the lock");
+            let simulated_ns = simulated_ns
+                .into_inner()
+                .expect("no thread has panicked with the lock");
             let ns: u128 = simulated_ns.range(..=seed).map(|(_, ns)| u128::from(*ns)).sum();
-            return Some(SearchResult { seeds: seed + 1, sim_seconds: ns as f64 / 1e9 });
+            return Some(SearchResult {
+                seeds: seed + 1,
+                sim_seconds: ns as f64 / 1e9,
+            });
         }
         from = seed + 1;
     }

@@ -10,7 +10,9 @@ use crate::scenario::origin::Origin;
 /// Returns the comment at the top of a file that is saved from the run of `report`.
 pub fn header(summary: &str, report: &Report, replay_command: Option<&str>) -> String {
     let origin = Origin::comment(report);
-    let replay = replay_command.map(|command| format!("Replay: {command}")).unwrap_or_default();
+    let replay = replay_command
+        .map(|command| format!("Replay: {command}"))
+        .unwrap_or_default();
     let mut text = String::new();
     for line in [summary, &origin, &replay].into_iter().flat_map(str::lines) {
         // TOML forbids control characters, even in comments.
@@ -22,7 +24,10 @@ pub fn header(summary: &str, report: &Report, replay_command: Option<&str>) -> S
 /// Checks that `replay` is the same run as `original`. The error describes what differs.
 pub fn check_replay(original: &Report, replay: &Report) -> Result<(), String> {
     if replay.trace_digest != original.trace_digest {
-        return Err(format!("its digest is {} instead of {}", replay.trace_digest, original.trace_digest));
+        return Err(format!(
+            "its digest is {} instead of {}",
+            replay.trace_digest, original.trace_digest
+        ));
     }
     match [replay, original].map(Symptom::seen_by) {
         [found, wanted] if found == wanted => Ok(()),
@@ -32,7 +37,10 @@ pub fn check_replay(original: &Report, replay: &Report) -> Result<(), String> {
 
 /// Returns the warning about a file whose replay differs.
 pub fn warning(path: &Path, difference: &str) -> String {
-    format!("WARNING       {} DOES NOT REPRODUCE THE RUN: {difference}", path.display())
+    format!(
+        "WARNING       {} DOES NOT REPRODUCE THE RUN: {difference}",
+        path.display()
+    )
 }
 
 impl Scenario {
@@ -48,7 +56,9 @@ impl Scenario {
     /// uses this scenario's planted bug and custom read policy, which files do not contain. The error
     /// describes what differs.
     pub fn check_copy(&self, text: &str, report: &Report) -> Result<(), String> {
-        let mut copy = Self::parse("its text", text).map_err(|error| error.to_string())?.with_bug(self.bug());
+        let mut copy = Self::parse("its text", text)
+            .map_err(|error| error.to_string())?
+            .with_bug(self.bug());
         copy.custom_read_policy = self.custom_read_policy;
         if let Some(requests) = &self.further.workload.requests {
             copy.set_requests(requests.clone())?;

@@ -69,20 +69,45 @@ impl Scenario {
             let fails = Failure::of(&report) == Some(failure)
                 && failure.check(&report) == check
                 && key_in(&report) == key;
-            let fails = fails && candidate.chain(&report).is_some_and(|cause| cause.mechanism == mechanism);
-            (fails && (!needs_bug || candidate.is_green_without_bug(seed)), report)
+            let fails = fails
+                && candidate
+                    .chain(&report)
+                    .is_some_and(|cause| cause.mechanism == mechanism);
+            (
+                fails && (!needs_bug || candidate.is_green_without_bug(seed)),
+                report,
+            )
         };
         let (fails, explicit_report) = trial(&explicit, seed);
         if !fails {
             // The explicit version does not reproduce the failure, so return the original.
-            let scenario = Scenario { seed: Some(seed), ..self.clone() }.into_variant();
-            return Some(ShrunkRun { scenario, report, failure, runs: 2 });
+            let scenario = Scenario {
+                seed: Some(seed),
+                ..self.clone()
+            }
+            .into_variant();
+            return Some(ShrunkRun {
+                scenario,
+                report,
+                failure,
+                runs: 2,
+            });
         }
         let mut search = Search::new(explicit, explicit_report, &mut trial, may_continue);
         search.repeat(steps::round);
-        let Search { best, report, runs, seed, .. } = search;
+        let Search {
+            best,
+            report,
+            runs,
+            seed,
+            ..
+        } = search;
         Some(ShrunkRun {
-            scenario: Scenario { seed: Some(seed), ..best }.into_variant(),
+            scenario: Scenario {
+                seed: Some(seed),
+                ..best
+            }
+            .into_variant(),
             report,
             failure,
             runs: runs + 1,
@@ -131,14 +156,29 @@ struct Size {
 
 impl Size {
     /// The largest size that a person can easily understand.
-    const SMALL: Self = Self { nodes: 5, faults: 3, visits: 10 };
+    const SMALL: Self = Self {
+        nodes: 5,
+        faults: 3,
+        visits: 10,
+    };
 
     fn of(scenario: &Scenario) -> Self {
         let nodes = (scenario.cluster.nodes + scenario.cluster.spares) as usize;
-        Self { nodes, faults: scenario.fault.len(), visits: scenario.visit.len() + scenario.app_visit.len() }
+        Self {
+            nodes,
+            faults: scenario.fault.len(),
+            visits: scenario.visit.len() + scenario.app_visit.len(),
+        }
     }
 
-    fn is_within(self, Self { nodes, faults, visits }: Self) -> bool {
+    fn is_within(
+        self,
+        Self {
+            nodes,
+            faults,
+            visits,
+        }: Self,
+    ) -> bool {
         self.nodes <= nodes && self.faults <= faults && self.visits <= visits
     }
 }
@@ -167,7 +207,10 @@ impl<'a> Search<'a> {
         Self {
             trial,
             // A failure may need a fallback or a joining node in addition to the homes.
-            small: Size { nodes: Size::SMALL.nodes.max(usize::from(failing.cluster.n) + 1), ..Size::SMALL },
+            small: Size {
+                nodes: Size::SMALL.nodes.max(usize::from(failing.cluster.n) + 1),
+                ..Size::SMALL
+            },
             is_within_budget: failing.is_within_budget(),
             settle: failing.settle,
             seed: report.seed,
@@ -198,10 +241,18 @@ impl<'a> Search<'a> {
 
     /// Undoes the shortening of `settle` if the result fails additional checks because of it.
     fn restore_settle_time(&mut self) {
-        let failed_checks =
-            |report: &Report| report.expectations.iter().filter(|expected| !expected.holds).count();
+        let failed_checks = |report: &Report| {
+            report
+                .expectations
+                .iter()
+                .filter(|expected| !expected.holds)
+                .count()
+        };
         if self.best.settle < self.settle && failed_checks(&self.report) > 1 {
-            let patient = Scenario { settle: self.settle, ..self.best.clone() };
+            let patient = Scenario {
+                settle: self.settle,
+                ..self.best.clone()
+            };
             let (fails, report) = (self.trial)(&patient, self.seed);
             if fails && failed_checks(&report) < failed_checks(&self.report) {
                 self.best = patient;
@@ -250,8 +301,9 @@ impl<'a> Search<'a> {
         if *candidate == self.best || candidate.check().is_err() || !is_allowed {
             return false;
         }
-        let (events_max, seeds_max) =
-            effort.map_or((0, 0), |effort| (EVENTS_MAX << (2 * effort), SEEDS_MAX << (2 * effort)));
+        let (events_max, seeds_max) = effort.map_or((0, 0), |effort| {
+            (EVENTS_MAX << (2 * effort), SEEDS_MAX << (2 * effort))
+        });
         let mut tried = 0;
         let mut events = 0;
         while (tried < seeds_min || events < events_max && tried < seeds_max) && (self.may_continue)() {
@@ -277,6 +329,13 @@ impl<'a> Search<'a> {
             return true;
         }
         self.runs += 1;
-        (self.trial)(&Scenario { settle: self.settle, ..candidate.clone() }, seed).0
+        (self.trial)(
+            &Scenario {
+                settle: self.settle,
+                ..candidate.clone()
+            },
+            seed,
+        )
+        .0
     }
 }

@@ -26,8 +26,15 @@ impl FailureKind {
                 .find(|expected| !expected.holds)
                 .map(|expected| expected.name().to_owned())
         };
-        let check = failure.map(|failure| failure.check(report)).or_else(missed).unwrap_or_default();
-        Self { failure, check, mechanism: None }
+        let check = failure
+            .map(|failure| failure.check(report))
+            .or_else(missed)
+            .unwrap_or_default();
+        Self {
+            failure,
+            check,
+            mechanism: None,
+        }
     }
 
     /// Returns the kind with its cause. If the failure can have a cause, this repeats the run of `scenario`
@@ -35,8 +42,14 @@ impl FailureKind {
     pub fn of_run(scenario: &Scenario, report: &Report) -> Self {
         let kind = Self::of_check(report);
         // Leader-based runs produce no recording.
-        let cause = kind.failure.filter(|_| !scenario.has_leader()).and_then(|_| scenario.chain(report));
-        Self { mechanism: cause.map(|cause| cause.mechanism), ..kind }
+        let cause = kind
+            .failure
+            .filter(|_| !scenario.has_leader())
+            .and_then(|_| scenario.chain(report));
+        Self {
+            mechanism: cause.map(|cause| cause.mechanism),
+            ..kind
+        }
     }
 
     /// Returns the name of the checker, oracle or expectation.
@@ -53,9 +66,10 @@ impl FailureKind {
     pub fn has_check_of(&self, report: &Report) -> bool {
         match self.failure {
             Some(failure) => failure.is_in(report) && failure.check(report) == self.check,
-            None => {
-                report.expectations.iter().any(|expected| !expected.holds && expected.name() == self.check)
-            }
+            None => report
+                .expectations
+                .iter()
+                .any(|expected| !expected.holds && expected.name() == self.check),
         }
     }
 }

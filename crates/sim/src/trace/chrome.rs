@@ -28,7 +28,10 @@ pub(super) fn write(recording: &Recording, out: &mut dyn Write) -> io::Result<()
     let mut events = Events { out, is_first: false };
     slices(recording, &mut events)?;
     arrows(recording, &mut events)?;
-    let mut requests = recording.requests.iter().filter(|trace| trace.has_succeeded().is_some());
+    let mut requests = recording
+        .requests
+        .iter()
+        .filter(|trace| trace.has_succeeded().is_some());
     requests.try_for_each(|trace| request(recording, trace, &mut events))?;
     faults(recording, &mut events)?;
     counters(recording, &mut events)
@@ -45,7 +48,11 @@ struct Events<'a> {
 
 impl Events<'_> {
     fn put(&mut self, event: &Value) -> io::Result<()> {
-        let separator = if std::mem::take(&mut self.is_first) { "" } else { ",\n" };
+        let separator = if std::mem::take(&mut self.is_first) {
+            ""
+        } else {
+            ",\n"
+        };
         write!(self.out, "{separator}{event}")
     }
 }
@@ -61,7 +68,11 @@ fn pid(lane: Lane) -> u32 {
 /// Returns the thread ID of a lane. Each client is a thread of the clients' process, and a node has one
 /// thread.
 fn tid(lane: Lane) -> u32 {
-    if let Lane::Client(client) = lane { client + 1 } else { 1 }
+    if let Lane::Client(client) = lane {
+        client + 1
+    } else {
+        1
+    }
 }
 
 fn us(ns: u64) -> f64 {
@@ -71,9 +82,16 @@ fn us(ns: u64) -> f64 {
 fn names(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
     let about =
         |pid: u32, what: &str, args: Value| json!({"ph": "M", "pid": pid, "name": what, "args": args});
-    let nodes = (0..recording.nodes)
-        .map(|node| (NodeIndex::new(node).number(), recording.lane_name(Lane::Node(node))));
-    let others = [(WORLD_PID, "world".to_owned()), (CLIENTS_PID, "clients".to_owned())];
+    let nodes = (0..recording.nodes).map(|node| {
+        (
+            NodeIndex::new(node).number(),
+            recording.lane_name(Lane::Node(node)),
+        )
+    });
+    let others = [
+        (WORLD_PID, "world".to_owned()),
+        (CLIENTS_PID, "clients".to_owned()),
+    ];
     for ((pid, name), place) in others.into_iter().chain(nodes).zip(0..) {
         events.put(&about(pid, "process_name", json!({"name": name})))?;
         events.put(&about(pid, "process_sort_index", json!({"sort_index": place})))?;
@@ -92,13 +110,17 @@ fn names(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
 /// Writes one slice for all steps of a lane at the same time.
 fn slices(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
     for lane in recording.lanes().into_iter().filter(|lane| *lane != Lane::World) {
-        let steps: Vec<&Step> =
-            recording.steps.iter().filter(|step| step.lane == lane && !step.what.is_noise()).collect();
+        let steps: Vec<&Step> = recording
+            .steps
+            .iter()
+            .filter(|step| step.lane == lane && !step.what.is_noise())
+            .collect();
         let moments: Vec<&[&Step]> = steps.chunk_by(|one, other| one.at_ns == other.at_ns).collect();
         for (index, moment) in moments.iter().enumerate() {
             let at_ns = moment[0].at_ns;
-            let next_ns =
-                moments.get(index + 1).map_or(recording.end_ns.max(at_ns + 1), |next| next[0].at_ns);
+            let next_ns = moments
+                .get(index + 1)
+                .map_or(recording.end_ns.max(at_ns + 1), |next| next[0].at_ns);
             let texts: Vec<String> = moment.iter().map(|step| describe_step(recording, step)).collect();
             events.put(&json!({
                 "ph": "X", "pid": pid(lane), "tid": tid(lane), "cat": "step",
@@ -113,7 +135,11 @@ fn slices(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
 fn title(recording: &Recording, step: &Step) -> String {
     match step.message.map(|index| &recording.messages[index]) {
         Some(message) if step.what == StepKind::Receive => {
-            format!("{} from {}", message.kind.name(), recording.lane_name(message.from))
+            format!(
+                "{} from {}",
+                message.kind.name(),
+                recording.lane_name(message.from)
+            )
         }
         Some(message) => format!("{} to {}", message.kind.name(), recording.lane_name(message.to)),
         None => step.what.name().to_owned(),
@@ -126,13 +152,20 @@ fn describe_step(recording: &Recording, step: &Step) -> String {
     } else {
         step.what.name().to_owned()
     };
-    [title, join(&step.keys, " "), recording.text(step).to_owned()].join(" ").trim_end().to_owned()
+    [title, join(&step.keys, " "), recording.text(step).to_owned()]
+        .join(" ")
+        .trim_end()
+        .to_owned()
 }
 
 /// Writes an arrow for each received message, from the slice in which it was sent to the slice in which it
 /// arrived.
 fn arrows(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
-    for step in recording.steps.iter().filter(|step| step.what == StepKind::Receive) {
+    for step in recording
+        .steps
+        .iter()
+        .filter(|step| step.what == StepKind::Receive)
+    {
         let Some((index, message)) = step.message.map(|index| (index, &recording.messages[index])) else {
             continue;
         };
@@ -152,7 +185,14 @@ fn arrows(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
 
 /// Writes a span for a request and a nested span for each attempt. They are async spans because they overlap.
 fn request(recording: &Recording, trace: &RequestTrace, events: &mut Events<'_>) -> io::Result<()> {
-    let RequestTrace { request, client, key, kind, began_ns, attempts } = trace;
+    let RequestTrace {
+        request,
+        client,
+        key,
+        kind,
+        began_ns,
+        attempts,
+    } = trace;
     let id = request_name(*request);
     let end = |ph: &str, name: &str, at_ns: u64, args: Value| {
         json!({
@@ -162,13 +202,27 @@ fn request(recording: &Recording, trace: &RequestTrace, events: &mut Events<'_>)
     };
     let ended_ns = trace.ended_ns().unwrap_or(recording.end_ns);
     let name = format!("{kind} {key}");
-    let result = if trace.has_succeeded() == Some(true) { "ok" } else { "failed" };
+    let result = if trace.has_succeeded() == Some(true) {
+        "ok"
+    } else {
+        "failed"
+    };
     let args = json!({"request": id, "result": result, "attempts": attempts.len()});
     events.put(&end("b", &name, *began_ns, args))?;
     for attempt in attempts {
         let name = format!("at {}", recording.lane_name(Lane::Node(attempt.node)));
-        events.put(&end("b", &name, attempt.began_ns, json!({"outcome": attempt.outcome})))?;
-        events.put(&end("e", &name, attempt.ended_ns.unwrap_or(recording.end_ns), json!({})))?;
+        events.put(&end(
+            "b",
+            &name,
+            attempt.began_ns,
+            json!({"outcome": attempt.outcome}),
+        ))?;
+        events.put(&end(
+            "e",
+            &name,
+            attempt.ended_ns.unwrap_or(recording.end_ns),
+            json!({}),
+        ))?;
     }
     events.put(&end("e", &name, ended_ns, json!({})))
 }
@@ -192,7 +246,13 @@ fn faults(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
         let id = format!("down {number}");
         let pid = pid(Lane::Node(down.node));
         events.put(&span("b", "down", pid, id.clone(), down.from_ns))?;
-        events.put(&span("e", "down", pid, id, down.until_ns.unwrap_or(recording.end_ns)))?;
+        events.put(&span(
+            "e",
+            "down",
+            pid,
+            id,
+            down.until_ns.unwrap_or(recording.end_ns),
+        ))?;
     }
     Ok(())
 }

@@ -17,7 +17,10 @@ pub(super) fn change(op: &Op) -> String {
         Op::Counter(amount) => format!("{amount:+}"),
         Op::Set(op) => set_op(op),
         Op::Map(op) => map_op(op),
-        Op::Hll { adds, .. } | Op::GSet(adds) => set_op(&SetOp { adds: adds.clone(), removes: Vec::new() }),
+        Op::Hll { adds, .. } | Op::GSet(adds) => set_op(&SetOp {
+            adds: adds.clone(),
+            removes: Vec::new(),
+        }),
     }
 }
 
@@ -28,7 +31,9 @@ fn set_op(SetOp { adds, removes }: &SetOp) -> String {
 }
 
 fn map_op(MapOp { removes, updates }: &MapOp) -> String {
-    let removes = removes.iter().map(|field| format!("-{} {:?}", text(&field.name), field.kind));
+    let removes = removes
+        .iter()
+        .map(|field| format!("-{} {:?}", text(&field.name), field.kind));
     let updates = updates.iter().map(|(name, op)| {
         let change = match op {
             FieldOp::Counter(amount) => format!("{amount:+}"),
@@ -50,7 +55,10 @@ pub fn value(value: &DataType) -> String {
         State::Set(set) => join_in_braces(set.elements().map(|element| text(element))),
         State::Map(map) => map_value(map),
         State::Hll(hll) => {
-            format!("{} registers in use", hll.registers().iter().filter(|rank| **rank > 0).count())
+            format!(
+                "{} registers in use",
+                hll.registers().iter().filter(|rank| **rank > 0).count()
+            )
         }
         State::GSet(set) => join_in_braces(set.iter().map(|element| text(element))),
     }
@@ -75,6 +83,9 @@ fn join_in_braces(words: impl Iterator<Item = String>) -> String {
 
 pub(super) fn text(bytes: &[u8]) -> String {
     // Workloads pad their elements with zeros.
-    let unpadded = bytes.iter().rposition(|byte| *byte != 0).map_or(bytes, |last| &bytes[..=last]);
+    let unpadded = bytes
+        .iter()
+        .rposition(|byte| *byte != 0)
+        .map_or(bytes, |last| &bytes[..=last]);
     text_of(unpadded).unwrap_or_else(|| format!("{} bytes", bytes.len()))
 }

@@ -35,7 +35,8 @@ impl Operations {
     /// Forgets operations older than 30 seconds once the map is large. Later replies to them get no key.
     pub fn forget_old(&mut self, now_ns: u64) {
         if self.0.len() > 10_000 {
-            self.0.retain(|_, (_, sent_ns)| now_ns - *sent_ns < 30_000_000_000);
+            self.0
+                .retain(|_, (_, sent_ns)| now_ns - *sent_ns < 30_000_000_000);
         }
     }
 
@@ -91,13 +92,22 @@ pub(crate) fn request_name(request: RequestId) -> String {
 
 /// Describes siblings by the writes that created them, such as `[w3 w7]`.
 pub(crate) fn siblings(siblings: &Siblings, truth: &Truth) -> String {
-    format!("[{}]", join(siblings.versions().iter().map(|made| version(made, truth)), " "))
+    format!(
+        "[{}]",
+        join(siblings.versions().iter().map(|made| version(made, truth)), " ")
+    )
 }
 
 /// Describes a version by its write, such as `w3` or `delete w3`, or by its dot if the write is unknown.
 pub(crate) fn version(version: &Version, truth: &Truth) -> String {
-    let write = truth.of_version(version).map_or_else(|| version.dot.to_string(), |write| write.to_string());
-    if version.value == Value::Tombstone { format!("delete {write}") } else { write }
+    let write = truth
+        .of_version(version)
+        .map_or_else(|| version.dot.to_string(), |write| write.to_string());
+    if version.value == Value::Tombstone {
+        format!("delete {write}")
+    } else {
+        write
+    }
 }
 
 /// Describes a value. A workload's value is the write ID followed by numbers, and is shown as those numbers.
@@ -112,7 +122,9 @@ pub(crate) fn value(value: &Value, truth: &Truth) -> String {
     if truth.of_value(bytes).is_none() || rest.chunks_exact(8).remainder().iter().any(|byte| *byte != 0) {
         return datatype::text(bytes);
     }
-    let numbers = rest.chunks_exact(8).map(|word| u64::from_le_bytes(word.try_into().unwrap_or_default()));
+    let numbers = rest
+        .chunks_exact(8)
+        .map(|word| u64::from_le_bytes(word.try_into().unwrap_or_default()));
     format!("{{{}}}", join(numbers.take_while(|number| *number > 0), " "))
 }
 
@@ -120,8 +132,13 @@ pub(crate) fn value(value: &Value, truth: &Truth) -> String {
 /// Returns `None` for any other value.
 pub fn text_of(bytes: &[u8]) -> Option<String> {
     const TEXT_BYTES_MAX: usize = 80;
-    let text = std::str::from_utf8(bytes).ok().filter(|text| text.len() <= TEXT_BYTES_MAX)?;
-    let words: Vec<&str> = text.split(char::is_control).filter(|word| !word.is_empty()).collect();
+    let text = std::str::from_utf8(bytes)
+        .ok()
+        .filter(|text| text.len() <= TEXT_BYTES_MAX)?;
+    let words: Vec<&str> = text
+        .split(char::is_control)
+        .filter(|word| !word.is_empty())
+        .collect();
     Some(format!("{:?}", words.join(" ")))
 }
 
@@ -130,12 +147,21 @@ pub(crate) fn request(request: &ClientRequest, truth: &Truth) -> (MessageKind, S
     let (kind, text) = match &request.op {
         ClientOp::Get(_) => (MessageKind::Get, String::new()),
         ClientOp::Merge { siblings, .. } => (MessageKind::Import, join(siblings.context().0.entries(), " ")),
-        ClientOp::Put { value: written, context, .. } => {
-            let write =
-                truth.of_request(request.request).map(|write| format!("{write} ")).unwrap_or_default();
+        ClientOp::Put {
+            value: written,
+            context,
+            ..
+        } => {
+            let write = truth
+                .of_request(request.request)
+                .map(|write| format!("{write} "))
+                .unwrap_or_default();
             let written = value(written, truth);
             let seen = join(context.0.entries(), " ");
-            (MessageKind::Put, format!("{write}{written}, having seen {{{seen}}}"))
+            (
+                MessageKind::Put,
+                format!("{write}{written}, having seen {{{seen}}}"),
+            )
         }
         ClientOp::Update { op, context, .. } => {
             (MessageKind::Update, datatype::operation(op, context.as_ref()))
@@ -156,7 +182,10 @@ pub(crate) fn response(result: &Result<Answer, ClientError>, truth: &Truth) -> (
         Ok(answer) => {
             let shown = siblings(&answer.siblings, truth);
             let by = join(&answer.by, "+");
-            let dot = answer.dot.map(|dot| format!(", written as {dot}")).unwrap_or_default();
+            let dot = answer
+                .dot
+                .map(|dot| format!(", written as {dot}"))
+                .unwrap_or_default();
             (MessageKind::Answer, format!("{shown} by {by}{dot}"))
         }
         Err(error) => (MessageKind::Refusal, error.to_string()),
@@ -196,8 +225,11 @@ pub(crate) fn update(update: &Update, result: &Result<Change, UpdateError>, trut
     match result {
         Ok(change) => {
             let dot = change.dot.map(|dot| format!(" as {dot}")).unwrap_or_default();
-            let hint: String =
-                change.newly_owed.iter().map(|home| format!(", with a hint for {home}")).collect();
+            let hint: String = change
+                .newly_owed
+                .iter()
+                .map(|home| format!(", with a hint for {home}"))
+                .collect();
             format!("{action}{dot}: {}{hint}", siblings(&change.siblings, truth))
         }
         Err(refused) => format!("{action}: refused, {refused:?}"),
@@ -258,7 +290,10 @@ pub(crate) fn input(input: &Input) -> (StepKind, String) {
         Input::Coverage(request) => (StepKind::Note, listing_request(&request.op)),
         Input::Storage(completion) => {
             let text = debug(completion);
-            (StepKind::Disk, text.split([' ', '{']).next().unwrap_or_default().to_owned())
+            (
+                StepKind::Disk,
+                text.split([' ', '{']).next().unwrap_or_default().to_owned(),
+            )
         }
         _ => (StepKind::Timer, "a timer fires".into()),
     }
@@ -267,9 +302,11 @@ pub(crate) fn input(input: &Input) -> (StepKind, String) {
 /// Describes an output that is neither a message nor a storage request, and returns its key.
 pub(crate) fn output(output: &Output) -> Option<(StepKind, Vec<Key>, String)> {
     Some(match output {
-        Output::Event(event) => {
-            (StepKind::Note, key_of(event).into_iter().cloned().collect(), event_in_words(event))
-        }
+        Output::Event(event) => (
+            StepKind::Note,
+            key_of(event).into_iter().cloned().collect(),
+            event_in_words(event),
+        ),
         Output::AdminReply(reply) => (StepKind::Operator, Vec::new(), debug(&reply.result)),
         Output::StartOver { seen, number } => {
             let text = format!("its disk is stale: peers have seen boot {seen}, and this is boot {number}");
@@ -281,16 +318,27 @@ pub(crate) fn output(output: &Output) -> Option<(StepKind, Vec<Key>, String)> {
 }
 
 pub fn fault(fault: &Fault) -> String {
-    let Ok(Json::Object(whole)) = serde_json::to_value(fault) else { return debug(fault) };
-    let Some((kind, fields)) = whole.iter().next() else { return debug(fault) };
-    let settings =
-        fields.as_object().into_iter().flatten().filter(|(name, value)| *name != "at" && !value.is_null());
+    let Ok(Json::Object(whole)) = serde_json::to_value(fault) else {
+        return debug(fault);
+    };
+    let Some((kind, fields)) = whole.iter().next() else {
+        return debug(fault);
+    };
+    let settings = fields
+        .as_object()
+        .into_iter()
+        .flatten()
+        .filter(|(name, value)| *name != "at" && !value.is_null());
     let settings = settings.map(|(name, value)| match value {
         Json::String(text) => format!("{name} {text}"),
         other => format!("{name} {other}"),
     });
     let settings: Vec<String> = settings.collect();
-    if settings.is_empty() { kind.clone() } else { format!("{kind}: {}", settings.join(", ")) }
+    if settings.is_empty() {
+        kind.clone()
+    } else {
+        format!("{kind}: {}", settings.join(", "))
+    }
 }
 
 /// Formats `what` with `Debug`, truncating long output.
@@ -314,14 +362,23 @@ fn summary(message: &Message, truth: &Truth) -> (MessagePurpose, Summary) {
         Message::Reap(message) => (MessagePurpose::Reap, reap(message)),
         Message::Dots(DotsMessage::Ask { key, .. }) => (
             MessagePurpose::Replica,
-            (MessageKind::DotsAsk, vec![key.clone()], "which versions do you have?".into()),
+            (
+                MessageKind::DotsAsk,
+                vec![key.clone()],
+                "which versions do you have?".into(),
+            ),
         ),
         Message::Dots(DotsMessage::Reply { dots, .. }) => {
             let list = |dots: &VersionVector| {
                 Vec::from_iter(dots.entries().iter().map(ToString::to_string)).join(" ")
             };
-            let text = dots.as_ref().map_or("unknown".into(), |dots| format!("[{}]", list(dots)));
-            (MessagePurpose::Replica, (MessageKind::DotsReply, Vec::new(), text))
+            let text = dots
+                .as_ref()
+                .map_or("unknown".into(), |dots| format!("[{}]", list(dots)));
+            (
+                MessagePurpose::Replica,
+                (MessageKind::DotsReply, Vec::new(), text),
+            )
         }
         Message::Link(_) => membership(MessageKind::LinkReport, "I am slow, not dead".into()),
         Message::Report(ReportMessage::Ask { .. }) => {
@@ -338,10 +395,14 @@ fn summary(message: &Message, truth: &Truth) -> (MessagePurpose, Summary) {
         Message::Liveness(LivenessMessage::Pong) => membership(MessageKind::Pong, String::new()),
         Message::Membership(
             MembershipMessage::Digest { digest, ready } | MembershipMessage::Greeting { digest, ready, .. },
-        ) => membership(MessageKind::GossipDigest, format!("{:08x}{}", digest.0 >> 96, readiness(*ready))),
-        Message::Membership(MembershipMessage::Occupied(_)) => {
-            membership(MessageKind::Occupied, "peers accept another process of this node".into())
-        }
+        ) => membership(
+            MessageKind::GossipDigest,
+            format!("{:08x}{}", digest.0 >> 96, readiness(*ready)),
+        ),
+        Message::Membership(MembershipMessage::Occupied(_)) => membership(
+            MessageKind::Occupied,
+            "peers accept another process of this node".into(),
+        ),
         Message::Membership(MembershipMessage::State { cluster, ready }) => {
             let ring = cluster.ring.version();
             let members = cluster.members.len();
@@ -389,10 +450,16 @@ fn listing_message(message: &ListingMessage) -> Summary {
             Vec::new(),
             format!("{} in {} partitions", query(&scan.query), scan.partitions.len()),
         ),
-        ListingMessage::Answer { result: Ok(found), .. } => {
-            (MessageKind::Listed, Vec::new(), format!("{} entries", found.entries.len()))
-        }
-        ListingMessage::Answer { result: Err(error), .. } => (MessageKind::Listed, Vec::new(), debug(error)),
+        ListingMessage::Answer {
+            result: Ok(found), ..
+        } => (
+            MessageKind::Listed,
+            Vec::new(),
+            format!("{} entries", found.entries.len()),
+        ),
+        ListingMessage::Answer {
+            result: Err(error), ..
+        } => (MessageKind::Listed, Vec::new(), debug(error)),
     }
 }
 
@@ -408,44 +475,73 @@ fn replica(message: &ReplicaMessage, truth: &Truth) -> Summary {
         ReplicaMessage::ReadReply { result: Ok(held), .. } => {
             (MessageKind::ReadReply, Vec::new(), siblings(held, truth))
         }
-        ReplicaMessage::ReadReply { result: Err(error), .. } => {
-            (MessageKind::ReadReply, Vec::new(), debug(error))
-        }
-        ReplicaMessage::DigestReply { digest, .. } => {
-            (MessageKind::ReadReply, Vec::new(), format!("the digest {:08x}", digest.0 >> 96))
-        }
-        ReplicaMessage::Write { key, siblings: state, owed, fence, .. } => {
-            let hint = owed.map(|home| format!(", with a hint for {home}")).unwrap_or_default();
+        ReplicaMessage::ReadReply {
+            result: Err(error), ..
+        } => (MessageKind::ReadReply, Vec::new(), debug(error)),
+        ReplicaMessage::DigestReply { digest, .. } => (
+            MessageKind::ReadReply,
+            Vec::new(),
+            format!("the digest {:08x}", digest.0 >> 96),
+        ),
+        ReplicaMessage::Write {
+            key,
+            siblings: state,
+            owed,
+            fence,
+            ..
+        } => {
+            let hint = owed
+                .map(|home| format!(", with a hint for {home}"))
+                .unwrap_or_default();
             (
                 MessageKind::Write,
                 vec![key.clone()],
                 format!("{}{hint}, behind fence {fence}", siblings(state, truth)),
             )
         }
-        ReplicaMessage::Confirm { key, digest, .. } => {
-            (MessageKind::Confirm, vec![key.clone()], format!("is it {:08x}?", digest.0 >> 96))
-        }
+        ReplicaMessage::Confirm { key, digest, .. } => (
+            MessageKind::Confirm,
+            vec![key.clone()],
+            format!("is it {:08x}?", digest.0 >> 96),
+        ),
         ReplicaMessage::WriteReply { result: Ok(()), .. } | ReplicaMessage::Held { .. } => {
             (MessageKind::WriteReply, Vec::new(), "held durably".into())
         }
-        ReplicaMessage::WriteReply { result: Err(error), .. } => {
-            (MessageKind::WriteReply, Vec::new(), debug(error))
-        }
+        ReplicaMessage::WriteReply {
+            result: Err(error), ..
+        } => (MessageKind::WriteReply, Vec::new(), debug(error)),
     }
 }
 
 fn forward(message: &ForwardMessage, truth: &Truth) -> Summary {
     match message {
-        ForwardMessage::Request { request, key, value: written, .. }
-        | ForwardMessage::Offer { request, key, value: written, .. } => {
-            let write = truth.of_request(*request).map(|write| format!("{write}: ")).unwrap_or_default();
+        ForwardMessage::Request {
+            request,
+            key,
+            value: written,
+            ..
+        }
+        | ForwardMessage::Offer {
+            request,
+            key,
+            value: written,
+            ..
+        } => {
+            let write = truth
+                .of_request(*request)
+                .map(|write| format!("{write}: "))
+                .unwrap_or_default();
             let written = match written {
                 WriteContent::Value(written) => value(written, truth),
                 WriteContent::Changed(mutation) => {
                     datatype::operation(&mutation.op, mutation.context.as_ref())
                 }
             };
-            (MessageKind::Forward, vec![key.clone()], format!("{write}{written}"))
+            (
+                MessageKind::Forward,
+                vec![key.clone()],
+                format!("{write}{written}"),
+            )
         }
         ForwardMessage::Ready { .. } => (MessageKind::ForwardReady, Vec::new(), String::new()),
         ForwardMessage::Declined { error, .. } => {
@@ -465,15 +561,28 @@ fn forward(message: &ForwardMessage, truth: &Truth) -> Summary {
 
 fn anti_entropy(message: &AntiEntropyMessage) -> Summary {
     match message {
-        AntiEntropyMessage::Compare { partition, nodes, .. } => {
-            (MessageKind::Compare, Vec::new(), format!("{} hashes of partition {}", nodes.len(), partition.0))
-        }
-        AntiEntropyMessage::Differ { nodes, .. } => {
-            (MessageKind::Differ, Vec::new(), format!("{} of them", nodes.len()))
-        }
-        AntiEntropyMessage::Keys { partition, keys, leaves, .. } => {
+        AntiEntropyMessage::Compare { partition, nodes, .. } => (
+            MessageKind::Compare,
+            Vec::new(),
+            format!("{} hashes of partition {}", nodes.len(), partition.0),
+        ),
+        AntiEntropyMessage::Differ { nodes, .. } => (
+            MessageKind::Differ,
+            Vec::new(),
+            format!("{} of them", nodes.len()),
+        ),
+        AntiEntropyMessage::Keys {
+            partition,
+            keys,
+            leaves,
+            ..
+        } => {
             let text = format!("{} leaves of partition {}", leaves.len(), partition.0);
-            (MessageKind::Keys, keys.iter().map(|(key, _)| key.clone()).collect(), text)
+            (
+                MessageKind::Keys,
+                keys.iter().map(|(key, _)| key.clone()).collect(),
+                text,
+            )
         }
         AntiEntropyMessage::KeysDiffer { keys, .. } => (MessageKind::KeysDiffer, keys.clone(), String::new()),
     }
@@ -485,9 +594,11 @@ fn reap(message: &ReapMessage) -> Summary {
         ReapMessage::Ask { keys, fence, .. } => {
             (MessageKind::ReapAsk, names(keys), format!("behind fence {fence}"))
         }
-        ReapMessage::Agree { keys, fence, .. } => {
-            (MessageKind::ReapAgree, keys.clone(), format!("behind fence {fence}"))
-        }
+        ReapMessage::Agree { keys, fence, .. } => (
+            MessageKind::ReapAgree,
+            keys.clone(),
+            format!("behind fence {fence}"),
+        ),
         ReapMessage::Drop { keys } => (MessageKind::ReapDrop, names(keys), String::new()),
     }
 }

@@ -10,7 +10,13 @@ pub fn fault_name(fault: &Fault) -> String {
         [only] => format!("n{only}"),
         [others @ .., last] => format!("n{} and n{last}", join(others, ", n")),
     };
-    let some = |nodes: &[u32]| if nodes.is_empty() { "every node".into() } else { names(nodes) };
+    let some = |nodes: &[u32]| {
+        if nodes.is_empty() {
+            "every node".into()
+        } else {
+            names(nodes)
+        }
+    };
     let are = |nodes: &[u32]| format!("{} {}", names(nodes), if nodes.len() == 1 { "is" } else { "are" });
     let node = names(&fault.nodes());
     match fault {
@@ -29,7 +35,10 @@ pub fn fault_name(fault: &Fault) -> String {
         Fault::Flapping { side, .. } => format!("{} cut off repeatedly", are(side)),
         Fault::OneWay { from, to, .. } => format!("{} cannot reach {}", names(from), names(to)),
         Fault::PartialPartition { pairs, .. } => {
-            format!("{} is cut", join(pairs.iter().map(|[one, other]| format!("n{one}-n{other}")), ", "))
+            format!(
+                "{} is cut",
+                join(pairs.iter().map(|[one, other]| format!("n{one}-n{other}")), ", ")
+            )
         }
         Fault::DropAcks { from, to, .. } => format!("replies from {} to {} are lost", names(from), names(to)),
         Fault::SlowNode { .. } => format!("the links of {node} are slow"),
@@ -56,7 +65,10 @@ pub fn fault_name(fault: &Fault) -> String {
                 ms @ ..200_000 => format!("{} s", (ms + 500) / 1_000),
                 ms => format!("{} min", (ms + 30_000) / 60_000),
             };
-            format!("{node}'s clock jumps {by} {}", if *by_ms < 0 { "back" } else { "ahead" })
+            format!(
+                "{node}'s clock jumps {by} {}",
+                if *by_ms < 0 { "back" } else { "ahead" }
+            )
         }
         Fault::Join { .. } => format!("{node} joins"),
         Fault::Leave { .. } => format!("{node} leaves"),

@@ -87,11 +87,17 @@ pub(crate) enum Error {
 
 impl Error {
     pub fn is_overload(&self) -> bool {
-        matches!(self, Self::Client(ClientError::Overloaded { .. }) | Self::Replica(ReplicaError::Overloaded))
+        matches!(
+            self,
+            Self::Client(ClientError::Overloaded { .. }) | Self::Replica(ReplicaError::Overloaded)
+        )
     }
 
     pub fn is_of_storage(&self) -> bool {
-        matches!(self, Self::Client(ClientError::StorageFailed) | Self::Replica(ReplicaError::Storage(_)))
+        matches!(
+            self,
+            Self::Client(ClientError::StorageFailed) | Self::Replica(ReplicaError::Storage(_))
+        )
     }
 }
 
@@ -115,10 +121,19 @@ pub(crate) fn message(message: &Message, truth: &Truth) -> Fields {
     let mut fields = match message {
         Message::Replica(ReplicaMessage::ReadReply { result: Ok(held), .. }) => state(held, truth),
         Message::Replica(
-            ReplicaMessage::ReadReply { result: Err(error), .. }
-            | ReplicaMessage::WriteReply { result: Err(error), .. },
+            ReplicaMessage::ReadReply {
+                result: Err(error), ..
+            }
+            | ReplicaMessage::WriteReply {
+                result: Err(error), ..
+            },
         ) => vec![Error::Replica(*error).into()],
-        Message::Replica(ReplicaMessage::Write { siblings, owed, fence, .. }) => {
+        Message::Replica(ReplicaMessage::Write {
+            siblings,
+            owed,
+            fence,
+            ..
+        }) => {
             let mut fields = state(siblings, truth);
             fields.push(Field::Fence(*fence));
             fields.extend(owed.map(Field::HintFor));
@@ -126,14 +141,20 @@ pub(crate) fn message(message: &Message, truth: &Truth) -> Fields {
         }
         Message::Forward(
             ForwardMessage::Request { request, value, .. } | ForwardMessage::Offer { request, value, .. },
-        ) => Fields::from_iter(truth.of_request(truth.own_request_of(*request, value)).map(Field::Write)),
+        ) => Fields::from_iter(
+            truth
+                .of_request(truth.own_request_of(*request, value))
+                .map(Field::Write),
+        ),
         Message::Forward(ForwardMessage::Declined { error, .. }) => vec![Error::Client(error.clone()).into()],
         Message::Forward(ForwardMessage::Reply { result, .. }) => response(result, truth),
         Message::AntiEntropy(AntiEntropyMessage::Compare { partition, nodes, .. }) => {
             vec![Field::Partition(*partition), Field::Count(nodes.len())]
         }
         Message::AntiEntropy(AntiEntropyMessage::Differ { nodes, .. }) => vec![Field::Count(nodes.len())],
-        Message::AntiEntropy(AntiEntropyMessage::Keys { partition, leaves, .. }) => {
+        Message::AntiEntropy(AntiEntropyMessage::Keys {
+            partition, leaves, ..
+        }) => {
             vec![Field::Partition(*partition), Field::Count(leaves.len())]
         }
         Message::Coverage(ListingMessage::Ask { scan, .. }) => {
@@ -179,7 +200,12 @@ pub(crate) fn update(update: &Update, result: &Result<Change, UpdateError>, trut
         Update::Salvage { .. } => UpdateKind::Mend,
     };
     let mut fields = vec![Field::Update(kind)];
-    fields.extend(update.write().and_then(|write| truth.of_request(write.request)).map(Field::Write));
+    fields.extend(
+        update
+            .write()
+            .and_then(|write| truth.of_request(write.request))
+            .map(Field::Write),
+    );
     match result {
         Ok(change) => {
             fields.extend(state(&change.siblings, truth));
@@ -203,7 +229,11 @@ pub(crate) fn output(output: &Output) -> Fields {
     match output {
         Output::Event(event) => vec![Field::Event(Box::new(event.clone()))],
         Output::AdminReply(reply) => Fields::from_iter(
-            reply.result.as_ref().err().map(|error| Field::Refusal(Box::new(error.clone()))),
+            reply
+                .result
+                .as_ref()
+                .err()
+                .map(|error| Field::Refusal(Box::new(error.clone()))),
         ),
         _ => Fields::new(),
     }
@@ -211,5 +241,8 @@ pub(crate) fn output(output: &Output) -> Fields {
 
 fn state(state: &Siblings, truth: &Truth) -> Fields {
     let dots = state.versions().iter().map(|version| version.dot);
-    vec![Field::Writes(truth.of_siblings(state).collect()), Field::Dots(dots.collect())]
+    vec![
+        Field::Writes(truth.of_siblings(state).collect()),
+        Field::Dots(dots.collect()),
+    ]
 }

@@ -63,7 +63,12 @@ pub struct TraceWriter {
 impl TraceWriter {
     /// Creates a writer for `format`.
     pub fn new(format: Format) -> Self {
-        Self { format, steps: 0, has_begun: false, clocks: shiviz::Clocks::default() }
+        Self {
+            format,
+            steps: 0,
+            has_begun: false,
+            clocks: shiviz::Clocks::default(),
+        }
     }
 
     /// Writes the next part of the recording.
@@ -85,7 +90,11 @@ impl TraceWriter {
 
     /// Completes the file. Call this after the last part.
     pub fn finish(&self, out: &mut dyn Write) -> io::Result<()> {
-        if self.format == Format::Chrome { chrome::finish(out) } else { Ok(()) }
+        if self.format == Format::Chrome {
+            chrome::finish(out)
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -102,6 +111,9 @@ pub struct UnknownFormat;
 impl FromStr for Format {
     type Err = UnknownFormat;
     fn from_str(name: &str) -> Result<Self, UnknownFormat> {
-        Self::ALL.into_iter().find(|format| format.name() == name).ok_or(UnknownFormat)
+        Self::ALL
+            .into_iter()
+            .find(|format| format.name() == name)
+            .ok_or(UnknownFormat)
     }
 }

@@ -55,7 +55,11 @@ fn line<'a>(recording: &'a Recording, number: usize, step: &'a Step) -> Line<'a>
     let is_lost = |outcome| step.what == StepKind::Send && outcome == MessageOutcome::Lost;
     let mut keys: Vec<String> = step.keys.iter().map(ToString::to_string).collect();
     let mut fields = BTreeMap::new();
-    for field in step.fields.iter().chain(message.iter().flat_map(|(_, message)| &message.fields)) {
+    for field in step
+        .fields
+        .iter()
+        .chain(message.iter().flat_map(|(_, message)| &message.fields))
+    {
         field.add_to_json(&mut fields);
     }
     Line {

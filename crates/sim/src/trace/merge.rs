@@ -129,14 +129,22 @@ impl TraceMerger {
     }
 
     fn add_step(&mut self, at_ns: u64, node: u32, what: StepKind, keys: Vec<Key>, text: String) {
-        self.steps.push(Step { keys, text, ..Step::new(at_ns, Lane::Node(node), what) });
+        self.steps.push(Step {
+            keys,
+            text,
+            ..Step::new(at_ns, Lane::Node(node), what)
+        });
     }
 
     /// Adds a start of `node`. The time since its last known step counts as downtime.
     pub fn add_start(&mut self, at_ns: u64, node: NodeId, text: String) {
         let Some(node) = self.node_index(node) else { return };
         if let Some(last) = self.last_ns.insert(node, at_ns) {
-            self.downs.push(Downtime { node, from_ns: last, until_ns: Some(at_ns) });
+            self.downs.push(Downtime {
+                node,
+                from_ns: last,
+                until_ns: Some(at_ns),
+            });
         }
         self.calls.retain(|(of, _), _| *of != node);
         self.updates.retain(|(of, _), _| *of != node);
@@ -199,14 +207,25 @@ impl TraceMerger {
                 }
             }
             Output::Reply(reply) => self.add_response(at_ns, node, reply),
-            Output::Storage(StorageRequest { ticket, op: StorageOp::Apply { key, update } }) => {
-                self.updates.insert((node, *ticket), (key.clone(), update.clone()));
+            Output::Storage(StorageRequest {
+                ticket,
+                op: StorageOp::Apply { key, update },
+            }) => {
+                self.updates
+                    .insert((node, *ticket), (key.clone(), update.clone()));
             }
             _ => {
-                let Some((what, keys, text)) = describe::output(output) else { return };
+                let Some((what, keys, text)) = describe::output(output) else {
+                    return;
+                };
                 if self.is_shown(at_ns, &keys) || matches!(output, Output::StartOver { .. }) {
                     let fields = fields::output(output);
-                    self.steps.push(Step { keys, text, fields, ..Step::new(at_ns, Lane::Node(node), what) });
+                    self.steps.push(Step {
+                        keys,
+                        text,
+                        fields,
+                        ..Step::new(at_ns, Lane::Node(node), what)
+                    });
                 }
             }
         }
@@ -223,7 +242,9 @@ impl TraceMerger {
         text: String,
         request: Option<(u64, bool)>,
     ) {
-        let Some(node) = self.node_index(node).filter(|_| self.is_shown(at_ns, keys)) else { return };
+        let Some(node) = self.node_index(node).filter(|_| self.is_shown(at_ns, keys)) else {
+            return;
+        };
         if let (Some((began_ns, succeeded)), [key]) = (request, keys) {
             let mut trace = RequestTrace {
                 request: RequestId(self.requests.len() as u128),
@@ -237,26 +258,41 @@ impl TraceMerger {
             trace.end_attempt(at_ns, succeeded, text.clone());
             self.requests.push(trace);
         }
-        let lane = if request.is_some() { Lane::Client(node) } else { Lane::Node(node) };
-        self.steps.push(Step { keys: keys.to_vec(), text, ..Step::new(at_ns, lane, StepKind::Note) });
+        let lane = if request.is_some() {
+            Lane::Client(node)
+        } else {
+            Lane::Node(node)
+        };
+        self.steps.push(Step {
+            keys: keys.to_vec(),
+            text,
+            ..Step::new(at_ns, lane, StepKind::Note)
+        });
     }
 
     /// Adds a period in which `node` recorded no messages, so that those sent to it do not count as lost.
     #[doc(hidden)]
     pub fn add_unrecorded(&mut self, node: NodeId, period_ns: Range<u64>) {
-        self.unrecorded.extend(self.node_index(node).map(|node| (node, period_ns)));
+        self.unrecorded
+            .extend(self.node_index(node).map(|node| (node, period_ns)));
     }
 
     fn add_completion(&mut self, at: u64, node: u32, completion: &StorageCompletion) {
-        let StorageCompletion::Applied { ticket, result } = completion else { return };
-        let Some((key, update)) = self.updates.remove(&(node, *ticket)) else { return };
+        let StorageCompletion::Applied { ticket, result } = completion else {
+            return;
+        };
+        let Some((key, update)) = self.updates.remove(&(node, *ticket)) else {
+            return;
+        };
         let keys = vec![key];
         if !self.is_shown(at, &keys) {
             return;
         }
         let (text, held) = match result {
             Ok(result) => {
-                let siblings = result.as_ref().map_or(0, |change| change.siblings.versions().len() as u32);
+                let siblings = result
+                    .as_ref()
+                    .map_or(0, |change| change.siblings.versions().len() as u32);
                 self.siblings.push((at, siblings));
                 let held = result.is_ok().then_some(StoredCounts { siblings, hints: 0 });
                 (describe::update(&update, result, &self.truth), held)
@@ -264,10 +300,19 @@ impl TraceMerger {
             Err(error) => (format!("the disk fails: {error:?}"), None),
         };
         let request = update.write().map(|write| write.request);
-        let fields =
-            result.as_ref().map(|result| fields::update(&update, result, &self.truth)).unwrap_or_default();
+        let fields = result
+            .as_ref()
+            .map(|result| fields::update(&update, result, &self.truth))
+            .unwrap_or_default();
         let step = Step::new(at, Lane::Node(node), StepKind::Store);
-        self.steps.push(Step { keys, request, text, held, fields, ..step });
+        self.steps.push(Step {
+            keys,
+            request,
+            text,
+            held,
+            fields,
+            ..step
+        });
     }
 
     /// Adds a client request at its time of arrival, because the time at which the client sent it is unknown.
@@ -281,17 +326,26 @@ impl TraceMerger {
         // The message counts as sent and received at the same time, so it needs no fingerprint for matching.
         let lanes = (Lane::Client(node), Lane::Node(node));
         let text = describe::request(request, &self.truth);
-        self.sent.push((0, trace.message(at, lanes, text, MessageOutcome::Heard(at))));
+        self.sent
+            .push((0, trace.message(at, lanes, text, MessageOutcome::Heard(at))));
         self.requests.push(trace);
     }
 
     fn add_response(&mut self, at: u64, node: u32, reply: &ClientReply) {
-        let Some(index) = self.calls.remove(&(node, reply.call)) else { return };
-        let outcome = reply.result.as_ref().map_or_else(ToString::to_string, |_| "ok".into());
+        let Some(index) = self.calls.remove(&(node, reply.call)) else {
+            return;
+        };
+        let outcome = reply
+            .result
+            .as_ref()
+            .map_or_else(ToString::to_string, |_| "ok".into());
         self.requests[index].end_attempt(at, reply.result.is_ok(), outcome);
         let lanes = (Lane::Node(node), Lane::Client(node));
         let text = describe::response(&reply.result, &self.truth);
-        self.sent.push((0, self.requests[index].message(at, lanes, text, MessageOutcome::Heard(at))));
+        self.sent.push((
+            0,
+            self.requests[index].message(at, lanes, text, MessageOutcome::Heard(at)),
+        ));
     }
 
     /// Matches the messages, corrects the clocks, and returns the combined recording.
@@ -364,7 +418,12 @@ impl TraceMerger {
         };
         keep_since(&mut recording, begin_ns);
         name_nodes(&mut recording, &self.names);
-        MergedTrace { recording, offsets_ns, is_contradictory, left_out: left_out as u64 }
+        MergedTrace {
+            recording,
+            offsets_ns,
+            is_contradictory,
+            left_out: left_out as u64,
+        }
     }
 
     /// Returns the pairs of sent and received messages, by index, whose fingerprint was sent and received
@@ -373,7 +432,10 @@ impl TraceMerger {
         let once = |list: &[(u64, MessageTrace)]| {
             let mut indexes: BTreeMap<u64, Option<usize>> = BTreeMap::new();
             for (index, (fingerprint, _)) in list.iter().enumerate().filter(|(_, entry)| entry.0 != 0) {
-                indexes.entry(*fingerprint).and_modify(|index| *index = None).or_insert(Some(index));
+                indexes
+                    .entry(*fingerprint)
+                    .and_modify(|index| *index = None)
+                    .or_insert(Some(index));
             }
             indexes
         };
@@ -398,7 +460,10 @@ impl TraceMerger {
             let Lane::Node(from) = message.from else { continue };
             let Lane::Node(to) = message.to else { continue };
             let took = i128::from(at) - i128::from(message.sent_ns);
-            shortest.entry((from, to)).and_modify(|shortest| *shortest = took.min(*shortest)).or_insert(took);
+            shortest
+                .entry((from, to))
+                .and_modify(|shortest| *shortest = took.min(*shortest))
+                .or_insert(took);
         }
         let mut offsets = vec![0_i128; self.nodes.len()];
         for _ in 0..=self.nodes.len() {
@@ -411,7 +476,10 @@ impl TraceMerger {
                 }
             }
             if is_solved {
-                let offsets = offsets.into_iter().map(|offset| u64::try_from(offset).unwrap_or(0)).collect();
+                let offsets = offsets
+                    .into_iter()
+                    .map(|offset| u64::try_from(offset).unwrap_or(0))
+                    .collect();
                 return (offsets, false);
             }
         }
@@ -438,13 +506,18 @@ impl TraceMerger {
         }
         let received = std::mem::take(&mut self.received);
         for (index, (fingerprint, message)) in received.into_iter().enumerate() {
-            let MessageOutcome::Heard(at) = message.outcome else { continue };
+            let MessageOutcome::Heard(at) = message.outcome else {
+                continue;
+            };
             if matched.contains(&index) {
                 continue;
             }
             let waiting = open.entry(fingerprint).or_default();
             let mut found = None;
-            while waiting.front().is_some_and(|sent| self.sent[*sent].1.sent_ns <= at) {
+            while waiting
+                .front()
+                .is_some_and(|sent| self.sent[*sent].1.sent_ns <= at)
+            {
                 found = waiting.pop_front();
             }
             match found {
@@ -468,11 +541,17 @@ impl TraceMerger {
             let MessageOutcome::UnderWay(_) = message.outcome else {
                 continue;
             };
-            let is_unrecorded =
-                self.unrecorded.iter().any(|(node, period)| *node == to && period.contains(&message.sent_ns));
+            let is_unrecorded = self
+                .unrecorded
+                .iter()
+                .any(|(node, period)| *node == to && period.contains(&message.sent_ns));
             if to >= self.recorded || is_unrecorded {
                 message.text = mark(&message.text, "whether it arrived is not known");
-            } else if self.last_ns.get(&to).is_some_and(|last| *last > message.sent_ns + 1_000_000_000) {
+            } else if self
+                .last_ns
+                .get(&to)
+                .is_some_and(|last| *last > message.sent_ns + 1_000_000_000)
+            {
                 message.outcome = MessageOutcome::Lost;
             }
         }
@@ -497,7 +576,9 @@ fn samples(
     mut siblings: Vec<(u64, u32)>,
     offsets_ns: &[u64],
 ) -> Vec<Sample> {
-    hints.iter_mut().for_each(|(at, node, _)| *at += offsets_ns[*node as usize]);
+    hints
+        .iter_mut()
+        .for_each(|(at, node, _)| *at += offsets_ns[*node as usize]);
     hints.sort_unstable();
     siblings.sort_unstable();
     let mut siblings = siblings.into_iter().peekable();
@@ -509,7 +590,11 @@ fn samples(
         while let Some((_, count)) = siblings.next_if(|(at, _)| *at <= at_ns) {
             siblings_max = siblings_max.max(count);
         }
-        samples.push(Sample { at_ns, hints: hints_by_node.clone(), siblings_max });
+        samples.push(Sample {
+            at_ns,
+            hints: hints_by_node.clone(),
+            siblings_max,
+        });
     }
     samples
 }
@@ -526,13 +611,20 @@ fn keep_since(recording: &mut Recording, begin_ns: u64) {
     for step in &mut recording.steps {
         step.message = step.message.and_then(|message| places.get(&message).copied());
     }
-    recording.requests.retain(|trace| trace.ended_ns().unwrap_or(trace.began_ns) >= begin_ns);
-    recording.downs.retain(|down| down.until_ns.is_none_or(|at| at >= begin_ns));
+    recording
+        .requests
+        .retain(|trace| trace.ended_ns().unwrap_or(trace.began_ns) >= begin_ns);
+    recording
+        .downs
+        .retain(|down| down.until_ns.is_none_or(|at| at >= begin_ns));
     recording.samples.retain(|sample| sample.at_ns >= begin_ns);
 }
 
 fn name_nodes(recording: &mut Recording, names: &BTreeMap<NodeId, String>) {
-    let names: Vec<(String, &String)> = names.iter().map(|(node, name)| (node.to_string(), name)).collect();
+    let names: Vec<(String, &String)> = names
+        .iter()
+        .map(|(node, name)| (node.to_string(), name))
+        .collect();
     let named = |text: &mut String| {
         for (id, name) in &names {
             if text.contains(id.as_str()) {
@@ -541,7 +633,10 @@ fn name_nodes(recording: &mut Recording, names: &BTreeMap<NodeId, String>) {
         }
     };
     recording.steps.iter_mut().for_each(|step| named(&mut step.text));
-    recording.messages.iter_mut().for_each(|message| named(&mut message.text));
+    recording
+        .messages
+        .iter_mut()
+        .for_each(|message| named(&mut message.text));
 }
 
 #[cfg(test)]
@@ -559,16 +654,27 @@ mod tests {
     const SECOND: u64 = 1_000_000_000;
 
     fn merger(keys: Vec<Key>) -> TraceMerger {
-        let filter = TraceFilter { from_ns: 0, until_ns: u64::MAX, keys, steps_max: 100 };
+        let filter = TraceFilter {
+            from_ns: 0,
+            until_ns: u64::MAX,
+            keys,
+            steps_max: 100,
+        };
         TraceMerger::new(&[(N1, "one".into()), (N2, "two".into())], filter)
     }
 
     fn sends(to: NodeId, message: &Message) -> Output {
-        Output::Send { to, message: message.clone() }
+        Output::Send {
+            to,
+            message: message.clone(),
+        }
     }
 
     fn received_from(from: NodeId, message: &Message) -> Input {
-        Input::Peer { from, message: message.clone() }
+        Input::Peer {
+            from,
+            message: message.clone(),
+        }
     }
 
     fn client_get(call: u64) -> Input {
@@ -582,11 +688,17 @@ mod tests {
     }
 
     fn read(op: u64, key: &[u8]) -> Message {
-        Message::Replica(ReplicaMessage::Read { op: OpId(op), key: Key::new(b"carts", key) })
+        Message::Replica(ReplicaMessage::Read {
+            op: OpId(op),
+            key: Key::new(b"carts", key),
+        })
     }
 
     fn reply(op: u64) -> Message {
-        Message::Replica(ReplicaMessage::ReadReply { op: OpId(op), result: Ok(Siblings::default()) })
+        Message::Replica(ReplicaMessage::ReadReply {
+            op: OpId(op),
+            result: Ok(Siblings::default()),
+        })
     }
 
     #[test]
@@ -597,10 +709,18 @@ mod tests {
         merger.push_input(3 * SECOND, N2, &received_from(N1, &read(1, b"a")));
         merger.push_output(3 * SECOND, N2, &sends(N1, &reply(1)));
         merger.push_input(6 * SECOND, N1, &received_from(N2, &reply(1)));
-        let MergedTrace { recording, offsets_ns, is_contradictory, .. } = merger.finish();
+        let MergedTrace {
+            recording,
+            offsets_ns,
+            is_contradictory,
+            ..
+        } = merger.finish();
         assert_eq!((offsets_ns, is_contradictory), (vec![0, 2 * SECOND], false));
-        let fates: Vec<_> =
-            recording.messages.iter().map(|message| (message.sent_ns, message.outcome)).collect();
+        let fates: Vec<_> = recording
+            .messages
+            .iter()
+            .map(|message| (message.sent_ns, message.outcome))
+            .collect();
         assert_eq!(
             fates,
             [
@@ -619,7 +739,11 @@ mod tests {
         merger.push_input(3 * SECOND, N2, &received_from(N1, &read(1, b"a")));
         merger.push_output(5 * SECOND, N2, &sends(N1, &read(2, b"a")));
         merger.push_input(3 * SECOND, N1, &received_from(N2, &read(2, b"a")));
-        let MergedTrace { offsets_ns, is_contradictory, .. } = merger.finish();
+        let MergedTrace {
+            offsets_ns,
+            is_contradictory,
+            ..
+        } = merger.finish();
         assert_eq!((offsets_ns, is_contradictory), (vec![0, 0], true));
     }
 
@@ -631,7 +755,11 @@ mod tests {
             merger.push_output(at * SECOND, N1, &sends(N2, &ping));
         }
         merger.push_input(3 * SECOND, N2, &received_from(N1, &ping));
-        merger.push_input(9 * SECOND, N2, &received_from(N1, &read(9, b"of nobody knows when")));
+        merger.push_input(
+            9 * SECOND,
+            N2,
+            &received_from(N1, &read(9, b"of nobody knows when")),
+        );
         let recording = merger.finish().recording;
         let fates: Vec<_> = recording.messages.iter().map(|message| message.outcome).collect();
         assert_eq!(
@@ -672,7 +800,11 @@ mod tests {
         ];
         let expected = expected.map(|(from, to, at, outcome)| (from.to_owned(), to.to_owned(), at, outcome));
         assert_eq!(messages.collect::<Vec<_>>(), expected);
-        assert!(recording.messages[2].text.ends_with("(whether it arrived is not known)"));
+        assert!(
+            recording.messages[2]
+                .text
+                .ends_with("(whether it arrived is not known)")
+        );
         assert_eq!((recording.nodes, recording.clients), (4, 2));
     }
 
@@ -682,13 +814,28 @@ mod tests {
         for call in 1..=3 {
             merger.push_input(call * SECOND, N1, &client_get(call));
         }
-        let failure = ClientReply { call: CallId(2), result: Err(ClientError::NotAMember) };
+        let failure = ClientReply {
+            call: CallId(2),
+            result: Err(ClientError::NotAMember),
+        };
         merger.push_output(4 * SECOND, N1, &Output::Reply(failure));
-        let answer = Answer { siblings: Siblings::default(), seen: None, dot: None, by: vec![N1] };
-        let found = ClientReply { call: CallId(3), result: Ok(answer) };
+        let answer = Answer {
+            siblings: Siblings::default(),
+            seen: None,
+            dot: None,
+            by: vec![N1],
+        };
+        let found = ClientReply {
+            call: CallId(3),
+            result: Ok(answer),
+        };
         merger.push_output(4 * SECOND, N1, &Output::Reply(found));
         let recording = merger.finish().recording;
-        let results: Vec<_> = recording.requests.iter().map(RequestTrace::has_succeeded).collect();
+        let results: Vec<_> = recording
+            .requests
+            .iter()
+            .map(RequestTrace::has_succeeded)
+            .collect();
         assert_eq!(results, [None, Some(false), Some(true)]);
         assert_eq!(recording.messages.len(), 5, "the request is shown nevertheless");
     }
@@ -716,7 +863,10 @@ mod tests {
         assert_eq!(hosts, expected);
         assert!(shiviz.contains("receive read from one carts/a"), "{shiviz}");
         let chrome = write(Format::Chrome);
-        assert!(chrome.contains("send read to two") && chrome.contains("receive read from one"), "{chrome}");
+        assert!(
+            chrome.contains("send read to two") && chrome.contains("receive read from one"),
+            "{chrome}"
+        );
     }
 
     #[test]
@@ -729,7 +879,11 @@ mod tests {
             merger.push_input(op * SECOND + 9, N1, &received_from(N2, &reply(op)));
         }
         let recording = merger.finish().recording;
-        let kinds: Vec<_> = recording.messages.iter().map(|message| message.kind.name()).collect();
+        let kinds: Vec<_> = recording
+            .messages
+            .iter()
+            .map(|message| message.kind.name())
+            .collect();
         assert_eq!(kinds, ["read", "read-reply"]);
         assert_eq!(recording.steps(), 4);
     }

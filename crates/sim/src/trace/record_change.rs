@@ -99,8 +99,16 @@ pub(crate) enum Reason {
 
 impl State {
     pub fn of(siblings: &Siblings, truth: &Truth) -> Self {
-        let writes = siblings.versions().iter().map(|version| truth.of_version(version)).collect();
-        Self { siblings: siblings.clone(), writes, known: truth.known_in(siblings) }
+        let writes = siblings
+            .versions()
+            .iter()
+            .map(|version| truth.of_version(version))
+            .collect();
+        Self {
+            siblings: siblings.clone(),
+            writes,
+            known: truth.known_in(siblings),
+        }
     }
 
     pub fn has_seen(&self, dot: Dot) -> bool {
@@ -115,7 +123,9 @@ impl State {
     }
 
     pub fn version(&self, write: WriteId) -> Option<&Version> {
-        self.versions().find(|(of, _)| *of == write).map(|(_, version)| version)
+        self.versions()
+            .find(|(of, _)| *of == write)
+            .map(|(_, version)| version)
     }
 
     pub fn has(&self, write: WriteId) -> bool {
@@ -140,7 +150,11 @@ impl State {
     }
 
     pub fn dots(&self) -> Vec<Dot> {
-        self.siblings.versions().iter().map(|version| version.dot).collect()
+        self.siblings
+            .versions()
+            .iter()
+            .map(|version| version.dot)
+            .collect()
     }
 
     /// Returns the entries in a ledger key.
@@ -183,7 +197,10 @@ impl RecordChange {
         });
         let before = State::of(before, truth);
         let after = State::of(after, truth);
-        let known = before.versions().chain(incoming.versions()).map(|(write, version)| (write, version.dot));
+        let known = before
+            .versions()
+            .chain(incoming.versions())
+            .map(|(write, version)| (write, version.dot));
         let replacement = |(old, dot): (WriteId, Dot)| {
             // A version that wins by timestamp adds the loser to its causal history, so only the history that
             // it arrived with counts.
@@ -198,7 +215,10 @@ impl RecordChange {
                     .iter()
                     .any(|state| state.version(*write).is_some_and(|held| held.past.contains(dot))),
             };
-            let covering = after.versions().find(had_covered).map(|winner| (winner, Reason::Covered));
+            let covering = after
+                .versions()
+                .find(had_covered)
+                .map(|winner| (winner, Reason::Covered));
             let same = after
                 .versions()
                 .find(|(_, version)| version.dot == dot)
@@ -209,7 +229,12 @@ impl RecordChange {
                 .filter(|_| !keeps_siblings(update))
                 .map(|winner| (winner, Reason::Time));
             let ((new, _), reason) = same.or(covering).or(later).filter(|_| !after.has(old))?;
-            Some(Replacement { old, new, is_justified: truth.has_seen(new, old), reason })
+            Some(Replacement {
+                old,
+                new,
+                is_justified: truth.has_seen(new, old),
+                reason,
+            })
         };
         let replacements = known
             .chain(issued.iter().map(|issued| (issued.write, issued.dot)))

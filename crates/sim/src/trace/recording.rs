@@ -53,14 +53,22 @@ impl Recording {
     }
 
     pub(crate) fn message_number(&self, index: usize) -> usize {
-        self.message_numbers.get(index).copied().or(self.messages[index].copy_of).unwrap_or(index)
+        self.message_numbers
+            .get(index)
+            .copied()
+            .or(self.messages[index].copy_of)
+            .unwrap_or(index)
     }
 
     /// Returns all lanes: the nodes, the clients, and the world if it has any steps.
     pub(crate) fn lanes(&self) -> Vec<Lane> {
         let nodes = (0..self.nodes).map(Lane::Node);
         let clients = (0..self.clients).map(Lane::Client);
-        let world = self.steps.iter().any(|step| step.lane == Lane::World).then_some(Lane::World);
+        let world = self
+            .steps
+            .iter()
+            .any(|step| step.lane == Lane::World)
+            .then_some(Lane::World);
         nodes.chain(clients).chain(world).collect()
     }
 
@@ -344,7 +352,11 @@ pub(crate) struct RequestTrace {
 
 impl RequestTrace {
     pub fn new(request: &ClientRequest, client: u32, began_ns: u64) -> Self {
-        let kind = if let ClientOp::Get(_) = request.op { "get" } else { "put" };
+        let kind = if let ClientOp::Get(_) = request.op {
+            "get"
+        } else {
+            "put"
+        };
         Self {
             request: request.request,
             client,

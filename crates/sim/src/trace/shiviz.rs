@@ -22,10 +22,14 @@ pub(super) struct Clocks {
 }
 
 pub(super) fn write(recording: &Recording, state: &mut Clocks, out: &mut dyn Write) -> io::Result<()> {
-    let Clocks { of_hosts: clocks, sent } = state;
+    let Clocks {
+        of_hosts: clocks,
+        sent,
+    } = state;
     // A part starts with the messages from earlier parts that may still arrive.
-    let numbers: BTreeSet<usize> =
-        (0..recording.messages.len()).map(|index| recording.message_number(index)).collect();
+    let numbers: BTreeSet<usize> = (0..recording.messages.len())
+        .map(|index| recording.message_number(index))
+        .collect();
     sent.retain(|number, _| numbers.contains(number));
     for step in recording.steps.iter().filter(|step| is_shown(recording, step)) {
         let clock = clocks.entry(step.lane).or_default();
@@ -42,7 +46,9 @@ pub(super) fn write(recording: &Recording, state: &mut Clocks, out: &mut dyn Wri
         if let (StepKind::Send, Some(message)) = (step.what, message) {
             sent.insert(message, clock.clone());
         }
-        let entries = clock.iter().map(|(lane, count)| format!("\"{}\":{count}", host(recording, *lane)));
+        let entries = clock
+            .iter()
+            .map(|(lane, count)| format!("\"{}\":{count}", host(recording, *lane)));
         writeln!(out, "{} {{{}}}", host(recording, step.lane), join(entries, ", "))?;
         let seconds = step.at_ns / 1_000_000_000;
         let ns = step.at_ns % 1_000_000_000;

@@ -19,9 +19,17 @@ pub fn map<I: Send, T: Send>(
     if threads <= 1 {
         return items.map(work).collect();
     }
-    let pool = ThreadPoolBuilder::new().num_threads(threads).build().expect("threads can be started");
-    let mut results: Vec<_> =
-        pool.install(|| items.enumerate().par_bridge().map(|(index, item)| (index, work(item))).collect());
+    let pool = ThreadPoolBuilder::new()
+        .num_threads(threads)
+        .build()
+        .expect("threads can be started");
+    let mut results: Vec<_> = pool.install(|| {
+        items
+            .enumerate()
+            .par_bridge()
+            .map(|(index, item)| (index, work(item)))
+            .collect()
+    });
     results.sort_unstable_by_key(|(index, _)| *index);
     results.into_iter().map(|(_, result)| result).collect()
 }

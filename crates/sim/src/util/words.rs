@@ -11,7 +11,11 @@ pub fn milliseconds(us: u64) -> String {
 }
 
 pub fn join(items: impl IntoIterator<Item = impl ToString>, separator: &str) -> String {
-    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(separator)
+    items
+        .into_iter()
+        .map(|item| item.to_string())
+        .collect::<Vec<_>>()
+        .join(separator)
 }
 
 const NAMED_MAX: usize = 7;
@@ -44,19 +48,26 @@ pub fn readable(value: &impl std::fmt::Debug) -> String {
     let as_name = |piece: &str| {
         let (list, rest) = piece.split_once(']')?;
         let bytes: Vec<u8> = list.split(", ").map(str::parse).collect::<Result<_, _>>().ok()?;
-        let name = String::from_utf8(bytes).ok().filter(|name| !name.contains(char::is_control))?;
+        let name = String::from_utf8(bytes)
+            .ok()
+            .filter(|name| !name.contains(char::is_control))?;
         Some(format!("{name:?}{rest}"))
     };
     let text = format!("{value:?}");
     let mut pieces = text.split('[');
     let start = pieces.next().unwrap_or_default().to_owned();
-    pieces.fold(start, |all, piece| all + &as_name(piece).unwrap_or_else(|| format!("[{piece}")))
+    pieces.fold(start, |all, piece| {
+        all + &as_name(piece).unwrap_or_else(|| format!("[{piece}"))
+    })
 }
 
 #[cfg(test)]
 mod tests {
     #[test]
     fn names_are_strings_and_other_lists_stay_lists() {
-        assert_eq!(super::readable(&[&b"carts"[..], &[1, 2], &[]]), r#"["carts", [1, 2], []]"#);
+        assert_eq!(
+            super::readable(&[&b"carts"[..], &[1, 2], &[]]),
+            r#"["carts", [1, 2], []]"#
+        );
     }
 }

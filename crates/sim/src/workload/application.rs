@@ -103,7 +103,11 @@ impl AppWrite {
             }
             (
                 ClientOp::Update { op, context, .. },
-                ClientOp::Update { op: other_op, context: other, .. },
+                ClientOp::Update {
+                    op: other_op,
+                    context: other,
+                    ..
+                },
                 Some(changes),
             ) if self.is_acked || (op, context) != (other_op, other) => {
                 changes.history.kind = KeyKind::Opaque;
@@ -159,14 +163,27 @@ impl Clients {
         let key = self.index_of(&request.key);
         if let ClientOp::Get(_) = request.op {
             request.request = self.unused_id(client);
-            return AppAttempt { request, began_ns: now_ns, client, key, is_not_applied: false, write: None };
+            return AppAttempt {
+                request,
+                began_ns: now_ns,
+                client,
+                key,
+                is_not_applied: false,
+                write: None,
+            };
         }
         // The attempts of one write differ in their attempt numbers.
         let numbered = request.op.clone();
         if let ClientOp::Put { context, .. } = &mut request.op {
             *context = context.without_attempt(request.request);
         }
-        let mut earlier = self.app.by_sent_id.get(&request.request).into_iter().flatten().copied();
+        let mut earlier = self
+            .app
+            .by_sent_id
+            .get(&request.request)
+            .into_iter()
+            .flatten()
+            .copied();
         let repeated = earlier.find(|index| self.app.writes[*index].is_retried_by(key, &request.op));
         let index = repeated.unwrap_or_else(|| self.begin_application_write(client, key, now_ns, &request));
         let write = &mut self.app.writes[index];
@@ -205,7 +222,9 @@ impl Clients {
     fn index_of(&mut self, key: &Key) -> usize {
         self.app.indexes.get(key).copied().unwrap_or_else(|| {
             let index = self.keyspace.push(key.clone());
-            self.log.histories.push(KeyHistory::new(self.keyspace.name(index), KeyKind::Siblings));
+            self.log
+                .histories
+                .push(KeyHistory::new(self.keyspace.name(index), KeyKind::Siblings));
             self.app.indexes.insert(key.clone(), index);
             self.app.keys.push(AppKey::default());
             index
@@ -239,11 +258,14 @@ impl Clients {
         self.app.used_ids.insert(request, ());
         let first = self.log.histories[key].writes.len();
         let (entries, operation) = match &sent.op {
-            ClientOp::Put { context, value, .. } => {
-                (first..first + 1, Some(self.begin_put(client, key, now_ns, request, context, value)))
-            }
+            ClientOp::Put { context, value, .. } => (
+                first..first + 1,
+                Some(self.begin_put(client, key, now_ns, request, context, value)),
+            ),
             ClientOp::Update { op, context, .. } => {
-                let read = context.as_ref().and_then(|context| self.app.shown.get(&(key, context.clone())));
+                let read = context
+                    .as_ref()
+                    .and_then(|context| self.app.shown.get(&(key, context.clone())));
                 let changes = self.app.keys[key]
                     .changes
                     .get_or_insert_with(|| ChangeHistory::new(self.keyspace.name(key), op));
@@ -267,7 +289,10 @@ impl Clients {
             may_be_done: false,
             is_acked: false,
         };
-        self.app.by_sent_id.get_or_default(sent.request).push(self.app.writes.len());
+        self.app
+            .by_sent_id
+            .get_or_default(sent.request)
+            .push(self.app.writes.len());
         self.app.writes.push(write);
         self.app.writes.len() - 1
     }
@@ -285,9 +310,18 @@ impl Clients {
             Some((state, _)) => self.truth.of_siblings(state).collect(),
             // The context combines several responses, or came from another key.
             None => {
-                let up_to =
-                    |last: &Dot| self.app.keys[key].versions.range(Dot { counter: 0, ..*last }..=*last);
-                context.0.entries().iter().flat_map(up_to).map(|(_, write)| *write).collect()
+                let up_to = |last: &Dot| {
+                    self.app.keys[key]
+                        .versions
+                        .range(Dot { counter: 0, ..*last }..=*last)
+                };
+                context
+                    .0
+                    .entries()
+                    .iter()
+                    .flat_map(up_to)
+                    .map(|(_, write)| *write)
+                    .collect()
             }
         };
         let deletes = *value == Value::Tombstone;
@@ -304,8 +338,13 @@ impl Clients {
             (check::Change::Put, "puts a value")
         };
         let client = client as u32 + 1;
-        let entry =
-            check::Write { id, client, change, seen: seen.iter().copied().collect(), attempts: Vec::new() };
+        let entry = check::Write {
+            id,
+            client,
+            change,
+            seen: seen.iter().copied().collect(),
+            attempts: Vec::new(),
+        };
         self.log.histories[key].writes.push(entry);
         let key = self.keyspace.name(key).to_owned();
         Operation {
@@ -324,19 +363,32 @@ impl Clients {
     /// Ends an attempt. `failure` describes what a failed write would have needed.
     pub(crate) fn end_application_attempt(
         &mut self,
-        AppAttempt { request, began_ns: start_ns, client, key, write, is_not_applied }: AppAttempt,
+        AppAttempt {
+            request,
+            began_ns: start_ns,
+            client,
+            key,
+            write,
+            is_not_applied,
+        }: AppAttempt,
         now_ns: u64,
         result: Result<&Answer, &AttemptFailure>,
         failure: Option<Failure>,
     ) {
         if let Ok(answer) = result {
-            if self.app.shown.insert((key, answer.context()), (answer.siblings.clone(), now_ns)).is_none() {
+            if self
+                .app
+                .shown
+                .insert((key, answer.context()), (answer.siblings.clone(), now_ns))
+                .is_none()
+            {
                 let versions = answer.siblings.versions().iter();
                 self.app.keys[key].versions.extend(
                     versions.filter_map(|version| Some((version.dot, self.truth.of_version(version)?))),
                 );
             }
-            self.log.add_read(&self.truth, key, request.node, now_ns, &answer.siblings);
+            self.log
+                .add_read(&self.truth, key, request.node, now_ns, &answer.siblings);
         }
         let outcome = match result {
             Ok(_) => Outcome::Acked,
@@ -346,7 +398,10 @@ impl Clients {
         let id = write.and_then(|write| self.end_write_attempt(write, now_ns, outcome, result.ok(), failure));
         let (tally, kind) = match &request.op {
             ClientOp::Get(_) => (&mut self.gets, "get"),
-            ClientOp::Put { value: Value::Tombstone, .. } => (&mut self.puts, "delete"),
+            ClientOp::Put {
+                value: Value::Tombstone,
+                ..
+            } => (&mut self.puts, "delete"),
             ClientOp::Put { .. } | ClientOp::Merge { .. } => (&mut self.puts, "put"),
             ClientOp::Update { .. } => (&mut self.puts, "update"),
         };
@@ -394,8 +449,15 @@ impl Clients {
             return write.operation.as_ref().map(|operation| operation.id);
         };
         if let ClientOp::Update { op, context, .. } = write.op.clone() {
-            let change = Change { key: write.key, request: write.request, op, context, is_acked: true };
-            self.truth.add_change(change, self.keyspace.keys()[write.key].clone());
+            let change = Change {
+                key: write.key,
+                request: write.request,
+                op,
+                context,
+                is_acked: true,
+            };
+            self.truth
+                .add_change(change, self.keyspace.keys()[write.key].clone());
         }
         let operation = write.operation.as_mut()?;
         operation.ended_ns = now_ns;
@@ -417,7 +479,11 @@ impl Clients {
         let AppWrites { writes, mut keys, .. } = std::mem::take(&mut self.app);
         for write in writes {
             let key = &mut keys[write.key];
-            if let Some(changes) = key.changes.as_mut().filter(|_| write.may_be_done || write.running > 0) {
+            if let Some(changes) = key
+                .changes
+                .as_mut()
+                .filter(|_| write.may_be_done || write.running > 0)
+            {
                 changes.note_maybe_applied(write.request);
                 if write.operation.is_some() || destroyed.contains(&write.request) && write.entries.len() > 1
                 {
@@ -427,7 +493,11 @@ impl Clients {
             if let Some(operation) = write.operation.filter(|_| !key.is_ambiguous) {
                 let entry = &self.log.histories[write.key].writes[write.entries.start];
                 let ended_ns = operation.ended_ns.min(entry.ended_ns());
-                self.history.record(Operation { outcome: entry.outcome(), ended_ns, ..operation });
+                self.history.record(Operation {
+                    outcome: entry.outcome(),
+                    ended_ns,
+                    ..operation
+                });
             }
         }
         for (index, key) in keys.into_iter().enumerate() {

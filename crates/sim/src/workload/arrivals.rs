@@ -12,7 +12,10 @@ pub enum Arrivals {
     Closed { think: Latency },
     /// An open loop: visits arrive at random times, even if the client is still busy. Inter-arrival times are
     /// exponentially distributed, as if many independent users made the visits.
-    Open { periods: Arc<[Period]>, last_arrival_ns: Option<u64> },
+    Open {
+        periods: Arc<[Period]>,
+        last_arrival_ns: Option<u64>,
+    },
 }
 
 /// A period during which the combined rate of all clients changes linearly from `rates[0]` to `rates[1]`.
@@ -35,15 +38,26 @@ impl Arrivals {
         let mut from_ns = 0;
         let mut add = |until_ns, rates| {
             let from_ns = std::mem::replace(&mut from_ns, until_ns);
-            periods.push(Period { from_ns, until_ns, rates, clients: clients.into() });
+            periods.push(Period {
+                from_ns,
+                until_ns,
+                rates,
+                clients: clients.into(),
+            });
         };
         for change in changes {
             add(change.at.ns(), [rate; 2]);
-            add(change.at.ns().saturating_add(change.over.ns()), [rate, change.rate]);
+            add(
+                change.at.ns().saturating_add(change.over.ns()),
+                [rate, change.rate],
+            );
             rate = change.rate;
         }
         add(u64::MAX, [rate; 2]);
-        Self::Open { periods: periods.into(), last_arrival_ns: None }
+        Self::Open {
+            periods: periods.into(),
+            last_arrival_ns: None,
+        }
     }
 
     /// Returns the arrival time of the next visit for a client that is free at `now_ns`, or `None` if there
@@ -51,7 +65,10 @@ impl Arrivals {
     pub fn next(&mut self, now_ns: u64, stream: &mut Stream) -> Option<u64> {
         match self {
             Self::Closed { think } => Some(now_ns.saturating_add(think.sample(stream))),
-            Self::Open { periods, last_arrival_ns } => {
+            Self::Open {
+                periods,
+                last_arrival_ns,
+            } => {
                 let after_ns = last_arrival_ns.unwrap_or(now_ns);
                 let mut later =
                     periods[periods.partition_point(|period| period.until_ns <= after_ns)..].iter();
@@ -70,7 +87,10 @@ impl Period {
         let [first, last] = self.rates;
         let highest = Some(first.max(last)).filter(|rate| *rate > 0.0)?;
         let mean = Span::from_ns((self.clients / highest * 1e9) as u64);
-        let gap = Latency::Exponential { min: Span::default(), mean };
+        let gap = Latency::Exponential {
+            min: Span::default(),
+            mean,
+        };
         let mut at_ns = after_ns.max(self.from_ns);
         loop {
             at_ns = Some(at_ns.saturating_add(gap.sample(stream))).filter(|ns| *ns < self.until_ns)?;

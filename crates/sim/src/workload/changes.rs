@@ -72,7 +72,10 @@ pub(super) fn fields(of: TypeSpec) -> Vec<(Path, KeyKind)> {
 pub(super) fn blind_change(of: TypeSpec, request: RequestId) -> Op {
     let drawn = random_bits(request);
     let amount = (1 + drawn % AMOUNTS) as i64;
-    let adds = SetOp { adds: vec![element(drawn)], removes: Vec::new() };
+    let adds = SetOp {
+        adds: vec![element(drawn)],
+        removes: Vec::new(),
+    };
     match of {
         TypeSpec::Counter => Op::Counter(amount),
         TypeSpec::Set => Op::Set(adds),
@@ -81,7 +84,10 @@ pub(super) fn blind_change(of: TypeSpec, request: RequestId) -> Op {
             1 => update(SET, FieldOp::Set(adds)),
             2 => update(REGISTER, FieldOp::Register(Bytes::from(drawn.to_string()))),
             _ => {
-                let within = MapOp { removes: Vec::new(), updates: vec![(name(SET), FieldOp::Set(adds))] };
+                let within = MapOp {
+                    removes: Vec::new(),
+                    updates: vec![(name(SET), FieldOp::Set(adds))],
+                };
                 update(MAP, FieldOp::Map(within))
             }
         },
@@ -100,7 +106,11 @@ pub(super) fn padded(op: Op, size: Option<u32>) -> Op {
 
 /// Returns an increment of the same counter as `op`.
 pub(super) fn with_amount(op: &Op, amount: i64) -> Op {
-    if let Op::Counter(_) = op { Op::Counter(amount) } else { update(COUNTER, FieldOp::Counter(amount)) }
+    if let Op::Counter(_) = op {
+        Op::Counter(amount)
+    } else {
+        update(COUNTER, FieldOp::Counter(amount))
+    }
 }
 
 /// Returns the change that `request` makes after reading: it removes part of the value, if there is any, or
@@ -111,19 +121,36 @@ pub(super) fn removal(of: TypeSpec, request: RequestId, read: &Answer) -> Option
     let op = match (of, value.state()) {
         (TypeSpec::Set, State::Set(set)) => {
             let element = nth(set.elements(), drawn)?;
-            Op::Set(SetOp { adds: Vec::new(), removes: vec![element] })
+            Op::Set(SetOp {
+                adds: Vec::new(),
+                removes: vec![element],
+            })
         }
         (TypeSpec::Map, State::Map(_)) if drawn.is_multiple_of(3) => {
             update(REGISTER, FieldOp::Register(Bytes::from(drawn.to_string())))
         }
         (TypeSpec::Map, State::Map(_)) if drawn.is_multiple_of(2) => {
-            let FieldValue::Set(set) = field_at(&value, &[SET], FieldKind::Set)? else { return None };
+            let FieldValue::Set(set) = field_at(&value, &[SET], FieldKind::Set)? else {
+                return None;
+            };
             let removes = vec![nth(set.elements(), drawn / 6)?];
-            update(SET, FieldOp::Set(SetOp { adds: Vec::new(), removes }))
+            update(
+                SET,
+                FieldOp::Set(SetOp {
+                    adds: Vec::new(),
+                    removes,
+                }),
+            )
         }
         (TypeSpec::Map, State::Map(_)) => {
-            let field = Field { name: name(MAP), kind: FieldKind::Map };
-            Op::Map(MapOp { removes: vec![field], updates: Vec::new() })
+            let field = Field {
+                name: name(MAP),
+                kind: FieldKind::Map,
+            };
+            Op::Map(MapOp {
+                removes: vec![field],
+                updates: Vec::new(),
+            })
         }
         _ => return None,
     };
@@ -157,8 +184,15 @@ fn map_effect(path: Path, op: &MapOp) -> Option<Effect> {
 }
 
 fn set_effect(path: Path, op: &SetOp) -> Option<Effect> {
-    let adds = op.adds.first().map(|element| Effect::Add(path.clone(), element.clone()));
-    adds.or_else(|| op.removes.first().map(|element| Effect::Remove(path, Some(element.clone()))))
+    let adds = op
+        .adds
+        .first()
+        .map(|element| Effect::Add(path.clone(), element.clone()));
+    adds.or_else(|| {
+        op.removes
+            .first()
+            .map(|element| Effect::Remove(path, Some(element.clone())))
+    })
 }
 
 /// Returns whether `held` contains `dot` or a version that has seen it. A data type's clock is never pruned.
@@ -193,11 +227,15 @@ pub fn register_value(value: &DataType, path: &Path) -> Option<Bytes> {
 
 /// Returns the values of all concurrent assignments.
 pub fn register_values<'a>(value: &'a DataType, path: &Path) -> impl Iterator<Item = &'a Bytes> + use<'a> {
-    register(value, path).into_iter().flat_map(|register| register.0.values())
+    register(value, path)
+        .into_iter()
+        .flat_map(|register| register.0.values())
 }
 
 fn register<'a>(value: &'a DataType, path: &Path) -> Option<&'a Register> {
-    let FieldValue::Register(register) = field_at(value, path, FieldKind::Register)? else { return None };
+    let FieldValue::Register(register) = field_at(value, path, FieldKind::Register)? else {
+        return None;
+    };
     Some(register)
 }
 
@@ -209,7 +247,12 @@ fn field_at<'a>(value: &'a DataType, path: &[&'static str], kind: FieldKind) -> 
         (_, Some(FieldValue::Map(map))) => map,
         _ => return None,
     };
-    map.0.get(&Field { name: name(last), kind }).map(|entry| &entry.value)
+    map.0
+        .get(&Field {
+            name: name(last),
+            kind,
+        })
+        .map(|entry| &entry.value)
 }
 
 fn nth<'a>(elements: impl Iterator<Item = &'a Bytes>, drawn: u64) -> Option<Bytes> {
@@ -219,7 +262,10 @@ fn nth<'a>(elements: impl Iterator<Item = &'a Bytes>, drawn: u64) -> Option<Byte
 }
 
 fn update(text: &'static str, op: FieldOp) -> Op {
-    Op::Map(MapOp { removes: Vec::new(), updates: vec![(name(text), op)] })
+    Op::Map(MapOp {
+        removes: Vec::new(),
+        updates: vec![(name(text), op)],
+    })
 }
 
 fn name(text: &'static str) -> Bytes {
@@ -227,11 +273,17 @@ fn name(text: &'static str) -> Bytes {
 }
 
 fn field_name(name: &Bytes) -> Option<&'static str> {
-    [COUNTER, SET, REGISTER, MAP].into_iter().find(|known| known.as_bytes() == &**name)
+    [COUNTER, SET, REGISTER, MAP]
+        .into_iter()
+        .find(|known| known.as_bytes() == &**name)
 }
 
 fn element(drawn: u64) -> Bytes {
-    let number = if drawn >> 62 == 0 { ELEMENTS + (drawn >> 32) % RARE_ELEMENTS } else { drawn % ELEMENTS };
+    let number = if drawn >> 62 == 0 {
+        ELEMENTS + (drawn >> 32) % RARE_ELEMENTS
+    } else {
+        drawn % ELEMENTS
+    };
     Bytes::from(format!("e{number}"))
 }
 

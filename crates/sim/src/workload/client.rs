@@ -27,7 +27,10 @@ pub struct OutgoingRequest {
 }
 
 #[derive(Debug)]
-#[allow(clippy::large_enum_variant, reason = "programs match on `Ask`, and a step is not stored")]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "programs match on `Ask`, and a step is not stored"
+)]
 pub enum NextStep {
     Ask(OutgoingRequest),
     /// The client starts a visit after this many nanoseconds.

@@ -102,7 +102,10 @@ impl Clients {
     /// [list](Self::visits) only the visits in progress, so that their memory use does not grow.
     #[doc(hidden)]
     pub fn for_scenario(scenario: &Scenario, streams: Streams) -> Self {
-        Self { forgets_visits: true, ..Self::with_visits(scenario, streams) }
+        Self {
+            forgets_visits: true,
+            ..Self::with_visits(scenario, streams)
+        }
     }
 
     /// Creates clients that remember all their visits.
@@ -134,16 +137,25 @@ impl Clients {
         streams: Streams,
     ) -> Self {
         let mut keyspace = Keyspace::new(spec, streams);
-        keys.requests.iter().flat_map(|file| file.keys()).for_each(|(name, key)| keyspace.rename(key, name));
-        let arrivals =
-            Arrivals::new(&spec.arrivals, keys.rate_changes.as_deref().unwrap_or_default(), spec.clients);
+        keys.requests
+            .iter()
+            .flat_map(|file| file.keys())
+            .for_each(|(name, key)| keyspace.rename(key, name));
+        let arrivals = Arrivals::new(
+            &spec.arrivals,
+            keys.rate_changes.as_deref().unwrap_or_default(),
+            spec.clients,
+        );
         let loaded = match spec.kind {
             KindSpec::Ycsb { .. } if script.is_empty() => keyspace.existing() as u32,
             _ => 0,
         };
         let script_of = |client| {
-            let mut visits: VecDeque<_> =
-                script.iter().filter(|visit| visit.client == client).cloned().collect();
+            let mut visits: VecDeque<_> = script
+                .iter()
+                .filter(|visit| visit.client == client)
+                .cloned()
+                .collect();
             visits.make_contiguous().sort_by_key(|visit| visit.at);
             visits
         };
@@ -245,16 +257,20 @@ impl Clients {
     /// Returns the writes that overlap one of the periods that an operator rolled back. The data type changes
     /// among them stop counting as acknowledged in the ground truth.
     pub(crate) fn undo(&mut self, periods: &[RangeInclusive<u64>]) -> BTreeSet<WriteId> {
-        let undone: BTreeSet<WriteId> =
-            periods.iter().flat_map(|period| self.log.writes_during(period)).collect();
-        self.truth.undo_changes(|request| self.log.change_of(request).is_some_and(|id| undone.contains(&id)));
+        let undone: BTreeSet<WriteId> = periods
+            .iter()
+            .flat_map(|period| self.log.writes_during(period))
+            .collect();
+        self.truth
+            .undo_changes(|request| self.log.change_of(request).is_some_and(|id| undone.contains(&id)));
         undone
     }
 
     /// Records a read made after the cluster has healed. `key` is an index into [`Self::keys`], and `node` is
     /// zero-based.
     pub fn add_final_read(&mut self, key: usize, node: usize, now_ns: u64, answer: &Answer) {
-        self.log.add_final_read(&self.truth, key, node, now_ns, &answer.siblings);
+        self.log
+            .add_final_read(&self.truth, key, node, now_ns, &answer.siblings);
         self.app.add_final_read(key, &answer.siblings);
         self.transcribe_final_read(key, now_ns, &answer.siblings);
         self.note_undone_removals(answer);
@@ -289,7 +305,11 @@ impl Clients {
 
     /// Returns the measurements that the clients contribute.
     pub fn measurements(&self) -> Measurements {
-        let Sessions { gets, read_your_writes, monotonic_reads } = self.sessions;
+        let Sessions {
+            gets,
+            read_your_writes,
+            monotonic_reads,
+        } = self.sessions;
         let playback = self.playback.as_ref().filter(|_| !self.scripted);
         let measured_s = self.end_ns.saturating_sub(self.measured_from_ns) as f64 / 1e9;
         Measurements {
@@ -329,19 +349,34 @@ impl Clients {
     }
 
     fn count_removals(&mut self) {
-        let Removals { acknowledged, undone, .. } = self.removals;
-        let counts = [(Counter::ItemsRemoved, acknowledged), (Counter::RemovalsUndone, undone)];
+        let Removals {
+            acknowledged, undone, ..
+        } = self.removals;
+        let counts = [
+            (Counter::ItemsRemoved, acknowledged),
+            (Counter::RemovalsUndone, undone),
+        ];
         self.released_counters.take();
-        self.counters.extend(counts.into_iter().filter(|(_, count)| *count > 0));
+        self.counters
+            .extend(counts.into_iter().filter(|(_, count)| *count > 0));
     }
 
     pub fn waiting_since(&self, client: usize) -> Option<u64> {
-        self.clients[client].pending.as_ref().map(|pending| pending.began_ns + pending.down_ns)
+        self.clients[client]
+            .pending
+            .as_ref()
+            .map(|pending| pending.began_ns + pending.down_ns)
     }
 
     /// Starts a visit, and returns its first request.
     pub fn begin(&mut self, client: usize, now_ns: u64) -> OutgoingRequest {
-        let VisitSpec { at, cart, does, reads, .. } = self.take_visit(client, now_ns);
+        let VisitSpec {
+            at,
+            cart,
+            does,
+            reads,
+            ..
+        } = self.take_visit(client, now_ns);
         let key = cart as usize;
         let arrival_ns = at.ns().min(now_ns);
         if arrival_ns < now_ns {
@@ -419,9 +454,23 @@ impl Clients {
         action: Action,
         request: RequestSpec,
     ) -> OutgoingRequest {
-        let RequestSpec { node, strict, primary, crash } = request;
-        let UnusualVisit { read_timeout, write_timeout, reuse_id, .. } = self.clients[client].unusual;
-        let timeout = if matches!(action, Action::Reading { .. }) { read_timeout } else { write_timeout };
+        let RequestSpec {
+            node,
+            strict,
+            primary,
+            crash,
+        } = request;
+        let UnusualVisit {
+            read_timeout,
+            write_timeout,
+            reuse_id,
+            ..
+        } = self.clients[client].unusual;
+        let timeout = if matches!(action, Action::Reading { .. }) {
+            read_timeout
+        } else {
+            write_timeout
+        };
         let request = self.next_request(client);
         let mut sent_id = request;
         let state = &mut self.clients[client];
@@ -430,14 +479,26 @@ impl Clients {
             self.truth.set_request(write.id, request);
             self.truth.set_times(write.id, sent_ns, None);
             // The oracles identify a write by its value. A tombstone has none, so it always gets a unique ID.
-            sent_id =
-                self.last_write_id.filter(|_| reuse_id && write.value != Value::Tombstone).unwrap_or(request);
+            sent_id = self
+                .last_write_id
+                .filter(|_| reuse_id && write.value != Value::Tombstone)
+                .unwrap_or(request);
             self.last_write_id = Some(sent_id);
-            let change =
-                if write.value == Value::Tombstone { check::Change::Delete } else { check::Change::Put };
-            self.log.begin_write(client, key, write.id, change, write.seen.writes.iter().copied().collect());
+            let change = if write.value == Value::Tombstone {
+                check::Change::Delete
+            } else {
+                check::Change::Put
+            };
+            self.log.begin_write(
+                client,
+                key,
+                write.id,
+                change,
+                write.seen.writes.iter().copied().collect(),
+            );
         }
-        self.log.begin_attempt(client, NodeIndex::from_number(node).position(), sent_ns);
+        self.log
+            .begin_attempt(client, NodeIndex::from_number(node).position(), sent_ns);
         self.gaps.begin(client, key, sent_ns);
         state.pending = Some(PendingRequest {
             key,
@@ -463,16 +524,25 @@ impl Clients {
         });
         if sent_id != request {
             let running = self.clients.iter_mut().filter_map(|other| other.pending.as_mut());
-            running.filter(|other| other.sent_id == sent_id).for_each(|other| other.attempt_number = None);
+            running
+                .filter(|other| other.sent_id == sent_id)
+                .for_each(|other| other.attempt_number = None);
         }
         self.transcribe_request(client, sent_ns);
         let crash_after = crash.map(|crash| crash.after);
-        OutgoingRequest { crash_after, ..self.ask(client) }
+        OutgoingRequest {
+            crash_after,
+            ..self.ask(client)
+        }
     }
 
     pub(super) fn next_request(&self, client: usize) -> RequestId {
         let id = (client as u128) << 64 | u128::from(self.clients[client].requests + 1);
-        if self.keys.request_ids == Some(false) { RequestId::anonymous(id) } else { RequestId(id) }
+        if self.keys.request_ids == Some(false) {
+            RequestId::anonymous(id)
+        } else {
+            RequestId(id)
+        }
     }
 
     /// Crashes `client`, which forgets everything except its request. Returns the time until it restarts, in
@@ -480,8 +550,12 @@ impl Clients {
     pub fn on_crash(&mut self, client: usize) -> u64 {
         let state = &mut self.clients[client];
         state.memory.clear();
-        let Some(pending) = &mut state.pending else { return 0 };
-        let Some(crash) = pending.crash.take() else { return 0 };
+        let Some(pending) = &mut state.pending else {
+            return 0;
+        };
+        let Some(crash) = pending.crash.take() else {
+            return 0;
+        };
         pending.maybe_done = true;
         pending.attempt_number = None;
         pending.repetitions += 1;
@@ -499,9 +573,24 @@ impl Clients {
 
     /// Returns the request that `client` sends now, whether a first attempt or a retry.
     pub fn ask(&self, client: usize) -> OutgoingRequest {
-        let pending = self.clients[client].pending.as_ref().expect("the client has a pending request");
-        let PendingRequest { node, sent_id: request, sloppy, primary, timeout, is_lenient, .. } = *pending;
-        let write_options = WriteOptions { sloppy, pw: primary, ..WriteOptions::default() };
+        let pending = self.clients[client]
+            .pending
+            .as_ref()
+            .expect("the client has a pending request");
+        let PendingRequest {
+            node,
+            sent_id: request,
+            sloppy,
+            primary,
+            timeout,
+            is_lenient,
+            ..
+        } = *pending;
+        let write_options = WriteOptions {
+            sloppy,
+            pw: primary,
+            ..WriteOptions::default()
+        };
         let op = match &pending.action {
             Action::Reading { .. } => ClientOp::Get(ReadOptions {
                 sloppy,
@@ -539,7 +628,14 @@ impl Clients {
             }
         };
         let key = self.keyspace.keys()[pending.key].clone();
-        OutgoingRequest { node, request, key, op, crash_after: None, timeout }
+        OutgoingRequest {
+            node,
+            request,
+            key,
+            op,
+            crash_after: None,
+            timeout,
+        }
     }
 
     /// Records the result of a request's last attempt, and continues or ends the visit.
@@ -549,12 +645,16 @@ impl Clients {
         now_ns: u64,
         result: Result<&Answer, &AttemptFailure>,
     ) -> NextStep {
-        let Some(pending) = self.clients[client].pending.take() else { return NextStep::Rest };
+        let Some(pending) = self.clients[client].pending.take() else {
+            return NextStep::Rest;
+        };
         self.gaps.end(client, now_ns, result.map(drop).map_err(drop));
         if !self.clients[client].is_loading {
             self.finished = Some(self.tally(client, now_ns, &pending, result));
         }
-        let PendingRequest { key, request, action, .. } = pending;
+        let PendingRequest {
+            key, request, action, ..
+        } = pending;
         let outcome = match result {
             Ok(_) => Outcome::Acked,
             Err(_) if pending.maybe_done => Outcome::Unknown,
@@ -566,7 +666,8 @@ impl Clients {
             self.remember(client, key, answer);
             self.clients[client].last_node = Some(pending.node);
             self.log.end_attempt(client, now_ns, Outcome::Acked);
-            self.log.add_read(&self.truth, key, pending.node, now_ns, &answer.siblings);
+            self.log
+                .add_read(&self.truth, key, pending.node, now_ns, &answer.siblings);
         }
         if self.clients[client].is_loading {
             self.loads_left = self.loads_left.saturating_sub(1);
@@ -580,7 +681,8 @@ impl Clients {
             }
             (Action::Reading { .. }, Err(_)) => {}
             (Action::Writing(write), _) => {
-                self.truth.set_times(write.id, pending.first_sent_ns, result.is_ok().then_some(now_ns));
+                self.truth
+                    .set_times(write.id, pending.first_sent_ns, result.is_ok().then_some(now_ns));
                 let mut acked_by = Vec::new();
                 if let Ok(answer) = result {
                     self.truth.mark_acknowledged(write.id);
@@ -588,11 +690,19 @@ impl Clients {
                     self.count_removals();
                     acked_by.extend(answer.by.iter().map(ToString::to_string));
                 }
-                self.history
-                    .record(Operation { acked_by, ..self.operation(client, key, write, outcome, now_ns) });
+                self.history.record(Operation {
+                    acked_by,
+                    ..self.operation(client, key, write, outcome, now_ns)
+                });
             }
             (Action::Changing { op, context }, _) => {
-                let change = Change { key, request, op, context, is_acked: result.is_ok() };
+                let change = Change {
+                    key,
+                    request,
+                    op,
+                    context,
+                    is_acked: result.is_ok(),
+                };
                 self.truth.add_change(change, self.keyspace.keys()[key].clone());
             }
         }
@@ -614,11 +724,21 @@ impl Clients {
             Action::Writing(write) => (&mut self.puts, "put", Some(write.id)),
             Action::Changing { .. } => (&mut self.puts, "update", None),
         };
-        let PendingRequest { node, key, began_ns: start_ns, first_sent_ns: sent_ns, request, .. } = *pending;
+        let PendingRequest {
+            node,
+            key,
+            began_ns: start_ns,
+            first_sent_ns: sent_ns,
+            request,
+            ..
+        } = *pending;
         let attempts = pending.attempts + pending.repetitions;
         let latency_us = (now_ns / 1_000).saturating_sub((start_ns + pending.down_ns) / 1_000);
-        let tally =
-            if start_ns < self.keys.warmup.unwrap_or_default().ns() { &mut Tally::default() } else { tally };
+        let tally = if start_ns < self.keys.warmup.unwrap_or_default().ns() {
+            &mut Tally::default()
+        } else {
+            tally
+        };
         let outcome = tally.record(result.map(drop), latency_us, attempts);
         if result.is_ok() {
             self.count_success(now_ns, kind);
@@ -650,7 +770,10 @@ impl Clients {
         now_ns: u64,
         read: &Answer,
     ) -> NextStep {
-        let does = self.clients[client].plan.as_ref().map_or(VisitAction::Read, |plan| plan.does);
+        let does = self.clients[client]
+            .plan
+            .as_ref()
+            .map_or(VisitAction::Read, |plan| plan.does);
         if more > 0
             && key + 1 < self.keyspace.keys().len()
             && let Some(first) = self.clients[client].plan.as_ref().and_then(|plan| plan.read)
@@ -662,7 +785,12 @@ impl Clients {
         if does == VisitAction::Read {
             let too_many =
                 read.siblings.versions().len() >= VERSIONS_MAX && !self.scripted && self.playback.is_none();
-            if !too_many || self.clients[client].plan.as_ref().is_none_or(|plan| plan.reads > 1) {
+            if !too_many
+                || self.clients[client]
+                    .plan
+                    .as_ref()
+                    .is_none_or(|plan| plan.reads > 1)
+            {
                 return self.end_visit(client, now_ns, Ok(()));
             }
             self.choose_action(client, VisitAction::Add);
@@ -672,7 +800,9 @@ impl Clients {
             return self.end_visit(client, now_ns, Ok(()));
         }
         let other = self.choose_other_read(client, key, (read, now_ns));
-        let (read, read_ns) = other.as_ref().map_or((read, now_ns), |(read, at_ns)| (read, *at_ns));
+        let (read, read_ns) = other
+            .as_ref()
+            .map_or((read, now_ns), |(read, at_ns)| (read, *at_ns));
         let action = match self.spec.kind {
             KindSpec::DataTypes { of, .. } => {
                 let request = self.next_request(client);
@@ -680,8 +810,12 @@ impl Clients {
                     return self.end_visit(client, now_ns, Ok(()));
                 };
                 let op = changes::padded(op, self.keys.value_bytes);
-                self.log.begin_change(client, key, request, &op, Some((&read.siblings, read_ns)));
-                Action::Changing { op, context: Some(context) }
+                self.log
+                    .begin_change(client, key, request, &op, Some((&read.siblings, read_ns)));
+                Action::Changing {
+                    op,
+                    context: Some(context),
+                }
             }
             _ => Action::Writing(self.decide(client, key, read)),
         };
@@ -702,15 +836,24 @@ impl Clients {
     /// Retries the request at the next node, or gives up.
     fn on_failure(&mut self, client: usize, now_ns: u64, failure: &AttemptFailure) -> NextStep {
         let may_be_lenient = self.is_blind_delete(client)
-            && matches!(failure, AttemptFailure::Error(ClientError::QuorumUnmet { got: 1.., .. }));
-        let Some(PendingRequest { route: (first, retries), key, attempts, .. }) =
-            self.clients[client].pending
+            && matches!(
+                failure,
+                AttemptFailure::Error(ClientError::QuorumUnmet { got: 1.., .. })
+            );
+        let Some(PendingRequest {
+            route: (first, retries),
+            key,
+            attempts,
+            ..
+        }) = self.clients[client].pending
         else {
             return NextStep::Rest;
         };
         let next_node = self.node_of_retry(client, key, first, retries + 1);
         let backoff_ns = self.draw_backoff_ns(client, attempts);
-        let Some(pending) = &mut self.clients[client].pending else { return NextStep::Rest };
+        let Some(pending) = &mut self.clients[client].pending else {
+            return NextStep::Rest;
+        };
         let is_maybe_done = !std::mem::take(&mut pending.is_not_applied) && failure.is_maybe_done();
         if may_be_lenient && !pending.is_lenient && matches!(pending.action, Action::Reading { .. }) {
             pending.is_lenient = true;
@@ -718,7 +861,15 @@ impl Clients {
             return NextStep::Ask(self.ask(client));
         }
         pending.maybe_done |= is_maybe_done;
-        self.log.end_attempt(client, now_ns, if is_maybe_done { Outcome::Unknown } else { Outcome::Refused });
+        self.log.end_attempt(
+            client,
+            now_ns,
+            if is_maybe_done {
+                Outcome::Unknown
+            } else {
+                Outcome::Refused
+            },
+        );
         // The run does not wait for a client that backs off far beyond `duration`.
         let is_too_late = backoff_ns > 0
             && now_ns.saturating_add(backoff_ns) > self.end_ns.saturating_add(self.late_ns_max);

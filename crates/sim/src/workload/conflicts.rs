@@ -48,14 +48,29 @@ impl Clients {
 
     /// Returns the key of the pending request of `client`, and its put unless it is a get.
     pub(crate) fn key_and_put(&self, client: usize) -> (usize, Option<Put>) {
-        let pending = self.clients[client].pending.as_ref().expect("the client has a pending request");
-        let Action::Writing(write) = &pending.action else { return (pending.key, None) };
+        let pending = self.clients[client]
+            .pending
+            .as_ref()
+            .expect("the client has a pending request");
+        let Action::Writing(write) = &pending.action else {
+            return (pending.key, None);
+        };
         let condition = self.condition(client, write);
-        (pending.key, Some(Put { write: write.id, value: write.value.clone(), condition }))
+        (
+            pending.key,
+            Some(Put {
+                write: write.id,
+                value: write.value.clone(),
+                condition,
+            }),
+        )
     }
 
     pub(super) fn condition(&self, client: usize, write: &PendingWrite) -> PutCondition {
-        let has_read = self.clients[client].plan.as_ref().is_some_and(|plan| self.reads_first(plan.does));
+        let has_read = self.clients[client]
+            .plan
+            .as_ref()
+            .is_some_and(|plan| self.reads_first(plan.does));
         if self.has_compare_and_set && (has_read || !self.keeps_one_value) {
             PutCondition::Replaces(write.seen.writes.first().copied())
         } else {
@@ -66,7 +81,10 @@ impl Clients {
     /// Replaces the put of `client` with one that applies its change to `present`. The metrics count both as
     /// attempts of one request.
     pub(crate) fn on_conflict(&mut self, client: usize, now_ns: u64, present: &Answer) {
-        let refused = self.clients[client].pending.take().expect("the client has a pending request");
+        let refused = self.clients[client]
+            .pending
+            .take()
+            .expect("the client has a pending request");
         self.conflicts += 1;
         self.transcribe_response(client, now_ns, Outcome::Refused, Some(&present.siblings));
         self.log.end_attempt(client, now_ns, Outcome::Refused);
@@ -79,9 +97,17 @@ impl Clients {
         self.clients[client].stream = stream;
         self.scripted = was_scripted;
         let node = NodeIndex::from_position(refused.node).number();
-        let request = RequestSpec { node, strict: false, primary: false, crash: None };
+        let request = RequestSpec {
+            node,
+            strict: false,
+            primary: false,
+            crash: None,
+        };
         self.start_request(client, refused.key, refused.began_ns, now_ns, action, request);
-        let pending = self.clients[client].pending.as_mut().expect("the request has begun");
+        let pending = self.clients[client]
+            .pending
+            .as_mut()
+            .expect("the request has begun");
         pending.first_sent_ns = refused.first_sent_ns;
         pending.down_ns = refused.down_ns;
         pending.repetitions = refused.attempts + refused.repetitions;

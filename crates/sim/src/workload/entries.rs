@@ -31,10 +31,16 @@ const PRECISION: u8 = 9;
 /// affect them too. If the scenario has a bucket type, the last two keys use it.
 pub fn keys(scenario: &Scenario) -> Vec<(Key, Option<Kind>)> {
     let drops_siblings = |fault: &Fault| match *fault {
-        Fault::SetBucketProps { allow_mult, last_write_wins, .. }
-        | Fault::SetProps { allow_mult, last_write_wins, .. } => {
-            allow_mult == Some(false) || last_write_wins == Some(true)
+        Fault::SetBucketProps {
+            allow_mult,
+            last_write_wins,
+            ..
         }
+        | Fault::SetProps {
+            allow_mult,
+            last_write_wins,
+            ..
+        } => allow_mult == Some(false) || last_write_wins == Some(true),
         _ => false,
     };
     let keeps_siblings = !scenario.cluster.last_write_wins && !scenario.all_faults().any(drops_siblings);
@@ -46,21 +52,39 @@ pub fn keys(scenario: &Scenario) -> Vec<(Key, Option<Kind>)> {
         _ => None,
     });
     let key = |(number, kind): (u32, Option<Kind>)| {
-        let bucket_type =
-            bucket_type.filter(|_| number as usize + 2 >= kinds.len()).unwrap_or(Key::DEFAULT_TYPE);
+        let bucket_type = bucket_type
+            .filter(|_| number as usize + 2 >= kinds.len())
+            .unwrap_or(Key::DEFAULT_TYPE);
         let bucket = scenario.workload.kind.bucket(number % scenario.workload.buckets);
-        let key = Key::typed(bucket_type, bucket.as_bytes(), format!("{PREFIX}{number}").as_bytes());
+        let key = Key::typed(
+            bucket_type,
+            bucket.as_bytes(),
+            format!("{PREFIX}{number}").as_bytes(),
+        );
         (key, kind.filter(|_| keeps_siblings))
     };
-    let is_wanted = scenario.further.workload.ledger_every.is_some_and(|every| !every.is_zero());
+    let is_wanted = scenario
+        .further
+        .workload
+        .ledger_every
+        .is_some_and(|every| !every.is_zero());
     (0..).zip(kinds).filter(|_| is_wanted).map(key).collect()
 }
 
 /// Returns the data types that several clients write.
 pub fn shared_keys(scenario: &Scenario) -> Vec<(Key, Option<Kind>)> {
-    let count = if scenario.further.workload.ledger_writers > Some(0) { 3 } else { 0 };
-    let data_types = keys(scenario).into_iter().filter(|(_, kind)| kind.is_some()).take(count);
-    data_types.map(|(key, kind)| (Key::new(b"shared-ledger", key.key()), kind)).collect()
+    let count = if scenario.further.workload.ledger_writers > Some(0) {
+        3
+    } else {
+        0
+    };
+    let data_types = keys(scenario)
+        .into_iter()
+        .filter(|(_, kind)| kind.is_some())
+        .take(count);
+    data_types
+        .map(|(key, kind)| (Key::new(b"shared-ledger", key.key()), kind))
+        .collect()
 }
 
 pub fn entry(number: u8) -> Entries {
@@ -70,14 +94,29 @@ pub fn entry(number: u8) -> Entries {
 /// Returns the request that writes entry `number`. Only a plain value supersedes the versions in `context`.
 pub fn write(kind: Option<Kind>, number: u8, context: Context, options: WriteOptions) -> ClientOp {
     let bytes = Bytes::from(vec![number]);
-    let add = SetOp { adds: vec![bytes.clone()], removes: Vec::new() };
-    let field = |op| MapOp { removes: Vec::new(), updates: vec![(bytes.clone(), op)] };
+    let add = SetOp {
+        adds: vec![bytes.clone()],
+        removes: Vec::new(),
+    };
+    let field = |op| MapOp {
+        removes: Vec::new(),
+        updates: vec![(bytes.clone(), op)],
+    };
     let op = match kind {
-        None => return ClientOp::Put { context, value: Value::Data(bytes), options },
+        None => {
+            return ClientOp::Put {
+                context,
+                value: Value::Data(bytes),
+                options,
+            };
+        }
         Some(Kind::Counter) => Op::Counter(entry(number) as i64),
         Some(Kind::Set) => Op::Set(add),
         Some(Kind::GSet) => Op::GSet(add.adds),
-        Some(Kind::Hll) => Op::Hll { precision: PRECISION, adds: add.adds },
+        Some(Kind::Hll) => Op::Hll {
+            precision: PRECISION,
+            adds: add.adds,
+        },
         Some(Kind::Map) => Op::Map(field(match field_kind(number) {
             FieldKind::Set => FieldOp::Set(add),
             FieldKind::Counter => FieldOp::Counter(1),
@@ -86,7 +125,14 @@ pub fn write(kind: Option<Kind>, number: u8, context: Context, options: WriteOpt
             FieldKind::Map => FieldOp::Map(field(FieldOp::Set(add))),
         })),
     };
-    ClientOp::Update { op, context: None, options: WriteOptions { condition: None, ..options } }
+    ClientOp::Update {
+        op,
+        context: None,
+        options: WriteOptions {
+            condition: None,
+            ..options
+        },
+    }
 }
 
 /// Returns an export from another cluster, whose first node wrote entry `number` at time `now`.
@@ -97,11 +143,22 @@ pub fn foreign_export(kind: Option<Kind>, number: u8, now: WallTime) -> Siblings
     };
     let id = xxh3_64(&[number]);
     let request = RequestId(u128::from(id) << 64);
-    let write = Write { request, context: Context::EMPTY, value, written_at: now, expiry: Expiry::NEVER };
+    let write = Write {
+        request,
+        context: Context::EMPTY,
+        value,
+        written_at: now,
+        expiry: Expiry::NEVER,
+    };
     let update = Update::Coordinate {
         write: Arc::new(write),
         made: None,
-        mint: Actor { node: NodeId(1), store: StoreId(id), boot: 1, sequence: 0 },
+        mint: Actor {
+            node: NodeId(1),
+            store: StoreId(id),
+            boot: 1,
+            sequence: 0,
+        },
         continuous_since: 1,
         past_entries_max: 1,
         owed: None,
@@ -116,25 +173,50 @@ pub fn foreign_export(kind: Option<Kind>, number: u8, now: WallTime) -> Siblings
 pub fn remove(kind: Option<Kind>, number: u8, context: Option<Context>) -> ClientOp {
     let name = Bytes::from(vec![number]);
     let op = if kind == Some(Kind::Map) {
-        Op::Map(MapOp { removes: vec![Field { name, kind: field_kind(number) }], updates: Vec::new() })
+        Op::Map(MapOp {
+            removes: vec![Field {
+                name,
+                kind: field_kind(number),
+            }],
+            updates: Vec::new(),
+        })
     } else {
-        Op::Set(SetOp { adds: Vec::new(), removes: vec![name] })
+        Op::Set(SetOp {
+            adds: Vec::new(),
+            removes: vec![name],
+        })
     };
-    ClientOp::Update { op, context, options: WriteOptions { ttl: Some(0), ..WriteOptions::default() } }
+    ClientOp::Update {
+        op,
+        context,
+        options: WriteOptions {
+            ttl: Some(0),
+            ..WriteOptions::default()
+        },
+    }
 }
 
 /// Returns the type of the map field that represents entry `number`.
 fn field_kind(number: u8) -> FieldKind {
-    let kinds = [FieldKind::Set, FieldKind::Counter, FieldKind::Flag, FieldKind::Register, FieldKind::Map];
+    let kinds = [
+        FieldKind::Set,
+        FieldKind::Counter,
+        FieldKind::Flag,
+        FieldKind::Register,
+        FieldKind::Map,
+    ];
     kinds[usize::from(number) % kinds.len()]
 }
 
 pub fn of(state: &Siblings) -> Entries {
     let Some(value) = MergedValue::of_any(state) else {
-        let plain = state
-            .versions()
-            .iter()
-            .filter_map(|version| if let Value::Data(bytes) = &version.value { Some(bytes) } else { None });
+        let plain = state.versions().iter().filter_map(|version| {
+            if let Value::Data(bytes) = &version.value {
+                Some(bytes)
+            } else {
+                None
+            }
+        });
         return of_elements(plain);
     };
     match value.state() {

@@ -47,7 +47,9 @@ impl Clients {
     pub(crate) fn pending_writes(&self) -> impl Iterator<Item = Operation> {
         self.clients.iter().enumerate().filter_map(|(client, state)| {
             let pending = state.pending.as_ref()?;
-            let Action::Writing(write) = &pending.action else { return None };
+            let Action::Writing(write) = &pending.action else {
+                return None;
+            };
             Some(self.operation(client, pending.key, write.clone(), Outcome::Unknown, u64::MAX))
         })
     }
@@ -56,7 +58,13 @@ impl Clients {
         &self,
         client: usize,
         key: usize,
-        PendingWrite { id, value, seen, what, .. }: PendingWrite,
+        PendingWrite {
+            id,
+            value,
+            seen,
+            what,
+            ..
+        }: PendingWrite,
         outcome: Outcome,
         ended_ns: u64,
     ) -> Operation {
@@ -64,7 +72,17 @@ impl Clients {
         let key = self.keyspace.name(key).to_owned();
         let seen = seen.writes;
         let deletes = value == Value::Tombstone;
-        Operation { id, client, key, seen, deletes, what, outcome, ended_ns, acked_by: Vec::new() }
+        Operation {
+            id,
+            client,
+            key,
+            seen,
+            deletes,
+            what,
+            outcome,
+            ended_ns,
+            acked_by: Vec::new(),
+        }
     }
 
     pub(crate) fn forget(&mut self, obsolete: &Obsolete, is_old: impl Fn(RequestId) -> bool) {

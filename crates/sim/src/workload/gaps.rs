@@ -35,12 +35,21 @@ impl Gaps {
     }
 
     pub fn end(&mut self, client: usize, now_ns: u64, result: Result<(), ()>) {
-        let Some((key, sent_ns)) = self.of_client.remove(&client) else { return };
-        let first_ns = self.waiting.range((key, 0, 0)..).next().map_or(sent_ns, |(_, ns, _)| *ns);
+        let Some((key, sent_ns)) = self.of_client.remove(&client) else {
+            return;
+        };
+        let first_ns = self
+            .waiting
+            .range((key, 0, 0)..)
+            .next()
+            .map_or(sent_ns, |(_, ns, _)| *ns);
         self.waiting.remove(&(key, sent_ns, client));
         let service = self.keys.get_or_default(key);
         let first_ns = first_ns.max(service.succeeded_ns);
-        let earlier = service.failed_ns.take().filter(|failed| result.is_err() || first_ns <= failed.end);
+        let earlier = service
+            .failed_ns
+            .take()
+            .filter(|failed| result.is_err() || first_ns <= failed.end);
         let from_ns = earlier.map_or(first_ns, |failed| failed.start);
         self.longest_ns = self.longest_ns.max(Some(now_ns.saturating_sub(from_ns)));
         match result {
@@ -72,7 +81,10 @@ mod tests {
     #[test]
     fn a_gap_spans_failures_but_neither_successes_nor_the_silence_after_it() {
         assert_eq!(longest(&[]), None);
-        assert_eq!(longest(&[(0, 10..11, Err(())), (1, 20..21, Ok(())), (0, 30..31, Err(()))]), Some(21));
+        assert_eq!(
+            longest(&[(0, 10..11, Err(())), (1, 20..21, Ok(())), (0, 30..31, Err(()))]),
+            Some(21)
+        );
         assert_eq!(longest(&[(0, 10..20, Err(())), (0, 15..40, Ok(()))]), Some(30));
         assert_eq!(longest(&[(0, 10..20, Err(())), (0, 90..91, Ok(()))]), Some(10));
         assert_eq!(longest(&[(0, 40..41, Ok(())), (0, 10..50, Ok(()))]), Some(31));

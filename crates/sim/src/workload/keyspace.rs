@@ -29,7 +29,13 @@ enum Chooser {
 
 impl Keyspace {
     pub fn new(spec: &WorkloadSpec, streams: Streams) -> Self {
-        let inserts = matches!(spec.kind, KindSpec::Ycsb { mix: Mix::D | Mix::E, .. });
+        let inserts = matches!(
+            spec.kind,
+            KindSpec::Ycsb {
+                mix: Mix::D | Mix::E,
+                ..
+            }
+        );
         let existing = if inserts { spec.keys.div_ceil(2) } else { spec.keys } as usize;
         let chooser = match spec.popularity() {
             PopularitySpec::Uniform => Chooser::Uniform,
@@ -45,7 +51,13 @@ impl Keyspace {
         };
         let keys: Vec<Key> = (0..spec.keys).map(name).collect();
         let names = keys.iter().map(Key::to_string).collect();
-        Self { keys, names, existing, newest: existing - 1, chooser }
+        Self {
+            keys,
+            names,
+            existing,
+            newest: existing - 1,
+            chooser,
+        }
     }
 
     pub fn keys(&self) -> &[Key] {
@@ -144,8 +156,13 @@ mod tests {
 
     #[test]
     fn each_key_has_a_distinct_rank() {
-        let mut times = count_choices(&keyspace("ycsb = { clients = 1, keys = 50, rate = 1, mix = 'a' }"));
-        assert!(times[0] < 3_000 && times.iter().all(|times| *times > 0), "{times:?}");
+        let mut times = count_choices(&keyspace(
+            "ycsb = { clients = 1, keys = 50, rate = 1, mix = 'a' }",
+        ));
+        assert!(
+            times[0] < 3_000 && times.iter().all(|times| *times > 0),
+            "{times:?}"
+        );
         times.sort_unstable();
         // The first rank has a share of 1 / zeta(50, 0.99) = 1 / 4.6.
         assert!((2_050..2_300).contains(&times[49]), "{times:?}");
@@ -158,7 +175,10 @@ mod tests {
         let inserted: Vec<usize> = (0..3).map(|_| keys.insert()).collect();
         assert_eq!(inserted, [5, 6, 7]);
         let times = count_choices(&keys);
-        assert!(times[7] > times[6] && times[6] > times[5] && times[8..] == [0, 0], "{times:?}");
+        assert!(
+            times[7] > times[6] && times[6] > times[5] && times[8..] == [0, 0],
+            "{times:?}"
+        );
         let inserted: Vec<usize> = (0..3).map(|_| keys.insert()).collect();
         assert_eq!((inserted, keys.existing()), (vec![8, 9, 0], 10));
     }

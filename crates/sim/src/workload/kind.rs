@@ -21,7 +21,11 @@ pub struct Intent {
 
 impl Intent {
     fn of(does: VisitAction) -> Self {
-        Self { does, reads: 1, inserts: false }
+        Self {
+            does,
+            reads: 1,
+            inserts: false,
+        }
     }
 }
 
@@ -29,7 +33,11 @@ impl KindSpec {
     /// Chooses what a visit does. For carts, part of the choice is made only after the cart has been read.
     pub(super) fn intent(&self, delete: Probability, stream: &mut Stream) -> Intent {
         let either = |stream: &mut Stream, chance: &Probability, this, otherwise| {
-            if stream.happens(chance.chance()) { this } else { otherwise }
+            if stream.happens(chance.chance()) {
+                this
+            } else {
+                otherwise
+            }
         };
         Intent::of(match self {
             Self::Cart { blind, .. } => either(stream, blind, VisitAction::AddBlindly, VisitAction::Add),
@@ -69,11 +77,15 @@ impl Mix {
             Self::A | Self::F if drawn < 50 => Intent::of(VisitAction::Read),
             Self::B | Self::D if drawn < 95 => Intent::of(VisitAction::Read),
             Self::C => Intent::of(VisitAction::Read),
-            Self::E if drawn < 95 => {
-                Intent { reads: stream.between(1, scan_max.into()) as u32, ..Intent::of(VisitAction::Read) }
-            }
+            Self::E if drawn < 95 => Intent {
+                reads: stream.between(1, scan_max.into()) as u32,
+                ..Intent::of(VisitAction::Read)
+            },
             Self::A | Self::B => Intent::of(VisitAction::Update),
-            Self::D | Self::E => Intent { inserts: true, ..Intent::of(VisitAction::AddBlindly) },
+            Self::D | Self::E => Intent {
+                inserts: true,
+                ..Intent::of(VisitAction::AddBlindly)
+            },
             Self::F => Intent::of(VisitAction::Add),
         }
     }

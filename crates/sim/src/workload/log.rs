@@ -32,8 +32,11 @@ pub(crate) struct RequestLog {
 
 impl RequestLog {
     pub fn new(kind: &KindSpec, keyspace: &Keyspace) -> Self {
-        let fields =
-            if let KindSpec::DataTypes { of, .. } = kind { changes::fields(*of) } else { Vec::new() };
+        let fields = if let KindSpec::DataTypes { of, .. } = kind {
+            changes::fields(*of)
+        } else {
+            Vec::new()
+        };
         let mut histories = Vec::new();
         for name in (0..keyspace.keys().len()).map(|key| keyspace.name(key)) {
             if fields.is_empty() {
@@ -64,12 +67,16 @@ impl RequestLog {
 
     pub fn is_written(&self, key: usize) -> bool {
         let width = self.fields.len().max(1);
-        self.histories[key * width..][..width].iter().any(|history| !history.writes.is_empty())
+        self.histories[key * width..][..width]
+            .iter()
+            .any(|history| !history.writes.is_empty())
     }
 
     pub fn writes_during(&self, period: &RangeInclusive<u64>) -> impl Iterator<Item = WriteId> {
         let writes = self.histories.iter().flat_map(|history| &history.writes);
-        writes.filter(|write| write.overlaps(period)).map(|write| write.id)
+        writes
+            .filter(|write| write.overlaps(period))
+            .map(|write| write.id)
     }
 
     pub fn change_of(&self, request: RequestId) -> Option<WriteId> {
@@ -86,7 +93,13 @@ impl RequestLog {
     ) {
         let writes = &mut self.histories[history].writes;
         self.pending.insert(client, (history, id));
-        writes.push(Write { id, client: client as u32 + 1, change, seen, attempts: Vec::with_capacity(1) });
+        writes.push(Write {
+            id,
+            client: client as u32 + 1,
+            change,
+            seen,
+            attempts: Vec::with_capacity(1),
+        });
     }
 
     /// Logs a change. `read` is the value whose context it carries, and when the client received that.
@@ -120,26 +133,46 @@ impl RequestLog {
                 (path, Change::Put)
             }
         };
-        let field =
-            self.fields.iter().position(|(of, _)| *of == path).expect("the workload knows its fields");
+        let field = self
+            .fields
+            .iter()
+            .position(|(of, _)| *of == path)
+            .expect("the workload knows its fields");
         self.begin_write(client, key * self.fields.len() + field, id, change, seen);
     }
 
     /// Returns the write that assigned the register's value. ID 0, which no write has, stands for a value
     /// that nobody assigned.
     fn assignment(&self, value: &DataType, path: &Path) -> Option<WriteId> {
-        Some(self.assignments.get(&changes::register_value(value, path)?).copied().unwrap_or(WriteId(0)))
+        Some(
+            self.assignments
+                .get(&changes::register_value(value, path)?)
+                .copied()
+                .unwrap_or(WriteId(0)),
+        )
     }
 
     /// Returns the history index and the pending write of `client`.
     pub fn pending_write(&self, client: usize) -> Option<(usize, &Write)> {
         let (history, id) = *self.pending.get(&client)?;
-        Some((history, self.histories[history].writes.iter().rfind(|write| write.id == id)?))
+        Some((
+            history,
+            self.histories[history]
+                .writes
+                .iter()
+                .rfind(|write| write.id == id)?,
+        ))
     }
 
     fn attempts(&mut self, client: usize) -> Option<&mut Vec<Attempt>> {
         let (history, id) = *self.pending.get(&client)?;
-        Some(&mut self.histories[history].writes.iter_mut().rfind(|write| write.id == id)?.attempts)
+        Some(
+            &mut self.histories[history]
+                .writes
+                .iter_mut()
+                .rfind(|write| write.id == id)?
+                .attempts,
+        )
     }
 
     /// Logs the start of an attempt at the zero-based `node`. This and the next three methods do nothing
@@ -180,7 +213,11 @@ impl RequestLog {
             let reads = &mut self.histories[key].reads;
             let value = versions(truth, state);
             if reads.last().is_none_or(|last| last.value != value) {
-                reads.push(Read { node: NodeIndex::from_position(node).number(), ended_ns, value });
+                reads.push(Read {
+                    node: NodeIndex::from_position(node).number(),
+                    ended_ns,
+                    value,
+                });
             }
         }
     }
@@ -196,7 +233,11 @@ impl RequestLog {
         let node = NodeIndex::from_position(node).number();
         let first = key * self.fields.len().max(1);
         for (history, value) in (first..).zip(self.readings(truth, key, state)) {
-            self.histories[history].final_reads.push(Read { node, ended_ns, value });
+            self.histories[history].final_reads.push(Read {
+                node,
+                ended_ns,
+                value,
+            });
         }
     }
 
@@ -208,11 +249,16 @@ impl RequestLog {
         ended_ns: u64,
         state: &Siblings,
     ) -> Vec<KeyHistory> {
-        let histories =
-            self.histories[key * self.fields.len().max(1)..].iter().zip(self.readings(truth, key, state));
+        let histories = self.histories[key * self.fields.len().max(1)..]
+            .iter()
+            .zip(self.readings(truth, key, state));
         let ending_with = |(history, value): (&KeyHistory, Reading)| {
             let mut history = history.clone();
-            history.final_reads.push(Read { node: 1, ended_ns, value });
+            history.final_reads.push(Read {
+                node: 1,
+                ended_ns,
+                value,
+            });
             history
         };
         histories.map(ending_with).collect()
@@ -229,10 +275,15 @@ impl RequestLog {
                 Reading::Sum(value.map(|value| changes::counter_value(value, path)).sum())
             }
             (KeyKind::Set, value) => Reading::Elements(
-                value.flat_map(|merged| changes::elements(merged, path)).map(text).collect(),
+                value
+                    .flat_map(|merged| changes::elements(merged, path))
+                    .map(text)
+                    .collect(),
             ),
             (_, value) => Reading::Versions(
-                value.filter_map(|merged| Some((self.assignment(merged, path)?, 0))).collect(),
+                value
+                    .filter_map(|merged| Some((self.assignment(merged, path)?, 0)))
+                    .collect(),
             ),
         };
         self.fields.iter().map(reading).collect()
@@ -240,8 +291,11 @@ impl RequestLog {
 
     /// Returns the start time of the oldest attempt that the `Writable` checker needs to examine.
     pub fn first_failure_ns(&self) -> Option<u64> {
-        let attempts =
-            self.histories.iter().flat_map(|history| &history.writes).flat_map(|write| &write.attempts);
+        let attempts = self
+            .histories
+            .iter()
+            .flat_map(|history| &history.writes)
+            .flat_map(|write| &write.attempts);
         let is_open = |attempt: &&Attempt| attempt.failure.is_some() || attempt.ended_ns == u64::MAX;
         attempts.filter(is_open).map(|attempt| attempt.began_ns).min()
     }
@@ -252,7 +306,9 @@ impl RequestLog {
             let KeyHistory { writes, reads, .. } = &mut self.histories[*key];
             writes.retain(|write| !truth.is_forgotten(write.id));
             reads.retain_mut(|read| {
-                let Reading::Versions(versions) = &mut read.value else { return true };
+                let Reading::Versions(versions) = &mut read.value else {
+                    return true;
+                };
                 versions.retain(|(write, _)| !truth.is_forgotten(*write));
                 !versions.is_empty()
             });
@@ -263,8 +319,11 @@ impl RequestLog {
     }
 
     fn forget_changes(&mut self, obsolete: &Obsolete) {
-        let ids: BTreeSet<WriteId> =
-            obsolete.changes.iter().filter_map(|request| self.changes.remove(request)).collect();
+        let ids: BTreeSet<WriteId> = obsolete
+            .changes
+            .iter()
+            .filter_map(|request| self.changes.remove(request))
+            .collect();
         let sums: BTreeMap<WriteId, i64> = obsolete
             .sums
             .iter()
@@ -277,7 +336,9 @@ impl RequestLog {
             // remove must be kept.
             let mut last_reads: BTreeMap<&str, (u64, WriteId)> = BTreeMap::new();
             for write in writes.iter().filter(|write| write.outcome() == Outcome::Acked) {
-                let Change::Remove { elements, read_ns } = &write.change else { continue };
+                let Change::Remove { elements, read_ns } = &write.change else {
+                    continue;
+                };
                 for element in elements {
                     let last = last_reads.entry(element).or_insert((*read_ns, write.id));
                     *last = (*read_ns, write.id).max(*last);
@@ -295,21 +356,32 @@ impl RequestLog {
 }
 
 fn versions(truth: &Truth, state: &Siblings) -> Reading {
-    let tagged =
-        state.versions().iter().filter_map(|version| Some((truth.of_version(version)?, tag(version.dot))));
+    let tagged = state
+        .versions()
+        .iter()
+        .filter_map(|version| Some((truth.of_version(version)?, tag(version.dot))));
     Reading::Versions(tagged.collect())
 }
 
 /// Returns a tag that, like the `ETag` of a real node, distinguishes versions and reveals nothing else.
 fn tag(dot: Dot) -> u64 {
-    let words = [dot.actor.node.0, dot.actor.store.0, dot.actor.boot, dot.actor.sequence, dot.counter];
+    let words = [
+        dot.actor.node.0,
+        dot.actor.store.0,
+        dot.actor.boot,
+        dot.actor.sequence,
+        dot.counter,
+    ];
     xxhash_rust::xxh3::xxh3_64(words.map(u64::to_le_bytes).as_flattened())
 }
 
 /// Returns a unique text for an element. Long padding is abbreviated to its length.
 pub(crate) fn text(element: &Bytes) -> String {
     const PADDING_MIN: usize = 64;
-    let content = element.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+    let content = element
+        .iter()
+        .rposition(|byte| *byte != 0)
+        .map_or(0, |last| last + 1);
     match element.len() - content {
         zeros @ PADDING_MIN.. => format!("{}\\x00×{zeros}", element[..content].escape_ascii()),
         _ => element.escape_ascii().to_string(),

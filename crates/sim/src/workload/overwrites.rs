@@ -24,7 +24,9 @@ impl Clients {
                 puts.entry(key).or_default().push(put);
             }
         }
-        puts.into_iter().map(|(key, puts)| (key, self.last_overwrite_ns(&puts, &survivors(key)))).collect()
+        puts.into_iter()
+            .map(|(key, puts)| (key, self.last_overwrite_ns(&puts, &survivors(key))))
+            .collect()
     }
 
     fn last_overwrite_ns(&self, puts: &[WriteId], survivors: &WriteSet) -> u64 {
@@ -33,6 +35,8 @@ impl Clients {
             self.truth.is_among(put, survivors)
                 || (self.truth.acknowledged_ns(put).is_some() && self.truth.place(put) < newest)
         };
-        puts.iter().rfind(|put| has_overwritten(**put)).map_or(0, |put| self.overwrites[put])
+        puts.iter()
+            .rfind(|put| has_overwritten(**put))
+            .map_or(0, |put| self.overwrites[put])
     }
 }

@@ -12,7 +12,10 @@ use crate::streams::Stream;
 use crate::util::node_index::NodeIndex;
 
 /// The delay between a request and the crash of its client, if it crashes.
-const CRASH_AFTER: Latency = Latency::Exponential { min: Span::from_ns(0), mean: Span::from_ms(2) };
+const CRASH_AFTER: Latency = Latency::Exponential {
+    min: Span::from_ns(0),
+    mean: Span::from_ms(2),
+};
 
 impl Clients {
     /// Chooses the key and action of a visit. Choices that depend on the value are made after reading it.
@@ -28,7 +31,10 @@ impl Clients {
             key = self.keyspace.insert();
         }
         let reads = intent.reads.min((self.keyspace.existing() - key) as u32);
-        VisitSpec { reads, ..plain_visit(client, now_ns, key as u32, intent.does) }
+        VisitSpec {
+            reads,
+            ..plain_visit(client, now_ns, key as u32, intent.does)
+        }
     }
 
     /// Returns a visit that preloads a key, if `client` has any left to load before the workload starts.
@@ -41,7 +47,9 @@ impl Clients {
     /// Returns the action of the visit of `client`: the one that the scenario lists, or else `drawn`.
     pub(super) fn choose_action(&mut self, client: usize, drawn: VisitAction) -> VisitAction {
         let is_blind_delete = self.is_blind_delete(client);
-        let Some(plan) = &mut self.clients[client].plan else { return drawn };
+        let Some(plan) = &mut self.clients[client].plan else {
+            return drawn;
+        };
         if !self.scripted && plan.does.reads_first() && !is_blind_delete {
             plan.does = drawn;
         }
@@ -50,9 +58,15 @@ impl Clients {
 
     /// Returns the item that the visit of `client` removes: the one that the scenario lists, or else `drawn`.
     pub(super) fn choose_item(&mut self, client: usize, drawn: usize) -> usize {
-        let Some(plan) = &mut self.clients[client].plan else { return drawn };
+        let Some(plan) = &mut self.clients[client].plan else {
+            return drawn;
+        };
         if !self.scripted {
-            plan.item = if plan.does == VisitAction::Remove { drawn as u32 } else { 0 };
+            plan.item = if plan.does == VisitAction::Remove {
+                drawn as u32
+            } else {
+                0
+            };
             return drawn;
         }
         plan.item as usize
@@ -69,34 +83,55 @@ impl Clients {
         }
         // A scenario may list a delete with only a `read`, whose settings then also apply to its write.
         let (key, is_listed_as_read) = plan.map_or((0, is_read), |visit| {
-            (visit.cart as usize, is_read || (visit.does.reads_first() && visit.read.is_none()))
+            (
+                visit.cart as usize,
+                is_read || (visit.does.reads_first() && visit.read.is_none()),
+            )
         });
         let bits = self.clients[client].stream.bits();
         let node = NodeIndex::from_position(self.first_node(client, key, bits)).number();
         let state = &mut self.clients[client];
         let strict = state.stream.happens(self.spec.strict.chance());
         let primary = state.stream.happens(self.spec.primary.chance());
-        let crash = state.outages.happens(self.spec.crash.chance()).then(|| CrashSpec {
-            after: Span::from_ns(CRASH_AFTER.sample(&mut state.outages)),
-            lasts: Span::from_ns(self.spec.restart_after.sample(&mut state.outages)),
-            node,
-        });
+        let crash = state
+            .outages
+            .happens(self.spec.crash.chance())
+            .then(|| CrashSpec {
+                after: Span::from_ns(CRASH_AFTER.sample(&mut state.outages)),
+                lasts: Span::from_ns(self.spec.restart_after.sample(&mut state.outages)),
+                node,
+            });
         let crash = crash.map(|crash| {
             let bits = self.clients[client].outages.bits();
-            CrashSpec { node: NodeIndex::from_position(self.first_node(client, key, bits)).number(), ..crash }
+            CrashSpec {
+                node: NodeIndex::from_position(self.first_node(client, key, bits)).number(),
+                ..crash
+            }
         });
         let state = &mut self.clients[client];
         let mix = &self.spec.requests;
-        let timeout = mix.timeout.as_ref().map(|timeout| Span::from_ns(timeout.sample(&mut state.stream)));
+        let timeout = mix
+            .timeout
+            .as_ref()
+            .map(|timeout| Span::from_ns(timeout.sample(&mut state.stream)));
         if is_read {
             state.unusual.read_timeout = timeout;
         } else {
             state.unusual.write_timeout = timeout;
             state.unusual.reuse_id = happens(&mut state.stream, mix.reuse_id);
         }
-        let drawn = RequestSpec { node, strict, primary, crash };
+        let drawn = RequestSpec {
+            node,
+            strict,
+            primary,
+            crash,
+        };
         if let Some(plan) = &mut state.plan {
-            *(if is_listed_as_read { &mut plan.read } else { &mut plan.write }) = Some(drawn);
+            *(if is_listed_as_read {
+                &mut plan.read
+            } else {
+                &mut plan.write
+            }) = Some(drawn);
         }
         drawn
     }
@@ -111,16 +146,26 @@ impl Clients {
 
     /// Returns what was unusual about [these visits](Self::visits).
     pub(crate) fn unusual_visits(&self) -> Vec<UnusualVisit> {
-        let in_progress =
-            self.clients.iter().filter(|client| client.plan.is_some()).map(|client| &client.unusual);
-        self.unusual_visits.values().chain(in_progress).filter(|visit| !visit.is_usual()).copied().collect()
+        let in_progress = self
+            .clients
+            .iter()
+            .filter(|client| client.plan.is_some())
+            .map(|client| &client.unusual);
+        self.unusual_visits
+            .values()
+            .chain(in_progress)
+            .filter(|visit| !visit.is_usual())
+            .copied()
+            .collect()
     }
 
     pub(super) fn begin_visit(&mut self, client: usize, visit: VisitSpec) {
         let state = &mut self.clients[client];
         let listed = self.unusual_visits.remove(&(visit.at, visit.client));
-        state.unusual =
-            listed.unwrap_or(UnusualVisit { context: state.unusual.context, ..UnusualVisit::of(&visit) });
+        state.unusual = listed.unwrap_or(UnusualVisit {
+            context: state.unusual.context,
+            ..UnusualVisit::of(&visit)
+        });
         state.plan = Some(visit);
     }
 
@@ -145,7 +190,16 @@ impl Clients {
 pub(super) fn plain_visit(client: usize, now_ns: u64, key: u32, does: VisitAction) -> VisitSpec {
     let at = Span::from_ns(now_ns);
     let client = client as u32 + 1;
-    VisitSpec { at, client, cart: key, does, item: 0, reads: 1, read: None, write: None }
+    VisitSpec {
+        at,
+        client,
+        cart: key,
+        does,
+        item: 0,
+        reads: 1,
+        read: None,
+        write: None,
+    }
 }
 
 /// The choice of the read whose context a write carries: that of its own visit, an earlier one, or one of
@@ -175,13 +229,27 @@ impl Clients {
             // Contexts pass only to keys with higher numbers. If one came back to its own key inside another
             // context, it would legitimately supersede versions that its client never saw.
             ContextSpec::Foreign => {
-                state.earlier_reads.extract_if(..key, |_, _| true).next().map(|(_, (other, at_ns))| {
-                    (Answer { siblings: Siblings::default(), seen: Some(other.context()), ..other }, at_ns)
-                })
+                state
+                    .earlier_reads
+                    .extract_if(..key, |_, _| true)
+                    .next()
+                    .map(|(_, (other, at_ns))| {
+                        (
+                            Answer {
+                                siblings: Siblings::default(),
+                                seen: Some(other.context()),
+                                ..other
+                            },
+                            at_ns,
+                        )
+                    })
             }
         };
         if self.scripted || mix.stale_context.value() + mix.foreign_context.value() > 0.0 {
-            state.earlier_reads.entry(key).or_insert_with(|| (read.0.clone(), read.1));
+            state
+                .earlier_reads
+                .entry(key)
+                .or_insert_with(|| (read.0.clone(), read.1));
         }
         other
     }

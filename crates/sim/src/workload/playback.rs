@@ -25,23 +25,37 @@ impl Playback {
         let file = keys.requests.clone();
         let error = match &file {
             Some(_) => None,
-            None => {
-                Some(format!("{} was not read; `ScenarioFile::set_requests` does that", keys.file.as_ref()?))
-            }
+            None => Some(format!(
+                "{} was not read; `ScenarioFile::set_requests` does that",
+                keys.file.as_ref()?
+            )),
         };
-        Some(Self { file, rows: None.into(), played: 0, error, views: BTreeMap::new() })
+        Some(Self {
+            file,
+            rows: None.into(),
+            played: 0,
+            error,
+            views: BTreeMap::new(),
+        })
     }
 
     /// Returns the next request with the number of its key.
     pub fn next(&mut self) -> Option<(u32, ListedRequest)> {
         let file = self.file.as_ref().filter(|_| self.error.is_none())?;
-        let row = self.rows.get_mut().ok()?.get_or_insert_with(|| file.read()).next()?;
+        let row = self
+            .rows
+            .get_mut()
+            .ok()?
+            .get_or_insert_with(|| file.read())
+            .next()?;
         row.map_err(|error| self.error = Some(error)).ok()
     }
 }
 
 impl fmt::Debug for Playback {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Playback").field("file", &self.file).finish_non_exhaustive()
+        f.debug_struct("Playback")
+            .field("file", &self.file)
+            .finish_non_exhaustive()
     }
 }

@@ -22,7 +22,9 @@ impl Ranks {
             sum += ((FIRST_WEIGHT * libm::pow(f64::from(rank), -theta)) as u64).max(1);
             sum
         });
-        Self { cumulative: cumulative.collect() }
+        Self {
+            cumulative: cumulative.collect(),
+        }
     }
 
     /// Picks one of the first `count` ranks, numbered from 0.
@@ -45,7 +47,10 @@ mod tests {
         let mut stream = Streams::new(seed).stream(Component::Keys);
         let mut drawn = vec![0_u32; count as usize];
         (0..DRAWS).for_each(|_| drawn[ranks.draw(count as usize, &mut stream)] += 1);
-        drawn.into_iter().map(|times| f64::from(times) / f64::from(DRAWS)).collect()
+        drawn
+            .into_iter()
+            .map(|times| f64::from(times) / f64::from(DRAWS))
+            .collect()
     }
 
     fn follows_the_law(theta: f64, count: u32, seed: u64) -> bool {
@@ -61,7 +66,14 @@ mod tests {
 
     #[test]
     fn the_most_popular_ranks_follow_the_law() {
-        for (theta, count) in [(0.99, 1_000), (0.99, 10), (0.5, 300), (1.5, 1_000), (0.0, 4), (3.0, 1)] {
+        for (theta, count) in [
+            (0.99, 1_000),
+            (0.99, 10),
+            (0.5, 300),
+            (1.5, 1_000),
+            (0.0, 4),
+            (3.0, 1),
+        ] {
             assert!(follows_the_law(theta, count, 7), "theta {theta}, {count} ranks");
         }
         let head = shares(0.99, 1_000, 3)[0];

@@ -13,7 +13,9 @@ impl Clients {
     /// Returns the next step of `client`, which is now idle.
     pub fn think(&mut self, client: usize, now_ns: u64) -> NextStep {
         let arrival = self.next_arrival(client, now_ns);
-        let step = arrival.map_or(NextStep::Rest, |next| NextStep::Think(next.at_ns.saturating_sub(now_ns)));
+        let step = arrival.map_or(NextStep::Rest, |next| {
+            NextStep::Think(next.at_ns.saturating_sub(now_ns))
+        });
         self.clients[client].arrival = arrival;
         step
     }
@@ -33,15 +35,20 @@ impl Clients {
             (row.at.ns(), Some((key, row.kind, row.size)))
         } else if state.to_load.is_empty() {
             (
-                state
-                    .arrivals
-                    .next(now_ns, state.arrival_stream.as_deref_mut().unwrap_or(&mut state.stream))?,
+                state.arrivals.next(
+                    now_ns,
+                    state.arrival_stream.as_deref_mut().unwrap_or(&mut state.stream),
+                )?,
                 None,
             )
         } else {
             (now_ns, None)
         };
-        Some(Arrival { at_ns, is_waiting: at_ns < now_ns.min(self.end_ns), row })
+        Some(Arrival {
+            at_ns,
+            is_waiting: at_ns < now_ns.min(self.end_ns),
+            row,
+        })
     }
 
     /// Returns whether the next visit of `client` starts although `duration` is over. It does if it arrived
@@ -53,7 +60,9 @@ impl Clients {
     }
 
     fn has_arrived(&self, client: usize) -> bool {
-        self.clients[client].arrival.is_some_and(|arrival| arrival.at_ns < self.end_ns)
+        self.clients[client]
+            .arrival
+            .is_some_and(|arrival| arrival.at_ns < self.end_ns)
     }
 
     /// Ends the visits of the idle `client`. Those that arrived within `duration` are missed and count as
@@ -99,13 +108,14 @@ impl Clients {
             };
             plain_visit(client, at_ns, key, does)
         } else {
-            self.load(client, at_ns).unwrap_or_else(|| self.draw_visit(client, at_ns))
+            self.load(client, at_ns)
+                .unwrap_or_else(|| self.draw_visit(client, at_ns))
         };
         self.clients[client].size = match (row, &self.playback) {
             (Some((.., size)), _) => size,
-            (None, playback) => {
-                playback.as_ref().and_then(|playback| playback.file.as_ref()?.first_size(visit.cart as usize))
-            }
+            (None, playback) => playback
+                .as_ref()
+                .and_then(|playback| playback.file.as_ref()?.first_size(visit.cart as usize)),
         };
         self.begin_visit(client, visit.clone());
         visit

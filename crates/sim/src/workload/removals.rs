@@ -30,11 +30,17 @@ struct Removal {
 impl Removals {
     pub fn begin(&mut self, write: WriteId, item: u64) {
         self.items.insert(write, item);
-        self.open.entry(item).or_default().push(Removal { write, is_acknowledged: false, is_undone: false });
+        self.open.entry(item).or_default().push(Removal {
+            write,
+            is_acknowledged: false,
+            is_undone: false,
+        });
     }
 
     pub fn on_acknowledged(&mut self, write: WriteId) {
-        let Some(item) = self.items.remove(&write) else { return };
+        let Some(item) = self.items.remove(&write) else {
+            return;
+        };
         self.acknowledged += 1;
         self.update(item, |removal| removal.is_acknowledged |= removal.write == write);
     }
@@ -45,15 +51,20 @@ impl Removals {
         }
         let known = truth.known_in(shown);
         for item in Items::of(shown).iter() {
-            self.update(item, |removal| removal.is_undone |= truth.is_among(removal.write, &known));
+            self.update(item, |removal| {
+                removal.is_undone |= truth.is_among(removal.write, &known)
+            });
         }
     }
 
     fn update(&mut self, item: u64, change: impl FnMut(&mut Removal)) {
-        let Some(removals) = self.open.get_mut(&item) else { return };
+        let Some(removals) = self.open.get_mut(&item) else {
+            return;
+        };
         removals.iter_mut().for_each(change);
-        self.undone +=
-            removals.extract_if(.., |removal| removal.is_acknowledged && removal.is_undone).count() as u64;
+        self.undone += removals
+            .extract_if(.., |removal| removal.is_acknowledged && removal.is_undone)
+            .count() as u64;
     }
 
     pub fn forget(&mut self, truth: &Truth) {

@@ -30,11 +30,20 @@ impl Clients {
 
     /// Returns the homes of `key` among the founding members, according to the clients' ring.
     fn known_homes(&self, key: usize) -> Vec<usize> {
-        let Some(ring) = self.ring.as_ref().filter(|_| self.keys.routing == Some(Routing::Ring)) else {
+        let Some(ring) = self
+            .ring
+            .as_ref()
+            .filter(|_| self.keys.routing == Some(Routing::Ring))
+        else {
             return Vec::new();
         };
-        let homes = ring.read_homes(ring.partition(self.keys()[key].token()), self.n).iter();
-        homes.map(|home| NodeIndex::from_id(*home).position()).filter(|home| *home < self.nodes).collect()
+        let homes = ring
+            .read_homes(ring.partition(self.keys()[key].token()), self.n)
+            .iter();
+        homes
+            .map(|home| NodeIndex::from_id(*home).position())
+            .filter(|home| *home < self.nodes)
+            .collect()
     }
 
     /// Picks the node for a first attempt from the random `bits`. Every routing policy uses exactly one
@@ -55,9 +64,13 @@ impl Clients {
             (_, []) => pick(self.nodes),
             (_, near) => near[pick(near.len())],
         };
-        let Some(avoided) = &self.keys.avoided_nodes else { return first };
+        let Some(avoided) = &self.keys.avoided_nodes else {
+            return first;
+        };
         let mut nodes = (0..self.nodes).map(|retry| self.node_of_retry(client, key, first, retry));
-        nodes.find(|node| !avoided.contains(&(*node as u32 + 1))).unwrap_or(first)
+        nodes
+            .find(|node| !avoided.contains(&(*node as u32 + 1)))
+            .unwrap_or(first)
     }
 
     /// Returns the node for a retry of a request that `client` first sent to `first`. The client tries the
@@ -72,9 +85,16 @@ impl Clients {
 
     /// Samples the delay before retry number `retry` (from 1), using exponential backoff with full jitter.
     pub(super) fn draw_backoff_ns(&self, client: usize, retry: u32) -> u64 {
-        let Some(first_ns) = self.keys.backoff.map(Span::ns) else { return 0 };
-        let max_ns = self.keys.backoff_max.map_or(first_ns.saturating_mul(BACKOFF_GROWTH_MAX), Span::ns);
-        let limit_ns = first_ns.saturating_mul(2_u64.saturating_pow(retry - 1)).min(max_ns);
+        let Some(first_ns) = self.keys.backoff.map(Span::ns) else {
+            return 0;
+        };
+        let max_ns = self
+            .keys
+            .backoff_max
+            .map_or(first_ns.saturating_mul(BACKOFF_GROWTH_MAX), Span::ns);
+        let limit_ns = first_ns
+            .saturating_mul(2_u64.saturating_pow(retry - 1))
+            .min(max_ns);
         self.draws_of_visit(client, retry.into()).between(0, limit_ns)
     }
 
@@ -87,7 +107,10 @@ impl Clients {
     /// Returns random numbers that depend only on the current visit, so that a scenario that lists it gets
     /// the same ones.
     pub(super) fn draws_of_visit(&self, client: usize, purpose: u64) -> Draws {
-        let at_ns = self.clients[client].plan.as_ref().map_or(0, |visit| visit.at.ns());
+        let at_ns = self.clients[client]
+            .plan
+            .as_ref()
+            .map_or(0, |visit| visit.at.ns());
         Draws::from([client as u64, at_ns, purpose].into_iter().fold(self.seed, mix))
     }
 }

@@ -33,8 +33,10 @@ impl Clients {
 
     /// Returns the response of a successful get of a plain value.
     pub(crate) fn plain_read<'a>(&self, request: &'a FinishedRequest) -> Option<&'a Siblings> {
-        let answer =
-            request.answer.as_ref().filter(|_| request.kind == "get" && self.log.is_plain(request.key));
+        let answer = request
+            .answer
+            .as_ref()
+            .filter(|_| request.kind == "get" && self.log.is_plain(request.key));
         answer.map(|answer| &answer.siblings)
     }
 
@@ -47,22 +49,33 @@ impl Clients {
         mut shown: WriteSet,
         keeps_one_value: bool,
     ) -> Staleness {
-        let FinishedRequest { client, key, sent_ns, .. } = *request;
+        let FinishedRequest {
+            client, key, sent_ns, ..
+        } = *request;
         let mut newer_from_ns = 0;
         // A get that finds nothing counts as returning the reaped tombstone.
         let reaped = (keeps_one_value && returned.is_empty())
             .then(|| self.truth.latest_delete_in(key, &shown))
             .flatten();
-        for write in self.truth.of_siblings(returned).filter(|_| keeps_one_value).chain(reaped) {
+        for write in self
+            .truth
+            .of_siblings(returned)
+            .filter(|_| keeps_one_value)
+            .chain(reaped)
+        {
             shown.forget_before(self.truth.place(write).unwrap_or(0));
             newer_from_ns = newer_from_ns.max(self.truth.acknowledged_ns(write).unwrap_or(u64::MAX));
         }
         let mut staleness = Staleness::default();
-        for write in
-            self.truth.unseen_writes(key, client, &shown).filter(|write| write.began_ns >= newer_from_ns)
+        for write in self
+            .truth
+            .unseen_writes(key, client, &shown)
+            .filter(|write| write.began_ns >= newer_from_ns)
         {
             staleness.own_reads += u64::from(write.is_read);
-            let Some(acked_ns) = write.acknowledged_ns.filter(|ns| *ns <= sent_ns) else { continue };
+            let Some(acked_ns) = write.acknowledged_ns.filter(|ns| *ns <= sent_ns) else {
+                continue;
+            };
             staleness.versions += 1;
             staleness.own_writes += u64::from(write.is_own);
             let behind_us = sent_ns / 1_000 - acked_ns / 1_000;
@@ -91,7 +104,16 @@ impl Clients {
         staleness: Option<Staleness>,
     ) -> OperationRow<'_> {
         let FinishedRequest {
-            client, node, key, kind, latency_us, attempts, outcome, write, request, ..
+            client,
+            node,
+            key,
+            kind,
+            latency_us,
+            attempts,
+            outcome,
+            write,
+            request,
+            ..
         } = *finished;
         let shown = finished.answer.as_ref().map(|answer| &answer.siblings);
         OperationRow {
@@ -109,7 +131,10 @@ impl Clients {
             outcome,
             write,
             versions: shown.map(|shown| shown.versions().len() as u32),
-            returned: shown.iter().flat_map(|shown| self.truth.of_siblings(shown)).collect(),
+            returned: shown
+                .iter()
+                .flat_map(|shown| self.truth.of_siblings(shown))
+                .collect(),
             missed_write: staleness.and_then(|staleness| staleness.oldest),
             staleness,
         }

@@ -26,13 +26,22 @@ impl AttemptFailure {
     /// Classifies a result. If it is `None`, the connection broke after the request `reached` a node, or else
     /// the client could not connect.
     pub(crate) fn of<T>(result: Option<Result<T, ClientError>>, reached: bool) -> Result<T, Self> {
-        result.ok_or(if reached { Self::Disconnected } else { Self::Unreachable })?.map_err(Self::Error)
+        result
+            .ok_or(if reached {
+                Self::Disconnected
+            } else {
+                Self::Unreachable
+            })?
+            .map_err(Self::Error)
     }
 
     pub fn is_maybe_done(&self) -> bool {
         match self {
             Self::Error(error) => {
-                matches!(error, ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. })
+                matches!(
+                    error,
+                    ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. }
+                )
             }
             Self::Unreachable => false,
             Self::Disconnected => true,
@@ -99,7 +108,18 @@ impl Tally {
             reached.map_or(0, |(us, _)| *us)
         };
         let [p50_us, p95_us, p99_us, p999_us, max_us] = [500, 950, 990, 999, 1_000].map(quantile);
-        let latency = Quantiles { p50_us, p95_us, p99_us, p999_us, max_us };
-        Requests { attempted: self.failed.total() + succeeded, succeeded, latency, failed: self.failed }
+        let latency = Quantiles {
+            p50_us,
+            p95_us,
+            p99_us,
+            p999_us,
+            max_us,
+        };
+        Requests {
+            attempted: self.failed.total() + succeeded,
+            succeeded,
+            latency,
+            failed: self.failed,
+        }
     }
 }

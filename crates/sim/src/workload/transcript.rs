@@ -52,8 +52,16 @@ struct Entry {
 #[derive(Clone, Debug)]
 enum Operation {
     Read,
-    Write { id: WriteId, edit: Edit, condition: PutCondition },
-    Change { field: usize, id: WriteId, change: Change },
+    Write {
+        id: WriteId,
+        edit: Edit,
+        condition: PutCondition,
+    },
+    Change {
+        field: usize,
+        id: WriteId,
+        change: Change,
+    },
 }
 
 #[derive(Clone, Debug, Default)]
@@ -86,7 +94,10 @@ impl Transcript {
     /// Returns the next moment, never going back in time. A real client can be late for a visit, which then
     /// counts from when it was due.
     fn next_moment(&mut self, now_ns: u64) -> Moment {
-        self.latest = Moment { number: self.latest.number + 1, ns: self.latest.ns.max(now_ns) };
+        self.latest = Moment {
+            number: self.latest.number + 1,
+            ns: self.latest.ns.max(now_ns),
+        };
         self.latest
     }
 }
@@ -101,7 +112,12 @@ impl Clients {
     /// Starts a transcript. It can be exported only if `has_contents` is set.
     #[doc(hidden)]
     pub fn keep_transcript(&mut self, has_contents: bool) {
-        let names: Vec<String> = self.log.histories.iter().map(|history| history.name.clone()).collect();
+        let names: Vec<String> = self
+            .log
+            .histories
+            .iter()
+            .map(|history| history.name.clone())
+            .collect();
         self.transcript = Some(Box::new(Transcript {
             clients: self.clients(),
             names_per_key: names.len() / self.keys().len().max(1),
@@ -119,12 +135,19 @@ impl Clients {
 
     /// Adds the pending request of `client`.
     pub(super) fn transcribe_request(&mut self, client: usize, now_ns: u64) {
-        let Some(mut transcript) = self.transcript.take() else { return };
-        let pending = self.clients[client].pending.as_ref().expect("the client has a pending request");
+        let Some(mut transcript) = self.transcript.take() else {
+            return;
+        };
+        let pending = self.clients[client]
+            .pending
+            .as_ref()
+            .expect("the client has a pending request");
         let operation = match &pending.action {
             Action::Reading { .. } => Some(Operation::Read),
             Action::Writing(write) => {
-                transcript.deletes.extend((write.edit == Edit::Delete).then_some(write.id));
+                transcript
+                    .deletes
+                    .extend((write.edit == Edit::Delete).then_some(write.id));
                 Some(Operation::Write {
                     id: write.id,
                     edit: write.edit,
@@ -132,11 +155,13 @@ impl Clients {
                 })
             }
             Action::Changing { .. } => {
-                self.log.pending_write(client).map(|(history, write)| Operation::Change {
-                    field: history % transcript.names_per_key,
-                    id: write.id,
-                    change: write.change.clone(),
-                })
+                self.log
+                    .pending_write(client)
+                    .map(|(history, write)| Operation::Change {
+                        field: history % transcript.names_per_key,
+                        id: write.id,
+                        change: write.change.clone(),
+                    })
             }
         };
         if let Some(operation) = operation {
@@ -162,7 +187,9 @@ impl Clients {
         outcome: Outcome,
         state: Option<&Siblings>,
     ) {
-        let Some(mut transcript) = self.transcript.take() else { return };
+        let Some(mut transcript) = self.transcript.take() else {
+            return;
+        };
         if let Some(index) = transcript.pending.remove(&client) {
             let found = state.map(|state| self.found(&transcript, transcript.entries[index].key, state));
             transcript.entries[index].end = Some((transcript.next_moment(now_ns), outcome));
@@ -172,7 +199,9 @@ impl Clients {
     }
 
     pub(crate) fn transcribe_final_read(&mut self, key: usize, now_ns: u64, state: &Siblings) {
-        let Some(mut transcript) = self.transcript.take() else { return };
+        let Some(mut transcript) = self.transcript.take() else {
+            return;
+        };
         let entry = Entry {
             client: None,
             request: RequestId(0),
@@ -188,7 +217,10 @@ impl Clients {
 
     fn found(&self, transcript: &Transcript, key: usize, state: &Siblings) -> Found {
         if matches!(self.spec.kind, KindSpec::DataTypes { .. }) {
-            return Found { fields: self.log.readings(&self.truth, key, state), ..Found::default() };
+            return Found {
+                fields: self.log.readings(&self.truth, key, state),
+                ..Found::default()
+            };
         }
         let versions = state.versions().iter();
         let versions: Vec<_> = versions

@@ -67,7 +67,10 @@ struct WriteRecord {
 impl Truth {
     /// Creates an empty ground truth for real clients, whose values can be anything.
     pub fn unknown() -> Self {
-        Self { is_unknown: true, ..Self::default() }
+        Self {
+            is_unknown: true,
+            ..Self::default()
+        }
     }
 
     pub fn of_value(&self, value: &Bytes) -> Option<WriteId> {
@@ -90,10 +93,22 @@ impl Truth {
         let of_key = self.writes_by_key.entry(key).or_default();
         let place = of_key.first + of_key.ids.len();
         of_key.ids.push_back(id);
-        known_writes
-            .forget_before(of_key.first.max(self.horizon.map_or(0, |horizon| place.saturating_sub(horizon))));
+        known_writes.forget_before(
+            of_key
+                .first
+                .max(self.horizon.map_or(0, |horizon| place.saturating_sub(horizon))),
+        );
         known_writes.insert(place);
-        self.writes.insert(id, WriteRecord { key, place, known_writes, deletes, ..WriteRecord::default() });
+        self.writes.insert(
+            id,
+            WriteRecord {
+                key,
+                place,
+                known_writes,
+                deletes,
+                ..WriteRecord::default()
+            },
+        );
         id
     }
 
@@ -106,7 +121,10 @@ impl Truth {
     pub fn set_client(&mut self, write: WriteId, client: usize) {
         if let Some(record) = self.writes.get_mut(&write) {
             record.client = client;
-            record.follows = self.writes_by_key.get(&record.key).map_or(0, |of_key| of_key.acknowledgements);
+            record.follows = self
+                .writes_by_key
+                .get(&record.key)
+                .map_or(0, |of_key| of_key.acknowledgements);
         }
     }
 
@@ -124,7 +142,9 @@ impl Truth {
     /// started `by`.
     pub fn follows(&self, by: WriteId, write: WriteId) -> bool {
         let Some(by) = self.get(by) else { return false };
-        let Some(write) = self.get(write) else { return false };
+        let Some(write) = self.get(write) else {
+            return false;
+        };
         let is_own = (by.client, by.key) == (write.client, write.key);
         is_own && write.acknowledged.is_some_and(|number| number < by.follows)
     }
@@ -147,18 +167,26 @@ impl Truth {
 
     /// Returns whether the client retried `write` after an attempt that may have been applied.
     pub fn is_write_repeated(&self, write: WriteId) -> bool {
-        self.get(write).and_then(|write| write.request).is_some_and(|request| self.is_repeated(request))
+        self.get(write)
+            .and_then(|write| write.request)
+            .is_some_and(|request| self.is_repeated(request))
     }
 
     /// Returns the unique request ID of the write of `value`. Its client may have sent it under another
     /// write's ID.
     pub(crate) fn own_request(&self, sent: RequestId, value: &Value) -> RequestId {
         let Value::Data(bytes) = value else { return sent };
-        self.of_value(bytes).and_then(|write| self.get(write)?.request).unwrap_or(sent)
+        self.of_value(bytes)
+            .and_then(|write| self.get(write)?.request)
+            .unwrap_or(sent)
     }
 
     pub(crate) fn own_request_of(&self, sent: RequestId, content: &WriteContent) -> RequestId {
-        if let WriteContent::Value(value) = content { self.own_request(sent, value) } else { sent }
+        if let WriteContent::Value(value) = content {
+            self.own_request(sent, value)
+        } else {
+            sent
+        }
     }
 
     pub fn of_request(&self, request: RequestId) -> Option<WriteId> {
@@ -175,13 +203,18 @@ impl Truth {
     }
 
     pub fn of_siblings(&self, siblings: &Siblings) -> impl Iterator<Item = WriteId> {
-        siblings.versions().iter().filter_map(|version| self.of_version(version))
+        siblings
+            .versions()
+            .iter()
+            .filter_map(|version| self.of_version(version))
     }
 
     /// Returns whether the client of `by` had seen `write`, directly or transitively.
     pub fn has_seen(&self, by: WriteId, write: WriteId) -> bool {
         let Some(by) = self.get(by) else { return false };
-        let Some(write) = self.get(write) else { return false };
+        let Some(write) = self.get(write) else {
+            return false;
+        };
         by.key == write.key && by.place != write.place && by.known_writes.contains(write.place)
     }
 
@@ -192,7 +225,9 @@ impl Truth {
 
     /// Marks the changes for which `is_undone` returns `true` as unacknowledged.
     pub(super) fn undo_changes(&mut self, is_undone: impl Fn(RequestId) -> bool) {
-        self.changes.iter_mut().for_each(|(change, _)| change.is_acked &= !is_undone(change.request));
+        self.changes
+            .iter_mut()
+            .for_each(|(change, _)| change.is_acked &= !is_undone(change.request));
     }
 
     pub fn is_delete(&self, write: WriteId) -> bool {
@@ -237,8 +272,12 @@ impl Truth {
     }
 
     pub(crate) fn is_obsolete(&self, write: WriteId, obsolete: &Obsolete) -> bool {
-        self.get(write)
-            .is_some_and(|record| obsolete.floors.get(&record.key).is_some_and(|floor| record.place < *floor))
+        self.get(write).is_some_and(|record| {
+            obsolete
+                .floors
+                .get(&record.key)
+                .is_some_and(|floor| record.place < *floor)
+        })
     }
 
     /// Discards the obsolete writes. `is_old` returns whether all nodes have finished with a request.
@@ -246,7 +285,9 @@ impl Truth {
         for (key, floor) in &obsolete.floors {
             let of_key = self.writes_by_key.entry(*key).or_default();
             for id in of_key.ids.drain(..floor - of_key.first) {
-                self.writes.remove(&id).and_then(|write| self.by_request.remove(&write.request?));
+                self.writes
+                    .remove(&id)
+                    .and_then(|write| self.by_request.remove(&write.request?));
             }
             of_key.first = *floor;
             of_key.acknowledged.forget_before(*floor);
@@ -258,8 +299,10 @@ impl Truth {
                     .for_each(|write| write.known_writes.forget_before(*floor));
             }
         }
-        self.repeated.retain(|request| !is_old(*request) || self.by_request.get(request).is_some());
-        self.changes.retain(|(change, _)| !obsolete.changes.contains(&change.request));
+        self.repeated
+            .retain(|request| !is_old(*request) || self.by_request.get(request).is_some());
+        self.changes
+            .retain(|(change, _)| !obsolete.changes.contains(&change.request));
         for (change, _) in &mut self.changes {
             if let Some(sum) = obsolete.sums.get(&change.request) {
                 change.op = with_amount(&change.op, *sum);
@@ -290,7 +333,10 @@ mod tests {
         assert!(!truth.has_seen(last, beside) && !truth.has_seen(last, last) && !truth.has_seen(first, last));
         assert!(!truth.has_seen(last, elsewhere));
         let known = truth.known_to([last].into_iter());
-        let missing: Vec<_> = truth.known_to([last, beside].into_iter()).without(&known).collect();
+        let missing: Vec<_> = truth
+            .known_to([last, beside].into_iter())
+            .without(&known)
+            .collect();
         assert_eq!(missing, [truth.place(beside).unwrap()]);
         assert_eq!(truth.write_at(last, missing[0]), Some(beside));
     }

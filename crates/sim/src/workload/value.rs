@@ -28,8 +28,13 @@ impl Items {
             Value::Tombstone | Value::DataType(_) => None,
         });
         let number = |word: &[u8]| u64::from_le_bytes(word.try_into().expect("chunks of eight bytes"));
-        let numbers =
-            values.flat_map(|bytes| bytes.chunks_exact(8).skip(1).map(number).take_while(|item| *item > 0));
+        let numbers = values.flat_map(|bytes| {
+            bytes
+                .chunks_exact(8)
+                .skip(1)
+                .map(number)
+                .take_while(|item| *item > 0)
+        });
         Self::new(numbers.collect())
     }
 

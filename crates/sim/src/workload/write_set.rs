@@ -28,13 +28,21 @@ impl WriteSet {
     pub fn join(&mut self, other: &Self) {
         self.forget_before(other.floor);
         if self.floor != other.floor {
-            return other.words().for_each(|(word_index, word)| self.add_word(word_index, word));
+            return other
+                .words()
+                .for_each(|(word_index, word)| self.add_word(word_index, word));
         }
         if self.rest.len() < other.rest.len() {
             self.rest.resize(other.rest.len(), 0);
         }
-        self.first.iter_mut().zip(&other.first).for_each(|(word, more)| *word |= more);
-        self.rest.iter_mut().zip(&other.rest).for_each(|(word, more)| *word |= more);
+        self.first
+            .iter_mut()
+            .zip(&other.first)
+            .for_each(|(word, more)| *word |= more);
+        self.rest
+            .iter_mut()
+            .zip(&other.rest)
+            .for_each(|(word, more)| *word |= more);
     }
 
     pub fn is_within(&self, other: &Self) -> bool {
@@ -43,7 +51,9 @@ impl WriteSet {
 
     pub fn without(&self, other: &Self) -> impl Iterator<Item = usize> {
         self.words_without(other).flat_map(|(word_index, word)| {
-            (0..64).filter(move |bit| word >> bit & 1 == 1).map(move |bit| word_index * 64 + bit)
+            (0..64)
+                .filter(move |bit| word >> bit & 1 == 1)
+                .map(move |bit| word_index * 64 + bit)
         })
     }
 
@@ -59,14 +69,24 @@ impl WriteSet {
 
     pub(crate) fn forget_before(&mut self, floor: usize) {
         if floor > self.floor {
-            let old = std::mem::replace(self, Self { floor, ..Self::default() });
-            old.words().for_each(|(word_index, word)| self.add_word(word_index, word));
+            let old = std::mem::replace(
+                self,
+                Self {
+                    floor,
+                    ..Self::default()
+                },
+            );
+            old.words()
+                .for_each(|(word_index, word)| self.add_word(word_index, word));
         }
     }
 
     fn words_without(&self, other: &Self) -> impl Iterator<Item = (usize, u64)> {
         let left = self.words().map(|(word_index, word)| {
-            (word_index, word & !other.word(word_index) & other.remembered(word_index))
+            (
+                word_index,
+                word & !other.word(word_index) & other.remembered(word_index),
+            )
         });
         left.filter(|(_, word)| *word != 0)
     }
@@ -85,7 +105,9 @@ impl WriteSet {
     }
 
     fn word_mut(&mut self, index: usize) -> &mut u64 {
-        let Some(index) = index.checked_sub(Self::FIRST_WORDS) else { return &mut self.first[index] };
+        let Some(index) = index.checked_sub(Self::FIRST_WORDS) else {
+            return &mut self.first[index];
+        };
         if self.rest.len() <= index {
             self.rest.resize(index + 1, 0);
         }
@@ -93,8 +115,14 @@ impl WriteSet {
     }
 
     fn word(&self, word_index: usize) -> u64 {
-        let Some(index) = word_index.checked_sub(self.floor / 64) else { return 0 };
-        self.first.get(index).or_else(|| self.rest.get(index - Self::FIRST_WORDS)).copied().unwrap_or(0)
+        let Some(index) = word_index.checked_sub(self.floor / 64) else {
+            return 0;
+        };
+        self.first
+            .get(index)
+            .or_else(|| self.rest.get(index - Self::FIRST_WORDS))
+            .copied()
+            .unwrap_or(0)
     }
 
     fn words(&self) -> impl Iterator<Item = (usize, u64)> {

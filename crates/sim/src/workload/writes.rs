@@ -25,18 +25,27 @@ impl Clients {
     }
 
     pub(super) fn recall(&self, client: usize, key: usize) -> KeyView {
-        let views = self.playback.as_ref().map_or(&self.clients[client].memory, |playback| &playback.views);
+        let views = self
+            .playback
+            .as_ref()
+            .map_or(&self.clients[client].memory, |playback| &playback.views);
         views.get(&key).cloned().unwrap_or_default()
     }
 
     fn view(&self, shown: &Answer) -> KeyView {
-        KeyView { context: shown.context(), writes: self.truth.of_siblings(&shown.siblings).collect() }
+        KeyView {
+            context: shown.context(),
+            writes: self.truth.of_siblings(&shown.siblings).collect(),
+        }
     }
 
     /// Deletes the key, or merges the versions that were read and modifies the result.
     pub(super) fn decide(&mut self, client: usize, key: usize, read: &Answer) -> PendingWrite {
         let seen = self.view(read);
-        let planned = self.clients[client].plan.as_ref().map_or(VisitAction::Add, |plan| plan.does);
+        let planned = self.clients[client]
+            .plan
+            .as_ref()
+            .map_or(VisitAction::Add, |plan| plan.does);
         let drawn = match self.spec.kind {
             // Sample this even if the scenario lists the action.
             KindSpec::Cart { .. } if self.clients[client].stream.happens(self.spec.delete.chance()) => {
@@ -55,7 +64,13 @@ impl Clients {
         let id = self.truth.begin(key, &seen.writes, true);
         self.truth.set_client(id, client);
         let what = format!("deletes the {}", self.spec.kind.noun());
-        PendingWrite { id, value: Value::Tombstone, seen, edit: Edit::Delete, what }
+        PendingWrite {
+            id,
+            value: Value::Tombstone,
+            seen,
+            edit: Edit::Delete,
+            what,
+        }
     }
 
     fn choose_size(&self, client: usize) -> u32 {
@@ -64,7 +79,10 @@ impl Clients {
             let size = self.draws_of_visit(client, 0).log_normal(median.into(), sigma);
             size.min(VALUE_BYTES_MAX.into()) as u32
         };
-        self.clients[client].size.or_else(|| self.keys.value_bytes.map(drawn)).unwrap_or(0)
+        self.clients[client]
+            .size
+            .or_else(|| self.keys.value_bytes.map(drawn))
+            .unwrap_or(0)
     }
 
     pub(super) fn write_items(
@@ -80,7 +98,13 @@ impl Clients {
             KindSpec::Cart { remove, .. } => self.change_cart(client, remove, &mut items, id.0),
             _ => self.spec.kind.change(&mut items, id),
         };
-        PendingWrite { id, value: encode(id, &items, self.choose_size(client)), seen, edit, what }
+        PendingWrite {
+            id,
+            value: encode(id, &items, self.choose_size(client)),
+            seen,
+            edit,
+            what,
+        }
     }
 
     /// Adds the item `new` to the cart, or removes an item. Returns the edit, and a description for the
@@ -93,8 +117,14 @@ impl Clients {
         new: u64,
     ) -> (Edit, String) {
         let drawn = self.clients[client].stream.happens(remove.chance());
-        let removes = self.choose_action(client, if drawn { VisitAction::Remove } else { VisitAction::Add })
-            == VisitAction::Remove;
+        let removes = self.choose_action(
+            client,
+            if drawn {
+                VisitAction::Remove
+            } else {
+                VisitAction::Add
+            },
+        ) == VisitAction::Remove;
         if items.len() >= ITEMS_MAX {
             let count = items.len();
             items.clear();

@@ -31,10 +31,21 @@ impl Clock {
     pub fn read(&self, true_ns: u64) -> Now {
         let local = self.local_ns(true_ns.saturating_sub(self.suspended_ns));
         // The wall clock keeps running while the machine is suspended.
-        let unsuspended = if self.suspended_ns == 0 { local } else { self.local_ns(true_ns) };
+        let unsuspended = if self.suspended_ns == 0 {
+            local
+        } else {
+            self.local_ns(true_ns)
+        };
         let wall = EPOCH_US + self.offset_us + (unsuspended / 1_000) as i64;
-        let wall = if self.tick_us == 1 { wall } else { wall - wall.rem_euclid(self.tick_us) };
-        Now { monotonic: Instant(local + 1_000_000_000), wall: WallTime(u64::try_from(wall).unwrap_or(0)) }
+        let wall = if self.tick_us == 1 {
+            wall
+        } else {
+            wall - wall.rem_euclid(self.tick_us)
+        };
+        Now {
+            monotonic: Instant(local + 1_000_000_000),
+            wall: WallTime(u64::try_from(wall).unwrap_or(0)),
+        }
     }
 
     /// Returns the wall clock minus the true time of the run, in microseconds.
@@ -57,7 +68,9 @@ impl Clock {
     pub fn true_time_of(&self, instant: Instant) -> u64 {
         let local = instant.0.saturating_sub(1_000_000_000);
         let ahead = scale(local, self.drift_ppb, PPB + self.drift_ppb);
-        local.saturating_add_signed(-ahead).saturating_add(self.suspended_ns)
+        local
+            .saturating_add_signed(-ahead)
+            .saturating_add(self.suspended_ns)
     }
 
     fn local_ns(&self, true_ns: u64) -> u64 {
@@ -83,7 +96,11 @@ fn scale(ns: u64, part: i64, whole: i64) -> i64 {
 pub fn since_epoch(wall: WallTime) -> String {
     let us = wall.0 as i64 - EPOCH_US;
     let sign = if us < 0 { "-" } else { "" };
-    format!("{sign}{}.{:06} s", us.unsigned_abs() / 1_000_000, us.unsigned_abs() % 1_000_000)
+    format!(
+        "{sign}{}.{:06} s",
+        us.unsigned_abs() / 1_000_000,
+        us.unsigned_abs() % 1_000_000
+    )
 }
 
 #[derive(Debug)]
@@ -121,7 +138,13 @@ mod tests {
     #[test]
     fn the_true_time_of_an_instant_is_the_first_at_which_the_clock_shows_it() {
         for drift_ppb in [-200_000, 0, 1, 200_000] {
-            let clock = Clock { offset_us: -5, drift_ppb, suspended_ns: 77, tick_us: 1, jumped_us: 0 };
+            let clock = Clock {
+                offset_us: -5,
+                drift_ppb,
+                suspended_ns: 77,
+                tick_us: 1,
+                jumped_us: 0,
+            };
             for local in [1_000_000_001, 1_000_000_007, 61_123_456_789] {
                 let at = clock.true_time_of(Instant(local));
                 assert!(clock.read(at).monotonic >= Instant(local));
@@ -139,9 +162,19 @@ mod tests {
 
     #[test]
     fn a_coarse_wall_clock_shows_the_same_time_until_its_next_tick() {
-        let clock = Clock { offset_us: 0, drift_ppb: 0, suspended_ns: 0, tick_us: 1_000, jumped_us: 0 };
+        let clock = Clock {
+            offset_us: 0,
+            drift_ppb: 0,
+            suspended_ns: 0,
+            tick_us: 1_000,
+            jumped_us: 0,
+        };
         let walls = [0, 999_999, 1_000_000, 2_500_000].map(|ns| clock.read(ns).wall.0 - EPOCH_US as u64);
         assert_eq!(walls, [0, 0, 1_000, 2_000]);
-        assert_eq!(clock.read(999_999).monotonic, Instant(1_000_999_999), "timers use the monotonic clock");
+        assert_eq!(
+            clock.read(999_999).monotonic,
+            Instant(1_000_999_999),
+            "timers use the monotonic clock"
+        );
     }
 }

@@ -47,7 +47,11 @@ pub(crate) struct Rings {
 impl Rings {
     pub fn new(founding: Ring, n: u8) -> Self {
         let homes = vec![OnceCell::new(); founding.partitions() as usize];
-        Self { n, versions: vec![(founding, 0)], homes }
+        Self {
+            n,
+            versions: vec![(founding, 0)],
+            homes,
+        }
     }
 
     pub fn met(&mut self, at_ns: u64, ring: &Ring) {
@@ -85,7 +89,10 @@ impl<'a> ClusterSnapshot<'a> {
 
     /// Returns the disks of all nodes that exist.
     pub fn disks(&self) -> impl Iterator<Item = &'a Disk> + use<'a> {
-        self.processes.iter().filter(|process| process.exists).map(|process| &process.disk)
+        self.processes
+            .iter()
+            .filter(|process| process.exists)
+            .map(|process| &process.disk)
     }
 
     /// Returns `node`'s disk, even while the node is down.
@@ -110,21 +117,31 @@ impl<'a> ClusterSnapshot<'a> {
     /// Returns the number of homes of `key` according to `node`: the cluster's N, unless the bucket has
     /// fewer.
     pub fn replicas(&self, node: NodeId, key: &Key) -> u8 {
-        let Some(status) = self.status(node) else { return self.n };
+        let Some(status) = self.status(node) else {
+            return self.n;
+        };
         let cluster = status.cluster();
-        if cluster.props.is_empty() { cluster.homes_per_key() } else { status.effective_props_of_key(key).n }
+        if cluster.props.is_empty() {
+            cluster.homes_per_key()
+        } else {
+            status.effective_props_of_key(key).n
+        }
     }
 
     pub fn replicas_of_get(&self, node: NodeId, key: &Key) -> u8 {
-        self.replicas(node, key)
-            .min(self.status(node).map_or(self.n, |status| status.cluster().homes_per_get()))
+        self.replicas(node, key).min(
+            self.status(node)
+                .map_or(self.n, |status| status.cluster().homes_per_get()),
+        )
     }
 
     /// Returns the homes that `node` reads `key` from.
     pub fn read_homes(&self, node: NodeId, key: &Key) -> &'a [NodeId] {
         let n = self.replicas(node, key);
-        self.ring(node)
-            .map_or_else(|| self.homes(key), |ring| ring.read_homes(ring.partition(key.token()), n))
+        self.ring(node).map_or_else(
+            || self.homes(key),
+            |ring| ring.read_homes(ring.partition(key.token()), n),
+        )
     }
 
     /// Returns the first `n` homes of `key` in each ring version that a response may be based on.
@@ -139,7 +156,11 @@ impl<'a> ClusterSnapshot<'a> {
 
     /// Returns the homes of `key` for each ring version that a response may be based on.
     pub fn homes_by_ring(&self, key: &Key) -> Vec<Vec<NodeId>> {
-        self.rings.versions.iter().map(|(ring, _)| ring.placement(key.token(), self.n).homes()).collect()
+        self.rings
+            .versions
+            .iter()
+            .map(|(ring, _)| ring.placement(key.token(), self.n).homes())
+            .collect()
     }
 
     pub fn ring(&self, node: NodeId) -> Option<&'a Ring> {
@@ -150,7 +171,10 @@ impl<'a> ClusterSnapshot<'a> {
     /// themselves.
     pub fn superseded_by(&self, state: &Siblings) -> WriteSet {
         let mut superseded = self.truth.known_in(state);
-        let places = self.truth.of_siblings(state).filter_map(|write| self.truth.place(write));
+        let places = self
+            .truth
+            .of_siblings(state)
+            .filter_map(|write| self.truth.place(write));
         places.for_each(|place| superseded.remove(place));
         superseded
     }
@@ -160,8 +184,9 @@ impl<'a> ClusterSnapshot<'a> {
         let Rings { versions, homes, .. } = self.rings;
         let partition = key.token().partition(homes.len() as u32);
         homes[partition.0 as usize].get_or_init(|| {
-            let all =
-                versions.iter().flat_map(|(ring, _)| ring.partition_placement(partition, self.n).homes());
+            let all = versions
+                .iter()
+                .flat_map(|(ring, _)| ring.partition_placement(partition, self.n).homes());
             let mut homes: Vec<NodeId> = all.collect();
             homes.sort_unstable();
             homes.dedup();

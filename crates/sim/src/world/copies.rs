@@ -25,9 +25,11 @@ impl<'a> ClusterSnapshot<'a> {
     /// Returns two copies of `key` per disk: the current state, and the state that would survive a crash now.
     pub fn copies(&self, key: &Key) -> impl Iterator<Item = (NodeId, &'a Siblings)> {
         let nodes = self.processes.iter().zip(NodeIndex::all(self.processes.len()));
-        nodes.filter(|(process, _)| process.exists).flat_map(move |(process, node)| {
-            [process.disk.read(key), process.disk.durable(key)].map(|held| (node.id(), held))
-        })
+        nodes
+            .filter(|(process, _)| process.exists)
+            .flat_map(move |(process, node)| {
+                [process.disk.read(key), process.disk.durable(key)].map(|held| (node.id(), held))
+            })
     }
 
     /// Returns the durable state of `key` on each disk of the cluster that can read it.
@@ -58,7 +60,9 @@ impl<'a> ClusterSnapshot<'a> {
 
     /// Returns the states of `key` that are on a disk or in flight to one.
     pub fn all_copies(&self, key: &Key) -> impl Iterator<Item = &'a Siblings> {
-        self.copies(key).map(|(_, held)| held).chain(self.copies_in_flight(key))
+        self.copies(key)
+            .map(|(_, held)| held)
+            .chain(self.copies_in_flight(key))
     }
 
     /// Returns everything in the network or in a disk queue, in no particular order.
@@ -93,15 +97,17 @@ impl<'a> Payload<'a> {
             Message::Replica(ReplicaMessage::Write { key, siblings, .. }) => {
                 Some(Self::State(Some(key), siblings))
             }
-            Message::Replica(ReplicaMessage::ReadReply { result: Ok(siblings), .. }) => {
-                Some(Self::State(None, siblings))
-            }
+            Message::Replica(ReplicaMessage::ReadReply {
+                result: Ok(siblings), ..
+            }) => Some(Self::State(None, siblings)),
             _ => None,
         }
     }
 
     fn of_storage(request: &'a StorageRequest) -> Option<Self> {
-        let StorageOp::Apply { key, update } = &request.op else { return None };
+        let StorageOp::Apply { key, update } = &request.op else {
+            return None;
+        };
         match update {
             Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => {
                 Some(Self::State(Some(key), siblings))

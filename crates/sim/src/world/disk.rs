@@ -178,9 +178,15 @@ impl Disk {
     /// Returns the keys that have a value, in order, each with whether it would still have one after a crash
     /// now.
     pub fn found_keys(&self) -> impl Iterator<Item = (&Key, bool)> {
-        let found = self.records.iter().filter(|(_, record)| record.siblings.is_found());
+        let found = self
+            .records
+            .iter()
+            .filter(|(_, record)| record.siblings.is_found());
         found.map(|(key, _)| {
-            (key, self.unsynced_keys().all(|other| other != key) || self.durable(key).is_found())
+            (
+                key,
+                self.unsynced_keys().all(|other| other != key) || self.durable(key).is_found(),
+            )
         })
     }
 
@@ -206,7 +212,8 @@ impl Disk {
                     built.replace(key, &MISSING.siblings, &record.siblings, self.partitions);
                 }
             }
-            tree.is_verified.set(tree.is_verified.get() || built == tree.hashes);
+            tree.is_verified
+                .set(tree.is_verified.get() || built == tree.hashes);
             wrong.extend((!tree.is_verified.get()).then_some(*partition));
         }
         wrong.extend(records.map(|(key, _)| partition_of(key)));
@@ -222,7 +229,8 @@ impl Disk {
         let held = self.read(key).clone();
         if let Some(tree) = self.trees.get_mut(&key.token().partition(self.partitions)) {
             tree.is_verified.set(false);
-            tree.hashes.replace(key, &held, &Siblings::default(), self.partitions);
+            tree.hashes
+                .replace(key, &held, &Siblings::default(), self.partitions);
         }
     }
 
@@ -233,8 +241,14 @@ impl Disk {
     /// Returns the states that the disk holds, and the earlier ones that a loss in its journal would bring
     /// back.
     pub fn states(&self) -> impl Iterator<Item = (&Key, &Siblings)> {
-        let earlier = self.log.recent().filter_map(|update| Some((&update.key, update.before.as_ref()?)));
-        self.records.iter().chain(earlier).map(|(key, record)| (key, &record.siblings))
+        let earlier = self
+            .log
+            .recent()
+            .filter_map(|update| Some((&update.key, update.before.as_ref()?)));
+        self.records
+            .iter()
+            .chain(earlier)
+            .map(|(key, record)| (key, &record.siblings))
     }
 
     pub fn hints(&self) -> usize {
@@ -340,9 +354,15 @@ impl Disk {
             ..Loss::default()
         };
         let is_in_journal = |update: &LoggedUpdate| contents.updates.contains(&update.number);
-        let first_missing = recent.iter().position(|update| !is_in_journal(update)).unwrap_or(recent.len());
+        let first_missing = recent
+            .iter()
+            .position(|update| !is_in_journal(update))
+            .unwrap_or(recent.len());
         // Undo all updates from the first missing one on, then reapply those that are in the journal.
-        recent.range(first_missing..).rev().for_each(|update| self.undo(update));
+        recent
+            .range(first_missing..)
+            .rev()
+            .for_each(|update| self.undo(update));
         for (index, update) in recent.into_iter().enumerate() {
             if is_in_journal(&update) {
                 if index > first_missing {
@@ -381,7 +401,10 @@ impl Disk {
             cluster: self.cluster.clone(),
             gaps: self.gaps.clone(),
             // The copy has no journal, and no earlier versions that damage could expose.
-            removals: Removals { uncovered: self.removals.uncovered.clone(), ..Removals::default() },
+            removals: Removals {
+                uncovered: self.removals.uncovered.clone(),
+                ..Removals::default()
+            },
             ..*self
         };
         self.log.unsynced().rev().for_each(|update| copy.undo(update));
@@ -415,7 +438,11 @@ impl Disk {
 
     /// Reads the siblings of `key` on behalf of the node. Fails if the record is damaged.
     pub fn load(&self, key: &Key) -> Result<Siblings, StorageError> {
-        if self.is_damaged(key) { Err(StorageError::Corrupt) } else { Ok(self.read(key).clone()) }
+        if self.is_damaged(key) {
+            Err(StorageError::Corrupt)
+        } else {
+            Ok(self.read(key).clone())
+        }
     }
 
     pub fn has_damaged_records(&self) -> bool {
@@ -436,17 +463,24 @@ impl Disk {
             },
             None => self.records.remove(key),
         };
-        match (before.as_ref().is_some_and(Record::is_reapable), record.is_some_and(Record::is_reapable)) {
+        match (
+            before.as_ref().is_some_and(Record::is_reapable),
+            record.is_some_and(Record::is_reapable),
+        ) {
             (false, true) => _ = self.tombstones.insert(key.clone()),
             (true, false) => _ = self.tombstones.remove(key),
             _ => {}
         }
         let old = before.as_ref().unwrap_or(&MISSING);
         let new = record.unwrap_or(&MISSING);
-        let tree = self.trees.entry(key.token().partition(self.partitions)).or_default();
+        let tree = self
+            .trees
+            .entry(key.token().partition(self.partitions))
+            .or_default();
         tree.is_verified.set(false);
         if !old.siblings.is_same_set(&new.siblings) {
-            tree.hashes.replace(key, &old.siblings, &new.siblings, self.partitions);
+            tree.hashes
+                .replace(key, &old.siblings, &new.siblings, self.partitions);
         }
         for home in old.hints.iter().filter(|home| !new.hints.contains(home)) {
             if let Some(keys) = self.hint_index.get_mut(home) {
@@ -462,6 +496,8 @@ impl Disk {
 
 /// Indexes a value by the ID of its write, so that runs also exercise the indexes.
 pub(crate) fn indexer(value: &Bytes) -> Vec<(Bytes, Bytes)> {
-    let Some(id) = value.first_chunk::<8>() else { return Vec::new() };
+    let Some(id) = value.first_chunk::<8>() else {
+        return Vec::new();
+    };
     vec![(Bytes::from_static(b"write"), Bytes::copy_from_slice(id))]
 }

@@ -231,10 +231,20 @@ impl EventQueue {
 
 #[derive(Debug)]
 pub(crate) enum FaultEnd {
-    Restart { node: NodeIndex, start: u32 },
-    Links { links: Vec<(NodeIndex, NodeIndex)>, fault: LinkFault },
-    LyingSync { node: NodeIndex },
-    DiskFull { node: NodeIndex },
+    Restart {
+        node: NodeIndex,
+        start: u32,
+    },
+    Links {
+        links: Vec<(NodeIndex, NodeIndex)>,
+        fault: LinkFault,
+    },
+    LyingSync {
+        node: NodeIndex,
+    },
+    DiskFull {
+        node: NodeIndex,
+    },
 }
 
 #[derive(Debug)]

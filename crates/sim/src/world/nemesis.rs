@@ -92,7 +92,8 @@ impl Nemesis {
         if self.next_fault.is_some() {
             return self.stream.below(20_000_000);
         }
-        self.follow_up_pause().unwrap_or_else(|| exponential(&mut self.stream, self.spec.every))
+        self.follow_up_pause()
+            .unwrap_or_else(|| exponential(&mut self.stream, self.spec.every))
     }
 
     /// Generates a fault that starts now, or returns `None` if the budget does not allow it.
@@ -159,39 +160,103 @@ impl Nemesis {
             FaultKind::Kill => Fault::Kill { at, lasts, node },
             FaultKind::WipeDisk => Fault::WipeDisk { at, lasts, node },
             FaultKind::Restart => Fault::Restart { at, lasts, node },
-            FaultKind::RestoreDisk => Fault::RestoreDisk { at, lasts, node, back: self.draw_ms(1, 10_000) },
+            FaultKind::RestoreDisk => Fault::RestoreDisk {
+                at,
+                lasts,
+                node,
+                back: self.draw_ms(1, 10_000),
+            },
             FaultKind::StartCopy => {
                 let back = self.draw_ms(1, 10_000);
                 let starts = self.draw_number(0, 3);
-                Fault::StartCopy { at, lasts, node, back, starts }
+                Fault::StartCopy {
+                    at,
+                    lasts,
+                    node,
+                    back,
+                    starts,
+                }
             }
-            FaultKind::CopyBeside => Fault::CopyBeside { at, lasts, node, back: self.draw_ms(1, 10_000) },
-            FaultKind::WipeKey => Fault::WipeKey { at, node, carts: vec![self.draw_key()] },
-            FaultKind::CorruptRecord => Fault::CorruptRecord { at, node, carts: vec![self.draw_key()] },
-            FaultKind::ClockJump => {
-                Fault::ClockJump { at, node, by_ms: self.stream.between(0, 120_000) as i64 - 60_000 }
-            }
-            FaultKind::Join => Fault::Join { at, node: self.take_spare().ok_or(NO_SPARE)? },
-            FaultKind::Leave => {
-                self.may_leave().then_some(Fault::Leave { at, node }).ok_or(TOO_FEW_MEMBERS)?
-            }
+            FaultKind::CopyBeside => Fault::CopyBeside {
+                at,
+                lasts,
+                node,
+                back: self.draw_ms(1, 10_000),
+            },
+            FaultKind::WipeKey => Fault::WipeKey {
+                at,
+                node,
+                carts: vec![self.draw_key()],
+            },
+            FaultKind::CorruptRecord => Fault::CorruptRecord {
+                at,
+                node,
+                carts: vec![self.draw_key()],
+            },
+            FaultKind::ClockJump => Fault::ClockJump {
+                at,
+                node,
+                by_ms: self.stream.between(0, 120_000) as i64 - 60_000,
+            },
+            FaultKind::Join => Fault::Join {
+                at,
+                node: self.take_spare().ok_or(NO_SPARE)?,
+            },
+            FaultKind::Leave => self
+                .may_leave()
+                .then_some(Fault::Leave { at, node })
+                .ok_or(TOO_FEW_MEMBERS)?,
             FaultKind::Replace => self.replacement(at, node)?,
             FaultKind::Pause => Fault::Pause { at, lasts, node },
             FaultKind::Suspend => Fault::Suspend { at, lasts, node },
-            FaultKind::CrashLoop => Fault::CrashLoop { at, lasts, node, every: self.draw_ms(50, 1_500) },
+            FaultKind::CrashLoop => Fault::CrashLoop {
+                at,
+                lasts,
+                node,
+                every: self.draw_ms(50, 1_500),
+            },
             FaultKind::RollingRestart => {
                 let every = self.draw_ms(100, 1_500);
-                Fault::RollingRestart { at, lasts: self.draw_ms(10, every.ns() / 1_000_000), every }
+                Fault::RollingRestart {
+                    at,
+                    lasts: self.draw_ms(10, every.ns() / 1_000_000),
+                    every,
+                }
             }
             FaultKind::LyingSync => Fault::LyingSync { at, lasts, node },
-            FaultKind::DamageDisk => Fault::DamageDisk { at, lasts, node, what: self.pick(&DAMAGES) },
-            FaultKind::ReadErrors => Fault::ReadErrors { at, lasts, node, one_in: self.draw_number(1, 4) },
-            FaultKind::WriteErrors => Fault::WriteErrors { at, lasts, node, one_in: self.draw_number(1, 4) },
-            FaultKind::SyncErrors => Fault::SyncErrors { at, lasts, node, one_in: self.draw_number(1, 4) },
+            FaultKind::DamageDisk => Fault::DamageDisk {
+                at,
+                lasts,
+                node,
+                what: self.pick(&DAMAGES),
+            },
+            FaultKind::ReadErrors => Fault::ReadErrors {
+                at,
+                lasts,
+                node,
+                one_in: self.draw_number(1, 4),
+            },
+            FaultKind::WriteErrors => Fault::WriteErrors {
+                at,
+                lasts,
+                node,
+                one_in: self.draw_number(1, 4),
+            },
+            FaultKind::SyncErrors => Fault::SyncErrors {
+                at,
+                lasts,
+                node,
+                one_in: self.draw_number(1, 4),
+            },
             FaultKind::DiskFull => Fault::DiskFull { at, lasts, node },
             FaultKind::DiskStall => {
                 let what = self.pick(&[Stall::Everything, Stall::Writes, Stall::Syncs]);
-                Fault::DiskStall { at, lasts, node, what }
+                Fault::DiskStall {
+                    at,
+                    lasts,
+                    node,
+                    what,
+                }
             }
             FaultKind::SetProps => {
                 self.next_fault = self.draw_peer(node).map(|other| (kind, self.props(other)));
@@ -200,7 +265,12 @@ impl Nemesis {
             FaultKind::Reshare => {
                 let weight = self.draw_number(1, 4) as u16;
                 let zone = self.draw_number(0, 3);
-                Fault::Reshare { at, node, weight, zone }
+                Fault::Reshare {
+                    at,
+                    node,
+                    weight,
+                    zone,
+                }
             }
             FaultKind::PowerCut => Fault::PowerCut { at, lasts },
             FaultKind::RestoreCluster => {
@@ -218,7 +288,11 @@ impl Nemesis {
             }
             FaultKind::RollBack => {
                 let node = self.copied_node.ok_or("no copy_stopped had copied a disk")?;
-                Fault::RollBack { at, lasts, nodes: vec![node] }
+                Fault::RollBack {
+                    at,
+                    lasts,
+                    nodes: vec![node],
+                }
             }
             _ => self.draw_link_fault(kind, lasts, node).ok_or(NO_LINK)?,
         })
@@ -227,25 +301,56 @@ impl Nemesis {
     fn draw_link_fault(&mut self, kind: FaultKind, lasts: Span, node: u32) -> Option<Fault> {
         let at = Span::default();
         Some(match kind {
-            FaultKind::Partition => Fault::Partition { at, lasts, side: self.draw_side()? },
+            FaultKind::Partition => Fault::Partition {
+                at,
+                lasts,
+                side: self.draw_side()?,
+            },
             FaultKind::Flapping => {
                 let every = self.draw_ms(20, 1_000);
-                Fault::Flapping { at, lasts, side: self.draw_side()?, every }
+                Fault::Flapping {
+                    at,
+                    lasts,
+                    side: self.draw_side()?,
+                    every,
+                }
             }
-            FaultKind::PartialPartition => Fault::PartialPartition { at, lasts, pairs: self.draw_pairs()? },
-            FaultKind::SlowNode => Fault::SlowNode { at, lasts, node, factor: self.draw_number(2, 200) },
-            FaultKind::OneWay => {
-                Fault::OneWay { at, lasts, from: vec![node], to: vec![self.draw_peer(node)?] }
-            }
-            FaultKind::DropAcks => {
-                Fault::DropAcks { at, lasts, from: vec![node], to: vec![self.draw_peer(node)?] }
-            }
+            FaultKind::PartialPartition => Fault::PartialPartition {
+                at,
+                lasts,
+                pairs: self.draw_pairs()?,
+            },
+            FaultKind::SlowNode => Fault::SlowNode {
+                at,
+                lasts,
+                node,
+                factor: self.draw_number(2, 200),
+            },
+            FaultKind::OneWay => Fault::OneWay {
+                at,
+                lasts,
+                from: vec![node],
+                to: vec![self.draw_peer(node)?],
+            },
+            FaultKind::DropAcks => Fault::DropAcks {
+                at,
+                lasts,
+                from: vec![node],
+                to: vec![self.draw_peer(node)?],
+            },
             FaultKind::LateLink => {
                 let from = vec![node];
                 let to = vec![self.draw_peer(node)?];
                 let percent = self.draw_number(5, 100);
                 let by = self.draw_ms(50, 5_000);
-                Fault::LateLink { at, lasts, from, to, percent, by }
+                Fault::LateLink {
+                    at,
+                    lasts,
+                    from,
+                    to,
+                    percent,
+                    by,
+                }
             }
             _ => unreachable!("{kind:?} is not a link fault"),
         })
@@ -306,13 +411,18 @@ impl Nemesis {
                 self.members -= 1;
                 Ok(Fault::Replace { at, node, with })
             }
-            None => self.may_leave().then_some(Fault::Remove { at, node }).ok_or(TOO_FEW_MEMBERS),
+            None => self
+                .may_leave()
+                .then_some(Fault::Remove { at, node })
+                .ok_or(TOO_FEW_MEMBERS),
         }
     }
 
     fn draw_kind(&mut self) -> FaultKind {
         let weights = self.spec.weights();
-        let drawn = self.stream.weighted(weights.iter().map(|(.., weight)| u64::from(*weight)));
+        let drawn = self
+            .stream
+            .weighted(weights.iter().map(|(.., weight)| u64::from(*weight)));
         drawn.map_or(FaultKind::Crash, |index| weights[index].0)
     }
 

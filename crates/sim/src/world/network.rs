@@ -139,7 +139,10 @@ impl Network {
         // A request must tolerate messages that are late by a twentieth of its timeout.
         network.outages.late_ns = scenario.cluster.request_timeout.ns() / 20;
         // The links of earlier releases cannot keep large messages from delaying small ones.
-        if keys.connection_version.is_some_and(|version| version < cartwheel_link::CHUNKS_VERSION) {
+        if keys
+            .connection_version
+            .is_some_and(|version| version < cartwheel_link::CHUNKS_VERSION)
+        {
             network.strained_until_ns = Some(u64::MAX);
         }
         network.drain_ns = 3 * scenario.cluster.request_timeout.ns();
@@ -154,10 +157,21 @@ impl Network {
     /// no copies.
     pub fn send(&mut self, now_ns: u64, (from, to): (NodeIndex, NodeIndex), message: &Message) -> Delays {
         let seed = self.seed(now_ns, (from, to), message);
-        let is_of_request = matches!(message, Message::Replica(_) | Message::Forward(_) | Message::Dots(_));
-        self.carry(now_ns, from, to, Envelope { seed, leg: Leg::of(message), is_of_request }, || {
-            message_size(message)
-        })
+        let is_of_request = matches!(
+            message,
+            Message::Replica(_) | Message::Forward(_) | Message::Dots(_)
+        );
+        self.carry(
+            now_ns,
+            from,
+            to,
+            Envelope {
+                seed,
+                leg: Leg::of(message),
+                is_of_request,
+            },
+            || message_size(message),
+        )
     }
 
     /// Like [`Self::send`], for a message that does not belong to the core. Its kind and subject determine
@@ -171,8 +185,20 @@ impl Network {
         leg: Leg,
         bytes: u64,
     ) -> Delays {
-        let seed = self.event_seeds.seed(now_ns, EventPlace::Link { from, to, kind }, subject);
-        self.carry(now_ns, from, to, Envelope { seed, leg, is_of_request: false }, || bytes)
+        let seed = self
+            .event_seeds
+            .seed(now_ns, EventPlace::Link { from, to, kind }, subject);
+        self.carry(
+            now_ns,
+            from,
+            to,
+            Envelope {
+                seed,
+                leg,
+                is_of_request: false,
+            },
+            || bytes,
+        )
     }
 
     #[inline(always)]
@@ -181,7 +207,11 @@ impl Network {
         now_ns: u64,
         from: NodeIndex,
         to: NodeIndex,
-        Envelope { seed, leg, is_of_request }: Envelope,
+        Envelope {
+            seed,
+            leg,
+            is_of_request,
+        }: Envelope,
         bytes: impl FnOnce() -> u64,
     ) -> Delays {
         self.sent += 1;
@@ -193,9 +223,17 @@ impl Network {
         let usual_ns = latency.usual_ns() + distance.map_or(0, Latency::usual_ns);
         let is_lost = draws.happens(self.spec.loss.chance());
         let is_doubled = draws.happens(self.spec.duplication.chance());
-        let second = if is_doubled { latency.sample_with(distance, &mut draws) } else { 0 };
+        let second = if is_doubled {
+            latency.sample_with(distance, &mut draws)
+        } else {
+            0
+        };
         let is_late = draws.happens(self.spec.reordering.chance());
-        let late_by = if is_late { self.spec.reordering_delay.sample(&mut draws) } else { 0 };
+        let late_by = if is_late {
+            self.spec.reordering_delay.sample(&mut draws)
+        } else {
+            0
+        };
         let draw = draws.unit();
         let faults = self.faults.get(&(from, to)).map_or(&[][..], Vec::as_slice);
         let is_dropped = faults.iter().any(|fault| fault.drops(leg));
@@ -213,12 +251,19 @@ impl Network {
         let late_by = if self.is_healed { 0 } else { late_by };
         self.duplicated += u64::from(is_doubled);
         self.delayed += u64::from(late_by > 0);
-        let queued_ns =
-            self.bandwidth_kib((from, to)).map_or(0, |kib| self.transmit(now_ns, (from, to), bytes(), kib));
-        let mut first = first.saturating_mul(slowness).saturating_add(late_by).saturating_add(queued_ns);
+        let queued_ns = self
+            .bandwidth_kib((from, to))
+            .map_or(0, |kib| self.transmit(now_ns, (from, to), bytes(), kib));
+        let mut first = first
+            .saturating_mul(slowness)
+            .saturating_add(late_by)
+            .saturating_add(queued_ns);
         let mut second = second.saturating_mul(slowness);
         self.last_holdup = Holdup { late_ns, queued_ns };
-        if let Some(last_ns) = self.last_arrival_ns.get_mut(from.position() * self.nodes + to.position()) {
+        if let Some(last_ns) = self
+            .last_arrival_ns
+            .get_mut(from.position() * self.nodes + to.position())
+        {
             self.last_holdup.late_ns += last_ns.saturating_sub(now_ns).saturating_sub(first);
             first = first.max(last_ns.saturating_sub(now_ns));
             second = first;
@@ -228,7 +273,8 @@ impl Network {
             }
         }
         if is_of_request {
-            self.outages.on_message(now_ns, (from, to), (Some(first), usual_ns));
+            self.outages
+                .on_message(now_ns, (from, to), (Some(first), usual_ns));
         }
         [Some(first), is_doubled.then_some(second)].into_iter().flatten()
     }
@@ -236,7 +282,11 @@ impl Network {
     /// Returns the delay of a clock query or its reply, or `None` if the link is cut.
     pub fn inquiry_delay(&mut self, now_ns: u64, (from, to): (NodeIndex, NodeIndex)) -> Option<u64> {
         let faults = self.faults.get(&(from, to)).map_or(&[][..], Vec::as_slice);
-        let place = EventPlace::Link { from, to, kind: u8::MAX };
+        let place = EventPlace::Link {
+            from,
+            to,
+            kind: u8::MAX,
+        };
         let mut draws = self.event_seeds.seed(now_ns, place, Subject::NONE).draws();
         let distance = self.sites.between_nodes(from.position(), to.position());
         let latency = self.spec.latency.sample_with(distance, &mut draws);
@@ -250,8 +300,11 @@ impl Network {
         let Some(neighbour) = self.sites.neighbour(client).map(NodeIndex::from_position) else {
             return [false; 2];
         };
-        [(neighbour, node), (node, neighbour)]
-            .map(|link| self.faults.get(&link).is_some_and(|faults| faults.contains(&LinkFault::Cut)))
+        [(neighbour, node), (node, neighbour)].map(|link| {
+            self.faults
+                .get(&link)
+                .is_some_and(|faults| faults.contains(&LinkFault::Cut))
+        })
     }
 
     /// Returns the KiB per second that a link carries now, or `None` if there is no limit.
@@ -260,7 +313,10 @@ impl Network {
             LinkFault::Narrow(kib) => Some(u64::from(*kib)),
             _ => None,
         });
-        of_faults.chain([self.spec.bandwidth_kib]).filter(|kib| *kib > 0 && !self.is_healed).min()
+        of_faults
+            .chain([self.spec.bandwidth_kib])
+            .filter(|kib| *kib > 0 && !self.is_healed)
+            .min()
     }
 
     /// Returns how long a request takes from `client` to `node`.
@@ -296,7 +352,9 @@ impl Network {
         if let Some(request) = request {
             return self.event_seeds.reply_seed(now_ns, request, kind);
         }
-        let seed = self.event_seeds.seed(now_ns, EventPlace::Link { from, to, kind }, subject);
+        let seed = self
+            .event_seeds
+            .seed(now_ns, EventPlace::Link { from, to, kind }, subject);
         if let Role::Request(op, _) = role {
             self.pending_requests.add(now_ns, (from, to), op, seed);
         }
@@ -311,7 +369,9 @@ impl Network {
 
     /// Removes one instance of `fault` from the link.
     pub fn remove_fault(&mut self, now_ns: u64, from: NodeIndex, to: NodeIndex, fault: LinkFault) {
-        let Some(faults) = self.faults.get_mut(&(from, to)) else { return };
+        let Some(faults) = self.faults.get_mut(&(from, to)) else {
+            return;
+        };
         if let Some(index) = faults.iter().position(|other| *other == fault) {
             faults.remove(index);
             self.outages.end(now_ns, (from, to), fault);
@@ -340,20 +400,32 @@ impl Network {
     }
 
     pub fn was_cut_since(&self, link: (NodeIndex, NodeIndex), since_ns: u64) -> bool {
-        self.is_cut(link) || self.reconnected_ns.get(&link).is_some_and(|at_ns| *at_ns >= since_ns)
+        self.is_cut(link)
+            || self
+                .reconnected_ns
+                .get(&link)
+                .is_some_and(|at_ns| *at_ns >= since_ns)
     }
 
     /// Returns the time since which the link `from` → `to` has had no faults, or `None` if it has one now.
     pub fn clear_since(&self, from: NodeIndex, to: NodeIndex) -> Option<u64> {
         let is_clear = !self.faults.contains_key(&(from, to));
         let flows_since = self.flows_since((from, to))?;
-        is_clear.then(|| self.changed_ns.get(&(from, to)).copied().unwrap_or(0).max(flows_since))
+        is_clear.then(|| {
+            self.changed_ns
+                .get(&(from, to))
+                .copied()
+                .unwrap_or(0)
+                .max(flows_since)
+        })
     }
 }
 
 impl Leg {
     fn of(message: &Message) -> Self {
-        let Message::Replica(message) = message else { return Self::Other };
+        let Message::Replica(message) = message else {
+            return Self::Other;
+        };
         match message {
             ReplicaMessage::Write { .. } | ReplicaMessage::Confirm { .. } => Self::Write,
             ReplicaMessage::WriteReply { .. } | ReplicaMessage::Held { .. } => Self::Ack,
@@ -373,15 +445,25 @@ impl LinkFault {
     }
 
     fn slowness(self) -> u64 {
-        if let Self::Slow(factor) = self { u64::from(factor) } else { 1 }
+        if let Self::Slow(factor) = self {
+            u64::from(factor)
+        } else {
+            1
+        }
     }
 
     /// Returns the exponentially distributed delay that this fault adds to a message, in nanoseconds. The
     /// message's random number `draw`, between 0 and 1, decides both whether it is delayed and by how much.
     fn lateness(self, draw: f64) -> u64 {
-        let Self::Late { percent, by_ns } = self else { return 0 };
+        let Self::Late { percent, by_ns } = self else {
+            return 0;
+        };
         let share = f64::from(percent) / 100.0;
-        if draw > share { 0 } else { (-libm::log(draw / share) * by_ns as f64) as u64 }
+        if draw > share {
+            0
+        } else {
+            (-libm::log(draw / share) * by_ns as f64) as u64
+        }
     }
 }
 
@@ -406,28 +488,44 @@ mod tests {
     const B: NodeIndex = NodeIndex::new(1);
 
     const PING: Message = Message::Liveness(LivenessMessage::Ping);
-    const ACK: Message = Message::Replica(ReplicaMessage::WriteReply { op: OpId(1), result: Ok(()) });
+    const ACK: Message = Message::Replica(ReplicaMessage::WriteReply {
+        op: OpId(1),
+        result: Ok(()),
+    });
 
     fn network(reordering: f64) -> Network {
         let spec = NetworkSpec {
-            latency: Latency::Fixed { value: Span::from_ms(1) },
+            latency: Latency::Fixed {
+                value: Span::from_ms(1),
+            },
             reordering: Probability::new(reordering).unwrap(),
-            reordering_delay: Latency::Fixed { value: Span::from_ms(7) },
+            reordering_delay: Latency::Fixed {
+                value: Span::from_ms(7),
+            },
             ..NetworkSpec::default()
         };
         Network::new(spec, Sites::default(), 2, Streams::new(1))
     }
 
     fn delays_ms(network: &mut Network, message: &Message) -> Vec<u64> {
-        network.send(0, (A, B), message).map(|ns| ns / 1_000_000).collect()
+        network
+            .send(0, (A, B), message)
+            .map(|ns| ns / 1_000_000)
+            .collect()
     }
 
     #[test]
     fn each_fault_affects_one_direction_only() {
         let mut network = network(0.0);
         network.add_fault(5, A, B, LinkFault::AcksDropped);
-        assert_eq!((delays_ms(&mut network, &PING), delays_ms(&mut network, &ACK)), (vec![1], vec![]));
-        assert_eq!((network.clear_since(A, B), network.clear_since(B, A)), (None, Some(0)));
+        assert_eq!(
+            (delays_ms(&mut network, &PING), delays_ms(&mut network, &ACK)),
+            (vec![1], vec![])
+        );
+        assert_eq!(
+            (network.clear_since(A, B), network.clear_since(B, A)),
+            (None, Some(0))
+        );
         network.add_fault(6, A, B, LinkFault::Slow(20));
         assert_eq!(delays_ms(&mut network, &PING), [20]);
         network.add_fault(7, A, B, LinkFault::Cut);
@@ -453,7 +551,9 @@ mod tests {
     #[test]
     fn messages_queue_for_a_link_with_little_bandwidth() {
         let spec = NetworkSpec {
-            latency: Latency::Fixed { value: Span::from_ms(1) },
+            latency: Latency::Fixed {
+                value: Span::from_ms(1),
+            },
             bandwidth_kib: 1,
             ..NetworkSpec::default()
         };

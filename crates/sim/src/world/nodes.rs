@@ -44,7 +44,9 @@ impl Nodes {
         let config = process::config(scenario, ring.clone());
         let process = |node| Process::new(node, scenario, &config, streams);
         Self {
-            processes: NodeIndex::all((cluster.nodes + cluster.spares) as usize).map(process).collect(),
+            processes: NodeIndex::all((cluster.nodes + cluster.spares) as usize)
+                .map(process)
+                .collect(),
             rings: Rings::new(ring.with_founding_n(cluster.n), scenario.n_max()),
             names: Names::default(),
             links: Links::of(scenario),
@@ -109,7 +111,10 @@ impl Nodes {
 
     /// Returns the seed of a copy process, which must differ from that of any node.
     pub fn boot_seed_of_copy(&self, at_ns: u64, of: NodeIndex) -> [u8; 32] {
-        self.streams.seed(Component::Boot { node: u32::MAX - of.index(), at_ns })
+        self.streams.seed(Component::Boot {
+            node: u32::MAX - of.index(),
+            at_ns,
+        })
     }
 
     pub fn existing(&self) -> Vec<NodeIndex> {
@@ -132,8 +137,14 @@ impl Nodes {
 
     /// Returns the latest ring state that any running node has.
     pub fn latest_ring(&self) -> Ring {
-        let rings = self.iter().filter_map(Process::status).map(|status| &status.cluster().ring);
-        rings.max_by_key(|ring| ring.version()).unwrap_or(&self[NodeIndex::FIRST].config.ring).clone()
+        let rings = self
+            .iter()
+            .filter_map(Process::status)
+            .map(|status| &status.cluster().ring);
+        rings
+            .max_by_key(|ring| ring.version())
+            .unwrap_or(&self[NodeIndex::FIRST].config.ring)
+            .clone()
     }
 
     /// Records the ring that `node` currently uses. Messages based on an earlier ring can still be in flight.
@@ -150,19 +161,32 @@ impl Nodes {
             own.is_some_and(|own| !own.is_gone())
         });
         let mut digests = members.map(|status| status.cluster_digest());
-        digests.next().is_none_or(|first| digests.all(|digest| digest == first))
+        digests
+            .next()
+            .is_none_or(|first| digests.all(|digest| digest == first))
     }
 
     pub fn homes_agree_on(&self, ring: &Ring, key: &Key) -> bool {
-        let status = self.repairs_only_n_val.then(|| self.remaining().find_map(Process::status));
-        let homes = status.flatten().map_or(u8::MAX, |status| status.effective_props_of_key(key).n);
-        let mut states = self.home_states(ring, key).take(homes.into()).map(|(_, state)| state);
-        states.next().is_none_or(|first| states.all(|state| first.is_same_set(state)))
+        let status = self
+            .repairs_only_n_val
+            .then(|| self.remaining().find_map(Process::status));
+        let homes = status
+            .flatten()
+            .map_or(u8::MAX, |status| status.effective_props_of_key(key).n);
+        let mut states = self
+            .home_states(ring, key)
+            .take(homes.into())
+            .map(|(_, state)| state);
+        states
+            .next()
+            .is_none_or(|first| states.all(|state| first.is_same_set(state)))
     }
 
     pub fn home_states(&self, ring: &Ring, key: &Key) -> impl Iterator<Item = (NodeId, &Siblings)> {
         let homes = ring.read_homes(ring.partition(key.token()), self.rings.n);
-        homes.iter().map(move |home| (*home, self[NodeIndex::from_id(*home)].disk.read(key)))
+        homes
+            .iter()
+            .map(move |home| (*home, self[NodeIndex::from_id(*home)].disk.read(key)))
     }
 
     pub fn hints_left(&self) -> u64 {
@@ -174,7 +198,10 @@ impl Nodes {
     pub fn paused_until(&mut self, now_ns: u64, event: &Event) -> Option<u64> {
         let process = |node: &NodeIndex| &self[*node];
         let of_disk = |node, op| {
-            process(node).downtime.paused_until_ns.max(process(node).disk_errors.stalled_until(op))
+            process(node)
+                .downtime
+                .paused_until_ns
+                .max(process(node).disk_errors.stalled_until(op))
         };
         let until = match event {
             Event::Deliver { to: node, .. }
@@ -183,7 +210,10 @@ impl Nodes {
             | Event::Request { node, .. } => process(node).downtime.paused_until_ns,
             Event::Storage { node, request, .. } => of_disk(node, Some(&request.op)),
             Event::Synced { node, .. } => of_disk(node, None),
-            Event::CheckConvergence => self.iter().map(|process| process.downtime.paused_until_ns).min()?,
+            Event::CheckConvergence => self
+                .iter()
+                .map(|process| process.downtime.paused_until_ns)
+                .min()?,
             _ => return None,
         };
         if until <= now_ns {
@@ -191,7 +221,15 @@ impl Nodes {
         }
         // Updates must stay in order even if the wait was extended, so a new one queues behind those already
         // waiting.
-        let Event::Storage { node, request: StorageRequest { op: StorageOp::Apply { .. }, .. }, .. } = event
+        let Event::Storage {
+            node,
+            request:
+                StorageRequest {
+                    op: StorageOp::Apply { .. },
+                    ..
+                },
+            ..
+        } = event
         else {
             return Some(until);
         };
@@ -205,7 +243,9 @@ impl Nodes {
     /// Schedules a timer event for the node's next timeout, unless an earlier one is already scheduled.
     pub(crate) fn schedule_timer(&mut self, queue: &mut EventQueue, node: NodeIndex) {
         let process = &mut self[node];
-        let Some(wanted) = process.node.as_ref().and_then(Node::next_timeout) else { return };
+        let Some(wanted) = process.node.as_ref().and_then(Node::next_timeout) else {
+            return;
+        };
         // Suspending a machine can only delay its timeouts, so the scheduled event is still early enough.
         if process.timer_for.replace(wanted) == Some(wanted) {
             return;
@@ -213,7 +253,13 @@ impl Nodes {
         let at = process.clock.true_time_of(wanted).max(queue.now());
         if process.timer_at.is_none_or(|scheduled| at < scheduled) {
             process.timer_at = Some(at);
-            queue.schedule_at(at, Event::Timer { node, start: process.starts });
+            queue.schedule_at(
+                at,
+                Event::Timer {
+                    node,
+                    start: process.starts,
+                },
+            );
         }
     }
 
@@ -230,7 +276,9 @@ impl Nodes {
     pub(crate) fn list_other_members(&mut self, node: NodeIndex) {
         let own = self[node].config.node;
         let saved = self.iter().filter_map(|process| process.disk.cluster.as_ref());
-        let Some(latest) = saved.max_by_key(|cluster| cluster.ring.version()) else { return };
+        let Some(latest) = saved.max_by_key(|cluster| cluster.ring.version()) else {
+            return;
+        };
         let mut listed: Vec<NodeId> = latest.active().filter(|node| *node != own).collect();
         if listed.is_empty() {
             listed.push(own);

@@ -11,7 +11,11 @@ use cartwheel_sim::report::{Exemption, Promise, Violation, ViolationKind, Violat
 use cartwheel_sim::trace::{Format, Recording};
 use serde_json::Value;
 
-const EFFORT: Effort<'static> = Effort { seeds: None, threads: 2, may_continue: &|| true };
+const EFFORT: Effort<'static> = Effort {
+    seeds: None,
+    threads: 2,
+    may_continue: &|| true,
+};
 
 /// Each planted bug, with a fragment that describes what its nodes do wrong.
 const MECHANISMS: [(&str, &str); 20] = [
@@ -19,12 +23,18 @@ const MECHANISMS: [(&str, &str); 20] = [
     ("amnesia-reuses-actor", "restarted the counter of its old actor"),
     ("claim-ignores-wrap", "as a home twice"),
     ("errors-are-votes", "had replied with an error"),
-    ("fallback-asleep-after-restart", "never tried to deliver the hint since"),
+    (
+        "fallback-asleep-after-restart",
+        "never tried to deliver the hint since",
+    ),
     ("forward-raw-put", "the client's original put"),
     ("handoff-to-self", "handoff confirmation from only"),
     ("hints-bound-to-node", "stored no hint for any of them"),
     ("incarnation-from-clock", "clock jumps 60 min back"),
-    ("metadata-tie-prefers-local", "neither node knew of the other's change"),
+    (
+        "metadata-tie-prefers-local",
+        "neither node knew of the other's change",
+    ),
     ("prune-on-receive", "so it was truncated when"),
     ("reap-ignores-fallbacks", "agreed despite its copy"),
     ("reap-on-quorum", "went ahead when only"),
@@ -40,7 +50,10 @@ const MECHANISMS: [(&str, &str); 20] = [
 fn planted(name: &str) -> Scenario {
     let file =
         Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../sim-scenarios/tests/museum/{name}.toml"));
-    Scenario { flaw: name.parse().ok(), ..Scenario::load(&file).unwrap() }
+    Scenario {
+        flaw: name.parse().ok(),
+        ..Scenario::load(&file).unwrap()
+    }
 }
 
 #[test]
@@ -50,7 +63,10 @@ fn each_chain_describes_the_mechanism_and_refers_to_trace_events() {
         let scenario = planted(name);
         let (report, recording) = scenario.run_recorded(scenario.seed.unwrap_or(1));
         let cause = Cause::of_recording(&report, &recording).unwrap();
-        assert!(cause.to_string().contains(mechanism) && cause.sentences.len() <= 5, "{name}: {cause}");
+        assert!(
+            cause.to_string().contains(mechanism) && cause.sentences.len() <= 5,
+            "{name}: {cause}"
+        );
         check_events(name, &cause, &recording);
     }
 }
@@ -61,7 +77,9 @@ fn check_events(name: &str, cause: &Cause, recording: &Recording) {
     recording.write(Format::JsonLines, &mut trace).unwrap();
     let lines: Vec<&str> = std::str::from_utf8(&trace).unwrap().lines().collect();
     for sentence in &cause.sentences {
-        let Some(seq) = sentence.event else { panic!("{name}: {}", sentence.text) };
+        let Some(seq) = sentence.event else {
+            panic!("{name}: {}", sentence.text)
+        };
         let event: Value = serde_json::from_str(lines[seq as usize - 1]).unwrap();
         let ms = event["time_ns"].as_u64().unwrap() / 1_000_000;
         let time = format!("{}.{:03} s", ms / 1_000, ms % 1_000);
@@ -79,12 +97,24 @@ fn check_events(name: &str, cause: &Cause, recording: &Recording) {
 const FAILURES: [(&str, &[&str], &[&str]); 26] = [
     (
         "strict-put",
-        &["n1 remained paused", "(n2 cannot write to its disk)", "was `strict`"],
+        &[
+            "n1 remained paused",
+            "(n2 cannot write to its disk)",
+            "was `strict`",
+        ],
         &["(n4 crashes)", "are slow"],
     ),
-    ("refused-hints", &["(n3 is killed)", "no room for one (`hint_bytes_max`)"], &["are slow"]),
+    (
+        "refused-hints",
+        &["(n3 is killed)", "no room for one (`hint_bytes_max`)"],
+        &["are slow"],
+    ),
     ("queued-disks", &["(`disk.slow`)", "(`disk.device`)"], &["clock"]),
-    ("busy-clients", &["(`network.client`)", "had to wait (`clients`, `rate`)"], &["the fault at"]),
+    (
+        "busy-clients",
+        &["(`network.client`)", "had to wait (`clients`, `rate`)"],
+        &["the fault at"],
+    ),
     (
         "two-empty-founders",
         &[
@@ -93,11 +123,22 @@ const FAILURES: [(&str, &[&str], &[&str]); 26] = [
         ],
         &["at 0.300 s (", "clock"],
     ),
-    ("full-disk-and-crash", &["(the disk of n2 is full)", "(n1 crashes)"], &["at 0.300 s (", "clock"]),
-    ("slow-disks", &["a disk that is 100 times slower (`disk.slow`)"], &["the fault at"]),
+    (
+        "full-disk-and-crash",
+        &["(the disk of n2 is full)", "(n1 crashes)"],
+        &["at 0.300 s (", "clock"],
+    ),
+    (
+        "slow-disks",
+        &["a disk that is 100 times slower (`disk.slow`)"],
+        &["the fault at"],
+    ),
     (
         "rare-anti-entropy",
-        &["(n3 cannot write to its disk)", "every 1m (`anti_entropy_interval`)"],
+        &[
+            "(n3 cannot write to its disk)",
+            "every 1m (`anti_entropy_interval`)",
+        ],
         &["(n1 crashes)", "clock"],
     ),
     (
@@ -118,23 +159,35 @@ const FAILURES: [(&str, &[&str], &[&str]); 26] = [
     ),
     (
         "lost-fallbacks",
-        &["Only n5 and n6 ever stored", "missed a message that the network lost during the fault at 1.000 s"],
+        &[
+            "Only n5 and n6 ever stored",
+            "missed a message that the network lost during the fault at 1.000 s",
+        ],
         &[],
     ),
     (
         "lying-syncs",
-        &["n2 had only pretended to sync it during the fault at 1.000 s (the disk of n2 skips \
-             syncs), and lost it due to the fault at 2.500 s"],
+        &[
+            "n2 had only pretended to sync it during the fault at 1.000 s (the disk of n2 skips \
+             syncs), and lost it due to the fault at 2.500 s",
+        ],
         &["are slow"],
     ),
     (
         "old-disks",
-        &["n1 lost it due to the fault at 3.000 s (n1 gets a stale disk)", "(n3 is cut off)"],
+        &[
+            "n1 lost it due to the fault at 3.000 s (n1 gets a stale disk)",
+            "(n3 is cut off)",
+        ],
         &["is killed"],
     ),
     (
         "lowered-w",
-        &["(n1 is cut off)", "(n1 loses its disk)", "had `w = 1`, as set by the fault at 0.200 s"],
+        &[
+            "(n1 is cut off)",
+            "(n1 loses its disk)",
+            "had `w = 1`, as set by the fault at 0.200 s",
+        ],
         &[],
     ),
     (
@@ -148,37 +201,82 @@ const FAILURES: [(&str, &[&str], &[&str]); 26] = [
     ),
     (
         "clock-behind",
-        &["the clock of n1 was 2.000 s behind", "came from the fault at 1.000 s (n1's clock jumps 2 s back)"],
+        &[
+            "the clock of n1 was 2.000 s behind",
+            "came from the fault at 1.000 s (n1's clock jumps 2 s back)",
+        ],
         &["crashes"],
     ),
-    ("clock-offsets", &["The timestamps are in the wrong order", "`clock.offset_max`"], &["clock jumps"]),
-    ("clock-ticks", &["both have the timestamp", "steps of 1s (`clock.tick`)"], &["ahead"]),
+    (
+        "clock-offsets",
+        &["The timestamps are in the wrong order", "`clock.offset_max`"],
+        &["clock jumps"],
+    ),
+    (
+        "clock-ticks",
+        &["both have the timestamp", "steps of 1s (`clock.tick`)"],
+        &["ahead"],
+    ),
     (
         "lost-increment",
-        &["to the counter, but in the end no node has it", "(n1 loses its disk)", "(n1 is cut off)"],
+        &[
+            "to the counter, but in the end no node has it",
+            "(n1 loses its disk)",
+            "(n1 is cut off)",
+        ],
         &[],
     ),
     (
         "returning-element",
-        &["which removes e", "n2 lost it due to the fault at 1.900 s", "(n2 is cut off)"],
+        &[
+            "which removes e",
+            "n2 lost it due to the fault at 1.900 s",
+            "(n2 is cut off)",
+        ],
         &[],
     ),
-    ("stale-in-partition", &["stale read", "lost during the fault at 1.000 s", "(a sloppy quorum)"], &[]),
+    (
+        "stale-in-partition",
+        &[
+            "stale read",
+            "lost during the fault at 1.000 s",
+            "(a sloppy quorum)",
+        ],
+        &[],
+    ),
     (
         "stale-after-crash",
-        &["turns off `hints`", "n3 had gone down due to the fault at 1.000 s", "R + W ≤ N"],
+        &[
+            "turns off `hints`",
+            "n3 had gone down due to the fault at 1.000 s",
+            "R + W ≤ N",
+        ],
         &[],
     ),
     (
         "two-homes-down",
-        &["n1 had gone down due to the fault at 1.000 s", "n2 had gone down due to the fault at 1.500 s"],
+        &[
+            "n1 had gone down due to the fault at 1.000 s",
+            "n2 had gone down due to the fault at 1.500 s",
+        ],
         &["clock"],
     ),
-    ("three-homes-down", &["n2 had gone down due to the fault at 0.900 s"], &["in flight"]),
-    ("failing-disks", &["(the disk of n1 is full)", "(n2 cannot write to its disk)"], &[]),
+    (
+        "three-homes-down",
+        &["n2 had gone down due to the fault at 0.900 s"],
+        &["in flight"],
+    ),
+    (
+        "failing-disks",
+        &["(the disk of n1 is full)", "(n2 cannot write to its disk)"],
+        &[],
+    ),
     (
         "no-time-to-settle",
-        &["n3 had gone down due to the fault at 3.000 s", "(`settle`) ran out 0.100 s later"],
+        &[
+            "n3 had gone down due to the fault at 3.000 s",
+            "(`settle`) ran out 0.100 s later",
+        ],
         &[],
     ),
 ];
@@ -187,7 +285,9 @@ const FAILURES: [(&str, &[&str], &[&str]); 26] = [
 pub fn failing(name: &str) -> (Scenario, Report) {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/sim/cause/{name}.toml"));
     let scenario = Scenario::load(&file).unwrap();
-    let report = (1..=8).map(|seed| scenario.run(seed)).find(|report| !report.expectations_hold);
+    let report = (1..=8)
+        .map(|seed| scenario.run(seed))
+        .find(|report| !report.expectations_hold);
     (scenario, report.unwrap_or_else(|| panic!("{name} does not fail")))
 }
 
@@ -200,7 +300,10 @@ fn a_chain_names_the_faults_that_touched_its_write_or_request_and_no_others() {
         let cause = Cause::of_recording(&report, &recording).unwrap();
         let text = cause.to_string();
         assert!(says.iter().all(|words| text.contains(words)), "{name}: {text}");
-        assert!(!harmless.iter().any(|words| text.contains(words)), "{name}: {text}");
+        assert!(
+            !harmless.iter().any(|words| text.contains(words)),
+            "{name}: {text}"
+        );
         check_events(name, &cause, &recording);
     }
 }
@@ -209,11 +312,24 @@ fn a_chain_names_the_faults_that_touched_its_write_or_request_and_no_others() {
 #[ignore = "second tier: slow"]
 fn other_seeds_name_no_harmless_fault() {
     let (scenario, report) = failing("fault-of-another-key");
-    let cause = scenario.explain(&report, &Effort { seeds: Some(6), ..EFFORT }).unwrap();
+    let cause = scenario
+        .explain(
+            &report,
+            &Effort {
+                seeds: Some(6),
+                ..EFFORT
+            },
+        )
+        .unwrap();
     let last = &cause.sentences.last().unwrap().text;
-    let openings =
-        ["The failure requires the fault at 3.000 s", "Both faults are required: with the fault at 3.000 s"];
-    assert!(openings.iter().any(|opening| last.starts_with(opening)) && !last.contains("2.000 s"), "{last}");
+    let openings = [
+        "The failure requires the fault at 3.000 s",
+        "Both faults are required: with the fault at 3.000 s",
+    ];
+    assert!(
+        openings.iter().any(|opening| last.starts_with(opening)) && !last.contains("2.000 s"),
+        "{last}"
+    );
 }
 
 #[test]
@@ -221,20 +337,42 @@ fn other_seeds_name_no_harmless_fault() {
 fn two_of_three_faults_are_not_called_sufficient() {
     let (scenario, report) = failing("three-homes-down");
     let cause = scenario.explain(&report, &EFFORT).unwrap();
-    assert!(cause.sentences.last().unwrap().text.starts_with("The failure requires"), "{cause}");
+    assert!(
+        cause
+            .sentences
+            .last()
+            .unwrap()
+            .text
+            .starts_with("The failure requires"),
+        "{cause}"
+    );
 }
 
 #[test]
 fn structured_violations_are_omitted_from_json_but_the_cause_is_the_same() {
     let (scenario, report) = failing("repaired-loss");
     let lost = report.judgement.violations_of("NoLostAck").next().unwrap();
-    assert_eq!((lost.kind, lost.exemption), (ViolationKind::Lost, Some(Exemption::LastCopyDestroyed)));
+    assert_eq!(
+        (lost.kind, lost.exemption),
+        (ViolationKind::Lost, Some(Exemption::LastCopyDestroyed))
+    );
     assert!(report.lost[0].starts_with(&format!("{} ", lost.write.unwrap())));
     assert!(report.lost[0].contains(lost.key.as_deref().unwrap()));
 
     let read: Report = serde_json::from_str(&serde_json::to_string(&report).unwrap()).unwrap();
     assert!(read.judgement.violations.is_empty() && read.judgement == report.judgement);
-    let chain = |report| scenario.explain(report, &Effort { seeds: Some(0), ..EFFORT }).unwrap().to_string();
+    let chain = |report| {
+        scenario
+            .explain(
+                report,
+                &Effort {
+                    seeds: Some(0),
+                    ..EFFORT
+                },
+            )
+            .unwrap()
+            .to_string()
+    };
     assert_eq!(chain(&read), chain(&report));
 }
 
@@ -259,12 +397,18 @@ fn two_writes_with_one_dot_are_not_blamed_on_clocks() {
     scenario.visit.drain(1..3);
     let (report, recording) = scenario.run_recorded(1);
     let cause = Cause::of_recording(&report, &recording).unwrap().to_string();
-    assert!(cause.contains("assigned to two writes") && !cause.contains("last-write-wins"), "{cause}");
+    assert!(
+        cause.contains("assigned to two writes") && !cause.contains("last-write-wins"),
+        "{cause}"
+    );
 }
 
 #[test]
 fn a_passing_run_has_no_cause() {
-    let scenario = Scenario { flaw: None, ..planted("amnesia-reuses-actor") };
+    let scenario = Scenario {
+        flaw: None,
+        ..planted("amnesia-reuses-actor")
+    };
     assert!(scenario.explain(&scenario.run(1), &EFFORT).is_none());
 }
 
@@ -285,10 +429,26 @@ fn listing_the_random_faults_does_not_change_a_run() {
 fn a_link_fault_is_named_only_if_it_made_the_write_late() {
     let links = "from = [1, 2, 3], to = [1, 2, 3]";
     for (latency, fault, is_named) in [
-        ("300ms", format!("kind = 'late_link', percent = 1, by = '1s', {links}"), false),
-        ("300ms", format!("kind = 'late_link', percent = 100, by = '1us', {links}"), false),
-        ("300ms", format!("kind = 'narrow_link', kib = 100000, {links}"), false),
-        ("1ms", format!("kind = 'late_link', percent = 100, by = '1s', {links}"), true),
+        (
+            "300ms",
+            format!("kind = 'late_link', percent = 1, by = '1s', {links}"),
+            false,
+        ),
+        (
+            "300ms",
+            format!("kind = 'late_link', percent = 100, by = '1us', {links}"),
+            false,
+        ),
+        (
+            "300ms",
+            format!("kind = 'narrow_link', kib = 100000, {links}"),
+            false,
+        ),
+        (
+            "1ms",
+            format!("kind = 'late_link', percent = 100, by = '1s', {links}"),
+            true,
+        ),
         ("1ms", format!("kind = 'narrow_link', kib = 1, {links}"), true),
     ] {
         let text = format!(
@@ -297,8 +457,20 @@ fn a_link_fault_is_named_only_if_it_made_the_write_late() {
              fault = [{{ at = '1ms', {fault} }}]"
         );
         let scenario: Scenario = text.parse().unwrap();
-        let cause = scenario.explain(&scenario.run(1), &Effort { seeds: Some(0), ..EFFORT }).unwrap();
-        assert_eq!(cause.sentences[1].text.contains("the fault at"), is_named, "{fault}: {cause}");
+        let cause = scenario
+            .explain(
+                &scenario.run(1),
+                &Effort {
+                    seeds: Some(0),
+                    ..EFFORT
+                },
+            )
+            .unwrap();
+        assert_eq!(
+            cause.sentences[1].text.contains("the fault at"),
+            is_named,
+            "{fault}: {cause}"
+        );
     }
 }
 
@@ -309,22 +481,45 @@ fn the_verdict_the_summary_and_the_cause_concern_the_same_one_of_two_violations(
         let mut report = green.clone();
         for promise in [Promise::DotUnique, other] {
             let sentence = format!("an example of {promise}");
-            report.promises.insert(promise, Violations { count: 1, examples: vec![sentence.clone()] });
-            report.judgement.violations.push(Violation::default().found_by(promise, sentence));
+            report.promises.insert(
+                promise,
+                Violations {
+                    count: 1,
+                    examples: vec![sentence.clone()],
+                },
+            );
+            report
+                .judgement
+                .violations
+                .push(Violation::default().found_by(promise, sentence));
         }
         let failure = Failure::of(&report).unwrap();
         let cause = Cause::of_recording(&report, &recording).unwrap();
         assert_eq!(cause.sentences[0].text, failure.summary(&report) + ".");
-        assert!(report.to_string().contains(&format!("({},", failure.check(&report))), "{report}");
+        assert!(
+            report
+                .to_string()
+                .contains(&format!("({},", failure.check(&report))),
+            "{report}"
+        );
     }
 }
 
 #[test]
 fn a_chain_without_a_rule_ends_with_the_last_events_of_its_key() {
     let (mut report, recording) = planted("amnesia-reuses-actor").run_recorded(1);
-    report.judgement.violations.iter_mut().for_each(|violation| violation.kind = ViolationKind::Other);
+    report
+        .judgement
+        .violations
+        .iter_mut()
+        .for_each(|violation| violation.kind = ViolationKind::Other);
     let cause = Cause::of_recording(&report, &recording).unwrap();
-    assert!(cause.sentences[1].text.starts_with("The last events of carts/cart-0"), "{cause}");
+    assert!(
+        cause.sentences[1]
+            .text
+            .starts_with("The last events of carts/cart-0"),
+        "{cause}"
+    );
     assert_eq!(cause.sentences.len(), 4);
     check_events("no rule", &cause, &recording);
 }

@@ -26,11 +26,19 @@ fn position_of(event: &Value) -> (u64, u64, u64) {
 #[ignore = "second tier: slow"]
 fn each_arrow_has_two_ends_and_both_are_in_slices() {
     let events = trace_run(3);
-    let slices: BTreeMap<_, f64> =
-        events_of(&events, "X").map(|event| (position_of(event), event["dur"].as_f64().unwrap())).collect();
-    assert_eq!(slices.len(), events_of(&events, "X").count(), "at most one slice per thread and time");
-    let ends =
-        |phase| events_of(&events, phase).map(|event| (event["id"].as_u64().unwrap(), event)).collect();
+    let slices: BTreeMap<_, f64> = events_of(&events, "X")
+        .map(|event| (position_of(event), event["dur"].as_f64().unwrap()))
+        .collect();
+    assert_eq!(
+        slices.len(),
+        events_of(&events, "X").count(),
+        "at most one slice per thread and time"
+    );
+    let ends = |phase| {
+        events_of(&events, phase)
+            .map(|event| (event["id"].as_u64().unwrap(), event))
+            .collect()
+    };
     let starts: BTreeMap<u64, &Value> = ends("s");
     let finishes: BTreeMap<u64, &Value> = ends("f");
     assert!(starts.len() > 1_000 && starts.keys().eq(finishes.keys()));
@@ -65,7 +73,9 @@ fn spans_end_and_faults_are_instants() {
     let events = trace_run(3);
     let mut open: BTreeMap<String, Vec<&Value>> = BTreeMap::new();
     for event in &events {
-        let stack = open.entry(format!("{} {}", event["cat"], event["id"])).or_default();
+        let stack = open
+            .entry(format!("{} {}", event["cat"], event["id"]))
+            .or_default();
         match event["ph"].as_str().unwrap() {
             "b" => stack.push(event),
             "e" => {
@@ -79,7 +89,12 @@ fn spans_end_and_faults_are_instants() {
         }
     }
     assert!(open.values().all(Vec::is_empty), "a span does not end");
-    let requests = events_of(&events, "b").filter(|event| event["cat"] == "request").count();
-    assert!(requests > 100 && events_of(&events, "i").count() > 1, "{requests}");
+    let requests = events_of(&events, "b")
+        .filter(|event| event["cat"] == "request")
+        .count();
+    assert!(
+        requests > 100 && events_of(&events, "i").count() > 1,
+        "{requests}"
+    );
     assert!(events_of(&events, "C").count() > 10);
 }

@@ -24,10 +24,15 @@ fn faults_coincide_with_noticing_a_stale_disk_and_the_run_can_be_saved() {
             .iter()
             .any(|reached| reached == (State::OldCopyNoticed, Situation::Yielding))
     );
-    assert_eq!(report.count_of(Counter::CoincidingFaults), explicit.fault.len() as u64 - 1);
+    assert_eq!(
+        report.count_of(Counter::CoincidingFaults),
+        explicit.fault.len() as u64 - 1
+    );
     let times = explicit.fault.iter().map(Fault::at);
     assert!(
-        times.map(|at| at.ns() / 1_000_000).any(|ms| (3_100..3_200).contains(&ms)),
+        times
+            .map(|at| at.ns() / 1_000_000)
+            .any(|ms| (3_100..3_200).contains(&ms)),
         "{:?}",
         explicit.fault
     );

@@ -25,10 +25,18 @@ fn the_number_of_threads_does_not_matter() {
     let digests = |threads| {
         let seen = std::sync::Mutex::new(Vec::new());
         let note = |report: &cartwheel_sim::Report| {
-            seen.lock().unwrap().push((report.seed, report.trace_digest.clone()));
+            seen.lock()
+                .unwrap()
+                .push((report.seed, report.trace_digest.clone()));
             true
         };
-        fuzz(0..20, threads, FailurePolicy::KeepGoing, |seed| Some(swarm::scenario(seed).run(seed)), note);
+        fuzz(
+            0..20,
+            threads,
+            FailurePolicy::KeepGoing,
+            |seed| Some(swarm::scenario(seed).run(seed)),
+            note,
+        );
         let mut seen = seen.into_inner().unwrap();
         seen.sort();
         seen
@@ -42,7 +50,9 @@ fn the_explicit_scenario_of_a_run_repeats_the_run() {
     for seed in 0..10 {
         let (report, explicit) = swarm::scenario(seed).run_and_spell_out(seed);
         assert!(!explicit.visit.is_empty() && explicit.nemesis.is_none());
-        let again = Scenario::parse("scenario", &explicit.to_file()).unwrap().run(seed);
+        let again = Scenario::parse("scenario", &explicit.to_file())
+            .unwrap()
+            .run(seed);
         assert_eq!(again.trace_digest, report.trace_digest, "swarm seed {seed}");
     }
 }
@@ -65,6 +75,10 @@ fn explicit_scenarios_repeat_runs_of_all_workloads() {
 fn digests_are_as_expected_in_every_build() {
     for line in FROZEN.lines().take(4) {
         let (seed, frozen) = line.split_once(' ').expect("a seed and its digest");
-        assert_eq!(digest(seed.parse().expect("a number")), frozen, "swarm seed {seed}");
+        assert_eq!(
+            digest(seed.parse().expect("a number")),
+            frozen,
+            "swarm seed {seed}"
+        );
     }
 }

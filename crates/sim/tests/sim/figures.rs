@@ -31,12 +31,22 @@ fn requests_to_a_paused_node_time_out() {
             report(6, &tables)
         };
         let failing = with_retries(0);
-        assert!(failing.gets.failed.timeout + failing.puts.failed.timeout > 0, "{fault}:\n{failing}");
+        assert!(
+            failing.gets.failed.timeout + failing.puts.failed.timeout > 0,
+            "{fault}:\n{failing}"
+        );
         let retrying = with_retries(2);
-        assert_eq!(retrying.gets.failed.total() + retrying.puts.failed.total(), 0, "{fault}:\n{retrying}");
+        assert_eq!(
+            retrying.gets.failed.total() + retrying.puts.failed.total(),
+            0,
+            "{fault}:\n{retrying}"
+        );
         // An attempt times out after `request_timeout`, which is one second, and the next node responds
         // quickly.
-        assert!(retrying.gets.latency.max_us.max(retrying.puts.latency.max_us) < 2_000_000, "{retrying}");
+        assert!(
+            retrying.gets.latency.max_us.max(retrying.puts.latency.max_us) < 2_000_000,
+            "{retrying}"
+        );
         for report in [failing, retrying] {
             assert_eq!(report.verdict, "green", "{fault}: {:?}", report.explanations());
         }
@@ -71,8 +81,17 @@ fn a_node_that_crashes_while_it_is_down_stays_down_until_the_later_end() {
         let is_up = |ms| {
             let until = Some(Span::from_ms(ms));
             let node = Some("n3".into());
-            let question = Question { until, node, ..Question::default() };
-            scenario(8, &tables).replay(1, &question).expect("the run is longer").0.nodes[0].is_up
+            let question = Question {
+                until,
+                node,
+                ..Question::default()
+            };
+            scenario(8, &tables)
+                .replay(1, &question)
+                .expect("the run is longer")
+                .0
+                .nodes[0]
+                .is_up
         };
         assert_eq!(
             [500, 1_500, 3_500, 5_500, 6_500].map(is_up),
@@ -94,13 +113,22 @@ fn last_write_wins_loses_no_write_that_a_later_put_has_overwritten() {
     let exact = with_clocks("0s");
     assert!(exact.acked_writes > 100 && exact.lost_writes == 0, "{exact}");
     let wrong = with_clocks("2s");
-    assert!(wrong.lost_writes > 0 && wrong.lost_writes < wrong.acked_writes, "{wrong}");
+    assert!(
+        wrong.lost_writes > 0 && wrong.lost_writes < wrong.acked_writes,
+        "{wrong}"
+    );
 }
 
 #[test]
 fn the_loading_phase_of_ycsb_counts_neither_in_latencies_nor_in_the_availability() {
-    let report = report(3, &format!("[workload.ycsb]\nmix = \"c\"\nclients = 2\nkeys = 200\n{THINK}"));
-    assert_eq!((report.count_of(Counter::BlindPuts), report.puts.attempted), (200, 0));
+    let report = report(
+        3,
+        &format!("[workload.ycsb]\nmix = \"c\"\nclients = 2\nkeys = 200\n{THINK}"),
+    );
+    assert_eq!(
+        (report.count_of(Counter::BlindPuts), report.puts.attempted),
+        (200, 0)
+    );
     assert!(report.gets.succeeded > 0);
 }
 
@@ -108,10 +136,16 @@ fn the_loading_phase_of_ycsb_counts_neither_in_latencies_nor_in_the_availability
 #[test]
 #[ignore = "second tier: slow"]
 fn visits_that_never_began_are_counted() {
-    let report = report(2, "[workload.registers]\nclients = 2\nkeys = 50\nread = 0\nrate = 2000");
+    let report = report(
+        2,
+        "[workload.registers]\nclients = 2\nkeys = 50\nread = 0\nrate = 2000",
+    );
     let begun = report.puts.attempted;
     let missed = report.count_of(Counter::MissedVisits);
-    assert!(missed > 1_000 && (3_700..4_300).contains(&(begun + missed)), "{begun} + {missed}");
+    assert!(
+        missed > 1_000 && (3_700..4_300).contains(&(begun + missed)),
+        "{begun} + {missed}"
+    );
 }
 
 #[test]

@@ -9,7 +9,9 @@ use cartwheel_sim::internal::{Counter, Observers, Scenario, Transcript};
 use regex::Regex;
 
 fn scenario(rest: &str) -> Scenario {
-    format!("name = 'a'\nabout = ''\nduration = '1s'\nsettle = '30s'\n{rest}").parse().unwrap()
+    format!("name = 'a'\nabout = ''\nduration = '1s'\nsettle = '30s'\n{rest}")
+        .parse()
+        .unwrap()
 }
 
 /// For a while, only n1 has the put. The first get includes n1's reply, and the second does not.
@@ -31,7 +33,11 @@ fn overlapping_quorums_are_not_linearizable() {
     let report = scenario.run(1);
     assert_eq!(report.count_of(Counter::StaleReads), 0, "{report}");
     assert_eq!(Failure::of(&report), Some(Failure::NotLinearizable), "{report}");
-    let effort = Effort { seeds: Some(0), threads: 1, may_continue: &|| true };
+    let effort = Effort {
+        seeds: Some(0),
+        threads: 1,
+        may_continue: &|| true,
+    };
     let cause = scenario.explain(&report, &effort).unwrap().to_string();
     assert!(
         cause.contains("client 2 found no value") && cause.contains("R + W > N does not help"),
@@ -48,7 +54,10 @@ fn one_client_alone_sees_a_register_even_with_deletes() {
         expect = { nonlinearizable_keys_max = 0, lost_writes_max = 5 }",
     )
     .run(1);
-    assert!(report.has_checked(Report::LINEARIZABLE) && report.expectations_hold, "{report}");
+    assert!(
+        report.has_checked(Report::LINEARIZABLE) && report.expectations_hold,
+        "{report}"
+    );
     assert!(report.count_of(Counter::Deletes) > 0, "{report}");
 }
 
@@ -74,7 +83,14 @@ fn history(scenario: &Scenario) -> (Report, Vec<Line>) {
     let parse = |text: &str| {
         let parts = pattern.captures(text).expect(text);
         let [kind, f, key, value] = [1, 3, 4, 5].map(|group| parts[group].to_owned());
-        Line { kind, process: parts[2].parse().unwrap(), f, key, value, is_final: parts.get(6).is_some() }
+        Line {
+            kind,
+            process: parts[2].parse().unwrap(),
+            f,
+            key,
+            value,
+            is_final: parts.get(6).is_some(),
+        }
     };
     let lines: Vec<Line> = String::from_utf8(edn).unwrap().lines().map(parse).collect();
     let mut last_kinds = BTreeMap::new();
@@ -99,9 +115,13 @@ fn a_history_shows_the_lost_writes_of_its_report() {
         .filter(is_final_read)
         .flat_map(|line| line.value.trim_matches(['#', '{', '}']).split(' '))
         .collect();
-    let lost =
-        lines.iter().filter(|line| line.kind == "ok" && line.f == "add" && !kept.contains(&*line.value));
-    assert!(report.lost_writes > 0 && lines.iter().any(|line| line.kind == "info"), "{report}");
+    let lost = lines
+        .iter()
+        .filter(|line| line.kind == "ok" && line.f == "add" && !kept.contains(&*line.value));
+    assert!(
+        report.lost_writes > 0 && lines.iter().any(|line| line.kind == "info"),
+        "{report}"
+    );
     assert_eq!(lost.count() as u64, report.lost_writes);
 }
 
@@ -110,13 +130,25 @@ fn each_field_of_a_map_is_a_key_and_a_leader_compares_and_sets() {
     let (_, lines) = history(&scenario(
         "cluster.nodes = 3\nworkload.data_types = { of = 'map', clients = 2, keys = 1, rate = 50 }",
     ));
-    let keys: BTreeSet<&str> =
-        lines.iter().filter(|line| line.is_final).map(|line| line.key.as_str()).collect();
-    assert!(keys.len() > 2 && lines.iter().all(|line| keys.contains(&*line.key)), "{keys:?}");
+    let keys: BTreeSet<&str> = lines
+        .iter()
+        .filter(|line| line.is_final)
+        .map(|line| line.key.as_str())
+        .collect();
+    assert!(
+        keys.len() > 2 && lines.iter().all(|line| keys.contains(&*line.key)),
+        "{keys:?}"
+    );
     let (report, lines) = history(&scenario(
         "cluster = { nodes = 3, replication = 'leader' }\nworkload.ycsb = \
          { mix = 'f', clients = 5, keys = 1, rate = 200 }",
     ));
-    let conflicts = lines.iter().filter(|line| line.f == "cas" && line.kind == "fail").count() as u64;
-    assert!(conflicts > 0 && conflicts == report.measurements.conflicts, "{report}");
+    let conflicts = lines
+        .iter()
+        .filter(|line| line.f == "cas" && line.kind == "fail")
+        .count() as u64;
+    assert!(
+        conflicts > 0 && conflicts == report.measurements.conflicts,
+        "{report}"
+    );
 }

@@ -34,21 +34,39 @@ const NO_DISKS: &str = "[disk]\nread.fixed.value = '0s'\nwrite.fixed.value = '0s
 #[ignore = "second tier: slow"]
 fn rows_agree_with_the_metrics_of_the_report() {
     let faults = "[[fault]]\ncrash = { at = '1s', lasts = '1s', node = 2 }";
-    let scenario = scenario(3, &format!("nodes = 5\nr = 1\nw = 1\n{CARTS}retries = 0\n{faults}"));
+    let scenario = scenario(
+        3,
+        &format!("nodes = 5\nr = 1\nw = 1\n{CARTS}retries = 0\n{faults}"),
+    );
     let (report, rows) = with_rows(&scenario, |row| {
         let is_stale = row.staleness.is_some_and(|staleness| staleness.versions > 0);
-        (row.kind == "get", row.outcome == "ok", row.end_us - row.start_us, is_stale)
+        (
+            row.kind == "get",
+            row.outcome == "ok",
+            row.end_us - row.start_us,
+            is_stale,
+        )
     });
     assert_eq!(report.trace_digest, scenario.run(1).trace_digest);
     let succeeded = rows.iter().filter(|row| row.1).count();
     assert!(succeeded < rows.len());
     assert_eq!(report.availability, succeeded as f64 / rows.len() as f64);
     let stale = rows.iter().filter(|row| row.3).count() as u64;
-    assert!(stale > 0 && stale == report.count_of(Counter::StaleReads), "{stale}:\n{report}");
-    let mut gets: Vec<u64> = rows.iter().filter(|row| row.0 && row.1).map(|row| row.2).collect();
+    assert!(
+        stale > 0 && stale == report.count_of(Counter::StaleReads),
+        "{stale}:\n{report}"
+    );
+    let mut gets: Vec<u64> = rows
+        .iter()
+        .filter(|row| row.0 && row.1)
+        .map(|row| row.2)
+        .collect();
     gets.sort_unstable();
     let at_rank = |percent: usize| gets[(gets.len() * percent).div_ceil(100) - 1];
-    assert_eq!([50, 99].map(at_rank), [report.gets.latency.p50_us, report.gets.latency.p99_us]);
+    assert_eq!(
+        [50, 99].map(at_rank),
+        [report.gets.latency.p50_us, report.gets.latency.p99_us]
+    );
 }
 
 #[test]
@@ -65,29 +83,51 @@ fn a_partition_cuts_clients_off_with_their_zone() {
                 .then(|| (row.zone.map(str::to_owned), row.node > 3))
         });
         let served: BTreeSet<_> = rows.into_iter().flatten().collect();
-        assert_eq!(served, [(Some("east".into()), false), (Some("west".into()), true)].into());
+        assert_eq!(
+            served,
+            [(Some("east".into()), false), (Some("west".into()), true)].into()
+        );
         report
     };
     let sloppy = with("");
     let strict = with("strict = 1");
     assert_eq!(sloppy.availability, 1.0, "{sloppy}");
-    assert!(strict.availability < 0.9 && strict.count_of(Counter::ClientMessagesLost) > 0, "{strict}");
+    assert!(
+        strict.availability < 0.9 && strict.count_of(Counter::ClientMessagesLost) > 0,
+        "{strict}"
+    );
 }
 
 #[test]
 fn each_kind_of_message_has_its_own_latency() {
-    let kinds = [("latency", 0), ("write", 16), ("ack", 8), ("read", 4), ("response", 2), ("client", 1)];
-    let network = kinds.map(|(kind, ms)| format!("{kind}.fixed.value = '{ms}ms'\n")).concat();
+    let kinds = [
+        ("latency", 0),
+        ("write", 16),
+        ("ack", 8),
+        ("read", 4),
+        ("response", 2),
+        ("client", 1),
+    ];
+    let network = kinds
+        .map(|(kind, ms)| format!("{kind}.fixed.value = '{ms}ms'\n"))
+        .concat();
     let rest = format!("nodes = 3\n[network]\n{network}{NO_DISKS}{CARTS}");
     let report = scenario(2, &rest).run(1);
-    assert_eq!((report.gets.latency.p50_us, report.puts.latency.p50_us), (8_000, 26_000));
+    assert_eq!(
+        (report.gets.latency.p50_us, report.puts.latency.p50_us),
+        (8_000, 26_000)
+    );
 }
 
 #[test]
 fn the_first_ring_has_the_listed_homes() {
     let report = scenario(1, &format!("nodes = 4\nhomes = [[2, 4, 1], [2, 4, 3]]\n{CARTS}")).run(1);
     let copies: Vec<u64> = report.measurements.nodes.iter().map(|node| node.copies).collect();
-    assert_eq!((copies[1], copies[3], copies[0] + copies[2]), (4, 4, 4), "{report}");
+    assert_eq!(
+        (copies[1], copies[3], copies[0] + copies[2]),
+        (4, 4, 4),
+        "{report}"
+    );
     assert_eq!(report.count_of(Counter::RingChanges), 0);
 }
 
@@ -97,7 +137,10 @@ fn stingy(get: &ReadChoice<'_>) -> Vec<PlannedRead> {
     get.homes
         .iter()
         .enumerate()
-        .map(|(rank, home)| PlannedRead { home: home.node, after: after(rank) })
+        .map(|(rank, home)| PlannedRead {
+            home: home.node,
+            after: after(rank),
+        })
         .collect()
 }
 
@@ -105,12 +148,23 @@ fn stingy(get: &ReadChoice<'_>) -> Vec<PlannedRead> {
 #[ignore = "second tier: slow"]
 fn a_read_policy_saves_messages_but_weakens_no_quorum() {
     let faults = "[[fault]]\nslow_node = { at = '1s', lasts = '1s', node = 2, factor = 20 }";
-    let with = |policy| scenario(3, &format!("nodes = 5\nread_policy = '{policy}'\n{CARTS}{faults}"));
+    let with = |policy| {
+        scenario(
+            3,
+            &format!("nodes = 5\nread_policy = '{policy}'\n{CARTS}{faults}"),
+        )
+    };
     let mut own = with("all_at_once");
-    own.custom_read_policy = Some(CustomReadPolicy { name: "stingy", plan: stingy });
+    own.custom_read_policy = Some(CustomReadPolicy {
+        name: "stingy",
+        plan: stingy,
+    });
     let [all, hedged, own] = [with("all_at_once"), with("hedged"), own].map(|scenario| {
         let report = scenario.run(1);
-        assert!(report.expectations_hold && report.count_of(Counter::StaleReads) == 0, "{report}");
+        assert!(
+            report.expectations_hold && report.count_of(Counter::StaleReads) == 0,
+            "{report}"
+        );
         assert_eq!(report.availability, 1.0);
         report.measurements.bytes[&Traffic::Gets] as f64 / report.gets.attempted as f64
     });
@@ -124,16 +178,29 @@ fn a_run_measures_bytes_detection_and_removals() {
     let report = scenario(12, &format!("nodes = 5\n{CARTS}{faults}")).run(1);
     let measured = &report.measurements;
     assert_eq!(measured.bytes.values().sum::<u64>(), report.bytes_received);
-    for traffic in [Traffic::Gets, Traffic::Puts, Traffic::Hints, Traffic::MerkleTrees, Traffic::Gossip] {
+    for traffic in [
+        Traffic::Gets,
+        Traffic::Puts,
+        Traffic::Hints,
+        Traffic::MerkleTrees,
+        Traffic::Gossip,
+    ] {
         assert!(measured.bytes[&traffic] > 0, "{traffic:?}");
     }
     assert_eq!(measured.bytes[&Traffic::Listings], 0);
     assert!(Some(0) < measured.detect_first_us && measured.detect_first_us <= measured.detect_all_us);
-    assert!(measured.converge_us > Some(0), "the node that was down needs its hints");
+    assert!(
+        measured.converge_us > Some(0),
+        "the node that was down needs its hints"
+    );
     assert!(report.first_attempt_availability() < report.availability);
     assert!((1..report.count_of(Counter::ItemsRemoved)).contains(&report.count_of(Counter::RemovalsUndone)));
 
-    let alone = scenario(3, &format!("nodes = 5\n{}", CARTS.replace("clients = 6", "clients = 1"))).run(1);
+    let alone = scenario(
+        3,
+        &format!("nodes = 5\n{}", CARTS.replace("clients = 6", "clients = 1")),
+    )
+    .run(1);
     assert!(
         alone.count_of(Counter::ItemsRemoved) > 0 && alone.count_of(Counter::RemovalsUndone) == 0,
         "{alone}"
@@ -145,19 +212,37 @@ fn a_run_measures_bytes_detection_and_removals() {
 fn forgetting_old_writes_changes_no_verdict() {
     let faults = "[nemesis]\nevery = '2s'\nlasts = '500ms'\ncrash = 1\npartition = 1";
     for setting in ["", "last_write_wins = true"] {
-        let whole = scenario(16, &format!("nodes = 4\n{setting}\n{CARTS}delete = 0.05\n{faults}"));
-        let [never, often] =
-            [0, 1_000].map(|ms| Scenario { judge_every: Span::from_ms(ms), ..whole.clone() }.run(1));
+        let whole = scenario(
+            16,
+            &format!("nodes = 4\n{setting}\n{CARTS}delete = 0.05\n{faults}"),
+        );
+        let [never, often] = [0, 1_000].map(|ms| {
+            Scenario {
+                judge_every: Span::from_ms(ms),
+                ..whole.clone()
+            }
+            .run(1)
+        });
         assert!(
             never.count_of(Counter::Checkpoints) == 0 && often.count_of(Counter::Checkpoints) > 1,
             "{often}"
         );
         let essence = |report: &Report| {
-            let rulings: Vec<_> =
-                report.judgement.guarantees.values().map(|ruling| ruling.violations()).collect();
+            let rulings: Vec<_> = report
+                .judgement
+                .guarantees
+                .values()
+                .map(|ruling| ruling.violations())
+                .collect();
             let counts =
                 [Counter::StaleReads, Counter::RemovalsUndone].map(|counter| report.count_of(counter));
-            (report.trace_digest.clone(), report.acked_writes, report.lost_writes, rulings, counts)
+            (
+                report.trace_digest.clone(),
+                report.acked_writes,
+                report.lost_writes,
+                rulings,
+                counts,
+            )
         };
         assert_eq!(essence(&never), essence(&often));
         assert_eq!(never.lost_writes > 0, !setting.is_empty());
@@ -167,7 +252,10 @@ fn forgetting_old_writes_changes_no_verdict() {
 #[test]
 #[ignore = "second tier: slow"]
 fn a_trace_in_parts_equals_the_whole_one() {
-    let scenario = Scenario { duration: Span::from_ms(3_000), ..swarm::scenario(3) };
+    let scenario = Scenario {
+        duration: Span::from_ms(3_000),
+        ..swarm::scenario(3)
+    };
     let (_, recording) = scenario.run_recorded(3);
     for format in [Format::JsonLines, Format::Shiviz] {
         let mut whole = Vec::new();

@@ -29,7 +29,12 @@ const OVERLOADED: &str = "[workload.counters]\nclients = 10\nkeys = 2\nread = 0.
 #[ignore = "second tier: slow"]
 fn the_session_guarantees_are_counted_as_the_rows_show_them_also_if_visits_wait() {
     let (report, rows) = rows(&scenario(1, &format!("{WEAK}{OVERLOADED}")), |row| {
-        ((row.client, row.key.to_owned()), row.write, row.returned.iter().max().copied(), row.staleness)
+        (
+            (row.client, row.key.to_owned()),
+            row.write,
+            row.returned.iter().max().copied(),
+            row.staleness,
+        )
     });
     let mut written = std::collections::BTreeMap::new();
     let mut read = std::collections::BTreeMap::new();
@@ -49,22 +54,39 @@ fn the_session_guarantees_are_counted_as_the_rows_show_them_also_if_visits_wait(
         }
     }
     let measured = &report.measurements;
-    assert!(own_misses > 0 && measured.read_your_writes_violations >= Some(own_misses), "{report}");
-    assert!(steps_back > 0 && measured.monotonic_reads_violations >= Some(steps_back), "{report}");
+    assert!(
+        own_misses > 0 && measured.read_your_writes_violations >= Some(own_misses),
+        "{report}"
+    );
+    assert!(
+        steps_back > 0 && measured.monotonic_reads_violations >= Some(steps_back),
+        "{report}"
+    );
     assert!(Some(report.count_of(Counter::StaleReads)) > measured.read_your_writes_violations);
     let strong = scenario(1, &format!("r = 3\n{OVERLOADED}")).run(1).measurements;
-    assert_eq!([strong.read_your_writes_violations, strong.monotonic_reads_violations], [Some(0); 2]);
+    assert_eq!(
+        [
+            strong.read_your_writes_violations,
+            strong.monotonic_reads_violations
+        ],
+        [Some(0); 2]
+    );
 }
 
 #[test]
 #[ignore = "second tier: slow"]
 fn waits_and_missed_visits_count_alike_in_an_open_loop_and_in_its_listed_visits() {
     let open = scenario(2, "[workload.cart]\nclients = 2\ncarts = 10\nrate = 2000");
-    let (report, taken) = rows(&open, |row| (row.outcome, row.latency_us, row.sent_us - row.start_us));
+    let (report, taken) = rows(&open, |row| {
+        (row.outcome, row.latency_us, row.sent_us - row.start_us)
+    });
     let count = |outcome| taken.iter().filter(|row| row.0 == outcome).count() as u64;
     assert!(count("missed") > 500 && count("missed") == report.count_of(Counter::MissedVisits));
     assert_eq!(report.availability, count("ok") as f64 / taken.len() as f64);
-    assert_eq!(report.measurements.visits - report.measurements.visits_succeeded, count("missed"));
+    assert_eq!(
+        report.measurements.visits - report.measurements.visits_succeeded,
+        count("missed")
+    );
     assert!(report.gets.latency.p99_us > 1_000_000 && taken.iter().all(|(_, took, waited)| took >= waited));
     let again = open.run_and_spell_out(1).1.run(1);
     assert_eq!(
@@ -76,14 +98,18 @@ fn waits_and_missed_visits_count_alike_in_an_open_loop_and_in_its_listed_visits(
 #[test]
 #[ignore = "second tier: slow"]
 fn a_seed_gives_an_open_loop_the_same_visits_whatever_the_cluster_does() {
-    let [usual, others @ ..] =
-        ["", "replication = 'leader'", "w = 3\n[workload]\nrouting = 'ring'"].map(|keys| {
-            let tables = format!("{keys}\n[workload.cart]\nclients = 8\ncarts = 3\nremove = 0.3\nrate = 200");
-            let (_, rows) = rows(&scenario(2, &tables), |row| {
-                (row.kind == "get").then(|| (row.start_us, row.key.to_owned()))
-            });
-            std::collections::BTreeSet::from_iter(rows.into_iter().flatten())
+    let [usual, others @ ..] = [
+        "",
+        "replication = 'leader'",
+        "w = 3\n[workload]\nrouting = 'ring'",
+    ]
+    .map(|keys| {
+        let tables = format!("{keys}\n[workload.cart]\nclients = 8\ncarts = 3\nremove = 0.3\nrate = 200");
+        let (_, rows) = rows(&scenario(2, &tables), |row| {
+            (row.kind == "get").then(|| (row.start_us, row.key.to_owned()))
         });
+        std::collections::BTreeSet::from_iter(rows.into_iter().flatten())
+    });
     assert!(usual.len() > 300 && others.iter().all(|other| *other == usual));
 }
 
@@ -134,7 +160,10 @@ fn clients_that_know_the_ring_save_the_forwards() {
         )
         .run(1)
     });
-    assert!(random.count_of(Counter::Forwards) > 100 && ring.count_of(Counter::Forwards) == 0, "{ring}");
+    assert!(
+        random.count_of(Counter::Forwards) > 100 && ring.count_of(Counter::Forwards) == 0,
+        "{ring}"
+    );
     assert!(ring.puts.latency.p95_us < random.puts.latency.p95_us);
 }
 
@@ -144,10 +173,19 @@ fn a_backoff_outlasts_an_outage_that_quick_retries_do_not() {
         let faults = (1..=5)
             .map(|node| format!("[[fault]]\nkill = {{ at = '1s', lasts = '300ms', node = {node} }}\n"));
         let workload = "[workload.registers]\nclients = 50\nkeys = 50\nrate = 100\nretries = 9\n";
-        rows(&scenario(2, &format!("[workload]\n{backoff}\n{workload}{}", String::from_iter(faults))), |_| ())
-            .0
+        rows(
+            &scenario(
+                2,
+                &format!("[workload]\n{backoff}\n{workload}{}", String::from_iter(faults)),
+            ),
+            |_| (),
+        )
+        .0
     });
-    assert!(quick.availability < 0.9 && patient.availability == 1.0, "{quick}\n{patient}");
+    assert!(
+        quick.availability < 0.9 && patient.availability == 1.0,
+        "{quick}\n{patient}"
+    );
 }
 
 #[test]
@@ -162,15 +200,27 @@ fn sizes_a_changing_rate_and_a_slow_disk_show_in_the_metrics() {
     let (plain, _) = run("");
     let (large, _) = run("[workload]\nvalue_bytes = 10_000");
     let per_put = large.measurements.bytes[&Traffic::Puts] / large.puts.succeeded;
-    assert!((20_000..35_000).contains(&per_put), "two copies and sometimes a forward: {per_put}");
+    assert!(
+        (20_000..35_000).contains(&per_put),
+        "two copies and sometimes a forward: {per_put}"
+    );
     let (_, rising) = run("[workload]\nrate_changes = [{ at = '1s', rate = 500 }]");
     let [before, after] = [0, 1].map(|second| rising.iter().filter(|row| row.0 == second).count());
-    assert!((70..130).contains(&before) && (430..570).contains(&after), "{before} {after}");
+    assert!(
+        (70..130).contains(&before) && (430..570).contains(&after),
+        "{before} {after}"
+    );
     let (_, slow) = run("[disk]\nslow = [{ node = 2, factor = 15, at = '1s' }]");
-    let [before, after] =
-        [0, 1].map(|second| slow.iter().filter(|row| row.0 == second && row.1 > 25_000).count());
+    let [before, after] = [0, 1].map(|second| {
+        slow.iter()
+            .filter(|row| row.0 == second && row.1 > 25_000)
+            .count()
+    });
     assert!(before == 0 && after > 30, "{before} {after}");
-    let (hot, _) = rows(&scenario(1, "[workload.registers]\nclients = 5\nkeys = 1\nrate = 100"), |_| ());
+    let (hot, _) = rows(
+        &scenario(1, "[workload.registers]\nclients = 5\nkeys = 1\nrate = 100"),
+        |_| (),
+    );
     assert!(plain.measurements.imbalance < Some(1.2) && hot.measurements.imbalance > Some(1.6));
     assert_eq!(hot.measurements.out_of_balance, Some(1.0));
 }
@@ -179,11 +229,24 @@ fn sizes_a_changing_rate_and_a_slow_disk_show_in_the_metrics() {
 #[ignore = "second tier: slow"]
 fn each_row_of_a_file_is_one_request() {
     use RequestKind::{Delete, Get, Put};
-    let listed =
-        [(Put, "a"), (Put, "b c"), (Put, "a"), (Get, "a"), (Delete, "a"), (Get, "b c"), (Get, "late")];
+    let listed = [
+        (Put, "a"),
+        (Put, "b c"),
+        (Put, "a"),
+        (Get, "a"),
+        (Delete, "a"),
+        (Get, "b c"),
+        (Get, "late"),
+    ];
     let file = RequestFile::scan("a.csv", move || {
         let row = |((kind, key), line): ((_, &str), u64)| {
-            Ok(ListedRequest::new(Span::from_ms(150 * line), key.into(), kind, Some(5_000), line))
+            Ok(ListedRequest::new(
+                Span::from_ms(150 * line),
+                key.into(),
+                kind,
+                Some(5_000),
+                line,
+            ))
         };
         Ok(Box::new(listed.into_iter().zip(1..).map(row)))
     });
@@ -191,7 +254,13 @@ fn each_row_of_a_file_is_one_request() {
     assert!(scenario.run(1).unfinished[0].starts_with("a.csv was not read"));
     scenario.set_requests(file.unwrap()).unwrap();
     let (report, rows) = rows(&scenario, |row| {
-        format!("{} {} {} {:?}", row.start_us / 1_000, row.kind, row.key, row.returned)
+        format!(
+            "{} {} {} {:?}",
+            row.start_us / 1_000,
+            row.kind,
+            row.key,
+            row.returned
+        )
     });
     let played = [
         "150 put registers/a [WriteId(1)]",
@@ -218,6 +287,9 @@ fn the_final_reads_do_not_swamp_slow_disks() {
                   read = { fixed = { value = '60ms' } }\ndevice = { scanned = '1us', kib = '1us' }\n\
                   [workload.registers]\nclients = 50\nkeys = 5_000\nread = 0\nrate = 100";
     let report = scenario(20, tables).run(1);
-    assert!(report.expectations_hold && report.simulated_ns > 90_000_000_000, "{report}");
+    assert!(
+        report.expectations_hold && report.simulated_ns > 90_000_000_000,
+        "{report}"
+    );
     assert_eq!(report.count_of(Counter::Suspicions), 0, "{report}");
 }

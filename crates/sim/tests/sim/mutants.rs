@@ -14,7 +14,10 @@ fn a_mutated_scenario_is_valid_and_stays_within_the_fault_budget() {
         let mut stream = Streams::new(seed).stream(Component::Mutation);
         let mutant = mutate(&base, &donor, &mut stream);
         assert!(mutant.is_within_budget());
-        assert_eq!(mutant.to_file().parse::<Scenario>().map(|read| read.fault), Ok(mutant.fault.clone()));
+        assert_eq!(
+            mutant.to_file().parse::<Scenario>().map(|read| read.fault),
+            Ok(mutant.fault.clone())
+        );
         changed += u32::from(mutant.fault != base.fault);
     }
     assert!(changed > 40, "{changed} of 50 differ");
@@ -22,7 +25,11 @@ fn a_mutated_scenario_is_valid_and_stays_within_the_fault_budget() {
 
 #[test]
 fn a_mutant_gets_no_fault_that_its_cluster_cannot_undo() {
-    let mut base = Scenario { fault: Vec::new(), nemesis: None, ..swarm::scenario(3) };
+    let mut base = Scenario {
+        fault: Vec::new(),
+        nemesis: None,
+        ..swarm::scenario(3)
+    };
     base.cluster.anti_entropy = false;
     base.cluster.spares = 1;
     let at = Span::from_ms(1);
@@ -36,7 +43,10 @@ fn a_mutant_gets_no_fault_that_its_cluster_cannot_undo() {
         allow_mult: None,
         last_write_wins: None,
     };
-    let donor = Scenario { fault: vec![fewer_homes, Fault::Leave { at, node }], ..base.clone() };
+    let donor = Scenario {
+        fault: vec![fewer_homes, Fault::Leave { at, node }],
+        ..base.clone()
+    };
     for seed in 0..50 {
         let mutant = mutate(&base, &donor, &mut Streams::new(seed).stream(Component::Mutation));
         assert_eq!(mutant.fault, [], "seed {seed}");
@@ -45,7 +55,11 @@ fn a_mutant_gets_no_fault_that_its_cluster_cannot_undo() {
 
 #[test]
 fn a_mutant_with_data_types_keeps_siblings() {
-    let base = Scenario { fault: Vec::new(), nemesis: None, ..swarm::data_types(3) };
+    let base = Scenario {
+        fault: Vec::new(),
+        nemesis: None,
+        ..swarm::data_types(3)
+    };
     let one_value = Fault::SetBucketProps {
         at: Span::from_ms(1),
         node: 1,
@@ -55,8 +69,14 @@ fn a_mutant_with_data_types_keeps_siblings() {
         allow_mult: Some(false),
         last_write_wins: None,
     };
-    let donor = Scenario { fault: vec![one_value], ..base.clone() };
-    assert_eq!(mutate(&base, &donor, &mut Streams::new(1).stream(Component::Mutation)).fault, []);
+    let donor = Scenario {
+        fault: vec![one_value],
+        ..base.clone()
+    };
+    assert_eq!(
+        mutate(&base, &donor, &mut Streams::new(1).stream(Component::Mutation)).fault,
+        []
+    );
 }
 
 #[test]
@@ -70,9 +90,17 @@ fn a_corpus_rewards_states_of_the_protocol_and_mutates_settings_and_workload() {
     let mut corpus = Corpus::default();
     corpus.learn([(base.clone(), report)]);
     assert!(corpus.marks().any(|mark| matches!(mark, Mark::State(..))));
-    assert!(corpus.marks().all(|mark| !matches!(mark, Mark::Count(Counter::Crashes, _))));
+    assert!(
+        corpus
+            .marks()
+            .all(|mark| !matches!(mark, Mark::Count(Counter::Crashes, _)))
+    );
     let mutants: Vec<Scenario> = (0..100).map(|seed| corpus.scenario(seed, base.clone())).collect();
-    assert!(mutants.iter().all(|mutant| mutant.to_file().parse::<Scenario>().is_ok()));
+    assert!(
+        mutants
+            .iter()
+            .all(|mutant| mutant.to_file().parse::<Scenario>().is_ok())
+    );
     assert!(mutants.iter().any(|mutant| mutant.cluster != base.cluster));
     assert!(mutants.iter().any(|mutant| mutant.workload != base.workload));
     assert!(mutants.iter().any(|mutant| mutant.nemesis != base.nemesis));

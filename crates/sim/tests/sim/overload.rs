@@ -15,7 +15,9 @@ const CAPACITY: usize = 416;
 /// Returns the outcome and latency of each request that ended within `seconds`.
 fn outcomes(scenario: &Scenario, seconds: &Range<u64>) -> Vec<(&'static str, u64)> {
     let (_, rows) = with_rows(scenario, |row| {
-        seconds.contains(&(row.end_us / 1_000_000)).then_some((row.outcome, row.latency_us))
+        seconds
+            .contains(&(row.end_us / 1_000_000))
+            .then_some((row.outcome, row.latency_us))
     });
     rows.into_iter().flatten().collect()
 }
@@ -24,21 +26,29 @@ fn outcomes(scenario: &Scenario, seconds: &Range<u64>) -> Vec<(&'static str, u64
 #[ignore = "second tier: slow"]
 fn all_requests_succeed_again_soon_after_a_stall() {
     let rows = outcomes(&STALL.parse().unwrap(), &(15..20));
-    assert!(rows.len() > 1_000 && rows.iter().all(|(outcome, _)| *outcome == "ok"), "{rows:?}");
+    assert!(
+        rows.len() > 1_000 && rows.iter().all(|(outcome, _)| *outcome == "ok"),
+        "{rows:?}"
+    );
 }
 
 #[test]
 #[ignore = "second tier: slow"]
 fn at_twice_the_capacity_the_cluster_serves_most_of_it_and_refuses_the_rest_quickly() {
-    let mut scenario: Scenario =
-        STALL.replace("rate = 267", &format!("rate = {}", 2 * CAPACITY)).parse().unwrap();
+    let mut scenario: Scenario = STALL
+        .replace("rate = 267", &format!("rate = {}", 2 * CAPACITY))
+        .parse()
+        .unwrap();
     scenario.duration = Span::from_ms(10_000);
     scenario.fault = Vec::new();
     // Otherwise, many requests would wait for their own clients.
     scenario.workload.clients = 10_000;
     let rows = outcomes(&scenario, &(5..10));
     let served = rows.iter().filter(|(outcome, _)| *outcome == "ok").count();
-    let refused = rows.iter().filter(|(outcome, us)| *outcome == "overloaded" && *us < 50_000).count();
+    let refused = rows
+        .iter()
+        .filter(|(outcome, us)| *outcome == "overloaded" && *us < 50_000)
+        .count();
     assert!(served / 5 >= CAPACITY * 8 / 10, "{served} served");
     assert!(
         refused >= (rows.len() - served) * 95 / 100,
@@ -53,5 +63,8 @@ fn fallbacks_without_room_for_hints_fail_no_write() {
     let text =
         include_str!("../../../../sim-scenarios/tests/regressions/fallbacks-answer-for-the-same-home.toml");
     let report = Scenario::parse("scenario", text).unwrap().run(1);
-    assert!(report.expectations_hold && report.judgement.exemptions.is_empty(), "{report}");
+    assert!(
+        report.expectations_hold && report.judgement.exemptions.is_empty(),
+        "{report}"
+    );
 }

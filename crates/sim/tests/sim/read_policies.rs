@@ -12,7 +12,13 @@ use cartwheel_sim::internal::{Counter, Scenario};
 use cartwheel_sim::scenario::register_read_policy;
 
 fn all_homes(get: &ReadChoice<'_>) -> Vec<PlannedRead> {
-    get.homes.iter().map(|home| PlannedRead { home: home.node, after: Duration::ZERO }).collect()
+    get.homes
+        .iter()
+        .map(|home| PlannedRead {
+            home: home.node,
+            after: Duration::ZERO,
+        })
+        .collect()
 }
 
 fn scenario(cluster: &str, rest: &str) -> Scenario {

@@ -24,9 +24,21 @@ fn a_file_holds_everything_that_the_swarm_generates() {
     for seed in 0..60 {
         let drawn = internal::swarm::scenario(seed);
         let file = swarm::file(seed);
-        assert_eq!(file.to_file_with_defaults(), drawn.to_file_with_defaults(), "{seed}");
-        assert_eq!(toml::to_string(&file.base).unwrap().parse(), Ok(file.base.clone()), "{seed}");
-        assert_eq!(file.with_base(file.base.clone()).to_file(), drawn.into_variant().to_file(), "{seed}");
+        assert_eq!(
+            file.to_file_with_defaults(),
+            drawn.to_file_with_defaults(),
+            "{seed}"
+        );
+        assert_eq!(
+            toml::to_string(&file.base).unwrap().parse(),
+            Ok(file.base.clone()),
+            "{seed}"
+        );
+        assert_eq!(
+            file.with_base(file.base.clone()).to_file(),
+            drawn.into_variant().to_file(),
+            "{seed}"
+        );
     }
 }
 
@@ -36,11 +48,21 @@ fn changes_of_a_program_reach_the_run() {
     let expected = CRASH.parse::<internal::Scenario>().unwrap().run(1);
     assert_eq!(file.run(1), expected);
 
-    file.fault.push(Fault::Pause { at: Span::from_ms(50), lasts: Span::from_ms(10), node: 2 });
+    file.fault.push(Fault::Pause {
+        at: Span::from_ms(50),
+        lasts: Span::from_ms(10),
+        node: 2,
+    });
     file.expect.happened.insert(Counter::Kills, 1);
     let report = file.run(1);
-    assert_eq!([Counter::Crashes, Counter::Pauses].map(|counter| report.count(counter)), [1, 1]);
-    assert!(!report.expectations_hold && Failure::of(&report).is_none(), "{report}");
+    assert_eq!(
+        [Counter::Crashes, Counter::Pauses].map(|counter| report.count(counter)),
+        [1, 1]
+    );
+    assert!(
+        !report.expectations_hold && Failure::of(&report).is_none(),
+        "{report}"
+    );
 }
 
 #[test]
@@ -60,7 +82,10 @@ fn observers_get_the_steps_and_the_explicit_scenario() {
 
     assert!(outputs as u64 > report.messages_sent);
     assert_eq!(starts, 4);
-    assert_eq!(file.with_base(explicit.unwrap()).run(1).trace_digest, report.trace_digest);
+    assert_eq!(
+        file.with_base(explicit.unwrap()).run(1).trace_digest,
+        report.trace_digest
+    );
 }
 
 #[test]
@@ -68,8 +93,15 @@ fn a_campaign_fills_the_corpus() {
     let file: ScenarioFile = CRASH.parse().unwrap();
     let mut corpus = Corpus::default();
     let run = |file: &ScenarioFile, seed| Some(file.run(seed));
-    let (campaign, _) =
-        fuzz_files_with_corpus(0..2, 1, FailurePolicy::Stop, &mut corpus, |_| file.clone(), run, |_| true);
+    let (campaign, _) = fuzz_files_with_corpus(
+        0..2,
+        1,
+        FailurePolicy::Stop,
+        &mut corpus,
+        |_| file.clone(),
+        run,
+        |_| true,
+    );
     assert_eq!(campaign.happened[&Counter::Crashes], 2);
     assert_eq!(corpus.kept()[0].scenario.fault, file.fault);
 }
@@ -78,7 +110,12 @@ fn a_campaign_fills_the_corpus() {
 fn a_base_scenario_refuses_further_keys() {
     let text = format!("{CRASH}storage_wait_max = '5s'");
     assert!(text.parse::<ScenarioFile>().is_ok());
-    assert!(text.parse::<Scenario>().unwrap_err().to_string().contains("unknown field `storage_wait_max`"));
+    assert!(
+        text.parse::<Scenario>()
+            .unwrap_err()
+            .to_string()
+            .contains("unknown field `storage_wait_max`")
+    );
 }
 
 #[test]

@@ -11,17 +11,32 @@ use cartwheel_sim::streams::{Component, Streams};
 fn a_written_scenario_can_be_read_again() {
     for seed in 0..30 {
         let scenario = swarm::scenario(seed);
-        assert_eq!(scenario.to_file().parse().as_ref(), Ok(&scenario), "{}", scenario.to_file());
+        assert_eq!(
+            scenario.to_file().parse().as_ref(),
+            Ok(&scenario),
+            "{}",
+            scenario.to_file()
+        );
     }
     let (_, explicit) = swarm::scenario(3).run_and_spell_out(3);
     assert_eq!(explicit.to_file().parse(), Ok(explicit));
-    let listing = Some(ListingSpec { every: Span::from_ms(100) });
-    let rare = Scenario { seed: Some(u64::MAX), rest: Span::from_ms(1), listing, ..swarm::scenario(1) };
+    let listing = Some(ListingSpec {
+        every: Span::from_ms(100),
+    });
+    let rare = Scenario {
+        seed: Some(u64::MAX),
+        rest: Span::from_ms(1),
+        listing,
+        ..swarm::scenario(1)
+    };
     assert_eq!(rare.to_file().parse().as_ref(), Ok(&rare));
     let mut unlimited = rare;
     unlimited.expect.diverged_keys_max = u64::MAX;
     let written: Scenario = unlimited.to_file().parse().expect("valid");
-    assert_eq!((written.duration, written.seed), (unlimited.duration, unlimited.seed));
+    assert_eq!(
+        (written.duration, written.seed),
+        (unlimited.duration, unlimited.seed)
+    );
 }
 
 const LATE_PUT: &str =
@@ -30,7 +45,10 @@ const LATE_PUT: &str =
 fn check_file(scenario: &Scenario, report: &Report) {
     let text = scenario.to_file();
     for text in [&text, &scenario.to_file_with_defaults()] {
-        assert_eq!(Scenario::parse("copy", text), Ok(scenario.clone().with_flaw(None)));
+        assert_eq!(
+            Scenario::parse("copy", text),
+            Ok(scenario.clone().with_flaw(None))
+        );
     }
     assert_eq!(scenario.check_copy(&text, report), Ok(()), "{text}");
 }
@@ -58,11 +76,15 @@ fn any_scenario_has_the_same_digest_after_it_was_written_and_read() {
         // Few clusters converge so quickly, so there is usually a failure to shrink.
         drawn.settle = Span::from_us(1);
         let steps = Cell::new(0);
-        let Some(shrunk) = drawn.shrink_failure(seed, &|| steps.replace(steps.get() + 1) < 8) else { return };
+        let Some(shrunk) = drawn.shrink_failure(seed, &|| steps.replace(steps.get() + 1) < 8) else {
+            return;
+        };
         HAS_SHRUNK.store(true, Ordering::Relaxed);
         check_file(&shrunk.scenario, &shrunk.report);
     }
-    cartwheel_laws::checker().tests(6).quickcheck(law as fn(u64, Option<bool>, Option<u8>));
+    cartwheel_laws::checker()
+        .tests(6)
+        .quickcheck(law as fn(u64, Option<bool>, Option<u8>));
     assert!(HAS_SHRUNK.load(Ordering::Relaxed));
 }
 
@@ -70,7 +92,10 @@ fn any_scenario_has_the_same_digest_after_it_was_written_and_read() {
 fn an_explicit_scenario_has_the_checkpoints_of_its_run() {
     let (report, explicit) = Scenario::parse("late", LATE_PUT).unwrap().run_and_spell_out(1);
     assert!(report.count_of(Counter::Checkpoints) > 0);
-    assert_eq!(explicit.run(1).count_of(Counter::Checkpoints), report.count_of(Counter::Checkpoints));
+    assert_eq!(
+        explicit.run(1).count_of(Counter::Checkpoints),
+        report.count_of(Counter::Checkpoints)
+    );
 }
 
 #[test]
@@ -80,14 +105,29 @@ fn a_copy_with_another_run_or_another_verdict_is_noticed() {
     let slower = scenario.check_copy(&LATE_PUT.replace("50ms", "51ms"), &report);
     assert!(slower.is_err_and(|why| why.contains(&report.trace_digest)));
     assert!(scenario.check_copy("name = 1", &report).is_err());
-    report.promises.entry(cartwheel_sim::Promise::OncePerRequest).or_default().count = 1;
-    assert!(scenario.check_copy(LATE_PUT, &report).is_err_and(|why| why.contains("OncePerRequest")));
+    report
+        .promises
+        .entry(cartwheel_sim::Promise::OncePerRequest)
+        .or_default()
+        .count = 1;
+    assert!(
+        scenario
+            .check_copy(LATE_PUT, &report)
+            .is_err_and(|why| why.contains("OncePerRequest"))
+    );
 }
 
 #[test]
 fn control_characters_in_a_key_or_path_do_not_spoil_a_saved_run() {
     let scenario = Scenario::parse("late", LATE_PUT).unwrap();
     let report = scenario.run(1);
-    let header = saved_runs::header("a\0b\nc is lost.", &report, Some("cartwheel sim run 'a\x1b\rb.toml'"));
-    assert_eq!(scenario.check_copy(&(header + &scenario.to_file()), &report), Ok(()));
+    let header = saved_runs::header(
+        "a\0b\nc is lost.",
+        &report,
+        Some("cartwheel sim run 'a\x1b\rb.toml'"),
+    );
+    assert_eq!(
+        scenario.check_copy(&(header + &scenario.to_file()), &report),
+        Ok(())
+    );
 }

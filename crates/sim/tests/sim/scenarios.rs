@@ -36,8 +36,9 @@ fn every_file_is_valid_and_the_short_ones_meet_their_expectations() {
     for file in files(&directory()) {
         let scenario = load_file(&file);
         // These folders have short runs under a heavy load.
-        let is_busy =
-            ["claims", "large", "sweeps"].iter().any(|name| file.starts_with(directory().join(name)));
+        let is_busy = ["claims", "large", "sweeps"]
+            .iter()
+            .any(|name| file.starts_with(directory().join(name)));
         if scenario.duration.ns() <= 5_000_000_000 && !is_busy {
             let report = scenario.run(scenario.seed.unwrap_or(1));
             assert!(report.expectations_hold, "{}:\n{report}", file.display());
@@ -62,7 +63,10 @@ fn every_file_holds_what_it_expects() {
         let scenario = load_file(&file);
         // `ci/sim/fuzz.sh` runs more seeds. The large ones take minutes, even in a release build, so developers
         // run them by hand.
-        if !file.parent().is_some_and(|directory| directory.ends_with("large")) {
+        if !file
+            .parent()
+            .is_some_and(|directory| directory.ends_with("large"))
+        {
             let report = scenario.run(42);
             assert!(report.expectations_hold, "{}:\n{report}", file.display());
         }
@@ -74,7 +78,13 @@ fn every_file_holds_what_it_expects() {
 fn data_types_have_the_result_of_all_operations() {
     for name in ["counter", "set", "map", "random"] {
         let scenario = load(&format!("datatypes/{name}.toml"));
-        let found = fuzz(0..4, 2, FailurePolicy::Stop, |seed| Some(scenario.run(seed)), |_| true);
+        let found = fuzz(
+            0..4,
+            2,
+            FailurePolicy::Stop,
+            |seed| Some(scenario.run(seed)),
+            |_| true,
+        );
         assert!(found.failures.is_empty(), "{}", found.failures[0]);
     }
 }
@@ -84,9 +94,22 @@ fn data_types_have_the_result_of_all_operations() {
 #[ignore = "second tier: slow"]
 fn an_increment_that_is_counted_twice_is_found() {
     let flaw = Some(Flaw::RetryNewCoordinator);
-    let scenario = Scenario { flaw, ..load("datatypes/counter.toml") };
-    let found = fuzz(0..100, 2, FailurePolicy::Stop, |seed| Some(scenario.run(seed)), |_| true);
-    let text = found.failures.first().map(ToString::to_string).unwrap_or_default();
+    let scenario = Scenario {
+        flaw,
+        ..load("datatypes/counter.toml")
+    };
+    let found = fuzz(
+        0..100,
+        2,
+        FailurePolicy::Stop,
+        |seed| Some(scenario.run(seed)),
+        |_| true,
+    );
+    let text = found
+        .failures
+        .first()
+        .map(ToString::to_string)
+        .unwrap_or_default();
     assert!(text.contains("Merged"), "{text}");
 }
 
@@ -95,7 +118,11 @@ fn an_increment_that_is_counted_twice_is_found() {
 fn last_write_wins_loses_acknowledged_writes_and_the_report_explains_it() {
     let report = load("shopping-cart-lww.toml").run(42);
     assert!(report.lost_writes > 0);
-    assert!(report.lost[0].contains("last-write-wins keeps the later clock"), "{}", report.lost[0]);
+    assert!(
+        report.lost[0].contains("last-write-wins keeps the later clock"),
+        "{}",
+        report.lost[0]
+    );
 }
 
 #[test]
@@ -104,7 +131,11 @@ fn last_write_wins_in_one_bucket_loses_no_writes_in_others() {
     for seed in [1, 2, 42] {
         let report = load("studies/one-bucket-lets-clocks-decide.toml").run(seed);
         assert!(!report.lost.is_empty());
-        assert!(report.lost.iter().all(|lost| lost.contains("carts-1/")), "{:#?}", report.lost);
+        assert!(
+            report.lost.iter().all(|lost| lost.contains("carts-1/")),
+            "{:#?}",
+            report.lost
+        );
     }
 }
 
@@ -112,12 +143,27 @@ fn last_write_wins_in_one_bucket_loses_no_writes_in_others() {
 #[ignore = "second tier: slow"]
 fn the_scenario_and_the_swarm_find_a_coordinator_that_reuses_dots() {
     let flaw = Some(Flaw::AmnesiaReusesActor);
-    let scenario = Scenario { flaw, ..load("shopping-cart.toml") };
-    let found = fuzz(0..100, 2, FailurePolicy::Stop, |seed| Some(scenario.run(seed)), |_| true);
-    assert!(!found.failures.is_empty(), "the cart scenario does not detect the flaw");
+    let scenario = Scenario {
+        flaw,
+        ..load("shopping-cart.toml")
+    };
+    let found = fuzz(
+        0..100,
+        2,
+        FailurePolicy::Stop,
+        |seed| Some(scenario.run(seed)),
+        |_| true,
+    );
+    assert!(
+        !found.failures.is_empty(),
+        "the cart scenario does not detect the flaw"
+    );
     let is_explained = |report: &Report| {
         !report.expectations_hold
-            && report.lost.first().is_some_and(|lost| lost.contains("whose writer had never seen it"))
+            && report
+                .lost
+                .first()
+                .is_some_and(|lost| lost.contains("whose writer had never seen it"))
     };
     let swarm = fuzz(
         0..400,
@@ -126,7 +172,10 @@ fn the_scenario_and_the_swarm_find_a_coordinator_that_reuses_dots() {
         |seed| Some(swarm::scenario(seed).with_flaw(flaw).run(seed)),
         |report| !is_explained(report),
     );
-    assert!(swarm.failures.iter().any(is_explained), "the swarm finds no write lost to the flaw");
+    assert!(
+        swarm.failures.iter().any(is_explained),
+        "the swarm finds no write lost to the flaw"
+    );
 }
 
 /// Both the scenario and the swarm must find the bug. The swarm expects lost writes in single-value buckets,
@@ -137,7 +186,10 @@ fn a_late_forward_that_undoes_a_later_write_is_found_and_explained() {
     let flaw = Some(Flaw::LateForwardIsNew);
     let scenario = load("regressions/late-forward-undoes-a-later-write.toml");
     let report = Scenario { flaw, ..scenario }.run(1);
-    assert!(report.violations_of(Promise::NoUndo).unwrap().count > 0 && report.lost_writes == 1, "{report}");
+    assert!(
+        report.violations_of(Promise::NoUndo).unwrap().count > 0 && report.lost_writes == 1,
+        "{report}"
+    );
     // In seed 3 the same bug shows differently: without the handshake, a forwarded put waits for a
     // coordinator that has restarted.
     let found = fuzz(
@@ -147,10 +199,16 @@ fn a_late_forward_that_undoes_a_later_write_is_found_and_explained() {
         |seed| Some(swarm::scenario(seed).with_flaw(flaw).run(seed)),
         |_| true,
     );
-    let report = found.failures.first().expect("the swarm does not detect the flaw");
+    let report = found
+        .failures
+        .first()
+        .expect("the swarm does not detect the flaw");
     let symptom = Symptom::of(report).expect("the run fails");
     let cause = symptom.cause(report);
-    assert!(cause.starts_with("One write of a client was stored as two (OncePerRequest): n"), "{cause}");
+    assert!(
+        cause.starts_with("One write of a client was stored as two (OncePerRequest): n"),
+        "{cause}"
+    );
 }
 
 /// Each of these scenarios shows why the simulator has a particular oracle, switch or fault. It must pass
@@ -161,8 +219,9 @@ fn the_expected_oracles_detect_the_bugs_of_their_studies() {
     let files = files(&directory().join("judges"));
     assert!(!files.is_empty());
     for file in files {
-        let study =
-            load_file(&file).show_planted_bug().unwrap_or_else(|| panic!("{}: no [museum]", file.display()));
+        let study = load_file(&file)
+            .show_planted_bug()
+            .unwrap_or_else(|| panic!("{}: no [museum]", file.display()));
         assert!(study.is_as_expected(), "{study:?}");
     }
 }
@@ -170,20 +229,39 @@ fn the_expected_oracles_detect_the_bugs_of_their_studies() {
 #[test]
 #[ignore = "second tier: slow"]
 fn regression_scenarios_fail_without_their_fixes() {
-    let pieces =
-        files(&directory().join("regressions")).into_iter().map(|file| load_file(&file).show_planted_bug());
+    let pieces = files(&directory().join("regressions"))
+        .into_iter()
+        .map(|file| load_file(&file).show_planted_bug());
     let pieces: Vec<_> = pieces.flatten().collect();
-    assert!(pieces.len() >= 7 && pieces.iter().all(|piece| piece.is_as_expected()), "{pieces:#?}");
+    assert!(
+        pieces.len() >= 7 && pieces.iter().all(|piece| piece.is_as_expected()),
+        "{pieces:#?}"
+    );
 }
 
 #[test]
 #[ignore = "second tier: slow"]
 fn the_general_swarm_is_green() {
-    let campaign =
-        fuzz(0..150, 2, FailurePolicy::KeepGoing, |seed| Some(swarm::scenario(seed).run(seed)), |_| true);
+    let campaign = fuzz(
+        0..150,
+        2,
+        FailurePolicy::KeepGoing,
+        |seed| Some(swarm::scenario(seed).run(seed)),
+        |_| true,
+    );
     assert_eq!(campaign.seeds, 150);
-    assert_eq!(campaign.judgement.rulings().filter(|(_, ruling)| ruling.cases() > 0).count(), 7);
-    let failed: Vec<String> =
-        campaign.failures.iter().map(|r| format!("{}: {}", r.seed, r.summary())).collect();
+    assert_eq!(
+        campaign
+            .judgement
+            .rulings()
+            .filter(|(_, ruling)| ruling.cases() > 0)
+            .count(),
+        7
+    );
+    let failed: Vec<String> = campaign
+        .failures
+        .iter()
+        .map(|r| format!("{}: {}", r.seed, r.summary()))
+        .collect();
     assert!(failed.is_empty(), "{failed:#?}");
 }

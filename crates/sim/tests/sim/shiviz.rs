@@ -12,10 +12,17 @@ fn parse_events(text: &str) -> Vec<(String, BTreeMap<String, u64>, String)> {
         .captures_iter(text)
         .map(|event| {
             let clock = serde_json::from_str(&event["clock"]).unwrap();
-            (event["host"].to_owned(), clock, format!("{} {}", &event["time"], &event["event"]))
+            (
+                event["host"].to_owned(),
+                clock,
+                format!("{} {}", &event["time"], &event["event"]),
+            )
         })
         .collect();
-    let covered: usize = parser.find_iter(text).map(|event| event.as_str().lines().count()).sum();
+    let covered: usize = parser
+        .find_iter(text)
+        .map(|event| event.as_str().lines().count())
+        .sum();
     assert_eq!(covered, text.lines().count(), "every line belongs to an event");
     found
 }
@@ -24,7 +31,12 @@ fn parse_events(text: &str) -> Vec<(String, BTreeMap<String, u64>, String)> {
 fn beginning(step: &Value) -> String {
     let ns = step["time_ns"].as_u64().unwrap();
     let text = |name: &str| step[name].as_str().unwrap();
-    let head = format!("{}.{:09} {}", ns / 1_000_000_000, ns % 1_000_000_000, text("kind"));
+    let head = format!(
+        "{}.{:09} {}",
+        ns / 1_000_000_000,
+        ns % 1_000_000_000,
+        text("kind")
+    );
     match text("kind") {
         "send" => format!("{head} {} to {}", text("says"), text("to")),
         "receive" => format!("{head} {} from {}", text("says"), text("from")),
@@ -46,13 +58,19 @@ fn shiviz_reads_valid_vector_clocks() {
     let mut last: BTreeMap<&str, &BTreeMap<String, u64>> = BTreeMap::new();
     let mut sends: BTreeMap<u64, &BTreeMap<String, u64>> = BTreeMap::new();
     let mut receives = 0;
-    for step in json.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()) {
+    for step in json
+        .lines()
+        .map(|line| serde_json::from_str::<Value>(line).unwrap())
+    {
         let kind = step["kind"].as_str().unwrap();
         let matched = unmatched
             .next_if(|(host, _, event)| step["node"] == *host && event.starts_with(&beginning(&step)));
         let Some((host, clock, event)) = matched else {
             let is_of_request = step["request"].is_string() && matches!(kind, "send" | "receive");
-            assert!(!is_of_request && kind != "store" && kind != "fault", "the file lacks {step}");
+            assert!(
+                !is_of_request && kind != "store" && kind != "fault",
+                "the file lacks {step}"
+            );
             continue;
         };
         let before = last.insert(host, clock);
@@ -61,7 +79,10 @@ fn shiviz_reads_valid_vector_clocks() {
         assert_eq!(clock[host], own_before + 1, "{host} {event}");
         let covers =
             |other: &BTreeMap<String, u64>| other.iter().all(|(host, seen)| count(clock, host) >= *seen);
-        assert!(before.is_none_or(covers), "the clock of {host} goes backwards: {event}");
+        assert!(
+            before.is_none_or(covers),
+            "the clock of {host} goes backwards: {event}"
+        );
         match (kind, step["message"].as_u64()) {
             ("send", Some(message)) => drop(sends.insert(message, clock)),
             ("receive", Some(message)) => {

@@ -20,9 +20,15 @@ fn check_shrinking(flaw: Flaw, scenario: Scenario, seed: u64, runs_max: u64) {
     let shrunk = scenario.shrink_failure(seed, &within).expect("the run fails");
     let small = &shrunk.scenario;
     let nodes = small.cluster.nodes + small.cluster.spares;
-    assert_eq!((small.cluster.n, small.cluster.w), (scenario.cluster.n, scenario.cluster.w));
+    assert_eq!(
+        (small.cluster.n, small.cluster.w),
+        (scenario.cluster.n, scenario.cluster.w)
+    );
     let nodes_max = 5.max(u32::from(small.cluster.n) + 1);
-    assert!(nodes <= nodes_max && small.fault.len() <= 3 && small.visit.len() <= 10, "{small:?}");
+    assert!(
+        nodes <= nodes_max && small.fault.len() <= 3 && small.visit.len() <= 10,
+        "{small:?}"
+    );
     let seed = small.seed.expect("the seed is in the file");
     let read: Scenario = small.to_file().parse().expect("a scenario");
     let again = Scenario { flaw, ..read.clone() }.run(seed);
@@ -50,8 +56,9 @@ fn shrinking_keeps_a_rare_coincidence() {
         env!("CARGO_MANIFEST_DIR"),
         "/../../sim-scenarios/tests/museum/repair-treats-missing-as-stale.toml"
     );
-    let mut text =
-        std::fs::read_to_string(file).expect("the museum has it").replace("carts = 1", "carts = 4");
+    let mut text = std::fs::read_to_string(file)
+        .expect("the museum has it")
+        .replace("carts = 1", "carts = 4");
     for step in 0..20 {
         let at = 8_000 + 40 * step;
         let cart = 1 + step % 3;
@@ -62,7 +69,12 @@ fn shrinking_keeps_a_rare_coincidence() {
             slow_node = {{ at = '{at}ms', lasts = '10ms', node = {node}, factor = 2 }}\n"
         );
     }
-    check_shrinking(Flaw::RepairTreatsMissingAsStale, text.parse().expect("a scenario"), 1, 1_500);
+    check_shrinking(
+        Flaw::RepairTreatsMissingAsStale,
+        text.parse().expect("a scenario"),
+        1,
+        1_500,
+    );
 }
 
 /// The failure requires a cluster in which all members are homes and one more node joins, so no member can be
@@ -92,17 +104,31 @@ fn a_shrunk_run_keeps_its_quorums_and_its_kind_of_cause() {
     ] {
         let (scenario, report) = failing(name);
         let runs = Cell::new(0);
-        let shrunk = scenario.shrink_failure(report.seed, &|| runs.replace(runs.get() + 1) < 150).unwrap();
+        let shrunk = scenario
+            .shrink_failure(report.seed, &|| runs.replace(runs.get() + 1) < 150)
+            .unwrap();
         let before = &scenario.cluster;
         let after = &shrunk.scenario.cluster;
-        assert_eq!((after.n, after.r, after.w), (before.n, before.r, before.w), "{name}");
+        assert_eq!(
+            (after.n, after.r, after.w),
+            (before.n, before.r, before.w),
+            "{name}"
+        );
         assert!(
             shrunk.scenario.visit.len() <= 10 && !shrunk.report.expectations_hold,
             "{:?}",
             shrunk.scenario
         );
-        let effort = Effort { seeds: Some(0), threads: 1, may_continue: &|| true };
-        let cause = shrunk.scenario.explain(&shrunk.report, &effort).unwrap().to_string();
+        let effort = Effort {
+            seeds: Some(0),
+            threads: 1,
+            may_continue: &|| true,
+        };
+        let cause = shrunk
+            .scenario
+            .explain(&shrunk.report, &effort)
+            .unwrap()
+            .to_string();
         assert!(says.iter().all(|words| cause.contains(words)), "{name}: {cause}");
     }
 }
@@ -123,7 +149,12 @@ fn a_shrunk_file_has_the_original_key_and_only_the_settings_that_it_needs() {
     let shrunk = scenario.shrink_failure(1, &|| true).unwrap();
     let file = shrunk.scenario.to_file();
     assert!(file.contains("last_write_wins"), "{file}");
-    assert!(!needless.iter().any(|line| file.contains(line.split_once('.').unwrap().1)), "{file}");
+    assert!(
+        !needless
+            .iter()
+            .any(|line| file.contains(line.split_once('.').unwrap().1)),
+        "{file}"
+    );
     let [before, after] = [scenario.run(1), shrunk.report]
         .map(|report| shrunk.failure.violations(&report).next().unwrap().key.clone());
     assert_eq!(before, after);

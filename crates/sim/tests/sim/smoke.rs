@@ -11,9 +11,13 @@ use cartwheel_sim::internal::{Counter, Scenario, swarm};
 use cartwheel_sim::scenario::{PlantedBug, Span};
 
 fn scenarios(directory: &str) -> Vec<(PathBuf, Scenario)> {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sim-scenarios").join(directory);
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../../sim-scenarios")
+        .join(directory);
     let entries = std::fs::read_dir(directory).expect("the directory is there");
-    let mut files: Vec<PathBuf> = entries.map(|entry| entry.expect("an entry can be read").path()).collect();
+    let mut files: Vec<PathBuf> = entries
+        .map(|entry| entry.expect("an entry can be read").path())
+        .collect();
     files.sort();
     let load = |file: PathBuf| {
         let scenario = Scenario::load(&file).unwrap_or_else(|error| panic!("{error}"));
@@ -52,9 +56,14 @@ fn fixed_bugs_do_not_return() {
 fn scenarios_of_planted_bugs_are_red_only_with_the_bug() {
     let mut shown = Vec::new();
     for (file, scenario) in scenarios("museum") {
-        let piece = scenario.show_planted_bug().expect("the planted bug is in the museum");
+        let piece = scenario
+            .show_planted_bug()
+            .expect("the planted bug is in the museum");
         assert!(piece.is_as_expected(), "{}: {piece:?}", file.display());
-        assert_eq!(file.file_stem().and_then(|name| name.to_str()), Some(piece.flaw.as_str()));
+        assert_eq!(
+            file.file_stem().and_then(|name| name.to_str()),
+            Some(piece.flaw.as_str())
+        );
         shown.push(piece.flaw);
     }
     let mut all: Vec<String> = PlantedBug::shown().map(|bug| bug.to_string()).collect();

@@ -35,25 +35,40 @@ wipe_key = { at = \"4s\", node = 3, keys = [0] }
 
 #[test]
 fn the_loss_of_all_copies_is_found_in_every_workload() {
-    for workload in ["registers]\nread = 0", "data_types]\nof = \"counter\"", "data_types]\nof = \"set\""] {
+    for workload in [
+        "registers]\nread = 0",
+        "data_types]\nof = \"counter\"",
+        "data_types]\nof = \"set\"",
+    ] {
         let tables = format!(
             "[workload.{workload}\nclients = 1\nkeys = 1\nrate = 1\n{WIPES}
             [[visit]]\nat = \"1s\"\nclient = 1\nkey = 0\ndoes = \"add_blindly\"\nwrite = {{ node = 1 }}"
         );
         let report = scenario("duration = \"5s\"\nsettle = \"30s\"", &tables).run(1);
         assert_eq!(report.verdict, "red", "{workload}");
-        assert_eq!(report.judgement.exemptions.get(&Exemption::LastCopyDestroyed), Some(&1), "{report}");
+        assert_eq!(
+            report.judgement.exemptions.get(&Exemption::LastCopyDestroyed),
+            Some(&1),
+            "{report}"
+        );
     }
 }
 
 fn has_violation(report: &Report, check: &str) -> bool {
-    report.judgement.violations.iter().any(|violation| violation.check == check)
+    report
+        .judgement
+        .violations
+        .iter()
+        .any(|violation| violation.check == check)
 }
 
 #[test]
 fn what_only_a_destroyed_write_had_replaced_may_return() {
     let report = load("regressions/damaged-disk-passes-on-its-writes.toml").run(1);
-    assert!(has_violation(&report, "NoLostAck") && !has_violation(&report, "NoResurrect"), "{report}");
+    assert!(
+        has_violation(&report, "NoLostAck") && !has_violation(&report, "NoResurrect"),
+        "{report}"
+    );
 }
 
 #[test]
@@ -71,9 +86,22 @@ fn a_destroyed_write_does_not_excuse_the_return_of_other_versions() {
     );
     let scenario = scenario("duration = \"21s\"\nsettle = \"60s\"", &tables);
     let report = scenario.with_flaw(Some(Flaw::ReapOnQuorum)).run(1);
-    assert!(report.judgement.exemptions.contains_key(&Exemption::LastCopyDestroyed), "{report}");
-    let mut found = report.judgement.violations.iter().filter(|violation| violation.check == "NoResurrect");
-    assert!(found.any(|violation| violation.sentence.contains("is shown again")), "{report}");
+    assert!(
+        report
+            .judgement
+            .exemptions
+            .contains_key(&Exemption::LastCopyDestroyed),
+        "{report}"
+    );
+    let mut found = report
+        .judgement
+        .violations
+        .iter()
+        .filter(|violation| violation.check == "NoResurrect");
+    assert!(
+        found.any(|violation| violation.sentence.contains("is shown again")),
+        "{report}"
+    );
 }
 
 /// The node that coordinates the delete crashes before it has written anything.
@@ -124,14 +152,21 @@ fn visits_begin_in_the_order_of_their_times() {
         [[visit]]\nat = \"4s\"\nclient = 1\ncart = 1\nread = { node = 1 }
         [[visit]]\nat = \"1s\"\nclient = 1\ncart = 0\nread = { node = 1 }";
     let (_, explicit) = scenario("duration = \"5s\"\nsettle = \"30s\"", tables).run_and_spell_out(1);
-    let visits: Vec<_> = explicit.visit.iter().map(|visit| (visit.cart, visit.at)).collect();
+    let visits: Vec<_> = explicit
+        .visit
+        .iter()
+        .map(|visit| (visit.cart, visit.at))
+        .collect();
     assert_eq!(visits, [(0, Span::from_ms(1_000)), (1, Span::from_ms(4_000))]);
 }
 
 #[test]
 fn a_replay_can_stop_in_the_phase_of_rest() {
     let scenario = scenario("duration = \"2s\"\nsettle = \"5s\"\nrest = \"20s\"", CARTS);
-    let question = Question { until: Some(Span::from_ms(8_000)), ..Question::default() };
+    let question = Question {
+        until: Some(Span::from_ms(8_000)),
+        ..Question::default()
+    };
     let (situation, _) = scenario.replay(1, &question).expect("the run takes 22 seconds");
     assert!(!situation.is_over);
 }
@@ -143,8 +178,14 @@ fn a_replay_can_stop_in_the_phase_of_rest() {
 fn a_shrunk_run_fails_although_it_has_enough_time() {
     let failing = load("museum/incarnation-from-clock.toml").with_flaw(Some(Flaw::IncarnationFromClock));
     let shrunk = failing.shrink_failure(1, &|| true).expect("the run fails");
-    let with_time = Scenario { settle: failing.settle, ..shrunk.scenario.clone() };
-    assert_eq!(Failure::of(&with_time.run(shrunk.report.seed)), Some(shrunk.failure));
+    let with_time = Scenario {
+        settle: failing.settle,
+        ..shrunk.scenario.clone()
+    };
+    assert_eq!(
+        Failure::of(&with_time.run(shrunk.report.seed)),
+        Some(shrunk.failure)
+    );
 }
 
 #[test]
@@ -153,15 +194,30 @@ fn nothing_holds_in_a_run_without_requests() {
         [expect]\navailability_min = 0.5";
     let report = scenario("duration = \"1s\"\nsettle = \"5s\"", tables).run(1);
     assert!(!report.expectations_hold);
-    assert!(report.judgement.guarantees.values().all(|ruling| ruling.cases() == 0), "{report}");
     assert!(
-        ["AtRest", "ListingTruth", "NoLostAck"].iter().all(|oracle| !report.has_checked(oracle)),
+        report
+            .judgement
+            .guarantees
+            .values()
+            .all(|ruling| ruling.cases() == 0),
+        "{report}"
+    );
+    assert!(
+        ["AtRest", "ListingTruth", "NoLostAck"]
+            .iter()
+            .all(|oracle| !report.has_checked(oracle)),
         "{report}"
     );
     let json = serde_json::to_value(&report).unwrap();
-    assert!(json["availability"].is_null() && json["puts"]["latency"]["p99_us"].is_null(), "{json}");
+    assert!(
+        json["availability"].is_null() && json["puts"]["latency"]["p99_us"].is_null(),
+        "{json}"
+    );
     assert_eq!(json["guarantees"]["Kept"]["outcome"], "not_checked");
-    assert_eq!(serde_json::from_value::<Report>(json).unwrap().to_string(), report.to_string());
+    assert_eq!(
+        serde_json::from_value::<Report>(json).unwrap().to_string(),
+        report.to_string()
+    );
 }
 
 #[test]
@@ -187,7 +243,10 @@ fn a_run_does_not_end_while_a_write_is_in_flight() {
     let late = "[[fault]]\nlate_link = \
          { at = \"0s\", lasts = \"1s\", from = [1], to = [2], percent = 100, by = \"1h\" }";
     let report = scenario("duration = \"1s\"\nsettle = \"5s\"", &format!("{CARTS}{late}")).run(1);
-    assert!(report.expectations_hold && report.simulated_ns > 1_800_000_000_000, "{report}");
+    assert!(
+        report.expectations_hold && report.simulated_ns > 1_800_000_000_000,
+        "{report}"
+    );
 }
 
 #[test]
@@ -198,7 +257,9 @@ fn a_bucket_with_one_value_does_not_turn_off_the_checks_of_others() {
     );
     let report = scenario("duration = \"2s\"\nsettle = \"30s\"", &tables).run(1);
     assert!(
-        ["Regular", "ContextTruth", "NoResurrect", "NoUndo"].iter().all(|oracle| report.has_checked(oracle)),
+        ["Regular", "ContextTruth", "NoResurrect", "NoUndo"]
+            .iter()
+            .all(|oracle| report.has_checked(oracle)),
         "{report}"
     );
 }
@@ -208,7 +269,10 @@ fn settings_that_no_run_can_have_are_refused() {
     for (tables, message) in [
         ("[listing]\nevery = \"0s\"", "listing.every: 0s"),
         ("[clock]\ndrift_max_ppm = 1000000", "clock.drift_max_ppm: 1000000"),
-        ("[[fault]]\nset_props = { at = \"1s\", node = 1, node_confirms = 4 }", "node_confirms: 4"),
+        (
+            "[[fault]]\nset_props = { at = \"1s\", node = 1, node_confirms = 4 }",
+            "node_confirms: 4",
+        ),
     ] {
         let text = format!(
             "name = \"small\"\nabout = \"\"\nduration = \"3s\"\nsettle = \"5s\"\n[cluster]\nnodes = 3\n\

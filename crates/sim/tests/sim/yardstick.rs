@@ -26,7 +26,10 @@ fn a_write_that_a_later_put_overwrites_is_not_lost() {
         )
         .lost_writes
     };
-    assert!(lost("0s") <= 8, "only the last write of a client to a key can be lost");
+    assert!(
+        lost("0s") <= 8,
+        "only the last write of a client to a key can be lost"
+    );
     assert_eq!(lost("1s"), lost("0s"));
 }
 
@@ -54,7 +57,9 @@ fn a_put_that_is_lost_overwrites_nothing() {
     let put = |(at_ms, node)| {
         format!("{{ at = '{at_ms}ms', client = 1, cart = 0, does = 'add_blindly', write.node = {node} }}")
     };
-    let visits = [(200, 2), (300, 2), (600, 1), (700, 1), (800, 1)].map(put).join(", ");
+    let visits = [(200, 2), (300, 2), (600, 1), (700, 1), (800, 1)]
+        .map(put)
+        .join(", ");
     for faults in [clock_ahead, lost_disk] {
         for judge_every in ["0s", "1s"] {
             let text = format!(
@@ -76,7 +81,10 @@ fn no_put_succeeds_while_all_syncs_fail() {
     let clients =
         "workload.registers = { clients = 1, keys = 1, read = 0, retries = 0, think.fixed.value = '50ms' }";
     let report = run("1s", &format!("cluster.nodes = 3\n{clients}\nfault = [{faults}]"));
-    assert!(report.puts.attempted > 0 && report.puts.succeeded == 0, "{report}");
+    assert!(
+        report.puts.attempted > 0 && report.puts.succeeded == 0,
+        "{report}"
+    );
 }
 
 #[test]
@@ -132,7 +140,10 @@ fn both_designs_wait_for_earlier_messages_or_neither_does() {
     };
     let [unordered, ordered] = [false, true].map(medians);
     assert!(unordered[1] < 2 * unordered[0], "{unordered:?}");
-    assert!(ordered[0] > unordered[0] && ordered[1] > unordered[1], "{ordered:?} {unordered:?}");
+    assert!(
+        ordered[0] > unordered[0] && ordered[1] > unordered[1],
+        "{ordered:?} {unordered:?}"
+    );
 }
 
 #[test]
@@ -148,7 +159,10 @@ fn a_confirmed_read_takes_a_round_trip_and_no_sync() {
         );
         run("1s", &rest).gets.latency.max_us
     };
-    assert_eq!(["local", "confirmed", "log"].map(|reads| slowest_get_us(reads, "")), [2_000, 4_000, 14_000]);
+    assert_eq!(
+        ["local", "confirmed", "log"].map(|reads| slowest_get_us(reads, "")),
+        [2_000, 4_000, 14_000]
+    );
     let stall = "{ disk_stall = { at = '0s', lasts = '100ms', node = 1, what = 'syncs' } }";
     assert_eq!(slowest_get_us("confirmed", stall), 4_000);
     assert!(slowest_get_us("log", stall) > 90_000);
@@ -175,7 +189,10 @@ fn only_the_suspicion_of_a_reachable_node_is_false() {
              [{{ {fault} }}]"
         );
         let report = run("2s", &rest);
-        (report.count_of(Counter::Suspicions), report.measurements.false_suspicions.unwrap())
+        (
+            report.count_of(Counter::Suspicions),
+            report.measurements.false_suspicions.unwrap(),
+        )
     };
     let (all, wrong) = suspicions("slow_node = { at = '0s', lasts = '2s', node = 1, factor = 2000 }");
     assert!(all > 0 && wrong == all, "{wrong} of {all}");

@@ -59,9 +59,16 @@ impl Connection {
         body_bytes_max: usize,
     ) -> Result<Response<Bytes>, Error> {
         self.0.ready().await.map_err(Error::NoResponse)?;
-        let response = self.0.send_request(request.map(Full::new)).await.map_err(Error::NoResponse)?;
+        let response = self
+            .0
+            .send_request(request.map(Full::new))
+            .await
+            .map_err(Error::NoResponse)?;
         let (head, body) = response.into_parts();
-        let body = Limited::new(body, body_bytes_max).collect().await.map_err(Error::Body)?;
+        let body = Limited::new(body, body_bytes_max)
+            .collect()
+            .await
+            .map_err(Error::Body)?;
         Ok(Response::from_parts(head, body.to_bytes()))
     }
 }
@@ -78,8 +85,13 @@ pub async fn post_json(
     json: String,
     body_bytes_max: usize,
 ) -> io::Result<Response<Bytes>> {
-    send_once(node, Request::post(path).header(CONTENT_TYPE, "application/json"), json.into(), body_bytes_max)
-        .await
+    send_once(
+        node,
+        Request::post(path).header(CONTENT_TYPE, "application/json"),
+        json.into(),
+        body_bytes_max,
+    )
+    .await
 }
 
 async fn send_once(
@@ -90,6 +102,11 @@ async fn send_once(
 ) -> io::Result<Response<Bytes>> {
     let request = head.header(HOST, node.to_string()).body(body);
     let request = request.map_err(io::Error::other)?;
-    let mut connection = Connection::new(TcpStream::connect(node).await?).await.map_err(io::Error::other)?;
-    connection.send(request, body_bytes_max).await.map_err(io::Error::other)
+    let mut connection = Connection::new(TcpStream::connect(node).await?)
+        .await
+        .map_err(io::Error::other)?;
+    connection
+        .send(request, body_bytes_max)
+        .await
+        .map_err(io::Error::other)
 }

@@ -17,7 +17,10 @@ pub fn versions(response: &Response<Bytes>) -> Result<Vec<Version>, String> {
     let body = response.body();
     match response.status().as_u16() {
         404 => Ok(Vec::new()),
-        200 => Ok(vec![Version { headers: headers.clone(), value: body.clone() }]),
+        200 => Ok(vec![Version {
+            headers: headers.clone(),
+            value: body.clone(),
+        }]),
         _ => parts(headers, body),
     }
 }
@@ -47,10 +50,20 @@ fn part(part: &Bytes) -> Result<Version, String> {
     let head = find(part, b"\r\n\r\n").ok_or("headers of a part are not terminated")?;
     let text = String::from_utf8_lossy(&part[..head]);
     let field = |(name, value): (&str, &str)| {
-        Some((HeaderName::try_from(name).ok()?, HeaderValue::try_from(value.trim()).ok()?))
+        Some((
+            HeaderName::try_from(name).ok()?,
+            HeaderValue::try_from(value.trim()).ok()?,
+        ))
     };
-    let headers = text.lines().filter_map(|line| line.split_once(':')).filter_map(field).collect();
-    Ok(Version { headers, value: part.slice(head + 4..) })
+    let headers = text
+        .lines()
+        .filter_map(|line| line.split_once(':'))
+        .filter_map(field)
+        .collect();
+    Ok(Version {
+        headers,
+        value: part.slice(head + 4..),
+    })
 }
 
 fn find(bytes: &[u8], needle: &[u8]) -> Option<usize> {
@@ -62,7 +75,9 @@ mod tests {
     use super::*;
 
     fn response(body: &'static [u8]) -> Response<Bytes> {
-        let response = Response::builder().status(300).header(CONTENT_TYPE, "multipart/mixed; boundary=XyZ");
+        let response = Response::builder()
+            .status(300)
+            .header(CONTENT_TYPE, "multipart/mixed; boundary=XyZ");
         response.body(Bytes::from_static(body)).expect("a response")
     }
 

@@ -8,7 +8,11 @@ const SIZE: usize = 100;
 
 pub fn generator(size: usize) -> Gen {
     let seed = std::env::var("CARTWHEEL_LAW_SEED").map(|seed| seed.parse());
-    Gen::from_size_and_seed(size, seed.unwrap_or(Ok(0)).expect("CARTWHEEL_LAW_SEED must be a number"))
+    Gen::from_size_and_seed(
+        size,
+        seed.unwrap_or(Ok(0))
+            .expect("CARTWHEEL_LAW_SEED must be a number"),
+    )
 }
 
 #[expect(clippy::disallowed_methods, reason = "the generator is replaced immediately")]

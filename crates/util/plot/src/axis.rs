@@ -23,9 +23,17 @@ impl Axis {
             Scale::Logarithmic => Self::logarithmic(&Vec::from_iter(values.filter(|value| *value > 0.0))),
             Scale::Nines => Self::nines(values.fold(1.0, f64::max)),
             Scale::Names(names) => {
-                let ticks =
-                    names.iter().zip(0..).map(|(name, index)| (f64::from(index), name.clone())).collect();
-                Self { scale: identity, from: -0.5, to: names.len() as f64 - 0.5, ticks }
+                let ticks = names
+                    .iter()
+                    .zip(0..)
+                    .map(|(name, index)| (f64::from(index), name.clone()))
+                    .collect();
+                Self {
+                    scale: identity,
+                    from: -0.5,
+                    to: names.len() as f64 - 0.5,
+                    ticks,
+                }
             }
         }
     }
@@ -46,8 +54,14 @@ impl Axis {
     }
 
     fn linear(values: &[f64]) -> Self {
-        let (min, max) = extremes(values).filter(|(_, max)| *max > 0.0).unwrap_or((0.0, 1.0));
-        let from = if min > 0.9 * max && min < max { min - (max - min) * 0.05 } else { 0.0 };
+        let (min, max) = extremes(values)
+            .filter(|(_, max)| *max > 0.0)
+            .unwrap_or((0.0, 1.0));
+        let from = if min > 0.9 * max && min < max {
+            min - (max - min) * 0.05
+        } else {
+            0.0
+        };
         let to = max + (max - from) * 0.05;
         let decade = 10_f64.powf((max - from).log10().floor());
         let step = [0.2, 0.5, 1.0, 2.0]
@@ -56,17 +70,31 @@ impl Axis {
             .find(|step| (max - from) / step <= 6.0);
         let step = step.unwrap_or(max);
         let ticks = (0..=7).map(|number| ((from / step).ceil() + f64::from(number)) * step);
-        Self { scale: identity, from, to, ticks: ticks.filter(|tick| *tick <= to).map(labelled).collect() }
+        Self {
+            scale: identity,
+            from,
+            to,
+            ticks: ticks.filter(|tick| *tick <= to).map(labelled).collect(),
+        }
     }
 
     fn logarithmic(values: &[f64]) -> Self {
         let (from, to) = extremes(values).map_or((0.1, 10.0), |(min, max)| (min / 1.2, max * 1.2));
-        let steps: &[f64] = if to / from > 300.0 { &[1.0] } else { &[1.0, 2.0, 5.0] };
+        let steps: &[f64] = if to / from > 300.0 {
+            &[1.0]
+        } else {
+            &[1.0, 2.0, 5.0]
+        };
         let decades = from.log10().floor() as i32..=to.log10().ceil() as i32;
         let decades = decades.clone().step_by(decades.count().div_ceil(10));
         let ticks = decades.flat_map(|decade| steps.iter().map(move |step| step * 10_f64.powi(decade)));
         let ticks = ticks.filter(|tick| (from..=to).contains(tick)).map(labelled);
-        Self { scale: f64::log10, from, to, ticks: ticks.collect() }
+        Self {
+            scale: f64::log10,
+            from,
+            to,
+            ticks: ticks.collect(),
+        }
     }
 
     fn nines(to: f64) -> Self {
@@ -96,7 +124,11 @@ impl Ranged for Axis {
     }
 
     fn key_points<Hint: KeyPointHint>(&self, hint: Hint) -> Vec<f64> {
-        self.ticks.iter().map(|(value, _)| *value).filter(|_| !hint.weight().allow_light_points()).collect()
+        self.ticks
+            .iter()
+            .map(|(value, _)| *value)
+            .filter(|_| !hint.weight().allow_light_points())
+            .collect()
     }
 
     fn range(&self) -> Range<f64> {
@@ -115,12 +147,19 @@ impl ValueFormatter<f64> for Axis {
 }
 
 fn extremes(values: &[f64]) -> Option<(f64, f64)> {
-    values.iter().copied().reduce(f64::min).zip(values.iter().copied().reduce(f64::max))
+    values
+        .iter()
+        .copied()
+        .reduce(f64::min)
+        .zip(values.iter().copied().reduce(f64::max))
 }
 
 fn labelled(value: f64) -> (f64, String) {
     let units = [(1e9, 1e9, " G"), (1e6, 1e6, " M"), (1e5, 1e3, " k")];
-    let (_, unit, suffix) = units.into_iter().find(|(from, ..)| value >= *from).unwrap_or((0.0, 1.0, ""));
+    let (_, unit, suffix) = units
+        .into_iter()
+        .find(|(from, ..)| value >= *from)
+        .unwrap_or((0.0, 1.0, ""));
     // Rounding to six digits hides floating-point error, as in 0.1 + 0.2.
     let rounded: f64 = format!("{:.5e}", value / unit).parse().unwrap_or(value);
     (value, format!("{rounded}{suffix}"))
@@ -136,14 +175,32 @@ mod tests {
 
     #[test]
     fn tick_labels_are_few_round_numbers() {
-        assert_eq!(labels(&Axis::linear(&[8_400.0, 3.0])), ["0", "2000", "4000", "6000", "8000"]);
-        assert_eq!(labels(&Axis::linear(&[1.2])), ["0", "0.2", "0.4", "0.6", "0.8", "1", "1.2"]);
-        assert_eq!(labels(&Axis::linear(&[0.985, 1.0])), ["0.985", "0.99", "0.995", "1"]);
+        assert_eq!(
+            labels(&Axis::linear(&[8_400.0, 3.0])),
+            ["0", "2000", "4000", "6000", "8000"]
+        );
+        assert_eq!(
+            labels(&Axis::linear(&[1.2])),
+            ["0", "0.2", "0.4", "0.6", "0.8", "1", "1.2"]
+        );
+        assert_eq!(
+            labels(&Axis::linear(&[0.985, 1.0])),
+            ["0.985", "0.99", "0.995", "1"]
+        );
         assert_eq!(labels(&Axis::linear(&[1.6e6])), ["0", "500 k", "1 M", "1.5 M"]);
-        assert_eq!(labels(&Axis::logarithmic(&[0.06, 7.0])), ["0.05", "0.1", "0.2", "0.5", "1", "2", "5"]);
-        assert_eq!(labels(&Axis::logarithmic(&[0.01, 700.0])), ["0.01", "0.1", "1", "10", "100"]);
+        assert_eq!(
+            labels(&Axis::logarithmic(&[0.06, 7.0])),
+            ["0.05", "0.1", "0.2", "0.5", "1", "2", "5"]
+        );
+        assert_eq!(
+            labels(&Axis::logarithmic(&[0.01, 700.0])),
+            ["0.01", "0.1", "1", "10", "100"]
+        );
         assert_eq!(labels(&Axis::nines(2.5)), ["0 %", "90 %", "99 %"]);
-        assert_eq!(labels(&Axis::linear(&[3.0]).with_ticks_at(vec![3.0, 1.0, 3.0])), ["1", "3"]);
+        assert_eq!(
+            labels(&Axis::linear(&[3.0]).with_ticks_at(vec![3.0, 1.0, 3.0])),
+            ["1", "3"]
+        );
     }
 
     #[test]

@@ -42,7 +42,10 @@ type Drawn = Result<(), DrawingAreaErrorKind<std::io::Error>>;
 impl fmt::Display for Figure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let legend = self.legend();
-        let head = legend.last().map_or(LINE_HEIGHT, |(_, (_, y))| y + LINE_HEIGHT / 2) + MARGIN;
+        let head = legend
+            .last()
+            .map_or(LINE_HEIGHT, |(_, (_, y))| y + LINE_HEIGHT / 2)
+            + MARGIN;
         let panel_height = if self.panels.len() == 1 { 340 } else { 250 };
         let height = head + panel_height * self.panels.len() as i32;
         let mut svg = String::new();
@@ -50,7 +53,10 @@ impl fmt::Display for Figure {
         self.draw(&page, &legend, head).map_err(|_| fmt::Error)?;
         drop(page);
         let (start, rest) = svg.split_once('>').ok_or(fmt::Error)?;
-        write!(f, "{start} role=\"img\">\n<style>@media (prefers-color-scheme: dark) {{")?;
+        write!(
+            f,
+            "{start} role=\"img\">\n<style>@media (prefers-color-scheme: dark) {{"
+        )?;
         for (light, dark) in [PAGE, TEXT, GRID, BAND].into_iter().chain(PALETTE) {
             write!(
                 f,
@@ -99,27 +105,45 @@ impl Figure {
                 Style::Rings => page.draw(&Circle::new((x + 13, y), 5, pen))?,
                 Style::Dots => page.draw(&Circle::new((x + 13, y), 5, pen.filled()))?,
                 Style::Band => {
-                    page.draw(&Rectangle::new([(x, y - 8), (x + 26, y + 8)], light(BAND).filled()))?;
+                    page.draw(&Rectangle::new(
+                        [(x, y - 8), (x + 26, y + 8)],
+                        light(BAND).filled(),
+                    ))?;
                 }
             }
             let font = fitted(&series.name, WIDTH - x - 32, 19, FontStyle::Normal);
             page.draw(&Text::new(plain(&series.name), (x + 32, y - 6), font))?;
         }
-        let areas = page.split_vertically(head).1.split_evenly((self.panels.len().max(1), 1));
-        self.panels.iter().zip(&areas).try_for_each(|(panel, area)| panel.draw(area))
+        let areas = page
+            .split_vertically(head)
+            .1
+            .split_evenly((self.panels.len().max(1), 1));
+        self.panels
+            .iter()
+            .zip(&areas)
+            .try_for_each(|(panel, area)| panel.draw(area))
     }
 }
 
 impl Panel {
     fn axes(&self) -> (Axis, Axis) {
         let points = || {
-            self.series.iter().filter(|series| series.style != Style::Band).flat_map(|series| &series.points)
+            self.series
+                .iter()
+                .filter(|series| series.style != Style::Band)
+                .flat_map(|series| &series.points)
         };
         let mut x = Axis::new(&self.x, points().map(|point| point.x));
         if matches!(self.x, Scale::Linear | Scale::Logarithmic) {
             x = x.with_ticks_at(points().map(|point| point.x).collect());
         }
-        (x, Axis::new(&self.y, points().flat_map(|point| [point.y - point.margin, point.y + point.margin])))
+        (
+            x,
+            Axis::new(
+                &self.y,
+                points().flat_map(|point| [point.y - point.margin, point.y + point.margin]),
+            ),
+        )
     }
 
     /// Returns the horizontal offset of a series, which keeps dots in one category from overlapping.
@@ -132,9 +156,21 @@ impl Panel {
     }
 
     fn tick_font(&self) -> TextStyle<'static> {
-        let names = if let Scale::Names(names) = &self.x { &names[..] } else { &[] };
-        let longest = names.iter().max_by_key(|name| name.chars().count()).map_or("", String::as_str);
-        fitted(longest, CHART_WIDTH / names.len().max(1) as i32, 19, FontStyle::Normal)
+        let names = if let Scale::Names(names) = &self.x {
+            &names[..]
+        } else {
+            &[]
+        };
+        let longest = names
+            .iter()
+            .max_by_key(|name| name.chars().count())
+            .map_or("", String::as_str);
+        fitted(
+            longest,
+            CHART_WIDTH / names.len().max(1) as i32,
+            19,
+            FontStyle::Normal,
+        )
     }
 
     fn draw(&self, area: &Area<'_>) -> Drawn {
@@ -173,7 +209,11 @@ impl Panel {
             let is_known = |point: &Point| point.x.is_finite() && point.y.is_finite();
             for points in series.points.split(|point| !is_known(point)) {
                 let line = points.iter().map(|point| (point.x + shift, point.y));
-                let dot_size = if series.points.len() <= DOTS_MAX || points.len() == 1 { 4 } else { 0 };
+                let dot_size = if series.points.len() <= DOTS_MAX || points.len() == 1 {
+                    4
+                } else {
+                    0
+                };
                 match series.style {
                     Style::Line => {
                         chart.draw_series(LineSeries::new(line, pen.filled()).point_size(dot_size))?
@@ -205,13 +245,19 @@ fn pen(series: &Series) -> ShapeStyle {
 }
 
 fn font(size: u32, style: FontStyle) -> TextStyle<'static> {
-    (FontFamily::SansSerif, size, style).into_font().color(&light(TEXT))
+    (FontFamily::SansSerif, size, style)
+        .into_font()
+        .color(&light(TEXT))
 }
 
 /// Returns a font of `size`, or a smaller one if `text` would be wider than `width`.
 fn fitted(text: &str, width: i32, size: u32, style: FontStyle) -> TextStyle<'static> {
     // The average letter width in ordinary text, relative to the font size.
-    let letter_width = if matches!(style, FontStyle::Bold) { 0.48 } else { 0.42 };
+    let letter_width = if matches!(style, FontStyle::Bold) {
+        0.48
+    } else {
+        0.42
+    };
     let fitting = f64::from(width) / (letter_width * text.chars().count() as f64);
     font((fitting as u32).clamp(8, size), style)
 }

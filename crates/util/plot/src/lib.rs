@@ -75,8 +75,16 @@ impl Series {
         style: Style,
         points: impl IntoIterator<Item = (f64, f64)>,
     ) -> Self {
-        let points = points.into_iter().map(|(x, y)| Point { x, y, margin: 0.0 }).collect();
-        Self { name: name.to_owned(), colour, style, points }
+        let points = points
+            .into_iter()
+            .map(|(x, y)| Point { x, y, margin: 0.0 })
+            .collect();
+        Self {
+            name: name.to_owned(),
+            colour,
+            style,
+            points,
+        }
     }
 }
 
@@ -86,19 +94,45 @@ mod tests {
 
     #[test]
     fn any_values_give_a_valid_figure_and_names_stay_text() {
-        let values: [&[f64]; 6] =
-            [&[], &[0.0], &[f64::NAN], &[1e300, 1e-300], &[5.0, 5.0], &[-1.0, f64::INFINITY]];
-        for (values, scale) in values.iter().flat_map(|set| [(set, Scale::Linear), (set, Scale::Logarithmic)])
+        let values: [&[f64]; 6] = [
+            &[],
+            &[0.0],
+            &[f64::NAN],
+            &[1e300, 1e-300],
+            &[5.0, 5.0],
+            &[-1.0, f64::INFINITY],
+        ];
+        for (values, scale) in values
+            .iter()
+            .flat_map(|set| [(set, Scale::Linear), (set, Scale::Logarithmic)])
         {
-            let series =
-                vec![Series::new("<b>\u{1}&", 9, Style::Line, values.iter().map(|value| (*value, *value)))];
-            let panels = vec![Panel { x: scale.clone(), y: scale, series, ..Panel::default() }];
-            let svg = Figure { title: "</title><script>".into(), panels }.to_string();
+            let series = vec![Series::new(
+                "<b>\u{1}&",
+                9,
+                Style::Line,
+                values.iter().map(|value| (*value, *value)),
+            )];
+            let panels = vec![Panel {
+                x: scale.clone(),
+                y: scale,
+                series,
+                ..Panel::default()
+            }];
+            let svg = Figure {
+                title: "</title><script>".into(),
+                panels,
+            }
+            .to_string();
             assert!(
                 svg.starts_with("<svg") && svg.ends_with("</svg>\n") && svg.contains("&lt;b&gt; &amp;"),
                 "{svg}"
             );
-            assert!(!["NaN", "inf", "<script", "\u{1}"].iter().any(|wrong| svg.contains(wrong)), "{svg}");
+            assert!(
+                !["NaN", "inf", "<script", "\u{1}"]
+                    .iter()
+                    .any(|wrong| svg.contains(wrong)),
+                "{svg}"
+            );
         }
     }
 }

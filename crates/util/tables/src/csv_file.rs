@@ -30,19 +30,29 @@ impl Writer {
 
 /// Returns one row as [`Writer`] would write it.
 pub fn line(cells: impl IntoIterator<Item = String>) -> Vec<u8> {
-    let mut writer = csv::WriterBuilder::new().buffer_capacity(256).from_writer(Vec::new());
-    writer.write_record(cells.into_iter().map(guarded)).expect("writing to memory cannot fail");
+    let mut writer = csv::WriterBuilder::new()
+        .buffer_capacity(256)
+        .from_writer(Vec::new());
+    writer
+        .write_record(cells.into_iter().map(guarded))
+        .expect("writing to memory cannot fail");
     writer.into_inner().expect("writing to memory cannot fail")
 }
 
 /// Guards against formula injection with a leading apostrophe, which makes spreadsheets treat a cell as text.
 fn guarded(text: String) -> String {
-    if needs_guard(&text) { format!("'{text}") } else { text }
+    if needs_guard(&text) {
+        format!("'{text}")
+    } else {
+        text
+    }
 }
 
 /// Removes the formula guard that the writer added, if any.
 pub fn unguarded(text: &str) -> &str {
-    text.strip_prefix('\'').filter(|rest| needs_guard(rest)).unwrap_or(text)
+    text.strip_prefix('\'')
+        .filter(|rest| needs_guard(rest))
+        .unwrap_or(text)
 }
 
 /// Returns `true` for a formula, and for text that looks like a guarded formula.

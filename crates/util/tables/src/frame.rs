@@ -32,7 +32,10 @@ pub type Metadata = Vec<(String, String)>;
 
 impl Column {
     pub fn new(name: impl Into<String>, kind: Kind) -> Self {
-        Self { name: name.into(), kind }
+        Self {
+            name: name.into(),
+            kind,
+        }
     }
 }
 
@@ -69,8 +72,10 @@ impl Frame {
 }
 
 pub fn json(columns: &[Column], row: &[Cell]) -> String {
-    let cells =
-        columns.iter().zip(row).map(|(column, cell)| format!("{}:{cell}", Cell::from(column.name.as_str())));
+    let cells = columns
+        .iter()
+        .zip(row)
+        .map(|(column, cell)| format!("{}:{cell}", Cell::from(column.name.as_str())));
     format!("{{{}}}", cells.collect::<Vec<_>>().join(","))
 }
 
@@ -80,14 +85,21 @@ mod tests {
 
     #[test]
     fn the_text_of_a_fraction_has_a_point_and_all_digits() {
-        assert_eq!([0.1 + 0.2, 1.0].map(|number| text(&number.into())), ["0.30000000000000004", "1.0"]);
+        assert_eq!(
+            [0.1 + 0.2, 1.0].map(|number| text(&number.into())),
+            ["0.30000000000000004", "1.0"]
+        );
     }
 
     #[test]
     fn a_row_is_a_json_object_in_column_order() {
         let columns = vec![Column::new("run", Kind::Int), Column::new("a", Kind::Text)];
         let rows = vec![vec![Cell::from(0), Cell::from("\"")]];
-        let frame = Frame { columns, rows, metadata: Vec::new() };
+        let frame = Frame {
+            columns,
+            rows,
+            metadata: Vec::new(),
+        };
         assert_eq!(json(&frame.columns, &frame.rows[0]), r#"{"run":0,"a":"\""}"#);
     }
 }

@@ -73,14 +73,22 @@ impl Notation {
                 let number = self.read_text(text.trim())?;
                 let is_large = || number.times(1).is_none_or(|whole| whole.abs() >= ROUNDED_MIN);
                 let is_rounded = number.exponent > 0 && text.contains('E') && is_large();
-                if is_rounded { Err(NumberError::Rounded) } else { Ok(number) }
+                if is_rounded {
+                    Err(NumberError::Rounded)
+                } else {
+                    Ok(number)
+                }
             }
             _ => Err(NumberError::NoNumber),
         }
     }
 
     fn read_text(self, text: &str) -> Result<Decimal, NumberError> {
-        let (mark, other_mark) = if self == Self::Comma { (',', '.') } else { ('.', ',') };
+        let (mark, other_mark) = if self == Self::Comma {
+            (',', '.')
+        } else {
+            ('.', ',')
+        };
         let is_known = matches!(self, Self::Point | Self::Comma);
         let is_certain = || is_known || (self == Self::ProbablyPoint && !text.contains(','));
         let number = Decimal::parse(text, mark);
@@ -120,9 +128,13 @@ impl Decimal {
             return None;
         }
         let mut digits = text.bytes().filter(u8::is_ascii_digit);
-        let digits =
-            digits.try_fold(0_i128, |sum, digit| sum.checked_mul(10)?.checked_add((digit - b'0').into()))?;
-        Some(Self { digits: sign * digits, exponent: exponent - i32::try_from(decimals.len()).ok()? })
+        let digits = digits.try_fold(0_i128, |sum, digit| {
+            sum.checked_mul(10)?.checked_add((digit - b'0').into())
+        })?;
+        Some(Self {
+            digits: sign * digits,
+            exponent: exponent - i32::try_from(decimals.len()).ok()?,
+        })
     }
 
     /// Returns the product rounded to an integer, or `None` on overflow.
@@ -132,7 +144,9 @@ impl Decimal {
         if self.exponent >= 0 {
             return product.checked_mul(power?);
         }
-        power.map_or(Some(0), |power| Some(product.checked_add(product.signum() * power / 2)? / power))
+        power.map_or(Some(0), |power| {
+            Some(product.checked_add(product.signum() * power / 2)? / power)
+        })
     }
 
     /// Returns the number as an integer, or `None` if it has a fractional part.
@@ -142,7 +156,9 @@ impl Decimal {
     }
 
     pub fn to_f64(self) -> f64 {
-        format!("{}e{}", self.digits, self.exponent).parse().expect("digits and an exponent make a number")
+        format!("{}e{}", self.digits, self.exponent)
+            .parse()
+            .expect("digits and an exponent make a number")
     }
 }
 

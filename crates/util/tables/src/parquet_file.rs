@@ -32,8 +32,10 @@ pub struct Writer {
 
 impl Writer {
     pub fn new(file: File, columns: &[Column], metadata: &Metadata) -> io::Result<Self> {
-        let metadata =
-            metadata.iter().map(|(key, value)| KeyValue::new(key.clone(), value.clone())).collect();
+        let metadata = metadata
+            .iter()
+            .map(|(key, value)| KeyValue::new(key.clone(), value.clone()))
+            .collect();
         let properties = WriterProperties::builder()
             .set_compression(Compression::SNAPPY)
             .set_key_value_metadata(Some(metadata))
@@ -46,7 +48,11 @@ impl Writer {
 
     pub fn push(&mut self, row: Vec<Cell>) -> io::Result<()> {
         self.rows.push(row);
-        if self.rows.len() == ROW_GROUP_ROWS { self.write_group() } else { Ok(()) }
+        if self.rows.len() == ROW_GROUP_ROWS {
+            self.write_group()
+        } else {
+            Ok(())
+        }
     }
 
     pub fn finish(mut self) -> io::Result<()> {
@@ -84,7 +90,10 @@ fn schema(columns: &[Column]) -> Result<TypePtr, ParquetError> {
         Ok(Arc::new(field))
     };
     let fields = columns.iter().map(field).collect::<Result<_, ParquetError>>()?;
-    Type::group_type_builder("sweep").with_fields(fields).build().map(Arc::new)
+    Type::group_type_builder("sweep")
+        .with_fields(fields)
+        .build()
+        .map(Arc::new)
 }
 
 fn write_column<'a>(

@@ -57,7 +57,10 @@ impl Request {
             "`.0`"
         } else if self.key.contains('\u{a0}') {
             "no-break space"
-        } else if self.key.contains(|letter| ('\u{300}'..='\u{36f}').contains(&letter)) {
+        } else if self
+            .key
+            .contains(|letter| ('\u{300}'..='\u{36f}').contains(&letter))
+        {
             "accent as a separate character"
         } else {
             return None;
@@ -93,16 +96,26 @@ impl Requests {
             first_rows.push(parser.request()?);
         }
         let earliest_ns = first_rows.iter().map(|(ns, _)| *ns).min();
-        let origin_ns =
-            earliest_ns.filter(|_| parser.clock.as_ref().is_some_and(|clock| clock.is_absolute)).unwrap_or(0);
-        let first_rows =
-            Vec::from_iter(first_rows.into_iter().filter_map(|row| counted_from(origin_ns, row)));
-        Ok(Self { parser, first_rows: first_rows.into_iter(), origin_ns })
+        let origin_ns = earliest_ns
+            .filter(|_| parser.clock.as_ref().is_some_and(|clock| clock.is_absolute))
+            .unwrap_or(0);
+        let first_rows = Vec::from_iter(
+            first_rows
+                .into_iter()
+                .filter_map(|row| counted_from(origin_ns, row)),
+        );
+        Ok(Self {
+            parser,
+            first_rows: first_rows.into_iter(),
+            origin_ns,
+        })
     }
 
     /// Returns a warning if the time unit had to be guessed.
     pub fn assumption(&self) -> Option<String> {
-        let Parser { rows, header, clock, .. } = &self.parser;
+        let Parser {
+            rows, header, clock, ..
+        } = &self.parser;
         let unit = clock.as_ref()?.assumed_unit()?;
         let column = &rows.names()[header.time.column];
         Some(format!(
@@ -116,7 +129,9 @@ impl Requests {
             return Ok(None);
         }
         let request = counted_from(self.origin_ns, parser.request()?);
-        request.map(Some).ok_or_else(|| parser.rows.wrong(parser.header.time.column, time::TOO_EARLY))
+        request
+            .map(Some)
+            .ok_or_else(|| parser.rows.wrong(parser.header.time.column, time::TOO_EARLY))
     }
 }
 
@@ -124,27 +139,48 @@ impl Iterator for Requests {
     type Item = Result<Request, String>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.first_rows.next().map(Ok).or_else(|| self.later_row().transpose())
+        self.first_rows
+            .next()
+            .map(Ok)
+            .or_else(|| self.later_row().transpose())
     }
 }
 
 /// Makes the request's time relative to `origin_ns`. Returns `None` if it is before the origin.
 fn counted_from(origin_ns: i128, (ns, request): (i128, Request)) -> Option<Request> {
-    Some(Request { at_ns: u64::try_from(ns - origin_ns).ok()?, ..request })
+    Some(Request {
+        at_ns: u64::try_from(ns - origin_ns).ok()?,
+        ..request
+    })
 }
 
 impl Parser {
     fn open(path: &Path) -> Result<Self, String> {
         let mut rows = Rows::open(path, header::is_known)?;
         let header = Header::find(rows.names()).map_err(|error| format!("{}: {error}", path.display()))?;
-        let numbers = Vec::from_iter([header.time].into_iter().chain(header.size).map(|field| field.column));
+        let numbers = Vec::from_iter(
+            [header.time]
+                .into_iter()
+                .chain(header.size)
+                .map(|field| field.column),
+        );
         rows.select(&[&numbers[..], &[header.key, header.kind]].concat())?;
-        Ok(Self { notation: rows.notation(&numbers), rows, header, clock: None })
+        Ok(Self {
+            notation: rows.notation(&numbers),
+            rows,
+            header,
+            clock: None,
+        })
     }
 
     /// Parses the current row. Returns its time on the file's clock, and its request with `at_ns` unset.
     fn request(&mut self) -> Result<(i128, Request), String> {
-        let Self { rows, header, notation, clock } = self;
+        let Self {
+            rows,
+            header,
+            notation,
+            clock,
+        } = self;
         let time = time::read(rows.value(header.time.column), header.time.unit, *notation);
         let ns = time.and_then(|time| match clock {
             Some(clock) => clock.in_ns(time),
@@ -164,7 +200,16 @@ impl Parser {
             }
             None => None,
         };
-        Ok((ns, Request { at_ns: 0, key, verb, size_bytes, line: rows.place().number() }))
+        Ok((
+            ns,
+            Request {
+                at_ns: 0,
+                key,
+                verb,
+                size_bytes,
+                line: rows.place().number(),
+            },
+        ))
     }
 }
 
@@ -191,9 +236,15 @@ fn is_rounded(text: &str) -> bool {
 }
 
 fn verb(value: Value<'_>) -> Result<Verb, String> {
-    let text = if let Value::Text(text) = value { text.trim() } else { "" };
+    let text = if let Value::Text(text) = value {
+        text.trim()
+    } else {
+        ""
+    };
     let found = VERBS.iter().find(|(name, _)| name.eq_ignore_ascii_case(text));
-    found.map(|(_, verb)| *verb).ok_or_else(|| format!("allowed: {}", VERBS.map(|(name, _)| name).join(", ")))
+    found
+        .map(|(_, verb)| *verb)
+        .ok_or_else(|| format!("allowed: {}", VERBS.map(|(name, _)| name).join(", ")))
 }
 
 fn size_bytes(value: Value<'_>, column_unit: i128, notation: Notation) -> Result<Option<u32>, NumberError> {
@@ -201,13 +252,21 @@ fn size_bytes(value: Value<'_>, column_unit: i128, notation: Notation) -> Result
         _ if value.is_missing() || value == Value::Text("-") => return Ok(None),
         Value::Text(text) => match split_unit(text) {
             (number, "") => (Value::Text(number), column_unit),
-            (number, unit) => {
-                (Value::Text(number), unit_named(SIZE_UNITS, unit).ok_or(NumberError::NoNumber)?)
-            }
+            (number, unit) => (
+                Value::Text(number),
+                unit_named(SIZE_UNITS, unit).ok_or(NumberError::NoNumber)?,
+            ),
         },
         _ => (value, column_unit),
     };
     let number = notation.read(number)?;
-    let bytes = if unit == 1 { number.whole() } else { number.times(unit) };
-    bytes.and_then(|bytes| u32::try_from(bytes).ok()).map(Some).ok_or(NumberError::NoNumber)
+    let bytes = if unit == 1 {
+        number.whole()
+    } else {
+        number.times(unit)
+    };
+    bytes
+        .and_then(|bytes| u32::try_from(bytes).ok())
+        .map(Some)
+        .ok_or(NumberError::NoNumber)
 }

@@ -13,8 +13,9 @@ use crate::{csv_file, parquet_file};
 const NOTATION_ROWS_MAX: usize = 1_000;
 
 /// Common spellings of a missing number.
-const MISSING: [&str; 12] =
-    ["", "NA", "N/A", "n/a", "#N/A", "<NA>", "NaN", "nan", "null", "NULL", "None", "\\N"];
+const MISSING: [&str; 12] = [
+    "", "NA", "N/A", "n/a", "#N/A", "<NA>", "NaN", "nan", "null", "NULL", "None", "\\N",
+];
 
 /// A raw cell. CSV cells are always text, or null if empty.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -54,7 +55,10 @@ impl Rows {
     pub fn open(path: &Path, is_expected: fn(&str) -> bool) -> Result<Self, String> {
         let source = Source::open(path, is_expected);
         let source = source.map_err(|error| format!("{}: cannot read it: {error}", path.display()))?;
-        Ok(Self { path: path.to_owned(), source })
+        Ok(Self {
+            path: path.to_owned(),
+            source,
+        })
     }
 
     pub fn names(&self) -> &[String] {
@@ -82,19 +86,35 @@ impl Rows {
 
     /// Selects the columns to read. The others can have any type. Call this before the first row.
     pub fn select(&mut self, columns: &[usize]) -> Result<(), String> {
-        let Source::Parquet(parquet) = &mut self.source else { return Ok(()) };
-        parquet.select(columns).map_err(|error| format!("{}: {error}", self.path.display()))
+        let Source::Parquet(parquet) = &mut self.source else {
+            return Ok(());
+        };
+        parquet
+            .select(columns)
+            .map_err(|error| format!("{}: {error}", self.path.display()))
     }
 
     /// Detects the decimal mark from the first rows of `columns`. Call this before the first row.
     pub fn notation(&self, columns: &[usize]) -> Notation {
-        let Source::Csv(csv) = &self.source else { return Notation::Point };
-        let unknown = if csv.separator == b',' { Notation::ProbablyPoint } else { Notation::Unknown };
+        let Source::Csv(csv) = &self.source else {
+            return Notation::Point;
+        };
+        let unknown = if csv.separator == b',' {
+            Notation::ProbablyPoint
+        } else {
+            Notation::Unknown
+        };
         // Errors are ignored here, and reported when the rows are actually read.
-        let Ok(mut ahead) = csv.reopen(&self.path) else { return unknown };
+        let Ok(mut ahead) = csv.reopen(&self.path) else {
+            return unknown;
+        };
         let rows = (0..NOTATION_ROWS_MAX).map_while(|_| {
             ahead.advance().ok().filter(|has_row| *has_row)?;
-            Some(columns.iter().find_map(|column| Notation::shown_by(ahead.field(*column))))
+            Some(
+                columns
+                    .iter()
+                    .find_map(|column| Notation::shown_by(ahead.field(*column))),
+            )
         });
         rows.flatten().next().unwrap_or(unknown)
     }
@@ -136,7 +156,8 @@ impl Rows {
 
     /// Returns the error message for an invalid cell in the current row.
     pub fn wrong(&self, column: usize, problem: &str) -> String {
-        self.place().wrong(&self.path, &self.names()[column], self.value(column), problem)
+        self.place()
+            .wrong(&self.path, &self.names()[column], self.value(column), problem)
     }
 }
 
@@ -149,8 +170,10 @@ impl Source {
         let mut start = Vec::new();
         file.by_ref().take(4).read_to_end(&mut start)?;
         file.rewind()?;
-        let has_extension =
-            |name| path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case(name));
+        let has_extension = |name| {
+            path.extension()
+                .is_some_and(|extension| extension.eq_ignore_ascii_case(name))
+        };
         match &start[..] {
             b"PK\x03\x04" | b"\xd0\xcf\x11\xe0" if !has_extension("zip") => {
                 Err("it is a spreadsheet workbook; save the sheet as \"CSV UTF-8\"".into())
@@ -208,7 +231,11 @@ impl Place {
 
     /// Returns the error message for an invalid cell. `problem` says what is allowed.
     pub fn wrong(self, path: &Path, column: &str, value: Value<'_>, problem: &str) -> String {
-        let value = if value == Value::Null { "empty".into() } else { format!("`{}`", excerpt(&value)) };
+        let value = if value == Value::Null {
+            "empty".into()
+        } else {
+            format!("`{}`", excerpt(&value))
+        };
         format!("{}: {}: {value}; {problem}", self.within(path), excerpt(&column))
     }
 }

@@ -34,14 +34,19 @@ pub fn split<A: DeserializeOwned, B: DeserializeOwned>(
     for (name, section) in first.iter_mut() {
         let span = section.span();
         if let DeValue::Table(values) = section.get_mut() {
-            let taken: DeTable<'_> =
-                keys_of(name.get_ref()).into_iter().filter_map(|key| values.remove_entry(key)).collect();
+            let taken: DeTable<'_> = keys_of(name.get_ref())
+                .into_iter()
+                .filter_map(|key| values.remove_entry(key))
+                .collect();
             if !taken.is_empty() {
                 second.insert(name.clone(), Spanned::new(span, DeValue::Table(taken)));
             }
         }
     }
-    Ok((A::deserialize(Source(&DeValue::Table(first)))?, B::deserialize(Source(&DeValue::Table(second)))?))
+    Ok((
+        A::deserialize(Source(&DeValue::Table(first)))?,
+        B::deserialize(Source(&DeValue::Table(second)))?,
+    ))
 }
 
 /// Returns the value at a path such as `fault[1].crash.node`.
@@ -62,14 +67,19 @@ pub fn value_at<'t, 'i>(table: &'t mut DeTable<'i>, path: &str) -> Option<&'t mu
 pub fn document(text: &str) -> Result<DeTable<'_>, Mistake> {
     let document = DeTable::parse(text).map_err(|error| {
         let start = error.span().map_or(0, |span| span.start);
-        Mistake::Syntax { line: line_of(text, start), message: one_line(error.message()) }
+        Mistake::Syntax {
+            line: line_of(text, start),
+            message: one_line(error.message()),
+        }
     })?;
     Ok(document.into_inner())
 }
 
 fn deserialize<T: DeserializeOwned>(document: DeTable<'_>) -> Result<T, Mistake> {
-    T::deserialize(Source(&DeValue::Table(document)))
-        .map_err(|error: ValueError| Mistake::Value { path: error.path(), message: error.message })
+    T::deserialize(Source(&DeValue::Table(document))).map_err(|error: ValueError| Mistake::Value {
+        path: error.path(),
+        message: error.message,
+    })
 }
 
 /// Returns the line number of the value at `path`, or of its enclosing table if the value is missing.
@@ -84,14 +94,20 @@ pub fn find_line(text: &str, path: &str) -> Option<usize> {
             value = items.get(index).unwrap_or(value);
         }
         found = Some(value.span().start);
-        let DeValue::Table(inner) = value.get_ref() else { break };
+        let DeValue::Table(inner) = value.get_ref() else {
+            break;
+        };
         table = inner;
     }
     found.map(|offset| line_of(text, offset))
 }
 
 fn line_of(text: &str, offset: usize) -> usize {
-    text.as_bytes()[..offset.min(text.len())].iter().filter(|byte| **byte == b'\n').count() + 1
+    text.as_bytes()[..offset.min(text.len())]
+        .iter()
+        .filter(|byte| **byte == b'\n')
+        .count()
+        + 1
 }
 
 fn one_line(message: &str) -> String {
@@ -127,14 +143,26 @@ mod tests {
         let text = "size = 0xffff_ffff_ffff_ffff\nshare = 0.5\nfault = [{ crash = { node = 2 } }, \
              { pause = 3 }, \"stop\"]";
         let fault = vec![Fault::Crash { node: 2 }, Fault::Pause(3), Fault::Stop];
-        assert_eq!(parse(text), Ok(File { size: u64::MAX, share: Some(0.5), fault }));
+        assert_eq!(
+            parse(text),
+            Ok(File {
+                size: u64::MAX,
+                share: Some(0.5),
+                fault
+            })
+        );
     }
 
     #[test]
     fn an_error_has_a_path_and_a_line() {
         for (text, place, line, text_of_error) in [
             ("share = 1.0", "", None, "missing field `size`"),
-            ("share = 1.0\nsize = -1", "size", Some(2), "invalid value: integer `-1`, expected u64"),
+            (
+                "share = 1.0\nsize = -1",
+                "size",
+                Some(2),
+                "invalid value: integer `-1`, expected u64",
+            ),
             (
                 "size = 1\nsizes = 2",
                 "sizes",
@@ -147,14 +175,24 @@ mod tests {
                 Some(6),
                 "invalid type: boolean `true`, expected u32",
             ),
-            ("size = 1\nfault = [\n{ crash = {} }]", "fault[0].crash", Some(3), "missing field `node`"),
+            (
+                "size = 1\nfault = [\n{ crash = {} }]",
+                "fault[0].crash",
+                Some(3),
+                "missing field `node`",
+            ),
             (
                 "size = 1\nfault = [{ crash = { nodes = 1 } }]",
                 "fault[0].crash.nodes",
                 Some(2),
                 "unknown field `nodes`, expected `node`",
             ),
-            ("size = 1\nfault = [{ stop = 1 }]", "fault[0].stop", Some(2), "expected empty table"),
+            (
+                "size = 1\nfault = [{ stop = 1 }]",
+                "fault[0].stop",
+                Some(2),
+                "expected empty table",
+            ),
             (
                 "size = 1\nfault = [\"pause\"]",
                 "fault[0]",
@@ -167,7 +205,12 @@ mod tests {
                 Some(1),
                 "invalid value: integer that is too large, expected u64",
             ),
-            ("size = 2026-12-24", "size", Some(1), "invalid type: date or time, expected u64"),
+            (
+                "size = 2026-12-24",
+                "size",
+                Some(1),
+                "invalid type: date or time, expected u64",
+            ),
             (
                 "size = 1\nfault = [\n\"crush\"]",
                 "fault[0]",
@@ -175,7 +218,9 @@ mod tests {
                 "unknown variant `crush`, expected one of `crash`, `pause`, `stop`",
             ),
         ] {
-            let Err(Mistake::Value { path, message }) = parse::<File>(text) else { panic!("{text}") };
+            let Err(Mistake::Value { path, message }) = parse::<File>(text) else {
+                panic!("{text}")
+            };
             assert_eq!((path.as_str(), message.as_str()), (place, text_of_error));
             assert_eq!(find_line(text, &path), line, "{text}");
         }

@@ -52,7 +52,11 @@ impl ValueError {
 
 impl Error for ValueError {
     fn custom<T: Display>(message: T) -> Self {
-        Self { steps: Vec::new(), message: message.to_string(), problem: Problem::Other }
+        Self {
+            steps: Vec::new(),
+            message: message.to_string(),
+            problem: Problem::Other,
+        }
     }
 
     fn unknown_field(field: &str, expected: &'static [&'static str]) -> Self {
@@ -110,7 +114,10 @@ impl<'de> Deserializer<'de> for Source<'_> {
             DeValue::Boolean(value) => visitor.visit_bool(*value),
             DeValue::Datetime(_) => Err(ValueError::invalid_type(unexpected(self.0), &visitor)),
             DeValue::Array(items) => visitor.visit_seq(Items(items.iter().enumerate())),
-            DeValue::Table(table) => visitor.visit_map(Entries { entries: table.iter(), value: None }),
+            DeValue::Table(table) => visitor.visit_map(Entries {
+                entries: table.iter(),
+                value: None,
+            }),
         }
     }
 
@@ -137,19 +144,24 @@ impl<'de> Deserializer<'de> for Source<'_> {
             DeValue::Table(table) => {
                 let mut entries = table.iter();
                 match (entries.next(), entries.next()) {
-                    (Some((name, content)), None) => {
-                        visitor.visit_enum(Variant { name: name.get_ref(), content: Some(content.get_ref()) })
-                    }
-                    (None, _) => {
-                        Err(ValueError::custom(format!("empty; expected one of `{}`", variants.join("`, `"))))
-                    }
+                    (Some((name, content)), None) => visitor.visit_enum(Variant {
+                        name: name.get_ref(),
+                        content: Some(content.get_ref()),
+                    }),
+                    (None, _) => Err(ValueError::custom(format!(
+                        "empty; expected one of `{}`",
+                        variants.join("`, `")
+                    ))),
                     _ => Err(several_variants(table, variants)),
                 }
             }
-            _ if variants.contains(&"fixed") => {
-                Err(ValueError::custom("expected a duration such as \"50ms\", or a distribution"))
-            }
-            _ => Err(ValueError::custom(format!("expected one of `{}`", variants.join("`, `")))),
+            _ if variants.contains(&"fixed") => Err(ValueError::custom(
+                "expected a duration such as \"50ms\", or a distribution",
+            )),
+            _ => Err(ValueError::custom(format!(
+                "expected one of `{}`",
+                variants.join("`, `")
+            ))),
         }
     }
 
@@ -161,8 +173,10 @@ impl<'de> Deserializer<'de> for Source<'_> {
 
 /// Returns the error for a table with several entries where an enum is expected.
 fn several_variants(table: &toml::de::DeTable<'_>, variants: &'static [&'static str]) -> ValueError {
-    let (known, unknown): (Vec<&str>, Vec<&str>) =
-        table.keys().map(|key| key.get_ref().as_ref()).partition(|key| variants.contains(key));
+    let (known, unknown): (Vec<&str>, Vec<&str>) = table
+        .keys()
+        .map(|key| key.get_ref().as_ref())
+        .partition(|key| variants.contains(key));
     match (&known[..], &unknown[..]) {
         (_, []) => ValueError::custom("several kinds; allowed: one of them"),
         ([kind, ..], [key, ..]) => {
@@ -195,8 +209,12 @@ impl<'de> SeqAccess<'de> for Items<'_> {
         &mut self,
         seed: T,
     ) -> Result<Option<T::Value>, ValueError> {
-        let Some((index, item)) = self.0.next() else { return Ok(None) };
-        seed.deserialize(Source(item.get_ref())).map(Some).map_err(|error| error.within(format!("[{index}]")))
+        let Some((index, item)) = self.0.next() else {
+            return Ok(None);
+        };
+        seed.deserialize(Source(item.get_ref()))
+            .map(Some)
+            .map_err(|error| error.within(format!("[{index}]")))
     }
 }
 
@@ -210,7 +228,9 @@ impl<'de> MapAccess<'de> for Entries<'_> {
     type Error = ValueError;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, ValueError> {
-        let Some((key, value)) = self.entries.next() else { return Ok(None) };
+        let Some((key, value)) = self.entries.next() else {
+            return Ok(None);
+        };
         let key = key.get_ref().as_ref();
         self.value = Some((key, value.get_ref()));
         seed.deserialize(StrDeserializer::<ValueError>::new(key))
@@ -220,7 +240,8 @@ impl<'de> MapAccess<'de> for Entries<'_> {
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, ValueError> {
         let (key, value) = self.value.take().expect("serde reads the key first");
-        seed.deserialize(Source(value)).map_err(|error| error.within_key(key))
+        seed.deserialize(Source(value))
+            .map_err(|error| error.within_key(key))
     }
 }
 
@@ -241,7 +262,8 @@ impl<'de, 'a> EnumAccess<'de> for Variant<'a> {
 
 impl<'a> Variant<'a> {
     fn content(&self, expected: &'static str) -> Result<&'a DeValue<'a>, ValueError> {
-        self.content.ok_or_else(|| ValueError::invalid_type(Unexpected::UnitVariant, &expected))
+        self.content
+            .ok_or_else(|| ValueError::invalid_type(Unexpected::UnitVariant, &expected))
     }
 }
 
@@ -258,12 +280,15 @@ impl<'de> VariantAccess<'de> for Variant<'_> {
 
     fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value, ValueError> {
         let content = self.content("newtype variant")?;
-        seed.deserialize(Source(content)).map_err(|error| error.within_key(self.name))
+        seed.deserialize(Source(content))
+            .map_err(|error| error.within_key(self.name))
     }
 
     fn tuple_variant<V: Visitor<'de>>(self, _len: usize, visitor: V) -> Result<V::Value, ValueError> {
         let content = self.content("tuple variant")?;
-        Source(content).deserialize_any(visitor).map_err(|error| error.within_key(self.name))
+        Source(content)
+            .deserialize_any(visitor)
+            .map_err(|error| error.within_key(self.name))
     }
 
     /// Rejects unknown fields, even if the type would ignore them.
@@ -274,11 +299,17 @@ impl<'de> VariantAccess<'de> for Variant<'_> {
     ) -> Result<V::Value, ValueError> {
         let content = self.content("struct variant")?;
         if let DeValue::Table(table) = content
-            && let Some(key) =
-                table.keys().map(|key| key.get_ref().as_ref()).find(|key| !fields.contains(key))
+            && let Some(key) = table
+                .keys()
+                .map(|key| key.get_ref().as_ref())
+                .find(|key| !fields.contains(key))
         {
-            return Err(ValueError::unknown_field(key, fields).within_key(key).within_key(self.name));
+            return Err(ValueError::unknown_field(key, fields)
+                .within_key(key)
+                .within_key(self.name));
         }
-        Source(content).deserialize_any(visitor).map_err(|error| error.within_key(self.name))
+        Source(content)
+            .deserialize_any(visitor)
+            .map_err(|error| error.within_key(self.name))
     }
 }

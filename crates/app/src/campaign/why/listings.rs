@@ -13,7 +13,9 @@ impl Inquiry<'_> {
     /// Examines the listings that satisfy `is_wanted`, latest first.
     pub(super) fn wrong_listing(&self, is_wanted: impl Fn(&Listed) -> bool) -> Option<Finding> {
         let listings = self.failed.story.listings.iter().enumerate().rev();
-        let mut listings = listings.filter(|(_, listed)| is_wanted(listed)).take(SUSPECTS_MAX);
+        let mut listings = listings
+            .filter(|(_, listed)| is_wanted(listed))
+            .take(SUSPECTS_MAX);
         listings.find_map(|(index, listed)| {
             // A write of another visit matters as long as this one still acts on the result.
             let own = self.accesses.iter().filter(|access| access.who == listed.who);
@@ -21,7 +23,11 @@ impl Inquiry<'_> {
             let mut writes = self.writes.iter().rev().filter(|write| {
                 write.has_taken_effect()
                     && write.first.at_ns
-                        < if write.first.who == listed.who { listed.at_ns } else { used_until_ns }
+                        < if write.first.who == listed.who {
+                            listed.at_ns
+                        } else {
+                            used_until_ns
+                        }
             });
             writes.find_map(|write| self.unlisted_write(index, listed, write))
         })
@@ -45,7 +51,10 @@ impl Inquiry<'_> {
         if !self.passes(Variation::Listing(index, entries)) {
             return None;
         }
-        Some(Finding::new(write.key(), [listed.in_words(), self.why_unlisted(listed, write), proof]))
+        Some(Finding::new(
+            write.key(),
+            [listed.in_words(), self.why_unlisted(listed, write), proof],
+        ))
     }
 
     fn why_unlisted(&self, listed: &Listed, write: &Write<'_>) -> String {
@@ -64,8 +73,15 @@ impl Inquiry<'_> {
                 later.first.in_words()
             )
         } else if let Some(other) = others().find(|other| other.is_concurrent_with(write)) {
-            format!("{}. A query matches every value that is kept", concurrency_in_words(other, write))
-        } else if write.versions.iter().any(|version| version.expiry != Expiry::NEVER) {
+            format!(
+                "{}. A query matches every value that is kept",
+                concurrency_in_words(other, write)
+            )
+        } else if write
+            .versions
+            .iter()
+            .any(|version| version.expiry != Expiry::NEVER)
+        {
             format!("{wrote}, with a time to live. It had expired, or the result was stale")
         } else {
             format!(

@@ -21,11 +21,21 @@ impl<'a> Inquiry<'a> {
     /// Returns whether the failure goes away if the read at `index` returns `siblings`.
     pub(super) fn passes_with(&self, index: usize, siblings: Siblings) -> bool {
         let read = &self.accesses[index];
-        let Some(original) = read.answer() else { return false };
+        let Some(original) = read.answer() else {
+            return false;
+        };
         // Keep the original context, so that a subsequent write does not refer to dots that were never
         // issued.
-        let answer = Answer { siblings, seen: Some(original.context()), ..original.clone() };
-        let replacement = Replacement { index, result: Ok(answer), after_ns: 0 };
+        let answer = Answer {
+            siblings,
+            seen: Some(original.context()),
+            ..original.clone()
+        };
+        let replacement = Replacement {
+            index,
+            result: Ok(answer),
+            after_ns: 0,
+        };
         self.passes(Variation::Request(replacement))
     }
 
@@ -41,8 +51,9 @@ impl<'a> Inquiry<'a> {
         let missed: Vec<&Write<'_>> = self.writes_of(&read.key).filter(is_missed).collect();
         let last = missed.last()?;
         let states = missed.iter().filter_map(|write| write.acknowledgement());
-        let fresh =
-            states.fold(answer.siblings.clone(), |all, one| all.merge(&one.siblings, Policy::KeepSiblings));
+        let fresh = states.fold(answer.siblings.clone(), |all, one| {
+            all.merge(&one.siblings, Policy::KeepSiblings)
+        });
         self.passes_with(index, fresh).then(|| {
             Finding::new(
                 &read.key,
@@ -82,19 +93,35 @@ impl<'a> Inquiry<'a> {
             while passes_beside(&missing[1..]) {
                 missing.remove(0);
             }
-            let more = if missing.len() == 1 { "" } else { " and the later values" };
-            return self.finding(read, missing[0], &format!("also returns {}{more}", text_of(missing[0])));
+            let more = if missing.len() == 1 {
+                ""
+            } else {
+                " and the later values"
+            };
+            return self.finding(
+                read,
+                missing[0],
+                &format!("also returns {}{more}", text_of(missing[0])),
+            );
         }
         let passes_alone = |write: &&&Write<'_>| {
-            self.passes_with(index, as_siblings(write.first.value().into_iter(), answer.context().0.latest()))
+            self.passes_with(
+                index,
+                as_siblings(write.first.value().into_iter(), answer.context().0.latest()),
+            )
         };
         // A check can pass with less data even though the key is intact. So require that the write added
         // something that is now missing, or removed something that has reappeared.
         let present: BTreeSet<String> = shown().flat_map(words).collect();
         let is_undone = |write: &&&Write<'_>| {
             let own = words_of(write);
-            let replaced = self.writes_of(&read.key).filter(|old| write.replaces(old)).flat_map(words_of);
-            let has_removed = replaced.filter(|word| !own.contains(word)).any(|word| present.contains(&word));
+            let replaced = self
+                .writes_of(&read.key)
+                .filter(|old| write.replaces(old))
+                .flat_map(words_of);
+            let has_removed = replaced
+                .filter(|word| !own.contains(word))
+                .any(|word| present.contains(&word));
             !shown().eq(write.first.value()) && (!own.is_subset(&present) || has_removed)
         };
         let wanted = puts.iter().rev().filter(is_undone).find(passes_alone)?;
@@ -105,11 +132,18 @@ impl<'a> Inquiry<'a> {
         let answer = read.answer()?;
         let wrote = wanted.first.in_words();
         let mut finding = Finding::new(&read.key, [read.in_words()]);
-        let replacing = self.writes_of(&read.key).find(|write| write.is_done() && write.replaces(wanted));
-        let is_shown =
-            answer.siblings.versions().iter().any(|version| Some(&version.value) == wanted.first.value());
+        let replacing = self
+            .writes_of(&read.key)
+            .find(|write| write.is_done() && write.replaces(wanted));
+        let is_shown = answer
+            .siblings
+            .versions()
+            .iter()
+            .any(|version| Some(&version.value) == wanted.first.value());
         if wanted.is_among(answer) && !is_shown {
-            finding.sentences.push(format!("{wrote}. Its time to live had ended, so it had expired"));
+            finding
+                .sentences
+                .push(format!("{wrote}. Its time to live had ended, so it had expired"));
         } else if wanted.is_among(answer) {
             finding.sentences.extend(self.concurrency(answer, Some(wanted)));
         } else if wanted.has_unmet_condition() && !wanted.is_done() {
@@ -117,20 +151,32 @@ impl<'a> Inquiry<'a> {
                 "{wrote}, on a condition that did not hold. The node refused it, and stored nothing"
             ));
         } else if !wanted.is_done() {
-            finding.sentences.push(format!("{wrote}, but got an error, and no read returned that value"));
+            finding.sentences.push(format!(
+                "{wrote}, but got an error, and no read returned that value"
+            ));
         } else if let Some(replacing) = replacing {
             finding.sentences.push(wrote);
             self.explain_replacement(wanted, replacing, &mut finding)?;
-        } else if wanted.versions.iter().any(|version| version.expiry != Expiry::NEVER) {
-            finding.sentences.push(format!("{wrote}. No write replaced it, but it had a time to live"));
+        } else if wanted
+            .versions
+            .iter()
+            .any(|version| version.expiry != Expiry::NEVER)
+        {
+            finding.sentences.push(format!(
+                "{wrote}. No write replaced it, but it had a time to live"
+            ));
         } else if wanted.is_known_to(answer) {
             finding.sentences.push(format!(
                 "{wrote}. Another write replaced it without reading it, as happens in a single-value bucket"
             ));
         } else {
-            finding.sentences.push(format!("{wrote}, and the read does not show that yet"));
+            finding
+                .sentences
+                .push(format!("{wrote}, and the read does not show that yet"));
         }
-        finding.sentences.push(format!("If the read {proof}, the run passes"));
+        finding
+            .sentences
+            .push(format!("If the read {proof}, the run passes"));
         Some(finding)
     }
 
@@ -158,7 +204,9 @@ impl<'a> Inquiry<'a> {
                 return None;
             }
             _ => {
-                finding.sentences.push(format!("{wrote}, and so replaced that value"));
+                finding
+                    .sentences
+                    .push(format!("{wrote}, and so replaced that value"));
                 finding.is_ordinary = true;
             }
         }
@@ -168,7 +216,9 @@ impl<'a> Inquiry<'a> {
     /// Describes two concurrent writes whose values are siblings in `read`, including `first` if possible.
     pub(super) fn concurrency(&self, read: &Answer, first: Option<&Write<'a>>) -> Option<String> {
         let shown = || self.writes.iter().filter(|write| write.is_among(read));
-        let one = first.filter(|write| write.is_among(read)).or_else(|| shown().next())?;
+        let one = first
+            .filter(|write| write.is_among(read))
+            .or_else(|| shown().next())?;
         let other = shown().find(|other| one.is_concurrent_with(other))?;
         Some(concurrency_in_words(one, other))
     }
@@ -189,7 +239,15 @@ pub fn concurrency_in_words(one: &Write<'_>, other: &Write<'_>) -> String {
 
 /// Returns a dot that no node has issued.
 pub fn made_up_dot(number: u64) -> Dot {
-    Dot { actor: Actor { node: NodeId(1), store: StoreId(number), boot: 1, sequence: 1 }, counter: 1 }
+    Dot {
+        actor: Actor {
+            node: NodeId(1),
+            store: StoreId(number),
+            boot: 1,
+            sequence: 1,
+        },
+        counter: 1,
+    }
 }
 
 /// Builds concurrent versions with the given values.

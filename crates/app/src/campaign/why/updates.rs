@@ -21,7 +21,10 @@ impl Inquiry<'_> {
     pub(super) fn wrong_updates(&self, index: usize) -> Option<Finding> {
         let read = &self.accesses[index];
         let answer = read.answer()?;
-        let all = Vec::from_iter(self.writes_of(&read.key).filter(|write| write.first.at_ns < read.ended_ns));
+        let all = Vec::from_iter(
+            self.writes_of(&read.key)
+                .filter(|write| write.first.at_ns < read.ended_ns),
+        );
         let is_included = |write: &Write<'_>| read.updates.contains(&write.first.request);
         let included = Vec::from_iter(all.iter().copied().filter(|write| is_included(write)));
         let value = data_type_in_words(&value_of(&all, is_included)?);
@@ -34,8 +37,10 @@ impl Inquiry<'_> {
         let passes = |is_counted: &dyn Fn(&Write<'_>) -> bool| {
             let other = value_of(&all, is_counted)?;
             let words = data_type_in_words(&other);
-            let siblings =
-                as_siblings([&Value::DataType(Arc::new(other))].into_iter(), answer.context().0.latest());
+            let siblings = as_siblings(
+                [&Value::DataType(Arc::new(other))].into_iter(),
+                answer.context().0.latest(),
+            );
             (words != value && self.passes_with(index, siblings)).then_some(words)
         };
         // A visit that went on after a missing update may have relied on it, so such updates are tried first.
@@ -51,12 +56,17 @@ impl Inquiry<'_> {
                     passes(&|write| is_included(write) != (write.index == toggled.index))
                 })
             })?;
-        let mut finding = Finding { is_effect: true, ..Finding::new(&read.key, [read.in_words()]) };
+        let mut finding = Finding {
+            is_effect: true,
+            ..Finding::new(&read.key, [read.in_words()])
+        };
         finding.sentences.extend(self.composition(included));
         finding
             .sentences
             .extend(missing.map(|write| format!("It lacks this change: {}", self.update_in_words(write))));
-        finding.sentences.push(format!("If the read returns {wanted}, the run passes"));
+        finding
+            .sentences
+            .push(format!("If the read returns {wanted}, the run passes"));
         Some(finding)
     }
 
@@ -68,15 +78,24 @@ impl Inquiry<'_> {
         }
         let parts = Vec::from_iter(updates.iter().map(|write| self.update_in_words(write))).join("; ");
         let such_as = if count > SHOWN_MAX { ", such as" } else { "" };
-        (count > 0)
-            .then(|| format!("That value is made up of {}{such_as}: {parts}", counted(count, "change")))
+        (count > 0).then(|| {
+            format!(
+                "That value is made up of {}{such_as}: {parts}",
+                counted(count, "change")
+            )
+        })
     }
 
     fn update_in_words(&self, write: &Write<'_>) -> String {
         let read = self.earlier_answers(write.index).pop();
-        let after =
-            read.map(|answer| format!(", after reading {}", answer_in_words(answer))).unwrap_or_default();
-        let result = if write.acknowledgement().is_some() { "" } else { ", and got an error" };
+        let after = read
+            .map(|answer| format!(", after reading {}", answer_in_words(answer)))
+            .unwrap_or_default();
+        let result = if write.acknowledgement().is_some() {
+            ""
+        } else {
+            ", and got an error"
+        };
         format!("{}{after}{result}", write.first.in_words())
     }
 }
@@ -85,12 +104,17 @@ impl Inquiry<'_> {
 fn value_of(writes: &[&Write<'_>], is_selected: impl Fn(&Write<'_>) -> bool) -> Option<DataType> {
     let mut value = None;
     for (write, number) in writes.iter().zip(1..) {
-        let ClientOp::Update { op, .. } = &write.first.op else { return None };
+        let ClientOp::Update { op, .. } = &write.first.op else {
+            return None;
+        };
         let value = value.get_or_insert_with(|| DataType::new(op.kind()));
         if is_selected(write) && value.kind() == op.kind() {
             // A remove that finds nothing has no effect.
             _ = value.apply(
-                &Mutation { op: op.clone(), context: None },
+                &Mutation {
+                    op: op.clone(),
+                    context: None,
+                },
                 made_up_dot(number),
                 RequestId(number.into()),
             );

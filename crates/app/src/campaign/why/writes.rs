@@ -26,8 +26,14 @@ pub struct Write<'a> {
 pub fn of(accesses: &[Access]) -> Vec<Write<'_>> {
     let mut writes: Vec<Write<'_>> = Vec::new();
     let mut places: BTreeMap<(&Key, RequestId), usize> = BTreeMap::new();
-    for (index, access) in accesses.iter().enumerate().filter(|(_, access)| !access.is_read()) {
-        let place = *places.entry((&access.key, access.request)).or_insert(writes.len());
+    for (index, access) in accesses
+        .iter()
+        .enumerate()
+        .filter(|(_, access)| !access.is_read())
+    {
+        let place = *places
+            .entry((&access.key, access.request))
+            .or_insert(writes.len());
         if place == writes.len() {
             writes.push(Write {
                 index,
@@ -43,11 +49,17 @@ pub fn of(accesses: &[Access]) -> Vec<Write<'_>> {
         writes[place].is_in_doubt |= matches!(
             access.result,
             None | Some(Err(AttemptFailure::Disconnected
-                | AttemptFailure::Error(ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. })))
+                | AttemptFailure::Error(
+                    ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. }
+                )))
         );
     }
     for access in accesses {
-        for version in access.answer().iter().flat_map(|answer| answer.siblings.versions()) {
+        for version in access
+            .answer()
+            .iter()
+            .flat_map(|answer| answer.siblings.versions())
+        {
             if let Some(place) = places.get(&(&access.key, version.request))
                 && writes[*place].dots().all(|dot| dot != version.dot)
             {
@@ -85,7 +97,10 @@ impl Write<'_> {
     }
 
     pub fn is_among(&self, read: &Answer) -> bool {
-        read.siblings.versions().iter().any(|version| self.dots().any(|dot| dot == version.dot))
+        read.siblings
+            .versions()
+            .iter()
+            .any(|version| self.dots().any(|dot| dot == version.dot))
     }
 
     /// Returns whether `read` contains this write, or one that replaced it.
@@ -115,6 +130,9 @@ impl Write<'_> {
     }
 
     pub fn has_unmet_condition(&self) -> bool {
-        matches!(self.last.result, Some(Err(AttemptFailure::Error(ClientError::Unfit(_)))))
+        matches!(
+            self.last.result,
+            Some(Err(AttemptFailure::Error(ClientError::Unfit(_))))
+        )
     }
 }

@@ -41,7 +41,13 @@ pub struct Case {
 impl Case {
     pub fn new(client: &Client, number: usize) -> Self {
         let bucket = format!("R{number:03}");
-        Self { client: client.clone(), number, bucket, saved: BTreeMap::new(), handles: BTreeMap::new() }
+        Self {
+            client: client.clone(),
+            number,
+            bucket,
+            saved: BTreeMap::new(),
+            handles: BTreeMap::new(),
+        }
     }
 
     /// Relies on the client querying the three nodes round-robin.
@@ -53,10 +59,19 @@ impl Case {
 
     pub async fn answer(&mut self, step: &Value) -> Answer {
         let kind = step["on"].as_str().and_then(|name| name.rsplit(' ').next());
-        let bucket_type = step.get("type").map(bytes).or(kind.map(|kind| format!("{kind}s").into()));
+        let bucket_type = step
+            .get("type")
+            .map(bytes)
+            .or(kind.map(|kind| format!("{kind}s").into()));
         let name = format!("{}{}", self.bucket, step["bucket"].as_str().unwrap_or_default());
-        let bucket = self.client.bucket_type(bucket_type.unwrap_or("default".into())).bucket(name);
-        let key = step.get("key").and_then(|key| self.saved(key)).unwrap_or("k".into());
+        let bucket = self
+            .client
+            .bucket_type(bucket_type.unwrap_or("default".into()))
+            .bucket(name);
+        let key = step
+            .get("key")
+            .and_then(|key| self.saved(key))
+            .unwrap_or("k".into());
         let answer = match kind {
             Some(kind) => self.data_type(kind, &bucket, key, step).await?,
             None => self.call(&bucket, key, step).await?,
@@ -69,11 +84,15 @@ impl Case {
     }
 
     fn saved(&self, name: &Value) -> Option<Bytes> {
-        self.saved.get(name.as_str()?).cloned().unwrap_or_else(|| Some(bytes(name)))
+        self.saved
+            .get(name.as_str()?)
+            .cloned()
+            .unwrap_or_else(|| Some(bytes(name)))
     }
 
     fn save(&mut self, step: &Value, bytes: Option<Bytes>) {
-        self.saved.extend(step.get("save").map(|name| (plain(name), bytes)));
+        self.saved
+            .extend(step.get("save").map(|name| (plain(name), bytes)));
     }
 
     fn id(&self, number: &Value) -> RequestId {
@@ -103,7 +122,12 @@ impl Case {
                 .into(),
             "keys" => sorted(bucket.keys().all().await?),
             "buckets" => {
-                let names = self.client.bucket_type(bytes(&step["type"])).buckets().all().await?;
+                let names = self
+                    .client
+                    .bucket_type(bytes(&step["type"]))
+                    .buckets()
+                    .all()
+                    .await?;
                 sorted(names.iter().map(|name| name.slice(self.bucket.len()..)))
             }
             "query" => query(bucket, step).await?,
@@ -126,7 +150,10 @@ impl Case {
             "value" => found.value()?.map(|content| text(content.value())).into(),
             "json" => found.parse_json::<Value>()?.into(),
             "homes" => found.homes.into(),
-            show => found.values().map(|content| show_content(content, show)).collect(),
+            show => found
+                .values()
+                .map(|content| show_content(content, show))
+                .collect(),
         })
     }
 
@@ -134,8 +161,16 @@ impl Case {
         let put = with_options!(put.w(Quorum::All), step, w pw dw: quorum, timeout ttl: seconds,
             sloppy_quorum n_val node_confirms: plain,
             context: |value| self.saved(value).map(Context), request_id: |value| self.id(value));
-        let put = if step["if_none_match"] == true { put.if_none_match() } else { put };
-        let put = if step["if_not_modified"] == true { put.if_not_modified() } else { put };
+        let put = if step["if_none_match"] == true {
+            put.if_none_match()
+        } else {
+            put
+        };
+        let put = if step["if_not_modified"] == true {
+            put.if_not_modified()
+        } else {
+            put
+        };
         self.save(step, Some(put.await?.key));
         Ok(Value::Null)
     }
@@ -145,12 +180,22 @@ impl Case {
         let increment = |ops: &mut CounterOps| _ = ops.increment(plain(&step["by"]));
         let add = |ops: &mut ElementOps| _ = elements().fold(ops, ElementOps::add);
         let add_or_remove = |ops: &mut SetOps| {
-            _ = elements().fold(ops, if step["do"] == "add" { SetOps::add } else { SetOps::remove });
+            _ = elements().fold(
+                ops,
+                if step["do"] == "add" {
+                    SetOps::add
+                } else {
+                    SetOps::remove
+                },
+            );
         };
         let levels = 1..step["levels"].as_u64().unwrap_or(1);
         let change = |ops: &mut MapOps| change_map(levels.fold(ops, |ops, _| ops.map("inner")), step);
         Ok(match kind {
-            "counter" => self.use_handle(bucket.counter(key), step, increment).await?.into(),
+            "counter" => self
+                .use_handle(bucket.counter(key), step, increment)
+                .await?
+                .into(),
             "set" => sorted(self.use_handle(bucket.set(key), step, add_or_remove).await?),
             "gset" => sorted(self.use_handle(bucket.gset(key), step, add).await?),
             "hll" => self.use_handle(bucket.hll(key), step, add).await?.into(),
@@ -166,7 +211,10 @@ impl Case {
         edit: impl FnOnce(&mut K::Ops),
     ) -> Result<K::Value, Error> {
         let name: String = plain(&step["on"]);
-        let handle = self.handles.remove(&name).map_or(new, |handle| *handle.downcast().unwrap());
+        let handle = self
+            .handles
+            .remove(&name)
+            .map_or(new, |handle| *handle.downcast().unwrap());
         let handle = handle.r(Quorum::Default).w(Quorum::All).ttl(Duration::ZERO);
         let mut handle = with_options!(handle, step, r w: quorum, ttl: seconds);
         with_options!(&mut handle, step, request_id: |value| self.id(value));

@@ -22,15 +22,21 @@ pub fn plain<T: DeserializeOwned>(value: &Value) -> T {
 /// Expands the placeholders `<i>` and `<ab*3>`.
 pub fn expand(value: &Value, number: u64) -> Value {
     match value {
-        Value::Object(_) => fields(value).map(|(name, field)| (name, expand(field, number))).collect(),
+        Value::Object(_) => fields(value)
+            .map(|(name, field)| (name, expand(field, number)))
+            .collect(),
         Value::Array(items) => items.iter().map(|item| expand(item, number)).collect(),
         Value::String(text) => {
             let text = text.replace("<i>", &number.to_string());
             let repeated = text
                 .split_once('*')
                 .and_then(|(left, right)| left.rsplit_once('<').zip(right.split_once('>')));
-            let Some(((before, part), (times, after))) = repeated else { return text.into() };
-            [before, &part.repeat(times.parse().unwrap()), after].concat().into()
+            let Some(((before, part), (times, after))) = repeated else {
+                return text.into();
+            };
+            [before, &part.repeat(times.parse().unwrap()), after]
+                .concat()
+                .into()
         }
         other => other.clone(),
     }
@@ -117,16 +123,27 @@ pub fn show_content(content: &Content, show: &str) -> Value {
     match show {
         "values" | "count" => text(content.value()).into(),
         "expires" => content.expires().is_some().into(),
-        "meta" => content.metas().map(|(name, value)| (text(name), text(value))).collect(),
+        "meta" => content
+            .metas()
+            .map(|(name, value)| (text(name), text(value)))
+            .collect(),
         "content_type" => Vec::from_iter(content.content_type().into_iter().chain(content.charset()))
             .join("; charset=")
             .into(),
         "indexes" => {
             let mut indexes = serde_json::Map::new();
             for (name, term) in content.indexes() {
-                let term =
-                    if name.ends_with(b"_int") { text(term).parse().unwrap() } else { text(term).into() };
-                indexes.entry(text(name)).or_insert(json!([])).as_array_mut().unwrap().push(term);
+                let term = if name.ends_with(b"_int") {
+                    text(term).parse().unwrap()
+                } else {
+                    text(term).into()
+                };
+                indexes
+                    .entry(text(name))
+                    .or_insert(json!([]))
+                    .as_array_mut()
+                    .unwrap()
+                    .push(term);
             }
             indexes.into()
         }
@@ -147,7 +164,10 @@ fn field(name: &str) -> (FieldType, String) {
 }
 
 pub fn change_map(ops: &mut MapOps, change: &Value) {
-    for (kind, name) in items(&change["remove"]).iter().map(|name| field(name.as_str().unwrap())) {
+    for (kind, name) in items(&change["remove"])
+        .iter()
+        .map(|name| field(name.as_str().unwrap()))
+    {
         ops.remove(kind, name);
     }
     for (name, change) in fields(&change["update"]) {
@@ -165,11 +185,27 @@ pub fn change_map(ops: &mut MapOps, change: &Value) {
 }
 
 pub fn show_map(map: MapValue) -> Value {
-    let counters = map.counters.into_iter().map(|(name, value)| (name, "counter", value.into()));
-    let sets = map.sets.into_iter().map(|(name, value)| (name, "set", sorted(value)));
-    let registers = map.registers.into_iter().map(|(name, value)| (name, "register", text(&value).into()));
-    let flags = map.flags.into_iter().map(|(name, value)| (name, "flag", value.into()));
-    let maps = map.maps.into_iter().map(|(name, value)| (name, "map", show_map(value)));
+    let counters = map
+        .counters
+        .into_iter()
+        .map(|(name, value)| (name, "counter", value.into()));
+    let sets = map
+        .sets
+        .into_iter()
+        .map(|(name, value)| (name, "set", sorted(value)));
+    let registers = map
+        .registers
+        .into_iter()
+        .map(|(name, value)| (name, "register", text(&value).into()));
+    let flags = map
+        .flags
+        .into_iter()
+        .map(|(name, value)| (name, "flag", value.into()));
+    let maps = map
+        .maps
+        .into_iter()
+        .map(|(name, value)| (name, "map", show_map(value)));
     let all = counters.chain(sets).chain(registers).chain(flags).chain(maps);
-    all.map(|(name, kind, value)| (format!("{}_{kind}", text(&name)), value)).collect()
+    all.map(|(name, kind, value)| (format!("{}_{kind}", text(&name)), value))
+        .collect()
 }

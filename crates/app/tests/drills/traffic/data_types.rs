@@ -114,7 +114,11 @@ impl Step<'_> {
         self.key.content = Some(parts);
         let found = handle.ttl(self.ttl).store().await?.map(Flatten::parts);
         // A slow call can outlast its own value.
-        if self.ttl == SHORT_TTL { Ok(()) } else { self.check(found.as_ref()) }
+        if self.ttl == SHORT_TTL {
+            Ok(())
+        } else {
+            self.check(found.as_ref())
+        }
     }
 }
 
@@ -146,10 +150,22 @@ impl<T: AsRef<[u8]>> Flatten for BTreeSet<T> {
 
 impl Flatten for MapValue {
     fn parts(&self) -> Parts {
-        let mut parts: Parts = self.counters.iter().map(|(name, count)| (text(name), *count)).collect();
-        parts.extend(self.flags.iter().filter(|(_, is_on)| **is_on).map(|(name, _)| (text(name), 1)));
+        let mut parts: Parts = self
+            .counters
+            .iter()
+            .map(|(name, count)| (text(name), *count))
+            .collect();
+        parts.extend(
+            self.flags
+                .iter()
+                .filter(|(_, is_on)| **is_on)
+                .map(|(name, _)| (text(name), 1)),
+        );
         for (name, value) in &self.registers {
-            parts.insert(text(name), text(value).parse().expect("registers contain numbers"));
+            parts.insert(
+                text(name),
+                text(value).parse().expect("registers contain numbers"),
+            );
         }
         parts.extend(self.sets.values().flat_map(Flatten::parts));
         parts.extend(self.maps.values().flat_map(Flatten::parts));

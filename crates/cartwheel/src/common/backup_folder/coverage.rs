@@ -36,11 +36,26 @@ impl Redundancy {
         let majority = n / 2 + 1;
 
         let defaults = Config::new(NodeId(0), ring.clone()).effective_props();
-        let mut low_quorums = write_quorums(cluster, &EffectiveProps { n: cluster.n, w, ..defaults });
+        let mut low_quorums = write_quorums(
+            cluster,
+            &EffectiveProps {
+                n: cluster.n,
+                w,
+                ..defaults
+            },
+        );
         low_quorums.retain(|_, w| *w < majority);
 
-        let dead_homes = ring.members().iter().filter(|home| cluster.is_gone(**home)).count();
-        Self { majority, dead_homes, low_quorums }
+        let dead_homes = ring
+            .members()
+            .iter()
+            .filter(|home| cluster.is_gone(**home))
+            .count();
+        Self {
+            majority,
+            dead_homes,
+            low_quorums,
+        }
     }
 
     /// Returns whether a backup without `absent` members has every write that a majority has acknowledged.
@@ -68,7 +83,10 @@ fn write_quorums(cluster: &Cluster, defaults: &EffectiveProps) -> BTreeMap<Strin
     let mut quorums = BTreeMap::new();
     for name in cluster.types.keys().map(Vec::as_slice).chain([Key::DEFAULT_TYPE]) {
         let props = cluster.effective_props_of_type(name, defaults);
-        quorums.insert(format!("bucket type {}", UserBytes::from(name)), write_quorum(&props));
+        quorums.insert(
+            format!("bucket type {}", UserBytes::from(name)),
+            write_quorum(&props),
+        );
     }
 
     for bucket in cluster.props.keys() {
@@ -107,7 +125,10 @@ mod tests {
 
     #[test]
     fn a_dead_home_uses_up_the_spare_copy() {
-        let redundancy = Redundancy { dead_homes: 1, ..redundancy(5, 3, Quorum::Majority) };
+        let redundancy = Redundancy {
+            dead_homes: 1,
+            ..redundancy(5, 3, Quorum::Majority)
+        };
         assert!(redundancy.tolerates(0));
         assert!(!redundancy.tolerates(1));
     }

@@ -79,7 +79,9 @@ pub enum State {
 
 /// Returns whether an attempt that began at `began_ms` belongs to the present occasion.
 pub fn is_recent(began_ms: u64) -> bool {
-    now_ms().checked_sub(began_ms).is_some_and(|age| Duration::from_millis(age) < OCCASION)
+    now_ms()
+        .checked_sub(began_ms)
+        .is_some_and(|age| Duration::from_millis(age) < OCCASION)
 }
 
 impl Manifest {
@@ -137,7 +139,9 @@ impl Manifest {
 
     /// Returns whether the backup is usable if `absent` members are missing or late.
     pub fn tolerates(&self, absent: usize) -> bool {
-        self.redundancy.as_ref().map_or(absent == 0, |redundancy| redundancy.tolerates(absent))
+        self.redundancy
+            .as_ref()
+            .map_or(absent == 0, |redundancy| redundancy.tolerates(absent))
     }
 
     /// Returns the members whose backups can be read.
@@ -152,17 +156,27 @@ impl Manifest {
 
     /// Returns the members that match `filter`.
     pub fn names(&self, filter: impl Fn(&Member) -> bool) -> Vec<String> {
-        self.members.iter().filter(|(_, member)| filter(member)).map(|(name, _)| name.clone()).collect()
+        self.members
+            .iter()
+            .filter(|(_, member)| filter(member))
+            .map(|(name, _)| name.clone())
+            .collect()
     }
 
     /// Says which writes a usable backup may lack, and why. Returns `None` if it has all of them.
     pub fn caveat(&self) -> Option<String> {
         let mut caveats = Vec::from_iter(self.caveat_about_members());
         if self.lost_partitions > 0 {
-            caveats
-                .push(format!("was made after {} had lost data", counted(self.lost_partitions, "partition")));
+            caveats.push(format!(
+                "was made after {} had lost data",
+                counted(self.lost_partitions, "partition")
+            ));
         }
-        if caveats.is_empty() { None } else { Some(caveats.join(", and ")) }
+        if caveats.is_empty() {
+            None
+        } else {
+            Some(caveats.join(", and "))
+        }
     }
 
     fn caveat_about_members(&self) -> Option<String> {
@@ -180,7 +194,10 @@ impl Manifest {
             return None;
         }
 
-        let risk = self.redundancy.as_ref()?.writes_at_risk(missing.len() + late.len());
+        let risk = self
+            .redundancy
+            .as_ref()?
+            .writes_at_risk(missing.len() + late.len());
         Some(format!("{}, so {risk}", reasons.join(" and ")))
     }
 
@@ -204,7 +221,10 @@ impl Manifest {
             State::Unfinished => format!("the copying that {} has not finished", self.period()),
             State::Insufficient => format!("it lacks {missing}, so acknowledged writes may be missing"),
             State::Damaged => {
-                format!("files of {} have been lost", self.names(|member| member.is_damaged).join(", "))
+                format!(
+                    "files of {} have been lost",
+                    self.names(|member| member.is_damaged).join(", ")
+                )
             }
         };
 

@@ -55,19 +55,42 @@ pub(super) struct Call<'a> {
 impl Client {
     /// Opens a connection, and asks which node it leads to.
     pub async fn identify(&self) -> Result<(Connection, Introduction), Unidentified> {
-        let node = Self { response_timeout: self.response_timeout.min(RESPONSE_TIMEOUT), ..self.clone() };
-        let mut connection = node.open().await.map_err(|failure| Unidentified::Silent(failure.why))?;
+        let node = Self {
+            response_timeout: self.response_timeout.min(RESPONSE_TIMEOUT),
+            ..self.clone()
+        };
+        let mut connection = node
+            .open()
+            .await
+            .map_err(|failure| Unidentified::Silent(failure.why))?;
         let response = node
-            .send_on(&mut connection, Method::GET, "/cartwheel/cluster", &[(NODE_HEADER, "*")], Bytes::new())
+            .send_on(
+                &mut connection,
+                Method::GET,
+                "/cartwheel/cluster",
+                &[(NODE_HEADER, "*")],
+                Bytes::new(),
+            )
             .await
             .map_err(|failure| Unidentified::Silent(failure.why))?;
 
-        let cluster = node
-            .decode(&response)
-            .map_err(|why| Unidentified::Refused { status: response.status(), why: why.to_string() })?;
+        let cluster = node.decode(&response).map_err(|why| Unidentified::Refused {
+            status: response.status(),
+            why: why.to_string(),
+        })?;
         let id = responder(&response).map(str::to_owned);
-        let closes_connection = response.headers().get(CONNECTION).is_some_and(|value| value == "close");
-        Ok((connection, Introduction { cluster, id, closes_connection }))
+        let closes_connection = response
+            .headers()
+            .get(CONNECTION)
+            .is_some_and(|value| value == "close");
+        Ok((
+            connection,
+            Introduction {
+                cluster,
+                id,
+                closes_connection,
+            },
+        ))
     }
 }
 
@@ -118,10 +141,15 @@ impl Route {
         }
 
         let Some(first) = failures.first() else {
-            return Err(not_reached("it has not announced a usable HTTP address".to_owned()));
+            return Err(not_reached(
+                "it has not announced a usable HTTP address".to_owned(),
+            ));
         };
         let reasons: Vec<&str> = failures.iter().map(|failure| failure.why.as_str()).collect();
-        Err(NoResponse { why: reasons.join("; "), ..*first })
+        Err(NoResponse {
+            why: reasons.join("; "),
+            ..*first
+        })
     }
 
     async fn send_to(
@@ -133,7 +161,11 @@ impl Route {
             Ok(identified) => identified,
             Err(Unidentified::Silent(why)) => return Err(not_reached(why)),
             Err(Unidentified::Refused { why, .. }) => {
-                return Err(NoResponse { why, advice: "", is_sent: false });
+                return Err(NoResponse {
+                    why,
+                    advice: "",
+                    is_sent: false,
+                });
             }
         };
         self.check_is_member(&found.cluster)?;
@@ -175,12 +207,24 @@ impl Route {
         headers.extend(id.map(|id| (NODE_HEADER, id)));
 
         let response = node
-            .send_on(connection, call.method.clone(), call.path, &headers, call.body.clone())
+            .send_on(
+                connection,
+                call.method.clone(),
+                call.path,
+                &headers,
+                call.body.clone(),
+            )
             .await
-            .map_err(|failure| NoResponse { advice: "check that the node is running", ..failure })?;
+            .map_err(|failure| NoResponse {
+                advice: "check that the node is running",
+                ..failure
+            })?;
         if responder(&response) != id {
             let status = response.status();
-            return Err(not_reached(format!("{node}: the response ({status}) is not from {}", self.member)));
+            return Err(not_reached(format!(
+                "{node}: the response ({status}) is not from {}",
+                self.member
+            )));
         }
         Ok(response)
     }
@@ -191,5 +235,9 @@ fn responder(response: &Response<Bytes>) -> Option<&str> {
 }
 
 fn not_reached(why: String) -> NoResponse {
-    NoResponse { why, advice: ADD_ADDRESS, is_sent: false }
+    NoResponse {
+        why,
+        advice: ADD_ADDRESS,
+        is_sent: false,
+    }
 }

@@ -31,17 +31,25 @@ impl Import<'_> {
         let needs_change = own.is_none() || needs_activation;
         match own.filter(|own| own.props != line.props) {
             Some(own) => {
-                let why = format!("it has {} here, and {} in the file", json!(own.props), json!(line.props));
+                let why = format!(
+                    "it has {} here, and {} in the file",
+                    json!(own.props),
+                    json!(line.props)
+                );
                 let has_other_values =
                     line.bucket.is_none() && own.props.get("datatype") != line.props.get("datatype");
                 if has_other_values || needs_activation {
                     return Err(refuse(why));
                 }
-                self.summary.warnings.push(format!("{owner} keeps its properties: {why}"));
+                self.summary
+                    .warnings
+                    .push(format!("{owner} keeps its properties: {why}"));
             }
             None if needs_change => {
                 let advice = "; change this line, or set other properties here first";
-                set_props(self.client, &line).await?.map_err(|why| refuse(why + advice))?;
+                set_props(self.client, &line)
+                    .await?
+                    .map_err(|why| refuse(why + advice))?;
                 self.summary.props_set += 1;
                 known.push(line);
             }
@@ -57,7 +65,9 @@ async fn set_props(client: &Client, line: &PropsLine) -> Result<Result<(), Strin
         let path = bucket_path(&line.bucket_type, bucket) + "/props";
         let headers = [("content-type", "application/json")];
         let body = json!({ "props": line.props }).to_string();
-        let response = client.send_with(Method::PUT, &path, &headers, body.into()).await?;
+        let response = client
+            .send_with(Method::PUT, &path, &headers, body.into())
+            .await?;
         return match response.status().as_u16() {
             200..300 => Ok(Ok(())),
             400 | 404 => Ok(Err(client.failure_of_riak(&response).to_string())),
@@ -67,10 +77,21 @@ async fn set_props(client: &Client, line: &PropsLine) -> Result<Result<(), Strin
     let Ok(name) = String::from_utf8(line.bucket_type.0.clone()) else {
         return Ok(Err("the name is not UTF-8".to_owned()));
     };
-    let request = TypeRequest { name, props: line.props.clone() };
+    let request = TypeRequest {
+        name,
+        props: line.props.clone(),
+    };
     match client.try_post("/cartwheel/types/create", &request).await? {
         Ok(()) if line.active == Some(true) => {
-            client.try_post("/cartwheel/types/activate", &TypeRequest { props: Map::new(), ..request }).await
+            client
+                .try_post(
+                    "/cartwheel/types/activate",
+                    &TypeRequest {
+                        props: Map::new(),
+                        ..request
+                    },
+                )
+                .await
         }
         created => Ok(created),
     }

@@ -14,7 +14,9 @@ use crate::data::pages::{self, Pages};
 impl Import<'_> {
     /// Returns when the versions in `line` were written, if this is a rollback from a file that has times.
     pub(super) fn period_in_file(&self, line: &KeyLine) -> Result<Option<Period>> {
-        let (File::Export(_), Some(window)) = (&self.file, self.args.window()) else { return Ok(None) };
+        let (File::Export(_), Some(window)) = (&self.file, self.args.window()) else {
+            return Ok(None);
+        };
         let (_, state) = line.decode()?;
         Ok(Some(Period::of(&state, window)))
     }
@@ -38,7 +40,10 @@ impl Import<'_> {
 
         match why_too_recent(&reader.times, self.bad_values, window) {
             Some(why) => self.summary.replacing.get_or_insert_default().too_recent = Some(why),
-            None => self.summary.warnings.extend(overlap_warning(&reader.times, window)),
+            None => self
+                .summary
+                .warnings
+                .extend(overlap_warning(&reader.times, window)),
         }
     }
 
@@ -46,7 +51,9 @@ impl Import<'_> {
         self.bar.set_message("looking for keys that the file lacks");
         let doubts = doubts_about_listings(self.client).await;
         if !doubts.is_empty() {
-            self.summary.warnings.push(format!("`not_in_file` may omit keys: {}", doubts.join("; ")));
+            self.summary
+                .warnings
+                .push(format!("`not_in_file` may omit keys: {}", doubts.join("; ")));
         }
 
         if let File::Export(reader) = &self.file {

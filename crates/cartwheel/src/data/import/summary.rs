@@ -12,8 +12,17 @@ use crate::common::table::Table;
 use crate::data::names::{Bucket, bucket_name};
 
 /// The counts that a rollback has for each bucket.
-const ROLLBACK_COUNTS: [&str; 9] =
-    ["replaced", "undeleted", "unchanged", "earlier", "later", "deleted", "expired", "failed", "not_in_file"];
+const ROLLBACK_COUNTS: [&str; 9] = [
+    "replaced",
+    "undeleted",
+    "unchanged",
+    "earlier",
+    "later",
+    "deleted",
+    "expired",
+    "failed",
+    "not_in_file",
+];
 
 /// Each key of the file is counted once.
 #[derive(Default, Serialize)]
@@ -77,7 +86,10 @@ impl Replacing {
     }
 
     fn count_in_bucket(&mut self, line: &KeyLine, name: &'static str) {
-        let bucket = Bucket { bucket_type: line.bucket_type.clone(), name: line.bucket.clone() };
+        let bucket = Bucket {
+            bucket_type: line.bucket_type.clone(),
+            name: line.bucket.clone(),
+        };
         let entry = self.buckets.entry(bucket).or_insert_with(|| BucketCounts {
             bucket_type: line.bucket_type.clone(),
             bucket: line.bucket.clone(),
@@ -92,7 +104,12 @@ impl Replacing {
         columns.retain(|name| self.buckets.values().any(|bucket| bucket.counts[name] > 0));
 
         let mut table = Table::new(["bucket"].iter().chain(&columns).copied());
-        for BucketCounts { bucket_type, bucket, counts } in self.buckets.values() {
+        for BucketCounts {
+            bucket_type,
+            bucket,
+            counts,
+        } in self.buckets.values()
+        {
             let mut row = vec![bucket_name(bucket_type, bucket)];
             row.extend(columns.iter().map(|name| counts[name].to_string()));
             table.push(row);
@@ -181,8 +198,10 @@ impl Summary {
     }
 
     pub fn keys(&self) -> usize {
-        let more =
-            self.replacing.as_ref().map_or(0, |more| more.replaced + more.earlier + more.later + more.failed);
+        let more = self
+            .replacing
+            .as_ref()
+            .map_or(0, |more| more.replaced + more.earlier + more.later + more.failed);
         self.imported + self.unchanged + self.outdated + self.deleted + self.undeleted + self.expired + more
     }
 
@@ -204,27 +223,43 @@ impl Summary {
             } else {
                 String::new()
             };
-            lines.push(format!("{verb} {}{replaced}", counted(self.imported + more.replaced, "key")));
+            lines.push(format!(
+                "{verb} {}{replaced}",
+                counted(self.imported + more.replaced, "key")
+            ));
         }
-        let when = if more.rollback { "at an unknown time" } else { "since the export" };
+        let when = if more.rollback {
+            "at an unknown time"
+        } else {
+            "since the export"
+        };
         let others = [
             (self.unchanged, "already present"),
             (self.outdated, "superseded by later writes, which were kept"),
             (more.earlier, "last written before --since, and kept"),
             (more.later, "last written after --until, and kept"),
-            (self.deleted, &format!("deleted {when}; use --undelete to restore them")),
+            (
+                self.deleted,
+                &format!("deleted {when}; use --undelete to restore them"),
+            ),
             (if more.rollback { 0 } else { self.undeleted }, "undeleted"),
             (self.expired, "expired since the export"),
             (
                 more.not_in_file,
-                &format!("not in the file, and kept; {} written in the window", more.not_in_file_in_window),
+                &format!(
+                    "not in the file, and kept; {} written in the window",
+                    more.not_in_file_in_window
+                ),
             ),
             (more.failed, "failed, for the reasons above"),
         ];
         let others = others.iter().filter(|(count, _)| *count > 0);
         lines.extend(others.map(|(count, what)| format!("{} {what}", counted(*count, "key"))));
         if self.props_set > 0 {
-            lines.push(format!("buckets and bucket types whose properties were set: {}", self.props_set));
+            lines.push(format!(
+                "buckets and bucket types whose properties were set: {}",
+                self.props_set
+            ));
         }
         if !more.buckets.is_empty() {
             lines.push(format!("\n{}", more.bucket_table()));

@@ -26,12 +26,20 @@ impl Period {
     /// Returns the period of `state`. Tombstones count, because a delete may have removed a sibling, or part of
     /// a data type.
     pub fn of(state: &Siblings, window: Window) -> Self {
-        let times: Vec<u64> = state.versions().iter().map(|version| version.written_at.0).collect();
+        let times: Vec<u64> = state
+            .versions()
+            .iter()
+            .map(|version| version.written_at.0)
+            .collect();
         Self::of_times(&times, window)
     }
 
     fn of_times(times_us: &[u64], Window { since_us, until_us }: Window) -> Self {
-        match times_us.iter().filter(|time| (since_us..=until_us).contains(time)).count() {
+        match times_us
+            .iter()
+            .filter(|time| (since_us..=until_us).contains(time))
+            .count()
+        {
             0 if times_us.iter().any(|time| *time > until_us) => Self::Later,
             0 => Self::Earlier,
             within if within == times_us.len() => Self::InWindow,
@@ -57,12 +65,18 @@ impl Period {
 pub fn why_too_recent(times: &Times, bad_values: usize, window: Window) -> Option<String> {
     let mut reasons = Vec::new();
     if bad_values > 0 {
-        reasons.push(format!("has {} written in the window", counted(bad_values, "key")));
+        reasons.push(format!(
+            "has {} written in the window",
+            counted(bad_values, "key")
+        ));
     }
     if let Some(deleted_us) = times.last_deleted_us
         && deleted_us >= window.since_us
     {
-        reasons.push(format!("lacks keys that were deleted as late as {}", date(deleted_us / 1_000)));
+        reasons.push(format!(
+            "lacks keys that were deleted as late as {}",
+            date(deleted_us / 1_000)
+        ));
     }
     if reasons.is_empty() {
         return None;
@@ -95,7 +109,10 @@ mod tests {
 
     #[test]
     fn one_version_in_the_window_is_never_hidden_by_its_siblings() {
-        let window = Window { since_us: 100, until_us: 200 };
+        let window = Window {
+            since_us: 100,
+            until_us: 200,
+        };
         for (times, expected) in [
             (&[99][..], Period::Earlier),
             (&[100, 200], Period::InWindow),

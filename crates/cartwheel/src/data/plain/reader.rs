@@ -75,11 +75,23 @@ impl Reader {
                 return Err(input.error(no_key(key)));
             }
             let mut seen = std::collections::HashSet::new();
-            if let Some(name) = csv.names.iter().find(|name| !name.is_empty() && !seen.insert(*name)) {
+            if let Some(name) = csv
+                .names
+                .iter()
+                .find(|name| !name.is_empty() && !seen.insert(*name))
+            {
                 return Err(input.error(format!("two columns are named {name:?}")));
             }
         }
-        Ok(Self { input, csv, columns, is_export: None, bucket, first_bucket: None, props })
+        Ok(Self {
+            input,
+            csv,
+            columns,
+            is_export: None,
+            bucket,
+            first_bucket: None,
+            props,
+        })
     }
 
     pub fn next(&mut self) -> Result<Option<KeyLine>> {
@@ -87,7 +99,9 @@ impl Reader {
     }
 
     fn next_key(&mut self) -> Result<Option<KeyLine>> {
-        let Some(first) = self.next_row()? else { return Ok(None) };
+        let Some(first) = self.next_row()? else {
+            return Ok(None);
+        };
         let key = first.key.clone();
         let count = first.siblings;
         let mut versions = vec![first.into_version(0)?];
@@ -110,15 +124,25 @@ impl Reader {
         if !has_row.map_err(Error::msg)? {
             return Ok(None);
         }
-        ensure!(csv.is_unicode, "the file is not in UTF-8; save it as \"CSV UTF-8\"");
+        ensure!(
+            csv.is_unicode,
+            "the file is not in UTF-8; save it as \"CSV UTF-8\""
+        );
         if csv.has_stray_quote {
             bail!("text follows a closing quote; put the whole cell in quotes, and double those inside it");
         }
         if csv.is_short() {
-            bail!("the row has fewer cells than the {} of the header", csv.names.len());
+            bail!(
+                "the row has fewer cells than the {} of the header",
+                csv.names.len()
+            );
         }
-        let cells =
-            csv.names.iter().enumerate().filter(|(_, name)| !name.is_empty()).map(|(index, name)| Cell {
+        let cells = csv
+            .names
+            .iter()
+            .enumerate()
+            .filter(|(_, name)| !name.is_empty())
+            .map(|(index, name)| Cell {
                 name: name.clone(),
                 text: csv_file::unguarded(csv.field(index)).to_owned(),
                 is_json: false,
@@ -131,10 +155,17 @@ impl Reader {
     }
 
     fn next_row(&mut self) -> Result<Option<Row>> {
-        let Some(record) = self.next_record()? else { return Ok(None) };
-        let Columns { key_column, value_column } = self.columns.clone();
+        let Some(record) = self.next_record()? else {
+            return Ok(None);
+        };
+        let Columns {
+            key_column,
+            value_column,
+        } = self.columns.clone();
         let has_defaults = key_column.is_none() && value_column.is_none();
-        let is_export = *self.is_export.get_or_insert(has_defaults && record.get("value").is_some());
+        let is_export = *self
+            .is_export
+            .get_or_insert(has_defaults && record.get("value").is_some());
         let key_column = key_column.as_deref().unwrap_or("key");
         let key = record.get(key_column).ok_or_else(|| no_key(key_column))?;
         if key.text.is_empty() || (key.is_json && key.text.parse::<i128>().is_err()) {
@@ -151,16 +182,35 @@ impl Reader {
                 &whole
             }
         };
-        let details = if is_export { record.checked()? } else { &Record { cells: Vec::new(), json: None } };
+        let details = if is_export {
+            record.checked()?
+        } else {
+            &Record {
+                cells: Vec::new(),
+                json: None,
+            }
+        };
         let Bucket { bucket_type, name } = self.bucket_of(details)?;
-        let of_type = self.props.iter().find(|line| line.bucket.is_none() && line.bucket_type == bucket_type);
-        let datatype = details.text("datatype").or_else(|| of_type?.props.get("datatype")?.as_str());
+        let of_type = self
+            .props
+            .iter()
+            .find(|line| line.bucket.is_none() && line.bucket_type == bucket_type);
+        let datatype = details
+            .text("datatype")
+            .or_else(|| of_type?.props.get("datatype")?.as_str());
         // pandas writes whole numbers as `2.0` if their column has gaps.
-        let siblings = details.text("siblings").unwrap_or("1").trim_end_matches(".0").parse().ok();
+        let siblings = details
+            .text("siblings")
+            .unwrap_or("1")
+            .trim_end_matches(".0")
+            .parse()
+            .ok();
         Ok(Some(Row {
             key: Key::typed(&bucket_type.0, &name.0, &details.decode("key", &key.text)?),
             value: details.decode("value", &value.text)?,
-            content_type: details.bytes("content_type")?.or_else(|| value.is_json.then(|| JSON.into())),
+            content_type: details
+                .bytes("content_type")?
+                .or_else(|| value.is_json.then(|| JSON.into())),
             datatype: datatype.map(kind).transpose()?,
             siblings: siblings
                 .filter(|count| (1..=SIBLINGS_MAX).contains(count))
@@ -209,21 +259,38 @@ impl Record {
         let mut cells = Vec::new();
         for (name, value) in fields {
             let is_json = !value.get().starts_with('"');
-            let text = if is_json { Ok(value.get().to_owned()) } else { serde_json::from_str(value.get()) };
+            let text = if is_json {
+                Ok(value.get().to_owned())
+            } else {
+                serde_json::from_str(value.get())
+            };
             cells.push(Cell {
                 text: text.map_err(|_| anyhow!("`{name}` is not valid Unicode"))?,
                 name,
                 is_json,
             });
         }
-        Ok(Self { cells, json: Some(line) })
+        Ok(Self {
+            cells,
+            json: Some(line),
+        })
     }
 
     /// Returns the whole row as a JSON object.
     fn as_cell(&self) -> Cell {
-        let fields = self.cells.iter().map(|cell| (cell.name.clone(), Value::from(&*cell.text)));
-        let text = self.json.clone().unwrap_or_else(|| Value::Object(fields.collect()).to_string());
-        Cell { name: String::new(), text, is_json: true }
+        let fields = self
+            .cells
+            .iter()
+            .map(|cell| (cell.name.clone(), Value::from(&*cell.text)));
+        let text = self
+            .json
+            .clone()
+            .unwrap_or_else(|| Value::Object(fields.collect()).to_string());
+        Cell {
+            name: String::new(),
+            text,
+            is_json: true,
+        }
     }
 
     /// Fails if a column would be dropped, because an export does not have it.
@@ -243,11 +310,17 @@ impl Record {
 
     fn get(&self, name: &str) -> Option<&Cell> {
         let exact = self.cells.iter().find(|cell| cell.name == name);
-        exact.or_else(|| self.cells.iter().find(|cell| cell.name.eq_ignore_ascii_case(name)))
+        exact.or_else(|| {
+            self.cells
+                .iter()
+                .find(|cell| cell.name.eq_ignore_ascii_case(name))
+        })
     }
 
     fn text(&self, name: &str) -> Option<&str> {
-        self.get(name).filter(|cell| !cell.text.is_empty() && !cell.is_null()).map(|cell| &*cell.text)
+        self.get(name)
+            .filter(|cell| !cell.text.is_empty() && !cell.is_null())
+            .map(|cell| &*cell.text)
     }
 
     fn bytes(&self, name: &str) -> Result<Option<Vec<u8>>> {
@@ -263,6 +336,8 @@ impl Record {
         if !encoded.any(|name| name == column) {
             return Ok(text.into());
         }
-        BASE64_STANDARD.decode(text).map_err(|error| anyhow!("`{column}` is not valid base64: {error}"))
+        BASE64_STANDARD
+            .decode(text)
+            .map_err(|error| anyhow!("`{column}` is not valid base64: {error}"))
     }
 }

@@ -52,8 +52,14 @@ pub async fn run(command: Command, client: &Client) -> Result<ExitCode> {
         Ok(props) => props,
         Err(error) => return print_refusal(&format!("Cannot {verb} bucket type {name}: {error}")),
     };
-    let request = TypeRequest { name: name.clone(), props };
-    match client.try_post(&format!("/cartwheel/types/{verb}"), &request).await? {
+    let request = TypeRequest {
+        name: name.clone(),
+        props,
+    };
+    match client
+        .try_post(&format!("/cartwheel/types/{verb}"), &request)
+        .await?
+    {
         Ok(()) => {
             warn_of_ignored(&request.props);
             print_success(&format!("{name} {done}"))
@@ -64,7 +70,10 @@ pub async fn run(command: Command, client: &Client) -> Result<ExitCode> {
 
 async fn list(client: &Client) -> Result<ExitCode> {
     for TypeReport { name, active, .. } in client.get::<Vec<TypeReport>>("/cartwheel/types").await? {
-        print_line(&format!("{name} ({})", if active { "active" } else { "not active" }));
+        print_line(&format!(
+            "{name} ({})",
+            if active { "active" } else { "not active" }
+        ));
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -74,7 +83,11 @@ async fn status(name: &str, client: &Client) -> Result<ExitCode> {
     let Some(bucket_type) = types.iter().find(|bucket_type| bucket_type.name == name) else {
         return print_refusal(&format!("{name} is not an existing bucket type"));
     };
-    let status = if bucket_type.active { "is active" } else { "has been created and may be activated" };
+    let status = if bucket_type.active {
+        "is active"
+    } else {
+        "has been created and may be activated"
+    };
     print_line(&format!("{name} {status}\n"));
     for (property, value) in bucket_type.props.iter().rev() {
         print_line(&format!("{property}: {}", term(value)));
@@ -91,7 +104,9 @@ fn warn_of_ignored(props: &Map<String, Value>) {
 }
 
 fn parse_props(text: &str) -> Result<Map<String, Value>, &'static str> {
-    let Ok(Value::Object(mut fields)) = serde_json::from_str(text) else { return Err("invalid json") };
+    let Ok(Value::Object(mut fields)) = serde_json::from_str(text) else {
+        return Err("invalid json");
+    };
     match fields.remove("props") {
         Some(Value::Object(props)) => Ok(props),
         _ => Err("no props field found in json"),

@@ -59,7 +59,10 @@ pub async fn run(command: Command, client: &Client) -> Result<ExitCode> {
         Command::Plan => return print_staged(client, false, &client.plan().await?).await,
         Command::Commit => {
             let plan = client.plan().await?.plan.context("no changes are staged")?;
-            let request = CommitRequest { plan: Some(plan.plan), force: false };
+            let request = CommitRequest {
+                plan: Some(plan.plan),
+                force: false,
+            };
             let _: AdminAnswer = client.post("/cartwheel/cluster/commit", &request).await?;
             return print_success(&"Cluster changes committed");
         }
@@ -71,18 +74,23 @@ pub async fn run(command: Command, client: &Client) -> Result<ExitCode> {
         Command::Leave { name: Some(name) } => change(name, ChangeKind::Leave),
         Command::Leave { name: None } => change(client.cluster().await?.node, ChangeKind::Leave),
         Command::ForceRemove { name } => change(name, ChangeKind::Remove),
-        Command::Replace { name, with } => {
-            ChangeReport { with: Some(with), ..change(name, ChangeKind::Replace) }
-        }
-        Command::ForceReplace { name, with } => {
-            ChangeReport { with: Some(with), dead: true, ..change(name, ChangeKind::Replace) }
-        }
+        Command::Replace { name, with } => ChangeReport {
+            with: Some(with),
+            ..change(name, ChangeKind::Replace)
+        },
+        Command::ForceReplace { name, with } => ChangeReport {
+            with: Some(with),
+            dead: true,
+            ..change(name, ChangeKind::Replace)
+        },
     };
     stage(client, false, &change).await
 }
 
 pub async fn stats(client: &Client) -> Result<ExitCode> {
     let stats: Map<String, Value> = client.get("/stats").await?;
-    stats.iter().for_each(|(name, value)| print_line(&format!("{name} : {}", term(value))));
+    stats
+        .iter()
+        .for_each(|(name, value)| print_line(&format!("{name} : {}", term(value))));
     Ok(ExitCode::SUCCESS)
 }

@@ -12,20 +12,34 @@ pub struct Grid {
 
 impl Grid {
     pub fn new(header: &[(&'static str, usize)]) -> Self {
-        Self { header: header.to_vec(), lines: Vec::new() }
+        Self {
+            header: header.to_vec(),
+            lines: Vec::new(),
+        }
     }
 
     /// Each cell is a list of words, which is wrapped to the width of its column.
     pub fn row(&mut self, cells: &[Vec<String>]) {
-        let cells: Vec<_> =
-            cells.iter().zip(&self.header).map(|(words, (_, width))| wrap(words, *width)).collect();
+        let cells: Vec<_> = cells
+            .iter()
+            .zip(&self.header)
+            .map(|(words, (_, width))| wrap(words, *width))
+            .collect();
         for index in 0..cells.iter().map(Vec::len).max().unwrap_or(0) {
-            self.lines.push(cells.iter().map(|cell| cell.get(index).cloned().unwrap_or_default()).collect());
+            self.lines.push(
+                cells
+                    .iter()
+                    .map(|cell| cell.get(index).cloned().unwrap_or_default())
+                    .collect(),
+            );
         }
     }
 
     fn width(&self, column: usize) -> usize {
-        self.lines.iter().map(|line| line[column].chars().count()).fold(self.header[column].1, usize::max)
+        self.lines
+            .iter()
+            .map(|line| line[column].chars().count())
+            .fold(self.header[column].1, usize::max)
     }
 }
 
@@ -49,9 +63,16 @@ fn wrap(words: &[String], width: usize) -> Vec<String> {
 impl fmt::Display for Grid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let widths: Vec<usize> = (0..self.header.len()).map(|column| self.width(column)).collect();
-        let separator = widths.iter().map(|width| "-".repeat(*width)).collect::<Vec<_>>().join("+");
+        let separator = widths
+            .iter()
+            .map(|width| "-".repeat(*width))
+            .collect::<Vec<_>>()
+            .join("+");
         let line = |cells: Vec<&str>| {
-            let cells = cells.iter().zip(&widths).map(|(cell, width)| format!("{cell:^width$}"));
+            let cells = cells
+                .iter()
+                .zip(&widths)
+                .map(|(cell, width)| format!("{cell:^width$}"));
             format!("|{}|", cells.collect::<Vec<_>>().join("|"))
         };
         writeln!(f, "+{separator}+")?;
@@ -71,7 +92,9 @@ mod tests {
     #[test]
     fn tables_have_borders_and_long_lists_are_wrapped() {
         let mut grid = Grid::new(&[("type", 6), ("grants", 26)]);
-        let words = ["riak_kv.delete", "riak_kv.get", "riak_kv.put"].map(str::to_owned).to_vec();
+        let words = ["riak_kv.delete", "riak_kv.get", "riak_kv.put"]
+            .map(str::to_owned)
+            .to_vec();
         grid.row(&[vec!["ANY".to_owned()], words]);
         let drawn = [
             "+------+--------------------------+",

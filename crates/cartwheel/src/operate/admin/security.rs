@@ -93,12 +93,15 @@ pub async fn run(command: Command, client: &Client) -> Result<ExitCode> {
         Command::AddGroup(named) => role(&named).map(SecurityRequest::AddGroup),
         Command::AlterGroup(named) => role(&named).map(SecurityRequest::AlterGroup),
         Command::DelGroup(named) => role(&named).map(SecurityRequest::DelGroup),
-        Command::AddSource { users, cidr, method } => {
-            Ok(SecurityRequest::AddSource { users: arguments::roles(&users), cidr, method })
-        }
-        Command::DelSource { users, cidr } => {
-            Ok(SecurityRequest::DelSource { users: arguments::roles(&users), cidr })
-        }
+        Command::AddSource { users, cidr, method } => Ok(SecurityRequest::AddSource {
+            users: arguments::roles(&users),
+            cidr,
+            method,
+        }),
+        Command::DelSource { users, cidr } => Ok(SecurityRequest::DelSource {
+            users: arguments::roles(&users),
+            cidr,
+        }),
         Command::Grant { words } => arguments::grant(&words, "to").map(SecurityRequest::Grant),
         Command::Revoke { words } => arguments::grant(&words, "from").map(SecurityRequest::Revoke),
         _ => return show(command, &client.get("/cartwheel/security").await?),
@@ -140,7 +143,9 @@ fn warnings(report: &SecurityReport, without_https: &[&str]) -> Vec<String> {
     ];
     if !without_https.is_empty() {
         let nodes = without_https.join(", ");
-        lines.push(format!("these nodes cannot be queried, as they have no https address: {nodes}"));
+        lines.push(format!(
+            "these nodes cannot be queried, as they have no https address: {nodes}"
+        ));
     }
     match report.admins.as_slice() {
         [] => lines.push(
@@ -148,7 +153,10 @@ fn warnings(report: &SecurityReport, without_https: &[&str]) -> Vec<String> {
              granted cartwheel.admin"
                 .to_owned(),
         ),
-        admins => lines.push(format!("these users may administer the cluster: {}", admins.join(", "))),
+        admins => lines.push(format!(
+            "these users may administer the cluster: {}",
+            admins.join(", ")
+        )),
     }
     if report.admins.is_empty() || !without_https.is_empty() {
         lines.push(
@@ -169,7 +177,11 @@ fn show(command: Command, report: &SecurityReport) -> Result<ExitCode> {
     };
     match command {
         Command::Status => {
-            print_line(&if report.enabled_here { "Enabled" } else { "Disabled" });
+            print_line(&if report.enabled_here {
+                "Enabled"
+            } else {
+                "Disabled"
+            });
             if report.enabled != report.enabled_here {
                 let cluster = if report.enabled { "on" } else { "off" };
                 print_progress(&format!(
@@ -206,11 +218,21 @@ fn cell(text: impl Into<String>) -> Vec<String> {
 }
 
 fn user_table(users: &[RoleReport]) -> Grid {
-    let mut grid = Grid::new(&[("username", 20), ("groups", 20), ("password", 20), ("options", 20)]);
+    let mut grid = Grid::new(&[
+        ("username", 20),
+        ("groups", 20),
+        ("password", 20),
+        ("options", 20),
+    ]);
     for user in users {
         // Neither the password nor its hash is ever shown.
         let password = if user.has_password { "********" } else { "" };
-        grid.row(&[cell(&user.name), user.groups.iter().cloned().collect(), cell(password), cell("[]")]);
+        grid.row(&[
+            cell(&user.name),
+            user.groups.iter().cloned().collect(),
+            cell(password),
+            cell("[]"),
+        ]);
     }
     grid
 }
@@ -218,7 +240,11 @@ fn user_table(users: &[RoleReport]) -> Grid {
 fn group_table(groups: &[RoleReport]) -> Grid {
     let mut grid = Grid::new(&[("group", 20), ("groups", 20), ("options", 20)]);
     for group in groups {
-        grid.row(&[cell(&group.name), group.groups.iter().cloned().collect(), cell("[]")]);
+        grid.row(&[
+            cell(&group.name),
+            group.groups.iter().cloned().collect(),
+            cell("[]"),
+        ]);
     }
     grid
 }
@@ -226,7 +252,10 @@ fn group_table(groups: &[RoleReport]) -> Grid {
 fn source_table(report: &SecurityReport) -> Grid {
     let mut by_network_and_method: BTreeMap<(&str, &str), Vec<String>> = BTreeMap::new();
     for SourceReport { user, cidr, method } in &report.sources {
-        by_network_and_method.entry((cidr, method)).or_default().push(user.clone());
+        by_network_and_method
+            .entry((cidr, method))
+            .or_default()
+            .push(user.clone());
     }
     let mut grid = Grid::new(&[("users", 20), ("cidr", 18), ("source", 11), ("options", 10)]);
     for ((cidr, method), users) in by_network_and_method {
@@ -237,7 +266,11 @@ fn source_table(report: &SecurityReport) -> Grid {
 
 /// Formats Riak's three tables: inherited, dedicated and cumulative permissions.
 fn grants(report: &SecurityReport, name: &str) -> String {
-    let kind = if report.groups.iter().any(|group| group.name == name) { "group" } else { "user" };
+    let kind = if report.groups.iter().any(|group| group.name == name) {
+        "group"
+    } else {
+        "user"
+    };
     let inherited = inherited_groups(report, name);
     let words = |grant: &GrantReport| grant.permissions.iter().cloned().collect::<Vec<_>>();
     let mut inherited_table = Grid::new(&[("group", 20), ("type", 10), ("bucket", 10), ("grants", 40)]);
@@ -254,7 +287,9 @@ fn grants(report: &SecurityReport, name: &str) -> String {
         } else {
             continue;
         }
-        all.entry((bucket_type, bucket)).or_default().extend(grant.permissions.iter().cloned());
+        all.entry((bucket_type, bucket))
+            .or_default()
+            .extend(grant.permissions.iter().cloned());
         for mistake in &grant.mistakes {
             notes.push_str(&format!("\n\nNote: {mistake}"));
         }
@@ -272,8 +307,13 @@ fn grants(report: &SecurityReport, name: &str) -> String {
 
 fn inherited_groups<'a>(report: &'a SecurityReport, name: &str) -> BTreeSet<&'a str> {
     let of = |name: &str| {
-        let role = report.users.iter().chain(&report.groups).find(|role| role.name == name);
-        role.into_iter().flat_map(|role| role.groups.iter().map(String::as_str))
+        let role = report
+            .users
+            .iter()
+            .chain(&report.groups)
+            .find(|role| role.name == name);
+        role.into_iter()
+            .flat_map(|role| role.groups.iter().map(String::as_str))
     };
     let mut groups = BTreeSet::new();
     let mut unvisited = of(name).collect::<Vec<&str>>();
@@ -298,8 +338,15 @@ mod tests {
             permissions: BTreeSet::from(["riak_kv.get".to_owned()]),
             mistakes: mistakes.iter().map(|why| (*why).to_owned()).collect(),
         };
-        let output =
-            |grant| grants(&SecurityReport { grants: vec![grant], ..SecurityReport::default() }, "alice");
+        let output = |grant| {
+            grants(
+                &SecurityReport {
+                    grants: vec![grant],
+                    ..SecurityReport::default()
+                },
+                "alice",
+            )
+        };
         assert!(output(grant(Some("carts"), &["it allows nothing"])).ends_with("Note: it allows nothing"));
         assert!(!output(grant(None, &[])).contains("Note"));
     }
@@ -315,7 +362,10 @@ mod tests {
         ] {
             assert!(locked_out.contains(expected), "{locked_out}");
         }
-        let report = SecurityReport { admins: vec!["oscar".to_owned()], ..SecurityReport::default() };
+        let report = SecurityReport {
+            admins: vec!["oscar".to_owned()],
+            ..SecurityReport::default()
+        };
         let fine = warnings(&report, &[]).join("\n");
         assert!(
             fine.contains("these users may administer the cluster: oscar")

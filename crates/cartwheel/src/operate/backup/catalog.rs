@@ -141,8 +141,11 @@ impl Catalog {
 
     /// Finds the backups in `dir`, which may be one itself.
     pub fn of_folder(dir: &Path) -> Result<Self> {
-        let folders =
-            if dir.join(MANIFEST).exists() { vec![dir.to_owned()] } else { backup_folder::subfolders(dir)? };
+        let folders = if dir.join(MANIFEST).exists() {
+            vec![dir.to_owned()]
+        } else {
+            backup_folder::subfolders(dir)?
+        };
         let mut backups = Vec::new();
         for path in folders.into_iter().filter(|path| !path.ends_with("lost+found")) {
             match Manifest::read(&path) {
@@ -165,8 +168,13 @@ impl Catalog {
         let mut backups = BTreeMap::new();
         let mut nodes = Vec::new();
         for member in &members {
-            let found =
-                async { member.client(client)?.get::<Vec<NodeBackup>>("/cartwheel/backups").await }.await;
+            let found = async {
+                member
+                    .client(client)?
+                    .get::<Vec<NodeBackup>>("/cartwheel/backups")
+                    .await
+            }
+            .await;
             for part in found.iter().flatten() {
                 let backup = backups.entry(part.name.clone()).or_insert_with(|| Backup {
                     missing: members.iter().map(|member| member.name.clone()).collect(),
@@ -182,16 +190,37 @@ impl Catalog {
     }
 
     pub fn check_all_responded(&self) -> Result<()> {
-        self.nodes.iter().try_for_each(|node| node.clone().map(drop)).map_err(Error::msg)
+        self.nodes
+            .iter()
+            .try_for_each(|node| node.clone().map(drop))
+            .map_err(Error::msg)
     }
 
     pub fn table(&self) -> String {
         let mut table = Table::new(["backup", "cluster", "began", "age", "size", "state"]);
-        for backup @ Backup { name, cluster, began_ms, bytes, .. } in &self.backups {
+        for backup @ Backup {
+            name,
+            cluster,
+            began_ms,
+            bytes,
+            ..
+        } in &self.backups
+        {
             let state = backup.describe_state();
-            table.row(&[name, cluster, &date(*began_ms), &age(*began_ms), &HumanBytes(*bytes), &state]);
+            table.row(&[
+                name,
+                cluster,
+                &date(*began_ms),
+                &age(*began_ms),
+                &HumanBytes(*bytes),
+                &state,
+            ]);
         }
-        if table.is_empty() { "there are no backups".into() } else { table.to_string() }
+        if table.is_empty() {
+            "there are no backups".into()
+        } else {
+            table.to_string()
+        }
     }
 
     /// Verifies the newest usable folder of each cluster that would lose values with the `obsolete` ones.
@@ -214,12 +243,18 @@ impl Catalog {
             return Ok(());
         }
 
-        let newest = obsolete.iter().find_map(|backup| successors(&self.backups, backup).next());
-        let Some(Backup { name: keep, .. }) = newest else { return Ok(()) };
+        let newest = obsolete
+            .iter()
+            .find_map(|backup| successors(&self.backups, backup).next());
+        let Some(Backup { name: keep, .. }) = newest else {
+            return Ok(());
+        };
 
         let _bar = spinner("verifying the newest backup");
         // No member may delete its part of the last good backup because another's successor is damaged.
-        self.prune_on_nodes(keep, &[]).await.map_err(|why| unverified(&why))?;
+        self.prune_on_nodes(keep, &[])
+            .await
+            .map_err(|why| unverified(&why))?;
         self.prune_on_nodes(keep, obsolete).await
     }
 

@@ -62,7 +62,11 @@ pub fn run(Connected { own, json, access }: &Connected<Args>) -> CommandResult {
     let client = access.client_with_failover()?;
     let runtime = runtime()?;
 
-    let job = Job { destination, finder: Finder::new(&runtime, &client), meter: Meter::new(own.rate_limit) };
+    let job = Job {
+        destination,
+        finder: Finder::new(&runtime, &client),
+        meter: Meter::new(own.rate_limit),
+    };
     let result = job.run(*json);
 
     // Do not wait for a DNS lookup that has timed out.
@@ -132,7 +136,8 @@ impl Job<'_> {
         for _ in 0..INTERRUPTIONS_MAX {
             let mut attempt = self.destination.open(&sources, &self.meter)?;
             if !sources.errors.is_empty() {
-                self.meter.say(&format!("continuing without {}", sources.absent()));
+                self.meter
+                    .say(&format!("continuing without {}", sources.absent()));
             }
 
             match attempt.copy(&mut sources, &mut self.finder, &self.meter) {
@@ -149,7 +154,9 @@ impl Job<'_> {
             }
             sources = self.finder.wait(&self.meter).map_err(|why| unfinished(&why))?;
         }
-        Err(unfinished(&anyhow!("copying was interrupted {INTERRUPTIONS_MAX} times")))
+        Err(unfinished(&anyhow!(
+            "copying was interrupted {INTERRUPTIONS_MAX} times"
+        )))
     }
 }
 
@@ -163,21 +170,34 @@ fn print_summary(Attempt { dir, manifest, .. }: &Attempt, sources: &Sources) {
             let records = counted(records as usize, "record");
             print_line(&format!("{name}: {records}, {}, verified", HumanBytes(bytes)));
         } else {
-            let why = sources.errors.get(name).map_or("it is no longer a member", String::as_str);
+            let why = sources
+                .errors
+                .get(name)
+                .map_or("it is no longer a member", String::as_str);
             print_line(&format!("{name}: failed: {why}"));
         }
     }
 
     if manifest.state() == State::Usable {
-        let kind = if manifest.missing().is_empty() { "complete" } else { "usable" };
-        print_line(&format!("{} is a {kind} backup of cluster {:?}", dir.display(), manifest.cluster));
+        let kind = if manifest.missing().is_empty() {
+            "complete"
+        } else {
+            "usable"
+        };
+        print_line(&format!(
+            "{} is a {kind} backup of cluster {:?}",
+            dir.display(),
+            manifest.cluster
+        ));
     }
 }
 
 /// Tells the members about a usable backup, for `cluster status` and the alerts.
 fn record_on_nodes(runtime: &Runtime, sources: &Sources, began_ms: u64) {
     for (name, source) in &sources.available {
-        let request = RecordRequest { age_seconds: now_ms().saturating_sub(began_ms) / 1_000 };
+        let request = RecordRequest {
+            age_seconds: now_ms().saturating_sub(began_ms) / 1_000,
+        };
         if let Err(why) = runtime.block_on(source.client.post::<()>("/cartwheel/backups/record", &request)) {
             warn(&format!("the status of {name} will not show this backup: {why}"));
         }

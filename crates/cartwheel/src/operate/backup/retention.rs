@@ -47,7 +47,9 @@ pub fn surplus(backups: &[Backup], places: usize) -> Vec<&Backup> {
 
 /// Returns the index of the newest usable backup from before a loss of data.
 pub fn last_before_loss(backups: &[Backup]) -> Option<usize> {
-    backups.iter().position(|backup| backup.usable && !backup.follows_loss)
+    backups
+        .iter()
+        .position(|backup| backup.usable && !backup.follows_loss)
 }
 
 fn is_unreadable(backup: &Backup) -> bool {
@@ -80,7 +82,15 @@ mod tests {
 
     #[test]
     fn prune_keeps_what_can_be_read_or_resumed() {
-        let backups = nights(&[Unfinished, Unfinished, Usable, Insufficient, Damaged, Usable, Usable]);
+        let backups = nights(&[
+            Unfinished,
+            Unfinished,
+            Usable,
+            Insufficient,
+            Damaged,
+            Usable,
+            Usable,
+        ]);
         assert_eq!(names(&obsolete(&backups, 2)), ["1", "6"]);
     }
 

@@ -31,7 +31,10 @@ pub fn verify_all(dir: &Path) -> Result<Vec<String>> {
             anyhow!("{path} cannot be restored: {why}; use another copy of it, or another backup")
         })?;
         if let Some(manifest) = &manifest {
-            let copied = manifest.members.get(&verified.owner.node).and_then(|member| member.copied);
+            let copied = manifest
+                .members
+                .get(&verified.owner.node)
+                .and_then(|member| member.copied);
             if member_folder(dir, &verified.owner.node) != backup
                 || copied.map(|copied| copied.records) != verified.records
             {
@@ -42,7 +45,11 @@ pub fn verify_all(dir: &Path) -> Result<Vec<String>> {
     }
 
     if let Some(manifest) = manifest {
-        let kind = if manifest.missing().is_empty() { "complete" } else { "usable" };
+        let kind = if manifest.missing().is_empty() {
+            "complete"
+        } else {
+            "usable"
+        };
         lines.push(format!("{} is {kind}, and {}.", dir.display(), manifest.period()));
         if let Some(caveat) = manifest.caveat() {
             lines.push(format!(
@@ -54,12 +61,23 @@ pub fn verify_all(dir: &Path) -> Result<Vec<String>> {
 }
 
 fn describe(
-    VerifiedBackup { owner, records, damaged_records, has_cluster_state }: &VerifiedBackup,
+    VerifiedBackup {
+        owner,
+        records,
+        damaged_records,
+        has_cluster_state,
+    }: &VerifiedBackup,
 ) -> String {
-    let mut text = format!("is a backup of node {:?} of cluster {:?}. ", owner.node, owner.cluster);
+    let mut text = format!(
+        "is a backup of node {:?} of cluster {:?}. ",
+        owner.node, owner.cluster
+    );
     text += &match records {
         Some(records) => {
-            format!("Its files are intact and contain {}.", counted(*records as usize, "record"))
+            format!(
+                "Its files are intact and contain {}.",
+                counted(*records as usize, "record")
+            )
         }
         None => "Its tables are intact. It has format 1, so only `cartwheel restore` checks the rest.".into(),
     };

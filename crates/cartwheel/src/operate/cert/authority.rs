@@ -32,8 +32,13 @@ impl Authority {
     pub fn make(dir: &Path, days: u32) -> Result<Vec<PathBuf>> {
         let key = KeyPair::generate()?;
         // The id distinguishes this authority from others, which could otherwise have the same name.
-        let id: String =
-            key.public_key_raw().iter().rev().take(4).map(|byte| format!("{byte:02x}")).collect();
+        let id: String = key
+            .public_key_raw()
+            .iter()
+            .rev()
+            .take(4)
+            .map(|byte| format!("{byte:02x}"))
+            .collect();
         let mut params = new_params(&format!("Cartwheel authority {id}"), days);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
@@ -63,7 +68,9 @@ impl Authority {
         if let Some(hosts) = hosts {
             params.subject_alt_names = alternatives(name, hosts)?;
             // A node is both a TLS client and a TLS server to its peers.
-            params.extended_key_usages.insert(0, ExtendedKeyUsagePurpose::ServerAuth);
+            params
+                .extended_key_usages
+                .insert(0, ExtendedKeyUsagePurpose::ServerAuth);
         }
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -109,7 +116,9 @@ fn alternatives(name: &str, hosts: &[String]) -> Result<Vec<SanType>> {
         Err(_) if cartwheel_node::is_provable(host) => dns(host),
         Err(_) => Err(anyhow!("--host {host:?}: not a valid host name or IP address")),
     };
-    std::iter::once(dns(name)).chain(hosts.iter().filter(|host| *host != name).map(alternative)).collect()
+    std::iter::once(dns(name))
+        .chain(hosts.iter().filter(|host| *host != name).map(alternative))
+        .collect()
 }
 
 fn dns(name: &str) -> Result<SanType> {
@@ -155,14 +164,24 @@ mod tests {
         let authority = Authority::open(dir.path()).expect("the authority exists");
         let issue = || authority.issue("n1", Some(&["127.0.0.1".to_owned()]), 1, dir.path());
         let files = issue().expect("issued");
-        let mode =
-            |path: &Path| std::fs::metadata(path).expect("the path exists").permissions().mode() & 0o777;
+        let mode = |path: &Path| {
+            std::fs::metadata(path)
+                .expect("the path exists")
+                .permissions()
+                .mode()
+                & 0o777
+        };
         assert_eq!(mode(&files[1]) & 0o077, 0);
         assert_eq!(mode(&dir.path().join("ca.key")) & 0o077, 0);
 
         let key = read(&files[1]).expect("the path exists");
-        let why = issue().expect_err("an existing certificate is not overwritten").to_string();
-        assert!(why.ends_with("n1.pem: already exists and will not be overwritten"), "{why}");
+        let why = issue()
+            .expect_err("an existing certificate is not overwritten")
+            .to_string();
+        assert!(
+            why.ends_with("n1.pem: already exists and will not be overwritten"),
+            "{why}"
+        );
         assert_eq!(read(&files[1]).expect("the path exists"), key);
         assert!(Authority::make(dir.path(), 1).is_err());
     }
@@ -187,17 +206,34 @@ mod tests {
     fn certificates_that_would_not_verify_are_not_written() {
         let only_example = |params: &mut CertificateParams| {
             let permitted_subtrees = vec![rcgen::GeneralSubtree::DnsName("example".to_owned())];
-            params.name_constraints =
-                Some(rcgen::NameConstraints { permitted_subtrees, excluded_subtrees: Vec::new() });
+            params.name_constraints = Some(rcgen::NameConstraints {
+                permitted_subtrees,
+                excluded_subtrees: Vec::new(),
+            });
         };
         let mixed = foreign_authority(|_| {});
-        fs::write(mixed.path().join("ca.key"), KeyPair::generate().expect("a key").serialize_pem())
-            .expect("written");
+        fs::write(
+            mixed.path().join("ca.key"),
+            KeyPair::generate().expect("a key").serialize_pem(),
+        )
+        .expect("written");
         for (dir, host, words) in [
             (mixed, "a", "no certificate for the key"),
-            (foreign_authority(|params| params.not_after = params.not_before), "a", "has expired"),
-            (foreign_authority(|params| params.not_before = params.not_after), "a", "not valid yet"),
-            (foreign_authority(|params| params.is_ca = IsCa::ExplicitNoCa), "a", "may not sign"),
+            (
+                foreign_authority(|params| params.not_after = params.not_before),
+                "a",
+                "has expired",
+            ),
+            (
+                foreign_authority(|params| params.not_before = params.not_after),
+                "a",
+                "not valid yet",
+            ),
+            (
+                foreign_authority(|params| params.is_ca = IsCa::ExplicitNoCa),
+                "a",
+                "may not sign",
+            ),
             (
                 foreign_authority(|params| params.key_usages = vec![KeyUsagePurpose::CrlSign]),
                 "a",
@@ -220,7 +256,11 @@ mod tests {
         ] {
             let why = issue_in(dir.path(), host).expect_err(words).to_string();
             assert!(why.contains(words), "{why}");
-            assert_eq!(fs::read_dir(dir.path()).expect("the path exists").count(), 2, "{why}");
+            assert_eq!(
+                fs::read_dir(dir.path()).expect("the path exists").count(),
+                2,
+                "{why}"
+            );
         }
     }
 
@@ -245,8 +285,15 @@ mod tests {
         Authority::make(dir.path(), 1).expect("made");
         let authority = Authority::open(dir.path()).expect("the authority exists");
         for name in ["", "ca", "../n1", "n 1", "riak@127.0.0.1"] {
-            assert!(authority.issue(name, Some(&[]), 1, dir.path()).is_err(), "{name:?}");
+            assert!(
+                authority.issue(name, Some(&[]), 1, dir.path()).is_err(),
+                "{name:?}"
+            );
         }
-        assert!(authority.issue("n1", Some(&["no host".to_owned()]), 1, dir.path()).is_err());
+        assert!(
+            authority
+                .issue("n1", Some(&["no host".to_owned()]), 1, dir.path())
+                .is_err()
+        );
     }
 }

@@ -42,7 +42,12 @@ impl Verifier {
         });
         let authority = encoded[own].clone();
         let expires = time(all[own].validity().not_after);
-        let mut verifier = Self { authority, expires, certifies_servers: true, certifies_clients: true };
+        let mut verifier = Self {
+            authority,
+            expires,
+            certifies_servers: true,
+            certifies_clients: true,
+        };
         for certificate in chain.take(all.len()) {
             check_authority(certificate)
                 .map_err(|why| anyhow!("the authority \"{}\" {why}", certificate.subject()))?;
@@ -62,12 +67,19 @@ impl Verifier {
         name: &str,
         hosts: Option<&[String]>,
     ) -> Result<()> {
-        ensure!(self.certifies_clients, "the authority may not certify TLS clients");
+        ensure!(
+            self.certifies_clients,
+            "the authority may not certify TLS clients"
+        );
         if hosts.is_some() && !self.certifies_servers {
             bail!("the authority may not certify TLS servers");
         }
         let parsed = parse(certificate)?;
-        if parsed.subject().to_string().eq_ignore_ascii_case(&parsed.issuer().to_string()) {
+        if parsed
+            .subject()
+            .to_string()
+            .eq_ignore_ascii_case(&parsed.issuer().to_string())
+        {
             bail!("it has the same name as its authority");
         }
         let mut roots = RootCertStore::empty();
@@ -93,7 +105,10 @@ fn parse<'a>(certificate: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>>
 
 /// Ranks the certificates of a renewed authority: valid ones first, then by latest expiry.
 fn rank(certificate: &X509Certificate<'_>) -> (bool, ASN1Time) {
-    (certificate.validity().is_valid(), certificate.validity().not_after)
+    (
+        certificate.validity().is_valid(),
+        certificate.validity().not_after,
+    )
 }
 
 fn time(at: ASN1Time) -> SystemTime {
@@ -103,8 +118,9 @@ fn time(at: ASN1Time) -> SystemTime {
 fn check_authority(certificate: &X509Certificate<'_>) -> Result<()> {
     let validity = certificate.validity();
     let now = ASN1Time::now();
-    let may_sign =
-        certificate.key_usage().is_ok_and(|usage| usage.is_none_or(|usage| usage.value.key_cert_sign()));
+    let may_sign = certificate
+        .key_usage()
+        .is_ok_and(|usage| usage.is_none_or(|usage| usage.value.key_cert_sign()));
     // A version 1 certificate has no extensions to mark it as an authority, and OpenSSL accepts it as a root.
     let is_old_root = certificate.version().0 == 0 && certificate.subject() == certificate.issuer();
     if !(may_sign && (certificate.is_ca() || is_old_root)) {
@@ -116,7 +132,10 @@ fn check_authority(certificate: &X509Certificate<'_>) -> Result<()> {
             validity.not_after
         ))
     } else if validity.not_before > now {
-        Err(anyhow!("is not valid yet (valid from {}); check the clock", validity.not_before))
+        Err(anyhow!(
+            "is not valid yet (valid from {}); check the clock",
+            validity.not_before
+        ))
     } else {
         Ok(())
     }

@@ -27,10 +27,14 @@ pub async fn back_up(client: &Client, name: &str, json: bool) -> Result<ExitCode
     for member in members(client).await? {
         let other_node = member.client(client);
         let node = member.name;
-        let request = BackupRequest { name: name.to_owned() };
+        let request = BackupRequest {
+            name: name.to_owned(),
+        };
         running.spawn(async move {
             let result = async {
-                other_node?.post::<Option<BackupReport>>("/cartwheel/backup?keep=true", &request).await
+                other_node?
+                    .post::<Option<BackupReport>>("/cartwheel/backup?keep=true", &request)
+                    .await
             }
             .await;
             NodeBackup {
@@ -50,7 +54,12 @@ pub async fn back_up(client: &Client, name: &str, json: bool) -> Result<ExitCode
     }
     bar.finish_and_clear();
     all.sort_by(|a, b| a.node.cmp(&b.node));
-    let line = |NodeBackup { node, backup, error, kept }: &NodeBackup| match backup {
+    let line = |NodeBackup {
+                    node,
+                    backup,
+                    error,
+                    kept,
+                }: &NodeBackup| match backup {
         Some(BackupReport { path, records, bytes }) => {
             let keys = counted(*records as usize, "key");
             format!("{node}: copied {keys}, {bytes} bytes, to {path} on its machine; deleted keys count too")
@@ -58,9 +67,16 @@ pub async fn back_up(client: &Client, name: &str, json: bool) -> Result<ExitCode
         None if *kept => format!("{node}: kept its existing backup {name}"),
         None => format!("{node}: failed: {}", error.as_deref().unwrap_or_default()),
     };
-    print_line(&if json { to_json(&all) } else { all.iter().map(line).collect::<Vec<_>>().join("\n") });
-    let failed: Vec<&str> =
-        all.iter().filter(|result| result.error.is_some()).map(|result| result.node.as_str()).collect();
+    print_line(&if json {
+        to_json(&all)
+    } else {
+        all.iter().map(line).collect::<Vec<_>>().join("\n")
+    });
+    let failed: Vec<&str> = all
+        .iter()
+        .filter(|result| result.error.is_some())
+        .map(|result| result.node.as_str())
+        .collect();
     if all.iter().all(|result| result.kept) {
         bail!("the backup {name} already exists; choose another name");
     }

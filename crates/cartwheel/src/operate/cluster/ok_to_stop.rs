@@ -43,7 +43,12 @@ pub struct Args {
 
 pub async fn run(
     client: &Client,
-    Args { name, wait, give_up_after, allow_few_homes }: Args,
+    Args {
+        name,
+        wait,
+        give_up_after,
+        allow_few_homes,
+    }: Args,
     json: bool,
 ) -> Result<ExitCode> {
     let mut last = Vec::new();
@@ -89,19 +94,28 @@ pub async fn run(
             counted(check.homes_min.into(), "home")
         );
     }
-    let verdict = Verdict { node: name.clone(), ok: waits_for.is_empty(), waits_for };
+    let verdict = Verdict {
+        node: name.clone(),
+        ok: waits_for.is_empty(),
+        waits_for,
+    };
     print_result(json, &verdict, |verdict| {
         if verdict.ok {
             format!("{name} can be stopped")
         } else {
-            format!("do not stop {name} yet (use --wait to wait):\n  {}", verdict.waits_for.join("\n  "))
+            format!(
+                "do not stop {name} yet (use --wait to wait):\n  {}",
+                verdict.waits_for.join("\n  ")
+            )
         }
     })?;
     Ok(success_if(verdict.ok))
 }
 
 fn stopping_member(Survey { cluster, .. }: &Survey, name: Option<&str>) -> Result<String> {
-    let Some(name) = name else { return Ok(cluster.node.clone()) };
+    let Some(name) = name else {
+        return Ok(cluster.node.clone());
+    };
     let is_known = |name: &str| cluster.members.iter().any(|member| member.name == name);
     ensure!(
         is_known(name),
@@ -115,18 +129,30 @@ fn stop_check(Survey { cluster, nodes, .. }: &Survey) -> StopCheck {
     let mut check = StopCheck::default();
     check.is_ring_changing = cluster.ring.phase != "settled";
     check.homes_min = cluster.ring.lowest_n_val.unwrap_or(u8::MAX).min(cluster.ring.n);
-    for NodeSurvey { name, silent, report, .. } in nodes {
-        let Some(member) = active_members(cluster).find(|member| member.name == *name) else { continue };
+    for NodeSurvey {
+        name, silent, report, ..
+    } in nodes
+    {
+        let Some(member) = active_members(cluster).find(|member| member.name == *name) else {
+            continue;
+        };
         let condition = report.as_ref().map(|report| {
             let mut condition = MemberCondition::default();
             let why = report.held_back.as_deref().unwrap_or("it is not a member");
             condition.held_back = (!report.serves).then(|| why.to_owned());
             condition.is_fetching = member.recovering || report.recovering + report.fetches > 0;
-            condition.hints = report.hints.iter().map(|hint| (hint.home.clone(), hint.keys)).collect();
+            condition.hints = report
+                .hints
+                .iter()
+                .map(|hint| (hint.home.clone(), hint.keys))
+                .collect();
             condition.has_open_handoff = report.handoff_open > 0;
             condition
         });
-        check.members.insert(name.clone(), condition.ok_or_else(|| silent.clone().unwrap_or_default()));
+        check.members.insert(
+            name.clone(),
+            condition.ok_or_else(|| silent.clone().unwrap_or_default()),
+        );
     }
     check
 }
@@ -147,7 +173,11 @@ fn health_obstacles(survey: &Survey, check: &StopCheck, stopping: &str) -> Vec<S
             }
         }
         // A running member can owe its quorum to the one that stops.
-        for peer in report.suspected.iter().filter(|peer| remains(name) && remains(peer)) {
+        for peer in report
+            .suspected
+            .iter()
+            .filter(|peer| remains(name) && remains(peer))
+        {
             if check.members[peer].is_ok() {
                 obstacles.push(format!("{name} gets no answer from {peer}"));
             }

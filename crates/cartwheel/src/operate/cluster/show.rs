@@ -14,16 +14,43 @@ const OWNERS_PER_LINE: usize = 8;
 
 pub fn status(report: &ClusterStatus) -> String {
     let cluster = &report.cluster;
-    let mut table =
-        Table::new(["node", "status", "seen", "owns", "weight", "zone", "peer", "http", "https", "health"]);
+    let mut table = Table::new([
+        "node", "status", "seen", "owns", "weight", "zone", "peer", "http", "https", "health",
+    ]);
     for member in &cluster.members {
-        let MemberReport { name, status, seen, owns, owns_next, weight, zone, peer, http, https, .. } =
-            member;
-        let owns = if owns == owns_next { owns.to_string() } else { format!("{owns} -> {owns_next}") };
+        let MemberReport {
+            name,
+            status,
+            seen,
+            owns,
+            owns_next,
+            weight,
+            zone,
+            peer,
+            http,
+            https,
+            ..
+        } = member;
+        let owns = if owns == owns_next {
+            owns.to_string()
+        } else {
+            format!("{owns} -> {owns_next}")
+        };
         let peer = peer.as_deref().unwrap_or("-");
         let [http, https] = [http, https].map(|address| address_cell(member, address.as_deref()));
         let health = report.health_cell(member);
-        table.row(&[name, status, seen, &owns, weight, &or_dash(zone), &peer, &http, &https, &health]);
+        table.row(&[
+            name,
+            status,
+            seen,
+            &owns,
+            weight,
+            &or_dash(zone),
+            &peer,
+            &http,
+            &https,
+            &health,
+        ]);
     }
     let mut lines = vec![headline(cluster), table.to_string()];
     lines.extend(report.backup_line());
@@ -33,7 +60,10 @@ pub fn status(report: &ClusterStatus) -> String {
         .map(|member| member.name.as_str())
         .collect();
     if !with_old_ring.is_empty() {
-        lines.push(format!("these members have not confirmed this ring yet: {}", with_old_ring.join(" ")));
+        lines.push(format!(
+            "these members have not confirmed this ring yet: {}",
+            with_old_ring.join(" ")
+        ));
     }
     let joining = cluster.members.iter().filter(|member| member.status == "joining");
     let waiting = joining.filter(|member| !is_staged(cluster, &member.name));
@@ -44,13 +74,19 @@ pub fn status(report: &ClusterStatus) -> String {
     }));
     if !cluster.staged.is_empty() {
         lines.push(staged_changes(&cluster.staged));
-        lines.push(format!("to see what would move: {}", next_command("cluster plan")));
+        lines.push(format!(
+            "to see what would move: {}",
+            next_command("cluster plan")
+        ));
     }
     lines.join("\n")
 }
 
 fn is_staged(cluster: &ClusterReport, name: &str) -> bool {
-    cluster.staged.iter().any(|change| change.node == name || change.with.as_deref() == Some(name))
+    cluster
+        .staged
+        .iter()
+        .any(|change| change.node == name || change.with.as_deref() == Some(name))
 }
 
 fn or_dash(text: &str) -> &str {
@@ -58,11 +94,28 @@ fn or_dash(text: &str) -> &str {
 }
 
 pub fn headline(cluster: &ClusterReport) -> String {
-    let ClusterReport { cluster: name, node, ring, .. } = cluster;
-    let RingReport { epoch, fingerprint, phase, n, next_n, owners, .. } = ring;
+    let ClusterReport {
+        cluster: name,
+        node,
+        ring,
+        ..
+    } = cluster;
+    let RingReport {
+        epoch,
+        fingerprint,
+        phase,
+        n,
+        next_n,
+        owners,
+        ..
+    } = ring;
     let short = fingerprint.get(..8).unwrap_or(fingerprint);
     let TransferReport { all, done } = cluster.transfers;
-    let progress = if all == 0 { String::new() } else { format!(" ({done} of {all} transfers done)") };
+    let progress = if all == 0 {
+        String::new()
+    } else {
+        format!(" ({done} of {all} transfers done)")
+    };
     let raised = next_n.map(|next| format!(" -> {next}")).unwrap_or_default();
     let shape = format!("{} partitions, n = {n}{raised}", owners.len());
     let recovering: Vec<&str> = cluster
@@ -79,7 +132,10 @@ pub fn headline(cluster: &ClusterReport) -> String {
 }
 
 fn staged_changes(changes: &[ChangeReport]) -> String {
-    let lines: Vec<String> = changes.iter().map(|change| format!("  {}", staged_change(change))).collect();
+    let lines: Vec<String> = changes
+        .iter()
+        .map(|change| format!("  {}", staged_change(change)))
+        .collect();
     format!("staged:\n{}", lines.join("\n"))
 }
 
@@ -121,9 +177,14 @@ pub fn plan(plan: &PlanReport, warnings: &[String]) -> String {
     lines.extend_from_slice(warnings);
     if plan.abandoned > 0 {
         let partitions = counted(plan.abandoned, "partition");
-        lines.push(format!("warning: every home of {partitions} is declared dead, so data can be lost"));
+        lines.push(format!(
+            "warning: every home of {partitions} is declared dead, so data can be lost"
+        ));
     }
-    lines.extend(plan.n.map(|n| format!("n is raised to {n}, and cannot be lowered again")));
+    lines.extend(
+        plan.n
+            .map(|n| format!("n is raised to {n}, and cannot be lowered again")),
+    );
     lines.push(format!("plan {}", plan.plan));
     lines.join("\n")
 }
@@ -133,7 +194,11 @@ pub fn admin_response(response: &AdminAnswer, warnings: &[String]) -> String {
     staged.extend(response.staged_n.map(|n| format!("\n  n is raised to {n}")));
     match (&response.plan, &response.problem) {
         (Some(planned), _) => {
-            format!("{}\ncommit it: {}", plan(planned, warnings), next_command("cluster commit"))
+            format!(
+                "{}\ncommit it: {}",
+                plan(planned, warnings),
+                next_command("cluster commit")
+            )
         }
         (None, Some(problem)) => format!(
             "{staged}\nthese changes cannot be committed: {}\n\
@@ -149,21 +214,40 @@ pub fn admin_response(response: &AdminAnswer, warnings: &[String]) -> String {
 }
 
 pub fn ring(cluster: &ClusterReport) -> String {
-    let RingReport { owners, next_owners, .. } = &cluster.ring;
+    let RingReport {
+        owners, next_owners, ..
+    } = &cluster.ring;
     let cell = |partition: usize| match next_owners.as_ref().map(|next| &next[partition]) {
         Some(next) if *next != owners[partition] => format!("{}->{next}", owners[partition]),
         _ => owners[partition].clone(),
     };
-    let width = (0..owners.len()).map(|partition| cell(partition).chars().count()).max().unwrap_or(0);
+    let width = (0..owners.len())
+        .map(|partition| cell(partition).chars().count())
+        .max()
+        .unwrap_or(0);
     let mut lines = vec![headline(cluster)];
     for first in (0..owners.len()).step_by(OWNERS_PER_LINE) {
         let line = (first..owners.len().min(first + OWNERS_PER_LINE))
             .map(|partition| format!("{:<width$}", cell(partition)));
-        lines.push(format!("{first:>5}  {}", line.collect::<Vec<_>>().join("  ").trim_end()));
+        lines.push(format!(
+            "{first:>5}  {}",
+            line.collect::<Vec<_>>().join("  ").trim_end()
+        ));
     }
     let mut zones = Table::new(["node", "zone", "weight", "owns", "then"]);
-    for member in cluster.members.iter().filter(|member| member.owns + member.owns_next > 0) {
-        let MemberReport { name, zone, weight, owns, owns_next, .. } = member;
+    for member in cluster
+        .members
+        .iter()
+        .filter(|member| member.owns + member.owns_next > 0)
+    {
+        let MemberReport {
+            name,
+            zone,
+            weight,
+            owns,
+            owns_next,
+            ..
+        } = member;
         zones.row(&[name, &or_dash(zone), weight, owns, owns_next]);
     }
     lines.push(zones.to_string());
@@ -177,7 +261,11 @@ pub fn hints(survey: &Survey) -> String {
             table.row(&[&node.name, &hint.home, &hint.keys, &hint.bytes]);
         }
     }
-    let found = if table.is_empty() { "no node stores any hints".to_owned() } else { table.to_string() };
+    let found = if table.is_empty() {
+        "no node stores any hints".to_owned()
+    } else {
+        table.to_string()
+    };
     with_unreachable_nodes(found, &survey.nodes)
 }
 
@@ -185,7 +273,13 @@ pub fn anti_entropy(survey: &Survey) -> String {
     let mut table = Table::new(["node", "comparing", "keys repaired", "to fetch", "recovering"]);
     for node in &survey.nodes {
         let Some(report) = &node.report else { continue };
-        let Report { keys_repaired, fetches, recovering, anti_entropy_idle, .. } = report;
+        let Report {
+            keys_repaired,
+            fetches,
+            recovering,
+            anti_entropy_idle,
+            ..
+        } = report;
         let comparing = if *anti_entropy_idle { "no" } else { "yes" };
         table.row(&[&node.name, &comparing, keys_repaired, fetches, recovering]);
     }

@@ -13,7 +13,10 @@ pub fn of_plan(reports: &[SpaceReport]) -> Vec<String> {
         return vec!["whether the data fits is unknown: this node runs an earlier release".to_owned()];
     }
     let mut table = Table::new(["node", "data", "needs", "then", "capacity", "free"]);
-    for SpaceReport { node, disk, estimate, .. } in reports {
+    for SpaceReport {
+        node, disk, estimate, ..
+    } in reports
+    {
         table.row(&[
             node,
             &bytes(disk.map(|disk| disk.data_bytes)),
@@ -23,7 +26,10 @@ pub fn of_plan(reports: &[SpaceReport]) -> Vec<String> {
             &bytes(disk.map(|disk| disk.free_bytes)),
         ]);
     }
-    let warnings = reports.iter().filter_map(warning).map(|warning| format!("warning: {warning}"));
+    let warnings = reports
+        .iter()
+        .filter_map(warning)
+        .map(|warning| format!("warning: {warning}"));
     [table.to_string()].into_iter().chain(warnings).collect()
 }
 
@@ -38,7 +44,10 @@ pub fn warning(report: &SpaceReport) -> Option<String> {
         Fit::NearlyFull => Some(format!("the disk of {node} will be nearly full: {sizes}")),
         Fit::TooLarge => Some(format!("the data will not fit on the disk of {node}: {sizes}")),
         Fit::Unknown => {
-            let why = report.unknown.as_deref().unwrap_or("no member has reported the size of its data");
+            let why = report
+                .unknown
+                .as_deref()
+                .unwrap_or("no member has reported the size of its data");
             Some(format!("whether the data fits on {node} is unknown: {why}"))
         }
     }

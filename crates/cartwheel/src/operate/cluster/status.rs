@@ -39,7 +39,11 @@ pub async fn run(client: &Client, json: bool) -> Result<ExitCode> {
     };
     print_result(
         json,
-        &ClusterStatus { cluster, health, backed_up_at: backups.unwrap_or_default() },
+        &ClusterStatus {
+            cluster,
+            health,
+            backed_up_at: backups.unwrap_or_default(),
+        },
         show::status,
     )
 }
@@ -70,7 +74,11 @@ impl ClusterStatus {
             Some(MemberHealth::Unknown { .. }) => "unknown".to_owned(),
             Some(MemberHealth::Known(health)) => {
                 let failed: Vec<&str> = health.failed().map(|check| check.name.as_str()).collect();
-                if failed.is_empty() { "ok".to_owned() } else { failed.join(",") }
+                if failed.is_empty() {
+                    "ok".to_owned()
+                } else {
+                    failed.join(",")
+                }
             }
         }
     }
@@ -115,7 +123,10 @@ pub fn address_cell<'a>(member: &MemberReport, address: Option<&'a str>) -> &'a 
 }
 
 fn is_loopback(address: &str) -> bool {
-    let ip = address.parse::<Endpoint>().ok().and_then(|endpoint| endpoint.ip());
+    let ip = address
+        .parse::<Endpoint>()
+        .ok()
+        .and_then(|endpoint| endpoint.ip());
     address.starts_with("localhost:") || ip.is_some_and(|ip| ip.is_loopback())
 }
 
@@ -137,7 +148,10 @@ mod tests {
         assert_eq!(address_cell(&remote, Some("127.0.0.1:8098")), "local-only");
         assert_eq!(address_cell(&remote, Some("n1.example:8443")), "n1.example:8443");
         for peer in ["127.0.0.1:8099", "[::1]:8099", "localhost:8099"] {
-            assert_eq!(address_cell(&member_at(peer), Some("127.0.0.1:8098")), "127.0.0.1:8098");
+            assert_eq!(
+                address_cell(&member_at(peer), Some("127.0.0.1:8098")),
+                "127.0.0.1:8098"
+            );
         }
     }
 }

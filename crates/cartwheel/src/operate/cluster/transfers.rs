@@ -125,7 +125,11 @@ fn waits_for(survey: &Survey, nodes: &[NodeTransfers]) -> Vec<String> {
         // A member that this command cannot reach may still be running, in which case the other members see
         // it as alive.
         let is_missing = node.silent.is_some() && !["alive", "self"].contains(&member.seen.as_str());
-        let alternative = if ring.phase == "copying" { ", or `cancel` the change" } else { "" };
+        let alternative = if ring.phase == "copying" {
+            ", or `cancel` the change"
+        } else {
+            ""
+        };
         Some(if is_missing {
             format!(
                 "{name} does not answer: start it{alternative}; if it is dead, `remove` it and `commit`, \
@@ -139,7 +143,10 @@ fn waits_for(survey: &Survey, nodes: &[NodeTransfers]) -> Vec<String> {
         } else if !member.knows_ring {
             format!("{name} has not confirmed epoch {}", ring.epoch)
         } else if node.fetched < node.to_fetch {
-            format!("{name} has fetched {} of {} partitions", node.fetched, node.to_fetch)
+            format!(
+                "{name} has fetched {} of {} partitions",
+                node.fetched, node.to_fetch
+            )
         } else if node.handoff_open > 0 {
             format!("{name} has {} to scan", counted(node.handoff_open, "partition"))
         } else if member.status == "leaving" {
@@ -182,18 +189,32 @@ pub async fn run(client: &Client, watch: bool, json: bool) -> Result<ExitCode> {
             let unasked = last.unasked().map(|(name, why)| {
                 format!("\nthe members can reach {name}, but this command could not query it: {why}")
             });
-            format!("all transfers have finished; epoch {}{}", last.epoch, String::from_iter(unasked))
+            format!(
+                "all transfers have finished; epoch {}{}",
+                last.epoch,
+                String::from_iter(unasked)
+            )
         });
     }
     let mut rates = Rates::default();
     let mut survey = sample(client, &mut rates).await?;
-    if survey.nodes.iter().flat_map(|node| &node.report).any(|report| report.fetches > 0) {
+    if survey
+        .nodes
+        .iter()
+        .flat_map(|node| &node.report)
+        .any(|report| report.fetches > 0)
+    {
         tokio::time::sleep(SAMPLE_TIME).await;
         survey = sample(client, &mut rates).await?;
     }
     print_result(json, &Transfers::from_survey(&survey, &rates), |transfers| {
         let mut shown = format!("{}\n{}", show::headline(&survey.cluster), table(transfers));
-        shown.extend(transfers.waits_for.iter().map(|reason| format!("\nwaiting: {reason}")));
+        shown.extend(
+            transfers
+                .waits_for
+                .iter()
+                .map(|reason| format!("\nwaiting: {reason}")),
+        );
         show::with_unreachable_nodes(shown, &survey.nodes)
     })
 }
@@ -225,7 +246,14 @@ fn table(transfers: &Transfers) -> Table {
         let fetched = format!("{}/{}", node.fetched, node.to_fetch);
         let rate = node.background_rate.map_or("-".into(), |rate| rate.to_string());
         let [bytes_fetched, bytes_left, byte_rate, time_left] = node.progress.cells();
-        let NodeTransfers { node, status, fetches, handoff_open, records_given, .. } = node;
+        let NodeTransfers {
+            node,
+            status,
+            fetches,
+            handoff_open,
+            records_given,
+            ..
+        } = node;
         table.row(&[
             node,
             status,
@@ -254,11 +282,27 @@ async fn wait_until_finished(client: &Client) -> Result<Transfers> {
         bars.show(&now);
         // The estimates change with every poll, so they alone do not justify a new line.
         let waits = waits_for(&survey, &now.nodes);
-        let state = Some((now.epoch, now.done, now.handoff_open(), waits, now.waits_for.len()));
+        let state = Some((
+            now.epoch,
+            now.done,
+            now.handoff_open(),
+            waits,
+            now.waits_for.len(),
+        ));
         if bars.all.is_hidden() && last_printed != state {
-            let Transfers { phase, epoch, all, done, .. } = &now;
+            let Transfers {
+                phase,
+                epoch,
+                all,
+                done,
+                ..
+            } = &now;
             let open = counted(now.handoff_open(), "partition");
-            let sentences = now.progress().sentence().into_iter().chain(now.waits_for.iter().cloned());
+            let sentences = now
+                .progress()
+                .sentence()
+                .into_iter()
+                .chain(now.waits_for.iter().cloned());
             let details: String = sentences.map(|sentence| format!("; {sentence}")).collect();
             print_progress(&format!(
                 "epoch {epoch}, {phase}: {done}/{all} transfers, {open} to scan{details}"
@@ -287,7 +331,11 @@ impl ProgressBars {
         let bar = |template: &str| all.add(progress_bar(Some(0), template));
         let fetches_bar = bar("fetched by new homes  {bar:40} {pos}/{len}\n{msg}");
         let handoff_bar = bar("scanned               {bar:40} {pos}/{len}\n{msg}");
-        Self { all, fetches_bar, handoff_bar }
+        Self {
+            all,
+            fetches_bar,
+            handoff_bar,
+        }
     }
 
     fn show(&self, now: &Transfers) {
@@ -297,10 +345,16 @@ impl ProgressBars {
             self.fetches_bar.set_length(now.all as u64);
             self.fetches_bar.set_position(now.done as u64);
         } else {
-            self.fetches_bar.set_position(self.fetches_bar.length().unwrap_or(0));
+            self.fetches_bar
+                .set_position(self.fetches_bar.length().unwrap_or(0));
         }
-        let left = now.progress().sentence().map(|sentence| format!("; {sentence}")).unwrap_or_default();
-        self.fetches_bar.set_message(format!("epoch {}, {}{left}", now.epoch, now.phase));
+        let left = now
+            .progress()
+            .sentence()
+            .map(|sentence| format!("; {sentence}"))
+            .unwrap_or_default();
+        self.fetches_bar
+            .set_message(format!("epoch {}, {}{left}", now.epoch, now.phase));
         let pending = now.handoff_open() as u64;
         let total = self.handoff_bar.length().unwrap_or(0).max(pending);
         self.handoff_bar.set_message(now.waits_for.join("\n"));

@@ -16,8 +16,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const SILENCE_MAX: Duration = Duration::from_mins(10);
 
 pub async fn scrub(client: &Client, json: bool) -> Result<ExitCode> {
-    let bar = progress_bar(Some(0), "{bar:30} {bytes} of {total_bytes} checked ({elapsed})\n{msg}");
-    let Pass { node, before, now, .. } = run(client, "/cartwheel/scrub", &bar, |disk| disk.scrubs).await?;
+    let bar = progress_bar(
+        Some(0),
+        "{bar:30} {bytes} of {total_bytes} checked ({elapsed})\n{msg}",
+    );
+    let Pass {
+        node, before, now, ..
+    } = run(client, "/cartwheel/scrub", &bar, |disk| disk.scrubs).await?;
     let damaged = now.damaged_files.saturating_sub(before.damaged_files) as usize;
     print_result(json, &now, |_| match damaged {
         0 if now.damaged_files > 0 => format!(
@@ -25,7 +30,10 @@ pub async fn scrub(client: &Client, json: bool) -> Result<ExitCode> {
             HumanBytes(now.scrub_bytes_read),
             counted(now.damaged_files as usize, "damaged file")
         ),
-        0 => format!("{node} checked {} and found no damage", HumanBytes(now.scrub_bytes_read)),
+        0 => format!(
+            "{node} checked {} and found no damage",
+            HumanBytes(now.scrub_bytes_read)
+        ),
         _ => format!(
             "{node} found {} and kept what could be read; see its log for details. `{}` waits until it has \
              fetched the rest. If this happens again, replace its disk once `{}` agrees",
@@ -39,8 +47,12 @@ pub async fn scrub(client: &Client, json: bool) -> Result<ExitCode> {
 
 pub async fn compact(client: &Client, json: bool) -> Result<ExitCode> {
     let bar = progress_bar(None, "{spinner} compacting ({elapsed}) {msg}");
-    let Pass { node, number, before, now } =
-        run(client, "/cartwheel/compact", &bar, |disk| disk.compactions).await?;
+    let Pass {
+        node,
+        number,
+        before,
+        now,
+    } = run(client, "/cartwheel/compact", &bar, |disk| disk.compactions).await?;
     let has_failed = match now.last_successful_compaction {
         Some(successful) => successful < number,
         // Earlier releases only show that nothing has changed.
@@ -84,7 +96,10 @@ async fn run(
     let status = async |client: &Client| client.get::<Report>("/cartwheel/status").await;
     let Report { about, disk, .. } = status(&patient).await?;
     let before = disk.with_context(|| {
-        format!("{} reports no disk status: its disk is hung or its release is too old", about.node)
+        format!(
+            "{} reports no disk status: its disk is hung or its release is too old",
+            about.node
+        )
     })?;
     let node = about.node;
     let mut opening = (about.store, about.boot);
@@ -124,7 +139,12 @@ async fn run(
             opening = (about.store, about.boot);
         } else if rounds(&disk).ended >= round.number {
             bar.finish_and_clear();
-            return Ok(Pass { node: about.node, number: round.number, before, now: disk });
+            return Ok(Pass {
+                node: about.node,
+                number: round.number,
+                before,
+                now: disk,
+            });
         }
     }
 }

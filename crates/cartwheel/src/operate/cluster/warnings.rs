@@ -10,8 +10,13 @@ use crate::common::client::Client;
 pub async fn of_changes(client: &Client, changes: &[ChangeReport]) -> Result<Vec<String>> {
     let members = client.cluster().await?.members;
     let mut warnings = Vec::new();
-    for MemberReport { name, seen, status, .. } in &members {
-        let mut dead = changes.iter().filter(|change| change.dead || change.change == ChangeKind::Remove);
+    for MemberReport {
+        name, seen, status, ..
+    } in &members
+    {
+        let mut dead = changes
+            .iter()
+            .filter(|change| change.dead || change.change == ChangeKind::Remove);
         if !dead.any(|change| change.node == *name) {
             continue;
         }
@@ -35,7 +40,10 @@ fn of_emptied_zones(members: &[MemberReport], changes: &[ChangeReport]) -> Vec<S
     let members = members.iter().filter(|member| member.status == "member");
     let mut zones: BTreeMap<_, _> = members.map(|member| (&member.name, &member.zone)).collect();
     let before: BTreeSet<_> = zones.values().copied().filter(|zone| !zone.is_empty()).collect();
-    for ChangeReport { node, change, zone, .. } in changes {
+    for ChangeReport {
+        node, change, zone, ..
+    } in changes
+    {
         match change {
             ChangeKind::Leave | ChangeKind::Remove => _ = zones.remove(node),
             ChangeKind::Join | ChangeKind::Set => zones.extend(zone.as_ref().map(|zone| (node, zone))),
@@ -44,6 +52,11 @@ fn of_emptied_zones(members: &[MemberReport], changes: &[ChangeReport]) -> Vec<S
         }
     }
     let after: BTreeSet<_> = zones.into_values().collect();
-    let describe = |zone| format!("warning: zone {zone} will have no members; zones left: {}", after.len());
+    let describe = |zone| {
+        format!(
+            "warning: zone {zone} will have no members; zones left: {}",
+            after.len()
+        )
+    };
     before.difference(&after).map(describe).collect()
 }

@@ -35,7 +35,11 @@ impl Child {
     /// Starts the node, appending its output to its log file. `exits` yields an [`Exit`] when the process
     /// exits.
     pub fn spawn(index: usize, node: &Node, exits: &mut JoinSet<Exit>) -> io::Result<Self> {
-        let log = File::options().append(true).create(true).mode(0o600).open(&node.log)?;
+        let log = File::options()
+            .append(true)
+            .create(true)
+            .mode(0o600)
+            .open(&node.log)?;
         let mut child = Command::new(std::env::current_exe()?)
             .args(["serve", "--config"])
             .arg(&node.config)
@@ -52,7 +56,11 @@ impl Child {
                 Ok(status) => format!("exited with {status}"),
                 Err(error) => format!("has an unknown exit status: {error}"),
             };
-            Exit { index, pid, description }
+            Exit {
+                index,
+                pid,
+                description,
+            }
         });
         Ok(Self { pid, _input: input })
     }

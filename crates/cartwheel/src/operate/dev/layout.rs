@@ -26,20 +26,31 @@ pub fn prepare(dir: &Path, nodes: Option<u16>, http_port: Option<u16>, with_tls:
         let advice = "omit --nodes, add nodes with `cartwheel dev add`, or use another directory";
         return Err(refusal(
             dir,
-            &format!("holds {}, not {nodes}; {advice}", counted(existing.into(), "node")),
+            &format!(
+                "holds {}, not {nodes}; {advice}",
+                counted(existing.into(), "node")
+            ),
         ));
     }
-    let count = if existing == 0 { nodes.unwrap_or(NODES_DEFAULT) } else { existing };
+    let count = if existing == 0 {
+        nodes.unwrap_or(NODES_DEFAULT)
+    } else {
+        existing
+    };
     let http_port = match http_port {
         Some(port) => port,
         None if existing == 0 => HTTP_PORT_DEFAULT,
         None => load(&config_path(dir, 1))?.http.port(),
     };
-    let mut nodes =
-        (0..count).map(|index| Node::new(dir, index, http_port)).collect::<Result<Vec<_>, _>>()?;
+    let mut nodes = (0..count)
+        .map(|index| Node::new(dir, index, http_port))
+        .collect::<Result<Vec<_>, _>>()?;
     // Write nothing while a node is running, because its addresses would no longer match its configuration.
     if let Some(node) = nodes.iter().find(|node| node.is_running()) {
-        let why = format!("{} is running; stop the nodes there first, or use another directory", node.name);
+        let why = format!(
+            "{} is running; stop the nodes there first, or use another directory",
+            node.name
+        );
         return Err(refusal(dir, &why));
     }
     // The node would refuse by itself, but by then those that await their restore would have started empty.
@@ -47,18 +58,27 @@ pub fn prepare(dir: &Path, nodes: Option<u16>, http_port: Option<u16>, with_tls:
         Store::check_no_unfinished_restore(&load(&node.config)?.data)?;
     }
     // Otherwise another cluster's nodes would respond in place of those that cannot start.
-    if let Some(address) = nodes.iter().flat_map(|node| [node.http, node.pb, node.peer]).find(is_in_use) {
+    if let Some(address) = nodes
+        .iter()
+        .flat_map(|node| [node.http, node.pb, node.peer])
+        .find(is_in_use)
+    {
         bail!(
             "{address} is in use, perhaps by another `cartwheel dev`; stop that program, or choose \
              other ports with --http-port"
         );
     }
     if with_tls {
-        nodes.iter_mut().try_for_each(|node| tls::create_certificate(dir, node))?;
+        nodes
+            .iter_mut()
+            .try_for_each(|node| tls::create_certificate(dir, node))?;
     }
     for node in &nodes {
-        let config =
-            if node.config.exists() { node.updated_config(&nodes)? } else { node.new_config(&nodes) };
+        let config = if node.config.exists() {
+            node.updated_config(&nodes)?
+        } else {
+            node.new_config(&nodes)
+        };
         node.write_config(config)?;
     }
     Ok(nodes)
@@ -73,7 +93,9 @@ fn is_in_use(address: &SocketAddr) -> bool {
 }
 
 fn count_nodes(dir: &Path) -> u16 {
-    (0..NODES_MAX).find(|index| !config_path(dir, index + 1).exists()).unwrap_or(NODES_MAX)
+    (0..NODES_MAX)
+        .find(|index| !config_path(dir, index + 1).exists())
+        .unwrap_or(NODES_MAX)
 }
 
 /// Writes the configuration for a node that has yet to join. Returns the node and the HTTP address of the
@@ -82,7 +104,10 @@ pub fn add(dir: &Path) -> Result<(Node, SocketAddr)> {
     let existing = count_nodes(dir);
     let first = config_path(dir, 1);
     if existing == 0 {
-        return Err(refusal(dir, "there is no cluster; specify the directory used by `cartwheel dev`"));
+        return Err(refusal(
+            dir,
+            "there is no cluster; specify the directory used by `cartwheel dev`",
+        ));
     }
     if existing == NODES_MAX {
         let why = format!(
@@ -125,7 +150,9 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let write = |port| {
             let nodes = [Node::new(dir.path(), 0, port).expect("a valid port")];
-            nodes[0].write_config(nodes[0].new_config(&nodes)).expect("written");
+            nodes[0]
+                .write_config(nodes[0].new_config(&nodes))
+                .expect("written");
             nodes[0].config.clone()
         };
         let earlier = fs::File::open(write(20_000)).expect("opened");

@@ -27,7 +27,9 @@ pub struct Node {
 
 impl Node {
     pub fn new(dir: &Path, index: u16, http_port: u16) -> Result<Self> {
-        let port = index.checked_mul(PORT_STEP).and_then(|offset| http_port.checked_add(offset));
+        let port = index
+            .checked_mul(PORT_STEP)
+            .and_then(|offset| http_port.checked_add(offset));
         let ports = port.and_then(|http| Some((http.checked_sub(PB_OFFSET)?, http, http.checked_add(1)?)));
         let (pb, http, peer) = ports.with_context(|| {
             format!(
@@ -51,7 +53,10 @@ impl Node {
     }
 
     pub fn new_config(&self, nodes: &[Self]) -> ConfigFile {
-        let members: Vec<_> = nodes.iter().map(|node| Member::new(node.name.clone(), node.peer)).collect();
+        let members: Vec<_> = nodes
+            .iter()
+            .map(|node| Member::new(node.name.clone(), node.peer))
+            .collect();
         let n = u8::try_from(members.len()).unwrap_or(u8::MAX).min(3);
         let file = ConfigFile::new("dev".to_owned(), self.name.clone(), self.http, self.peer, members);
         ConfigFile {
@@ -72,12 +77,21 @@ impl Node {
                 member.peer = node.peer.into();
             }
         }
-        Ok(ConfigFile { http: self.http, pb: Some(self.pb), peer: self.peer, ..config })
+        Ok(ConfigFile {
+            http: self.http,
+            pb: Some(self.pb),
+            peer: self.peer,
+            ..config
+        })
     }
 
     pub fn write_config(&self, config: ConfigFile) -> Result<()> {
         let io_error = |error: std::io::Error| anyhow!("{}: {error}", self.config.display());
-        let config = if self.https.is_some() { self.with_tls(config) } else { config };
+        let config = if self.https.is_some() {
+            self.with_tls(config)
+        } else {
+            config
+        };
         let text = toml::to_string(&config)?;
         create_private_directory(self.dir()).map_err(io_error)?;
         match fs::read_to_string(&self.config) {
@@ -89,8 +103,11 @@ impl Node {
     fn with_tls(&self, config: ConfigFile) -> ConfigFile {
         let ca = PathBuf::from("../tls/ca.pem");
         let [certificate, key] = ["pem", "key"].map(|end| PathBuf::from(format!("{}.{end}", self.name)));
-        let client_tls =
-            ClientTls { certificate: certificate.clone(), key: key.clone(), client_ca: Some(ca.clone()) };
+        let client_tls = ClientTls {
+            certificate: certificate.clone(),
+            key: key.clone(),
+            client_ca: Some(ca.clone()),
+        };
         ConfigFile {
             https: self.https,
             tls: Some(PeerTls { ca, certificate, key }),

@@ -32,5 +32,7 @@ pub fn create_certificate(dir: &Path, node: &mut Node) -> Result<()> {
     }
     let hosts = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
     let authority = Authority::open(&dir.join("tls"))?;
-    authority.issue(&node.name, Some(&hosts), CERTIFICATE_DAYS, node.dir()).map(drop)
+    authority
+        .issue(&node.name, Some(&hosts), CERTIFICATE_DAYS, node.dir())
+        .map(drop)
 }

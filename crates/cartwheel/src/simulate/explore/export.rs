@@ -34,10 +34,21 @@ impl Export {
     ) -> Result<Self> {
         let flaw = flaw.map(|flaw| flaw.to_string()).unwrap_or_default();
         let text = scenario::read(scenario)?;
-        let text = if settings.set.is_empty() { text } else { settings.apply(scenario, &text)?.to_string() };
-        let setup = Setup { text, seed: seed.to_string(), flaw };
+        let text = if settings.set.is_empty() {
+            text
+        } else {
+            settings.apply(scenario, &text)?.to_string()
+        };
+        let setup = Setup {
+            text,
+            seed: seed.to_string(),
+            flaw,
+        };
         setup.parse().map_err(|error| anyhow!("--export: {error}"))?;
-        Ok(Self { playground: playground()?, setup })
+        Ok(Self {
+            playground: playground()?,
+            setup,
+        })
     }
 
     pub fn write(&self, path: &Path, report: &Report) -> CommandResult {

@@ -56,7 +56,9 @@ impl Server {
         }
         // Leave one core free for the user's other requests.
         let threads = crate::simulate::arguments::threads(None).saturating_sub(1).max(1);
-        self.explorer.answer(name, question, threads, &|_| {}).map_err(refusal)
+        self.explorer
+            .answer(name, question, threads, &|_| {})
+            .map_err(refusal)
     }
 }
 
@@ -70,7 +72,12 @@ pub fn bind(port: u16) -> Result<TcpListener> {
 pub fn serve(listener: TcpListener, explorer: Explorer, page: Bytes, directory: PathBuf) -> CommandResult {
     let secret = getrandom::u64().and_then(|high| Ok(u128::from(high) << 64 | u128::from(getrandom::u64()?)));
     let secret = secret.map_err(|error| anyhow!("cannot get random numbers from the system: {error}"))?;
-    let server = Arc::new(Server { explorer, page, directory, prefix: format!("/{secret:032x}/") });
+    let server = Arc::new(Server {
+        explorer,
+        page,
+        directory,
+        prefix: format!("/{secret:032x}/"),
+    });
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .max_blocking_threads(QUESTIONS_MAX)
@@ -79,7 +86,11 @@ pub fn serve(listener: TcpListener, explorer: Explorer, page: Bytes, directory: 
     let result = runtime.block_on(async {
         let listener = tokio::net::TcpListener::from_std(listener)?;
         let mut stop = Box::pin(stop_signal()?);
-        print_line(&format!("open          http://{}{}", listener.local_addr()?, server.prefix));
+        print_line(&format!(
+            "open          http://{}{}",
+            listener.local_addr()?,
+            server.prefix
+        ));
         print_line(&"              Ctrl-C stops the server.");
         loop {
             let (stream, _) = tokio::select! {
@@ -113,20 +124,34 @@ async fn respond(
     ];
     let head = headers
         .into_iter()
-        .fold(Response::builder().status(status), |head, (name, value)| head.header(name, value));
+        .fold(Response::builder().status(status), |head, (name, value)| {
+            head.header(name, value)
+        });
     Ok(head.body(Full::new(body)).expect("the headers are constant"))
 }
 
 async fn route(server: Arc<Server>, request: Request<Incoming>) -> Result<(&'static str, Bytes), Refusal> {
     let (head, body) = request.into_parts();
-    let header = |name| head.headers.get(name).map(|value: &http::HeaderValue| value.to_str().unwrap_or("?"));
+    let header = |name| {
+        head.headers
+            .get(name)
+            .map(|value: &http::HeaderValue| value.to_str().unwrap_or("?"))
+    };
     // Accept any port, because the server may be reached through a tunnel.
     let host = header(HOST).filter(|host| matches!(host.split(':').next(), Some("127.0.0.1" | "localhost")));
     let is_own = host
         .is_some_and(|host| header(ORIGIN).is_none_or(|origin| origin.strip_prefix("http://") == Some(host)));
-    let Some(name) = head.uri.path().strip_prefix(&server.prefix).filter(|_| is_own).map(str::to_owned)
+    let Some(name) = head
+        .uri
+        .path()
+        .strip_prefix(&server.prefix)
+        .filter(|_| is_own)
+        .map(str::to_owned)
     else {
-        return Err((StatusCode::FORBIDDEN, "Open the full URL printed by `cartwheel explore`.".into()));
+        return Err((
+            StatusCode::FORBIDDEN,
+            "Open the full URL printed by `cartwheel explore`.".into(),
+        ));
     };
     let missing = || (StatusCode::NOT_FOUND, "There is no such page.".to_owned());
     if head.method != Method::POST {
@@ -136,11 +161,18 @@ async fn route(server: Arc<Server>, request: Request<Incoming>) -> Result<(&'sta
             .ok_or_else(missing);
     }
     let bad = |why: String| (StatusCode::BAD_REQUEST, why);
-    let body = Limited::new(body, BODY_BYTES_MAX).collect().await.map_err(|error| bad(error.to_string()))?;
+    let body = Limited::new(body, BODY_BYTES_MAX)
+        .collect()
+        .await
+        .map_err(|error| bad(error.to_string()))?;
     let question = serde_json::from_slice(&body.to_bytes()).map_err(|error| bad(error.to_string()))?;
     let answer = tokio::task::spawn_blocking(move || server.answer(&name, &question)).await;
-    let answer =
-        answer.map_err(|panic| (StatusCode::INTERNAL_SERVER_ERROR, format!("The run panicked: {panic}")))?;
+    let answer = answer.map_err(|panic| {
+        (
+            StatusCode::INTERNAL_SERVER_ERROR,
+            format!("The run panicked: {panic}"),
+        )
+    })?;
     Ok(("application/json", answer?.into()))
 }
 
@@ -162,7 +194,8 @@ pub fn save(mut what_if: WhatIf, directory: &Path) -> Result<Value> {
     what_if.scenario.name = name;
     let replay = what_if.replay_command(&shell_path(&path));
     let text = what_if.to_file(&replay);
-    file.and_then(|mut file| file.write_all(text.as_bytes())).map_err(|error| cannot_write(&path, &error))?;
+    file.and_then(|mut file| file.write_all(text.as_bytes()))
+        .map_err(|error| cannot_write(&path, &error))?;
     rerun::check(&path, &text, &what_if.scenario, &what_if.report);
     print_line(&format!("saved         {replay}"));
     Ok(json!({ "file": path.display().to_string(), "replay": replay }))

@@ -31,7 +31,12 @@ impl<'a> History<'a> {
     pub fn new(keys: &'a [Key], node: Option<&'a str>, since_ns: u64) -> Self {
         // A key without summaries gets an empty list rather than no answer.
         let lists = keys.iter().map(|_| (KEY_TITLE, List::default())).collect();
-        Self { keys, node, since_ns, lists }
+        Self {
+            keys,
+            node,
+            since_ns,
+            lists,
+        }
     }
 
     pub fn add(&mut self, at_ns: u64, node: &str, summary: &Summary) {
@@ -44,16 +49,29 @@ impl<'a> History<'a> {
             Some(key) if self.keys.contains(key) => latest(KEY_TITLE),
             _ if !self.keys.is_empty() || !summary.is_request() => return,
             _ if !summary.text.is_empty() => latest("Latest failed requests"),
-            _ => ("Slowest successful requests", summary.took.as_nanos(), SLOWEST_MAX),
+            _ => (
+                "Slowest successful requests",
+                summary.took.as_nanos(),
+                SLOWEST_MAX,
+            ),
         };
         let List { total, lines } = self.lists.entry(title).or_default();
         *total += 1;
         if lines.len() == lines_max {
-            let Some(lowest) = lines.first_entry().filter(|lowest| lowest.key().0 <= rank) else { return };
+            let Some(lowest) = lines.first_entry().filter(|lowest| lowest.key().0 <= rank) else {
+                return;
+            };
             lowest.remove();
         }
-        let key = summary.key.as_ref().map(|key| format!("{key}  ")).unwrap_or_default();
-        lines.insert((rank, *total), format!("{}  {node}  {key}{summary}", seconds(at_ns)));
+        let key = summary
+            .key
+            .as_ref()
+            .map(|key| format!("{key}  "))
+            .unwrap_or_default();
+        lines.insert(
+            (rank, *total),
+            format!("{}  {node}  {key}{summary}", seconds(at_ns)),
+        );
     }
 
     /// Returns the title and the lines of each list. `named` replaces node IDs with names.

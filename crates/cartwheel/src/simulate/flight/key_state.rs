@@ -41,7 +41,13 @@ pub fn choose<'a>(
         siblings.map(|siblings| !siblings.is_empty()).max()
     };
     let index = (0..keys.len()).max_by_key(|index| has_versions(*index))?;
-    Some((&keys[index], recorded.iter().map(|(node, keys)| (*node, &keys[index])).collect()))
+    Some((
+        &keys[index],
+        recorded
+            .iter()
+            .map(|(node, keys)| (*node, &keys[index]))
+            .collect(),
+    ))
 }
 
 impl RecordedKey {
@@ -70,7 +76,10 @@ impl RecordedKey {
 
     /// Forgets the key's state, which may have changed unseen.
     pub fn forget(&mut self) {
-        *self = Self { store: self.store, ..Self::new(self.key.clone()) };
+        *self = Self {
+            store: self.store,
+            ..Self::new(self.key.clone())
+        };
     }
 
     pub fn is_durable(&self) -> bool {
@@ -89,12 +98,16 @@ impl RecordedKey {
 
     pub fn on_output(&mut self, output: &Output) {
         match output {
-            Output::Storage(StorageRequest { ticket, op: StorageOp::Read { key } }) if *key == self.key => {
+            Output::Storage(StorageRequest {
+                ticket,
+                op: StorageOp::Read { key },
+            }) if *key == self.key => {
                 self.pending.insert(*ticket, None);
             }
-            Output::Storage(StorageRequest { ticket, op: StorageOp::Apply { key, update } })
-                if *key == self.key =>
-            {
+            Output::Storage(StorageRequest {
+                ticket,
+                op: StorageOp::Apply { key, update },
+            }) if *key == self.key => {
                 self.pending.insert(*ticket, Some(update.clone()));
             }
             Output::Event(Event::HintStored { home, key }) if *key == self.key => {
@@ -121,13 +134,18 @@ impl RecordedKey {
                 if let (Some(Some(update)), Ok(Ok(change))) = (self.pending.remove(ticket), result) {
                     self.last_dot = change.dot.or(self.last_dot);
                     let is_deleted = self.deletes_record(&update);
-                    self.siblings =
-                        Some(if is_deleted { Siblings::default() } else { change.siblings.clone() });
+                    self.siblings = Some(if is_deleted {
+                        Siblings::default()
+                    } else {
+                        change.siblings.clone()
+                    });
                     self.unsynced = Some(*ticket);
                     self.is_doubtful = false;
                 }
             }
-            StorageCompletion::Hints { result: Ok(records), .. } => self.on_records(records),
+            StorageCompletion::Hints {
+                result: Ok(records), ..
+            } => self.on_records(records),
             StorageCompletion::Page { result: Ok(page), .. } => self.on_records(&page.records),
             StorageCompletion::Synced { through } => {
                 self.unsynced = self.unsynced.filter(|ticket| ticket > through);
@@ -150,9 +168,11 @@ impl RecordedKey {
     fn deletes_record(&self, update: &Update) -> bool {
         match update {
             Update::Drop { .. } => true,
-            Update::Settle { home, settled: LastHintAction::DropRecord, .. } => {
-                self.hinted_homes.iter().all(|hinted| hinted == home)
-            }
+            Update::Settle {
+                home,
+                settled: LastHintAction::DropRecord,
+                ..
+            } => self.hinted_homes.iter().all(|hinted| hinted == home),
             _ => false,
         }
     }
@@ -168,7 +188,12 @@ mod tests {
     use super::*;
 
     fn one_version() -> Siblings {
-        let actor = Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 1 };
+        let actor = Actor {
+            node: NodeId(1),
+            store: StoreId(1),
+            boot: 1,
+            sequence: 1,
+        };
         Siblings::from_versions(vec![Version {
             dot: Dot { actor, counter: 1 },
             past: VersionVector::EMPTY,
@@ -182,10 +207,15 @@ mod tests {
     /// `plain/carts/cart-1` can also mean the key `carts/cart-1` of the bucket `plain`.
     #[test]
     fn the_recorded_key_is_chosen_and_otherwise_the_one_with_a_bucket_type() {
-        let keys = [Key::new(b"plain", b"carts/cart-1"), Key::typed(b"plain", b"carts", b"cart-1")];
+        let keys = [
+            Key::new(b"plain", b"carts/cart-1"),
+            Key::typed(b"plain", b"carts", b"cart-1"),
+        ];
         let chosen = |untyped: Option<Siblings>, typed: Option<Siblings>| {
-            let keys_of_node = [(&keys[0], untyped), (&keys[1], typed)]
-                .map(|(key, siblings)| RecordedKey { siblings, ..RecordedKey::new(key.clone()) });
+            let keys_of_node = [(&keys[0], untyped), (&keys[1], typed)].map(|(key, siblings)| RecordedKey {
+                siblings,
+                ..RecordedKey::new(key.clone())
+            });
             let recorded = BTreeMap::from([(NodeId(1), Vec::from(keys_of_node))]);
             let (key, nodes) = choose(&keys, &recorded).expect("a key");
             assert_eq!(nodes[&NodeId(1)].key, *key);
@@ -195,7 +225,11 @@ mod tests {
         assert_eq!(chosen(None, None), Some(1));
         assert_eq!(chosen(None, written()), Some(1));
         assert_eq!(chosen(written(), None), Some(0));
-        assert_eq!(chosen(written(), Some(Siblings::default())), Some(0), "the other was only read");
+        assert_eq!(
+            chosen(written(), Some(Siblings::default())),
+            Some(0),
+            "the other was only read"
+        );
     }
 
     /// Tickets restart with each boot, so the sync of a later update does not prove that this one survived.
@@ -203,19 +237,45 @@ mod tests {
     fn an_update_that_was_not_durable_before_a_start_is_doubtful_until_it_is_read() {
         let key = Key::new(b"carts", b"cart-1");
         let store = StoreId(1);
-        let request = |ticket, op| Output::Storage(StorageRequest { ticket: Ticket(ticket), op });
+        let request = |ticket, op| {
+            Output::Storage(StorageRequest {
+                ticket: Ticket(ticket),
+                op,
+            })
+        };
         let mut recorded = RecordedKey::new(key.clone());
         recorded.on_start(store);
-        let update = Update::Merge { siblings: one_version(), owed: None, policy: Policy::KeepSiblings };
-        recorded.on_output(&request(5, StorageOp::Apply { key: key.clone(), update }));
-        let change = Change { siblings: one_version(), dot: None, stamp: None, newly_owed: Vec::new() };
-        let applied = StorageCompletion::Applied { ticket: Ticket(5), result: Ok(Ok(change)) };
+        let update = Update::Merge {
+            siblings: one_version(),
+            owed: None,
+            policy: Policy::KeepSiblings,
+        };
+        recorded.on_output(&request(
+            5,
+            StorageOp::Apply {
+                key: key.clone(),
+                update,
+            },
+        ));
+        let change = Change {
+            siblings: one_version(),
+            dot: None,
+            stamp: None,
+            newly_owed: Vec::new(),
+        };
+        let applied = StorageCompletion::Applied {
+            ticket: Ticket(5),
+            result: Ok(Ok(change)),
+        };
         recorded.on_input(&Input::Storage(applied));
         recorded.on_start(store);
         recorded.on_input(&Input::Storage(StorageCompletion::Synced { through: Ticket(9) }));
         assert!(!recorded.is_durable());
         recorded.on_output(&request(10, StorageOp::Read { key }));
-        let read = StorageCompletion::Read { ticket: Ticket(10), result: Ok(one_version()) };
+        let read = StorageCompletion::Read {
+            ticket: Ticket(10),
+            result: Ok(one_version()),
+        };
         recorded.on_input(&Input::Storage(read));
         assert!(recorded.is_durable());
         recorded.on_start(StoreId(2));

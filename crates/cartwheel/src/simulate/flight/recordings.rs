@@ -69,10 +69,20 @@ impl PlacedBoot {
         let origin = &self.boot.origin;
         let begins_ns = self.begins_ns;
         let node = origin.node;
-        recorded_keys.iter_mut().for_each(|key| key.on_start(origin.store));
+        recorded_keys
+            .iter_mut()
+            .for_each(|key| key.on_start(origin.store));
         if let Some(merger) = merger.as_deref_mut() {
-            let what = if boot.birth.is_some() { "starts" } else { "its recording begins" };
-            merger.add_start(begins_ns, node, format!("{what}, boot {} of its disk", origin.boot));
+            let what = if boot.birth.is_some() {
+                "starts"
+            } else {
+                "its recording begins"
+            };
+            merger.add_start(
+                begins_ns,
+                node,
+                format!("{what}, boot {} of its disk", origin.boot),
+            );
         }
         let mut ends_ns = begins_ns;
         let mut sampled_ns = None;
@@ -86,7 +96,9 @@ impl PlacedBoot {
             } else {
                 recorded_keys.iter_mut().for_each(RecordedKey::forget);
             }
-            step.summaries.iter().for_each(|summary| history.add(at_ns, &origin.name, summary));
+            step.summaries
+                .iter()
+                .for_each(|summary| history.add(at_ns, &origin.name, summary));
             has_summaries |= !step.summaries.is_empty();
             // Without re-execution, only a request's summary has its result.
             let shows_summaries = has_summaries && step.node.is_none();
@@ -97,12 +109,21 @@ impl PlacedBoot {
                 step.outputs.iter().for_each(|output| key.on_output(output));
             }
             input.iter().for_each(|input| add_names(names, input));
-            if let Some(merger) = merger.as_deref_mut().filter(|merger| merger.may_show(at_ns, MARGIN_NS)) {
-                input.iter().for_each(|input| merger.push_input(at_ns, node, input));
-                step.outputs.iter().for_each(|output| merger.push_output(at_ns, node, output));
+            if let Some(merger) = merger
+                .as_deref_mut()
+                .filter(|merger| merger.may_show(at_ns, MARGIN_NS))
+            {
+                input
+                    .iter()
+                    .for_each(|input| merger.push_input(at_ns, node, input));
+                step.outputs
+                    .iter()
+                    .for_each(|output| merger.push_output(at_ns, node, output));
                 for summary in step.summaries.iter().filter(|_| shows_summaries) {
                     let began_ns = at_ns.saturating_sub(summary.took.as_nanos() as u64);
-                    let request = summary.is_request().then_some((began_ns, summary.text.is_empty()));
+                    let request = summary
+                        .is_request()
+                        .then_some((began_ns, summary.text.is_empty()));
                     merger.push_summary(at_ns, node, summary.key.as_slice(), summary.to_string(), request);
                 }
                 if let Some(core) = step.node
@@ -123,7 +144,15 @@ impl PlacedBoot {
             merger.add_unrecorded(node, inputs_end_ns..ends_ns);
             merger.add_end(ends_ns, node, "its recording ends".into());
         }
-        (ReplayedBoot { boot: boot.clone(), begins_ns, ends_ns, outcome }, core)
+        (
+            ReplayedBoot {
+                boot: boot.clone(),
+                begins_ns,
+                ends_ns,
+                outcome,
+            },
+            core,
+        )
     }
 }
 
@@ -132,10 +161,20 @@ impl PlacedBoot {
 fn place_boots(boots: Vec<BootRecording>) -> Vec<PlacedBoot> {
     let mut placed: Vec<PlacedBoot> = Vec::new();
     for boot in boots {
-        let before = placed.last().filter(|before| before.boot.directory() == boot.directory());
-        let begins_ns =
-            boot.since.wall.0.saturating_mul(1_000).max(before.map_or(0, |before| before.ends_ns));
-        let mut boot = PlacedBoot { boot, begins_ns, ends_ns: begins_ns };
+        let before = placed
+            .last()
+            .filter(|before| before.boot.directory() == boot.directory());
+        let begins_ns = boot
+            .since
+            .wall
+            .0
+            .saturating_mul(1_000)
+            .max(before.map_or(0, |before| before.ends_ns));
+        let mut boot = PlacedBoot {
+            boot,
+            begins_ns,
+            ends_ns: begins_ns,
+        };
         boot.ends_ns = last_input(&boot.boot).map_or(begins_ns, |now| boot.at_ns(now));
         placed.push(boot);
     }
@@ -180,10 +219,19 @@ impl Recordings {
     pub fn new(found: RecordingSet) -> Self {
         let mut names = BTreeMap::new();
         for birth in found.boots.iter().filter_map(|boot| boot.birth.as_ref()) {
-            let known = birth.boot.cluster.iter().flat_map(|cluster| cluster.members.iter());
+            let known = birth
+                .boot
+                .cluster
+                .iter()
+                .flat_map(|cluster| cluster.members.iter());
             names.extend(known.map(|(node, member)| (*node, member.contact.value.name.clone())));
         }
-        names.extend(found.boots.iter().map(|boot| (boot.origin.node, boot.origin.name.clone())));
+        names.extend(
+            found
+                .boots
+                .iter()
+                .map(|boot| (boot.origin.node, boot.origin.name.clone())),
+        );
         names.retain(|_, name| !name.is_empty());
         let mut boots = place_boots(found.boots);
         let base_us = boots.iter().map(|boot| boot.begins_ns).min().unwrap_or(0) / 1_000;
@@ -191,31 +239,57 @@ impl Recordings {
             boot.begins_ns -= base_us * 1_000;
             boot.ends_ns -= base_us * 1_000;
         }
-        Self { boots, base_us, names }
+        Self {
+            boots,
+            base_us,
+            names,
+        }
     }
 
     pub fn merger(&self, from_ns: u64, until_ns: u64, keys: Vec<Key>) -> TraceMerger {
         let mut nodes: Vec<(NodeId, String)> = self.recorded_nodes().into_iter().collect();
         nodes.sort_by(|(_, one), (_, other)| one.cmp(other));
-        TraceMerger::new(&nodes, TraceFilter { from_ns, until_ns, keys, steps_max: STEPS_MAX })
+        TraceMerger::new(
+            &nodes,
+            TraceFilter {
+                from_ns,
+                until_ns,
+                keys,
+                steps_max: STEPS_MAX,
+            },
+        )
     }
 
     pub fn recorded_nodes(&self) -> BTreeMap<NodeId, String> {
-        self.boots.iter().map(|boot| (boot.boot.origin.node, boot.boot.origin.name.clone())).collect()
+        self.boots
+            .iter()
+            .map(|boot| (boot.boot.origin.node, boot.boot.origin.name.clone()))
+            .collect()
     }
 
     pub fn with_node_names(&self, text: &str) -> String {
-        self.names.iter().fold(text.to_owned(), |text, (node, name)| text.replace(&node.to_string(), name))
+        self.names.iter().fold(text.to_owned(), |text, (node, name)| {
+            text.replace(&node.to_string(), name)
+        })
     }
 }
 
 /// Collects node names from a cluster state that the node received.
 fn add_names(names: &mut BTreeMap<NodeId, String>, input: &Input) {
-    let Input::Peer { message: Message::Membership(MembershipMessage::State { cluster, .. }), .. } = input
+    let Input::Peer {
+        message: Message::Membership(MembershipMessage::State { cluster, .. }),
+        ..
+    } = input
     else {
         return;
     };
-    for (node, member) in cluster.members.iter().filter(|(_, member)| !member.contact.value.name.is_empty()) {
-        names.entry(*node).or_insert_with(|| member.contact.value.name.clone());
+    for (node, member) in cluster
+        .members
+        .iter()
+        .filter(|(_, member)| !member.contact.value.name.is_empty())
+    {
+        names
+            .entry(*node)
+            .or_insert_with(|| member.contact.value.name.clone());
     }
 }

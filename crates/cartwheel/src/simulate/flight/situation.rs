@@ -68,7 +68,10 @@ impl Situation {
             && !recorded.values().any(|name| name == node)
         {
             let names: Vec<&str> = recorded.values().map(String::as_str).collect();
-            bail!("--node {node}: no such node; expected one of {}", names.join(", "));
+            bail!(
+                "--node {node}: no such node; expected one of {}",
+                names.join(", ")
+            );
         }
         let key = asked_key.and_then(|(key, _)| locate_key(key, cores.values()));
         let mut nodes: Vec<NodeSituation> = recorded
@@ -93,7 +96,14 @@ impl Situation {
             notes: replayed.outcome.notes.clone(),
         });
         let at = format_wall_time(recordings.base_us + at_ns / 1_000);
-        Ok(Self { at_ns, at, key, nodes, boots: boots.collect(), history: history.to_vec() })
+        Ok(Self {
+            at_ns,
+            at,
+            key,
+            nodes,
+            boots: boots.collect(),
+            history: history.to_vec(),
+        })
     }
 }
 
@@ -104,7 +114,11 @@ fn locate_key<'a>(key: &Key, cores: impl Iterator<Item = &'a Node>) -> Option<Ke
     let cluster = cores.map(cluster).max_by_key(|cluster| cluster.ring.version())?;
     let placement = cluster.ring.placement(key.token(), cluster.n);
     let homes = placement.homes();
-    let fallbacks = placement.list.fallbacks().iter().filter(|node| !homes.contains(node));
+    let fallbacks = placement
+        .list
+        .fallbacks()
+        .iter()
+        .filter(|node| !homes.contains(node));
     Some(KeyPlace {
         key: key.to_string(),
         fallbacks: fallbacks.map(NodeId::to_string).collect(),
@@ -123,7 +137,10 @@ fn node_situation(
     /// gaps, because it gossips every second by default.
     const SILENCE_NS_MAX: u64 = 5_000_000_000;
     let is_up = at_ns <= replayed.ends_ns.saturating_add(SILENCE_NS_MAX);
-    let hints = core.filter(|_| is_up).map(|core| core.status().hints()).unwrap_or_default();
+    let hints = core
+        .filter(|_| is_up)
+        .map(|core| core.status().hints())
+        .unwrap_or_default();
     let hints = hints.into_iter().map(|(home, total)| HomeHints {
         home: home.to_string(),
         keys: total.keys,
@@ -144,7 +161,11 @@ fn node_situation(
             node: name.to_owned(),
             exists: true,
             is_up,
-            since_ns: if is_up { replayed.begins_ns } else { replayed.ends_ns },
+            since_ns: if is_up {
+                replayed.begins_ns
+            } else {
+                replayed.ends_ns
+            },
             boot: replayed.boot.origin.boot,
             record: record_state,
             hints: hints.collect(),
@@ -195,14 +216,30 @@ fn version_state(version: &Version) -> VersionState {
 impl fmt::Display for Situation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "time          {} ({})", seconds(self.at_ns), self.at)?;
-        if let Some(KeyPlace { key, homes, fallbacks }) = &self.key {
-            let fallbacks = if fallbacks.is_empty() { "none".into() } else { fallbacks.join(" ") };
-            writeln!(f, "key           {key}: homes {}; fallbacks: {fallbacks}", homes.join(" "))?;
+        if let Some(KeyPlace {
+            key,
+            homes,
+            fallbacks,
+        }) = &self.key
+        {
+            let fallbacks = if fallbacks.is_empty() {
+                "none".into()
+            } else {
+                fallbacks.join(" ")
+            };
+            writeln!(
+                f,
+                "key           {key}: homes {}; fallbacks: {fallbacks}",
+                homes.join(" ")
+            )?;
         }
         for node in &self.nodes {
             write!(f, "\n{}", node.state)?;
             if self.key.is_some() && !node.key_was_seen {
-                writeln!(f, "    holds     unknown: no re-executed input shows its current versions")?;
+                writeln!(
+                    f,
+                    "    holds     unknown: no re-executed input shows its current versions"
+                )?;
             }
             if let Some(unknown) = node.unknown {
                 writeln!(f, "    unknown   {unknown}")?;

@@ -15,13 +15,25 @@ pub(super) const AFTER_DIFFERENCE: &str =
 
 pub(super) fn summary(recordings: &Recordings, all: &[ReplayedBoot]) -> String {
     let end_ns = all.iter().map(|replayed| replayed.ends_ns).max().unwrap_or(0);
-    let mut lines =
-        vec![format!("recorded      from {} on, {}", format_wall_time(recordings.base_us), seconds(end_ns))];
+    let mut lines = vec![format!(
+        "recorded      from {} on, {}",
+        format_wall_time(recordings.base_us),
+        seconds(end_ns)
+    )];
     let mut by_node: BTreeMap<&str, Vec<&ReplayedBoot>> = BTreeMap::new();
-    all.iter().for_each(|replayed| by_node.entry(&replayed.boot.origin.name).or_default().push(replayed));
+    all.iter().for_each(|replayed| {
+        by_node
+            .entry(&replayed.boot.origin.name)
+            .or_default()
+            .push(replayed)
+    });
     for (name, boots) in &by_node {
         if all.len() > BOOTS_LISTED_MAX {
-            lines.push(format!("{name:<13} {} boots, {}", boots.len(), totals(boots.iter().copied())));
+            lines.push(format!(
+                "{name:<13} {} boots, {}",
+                boots.len(),
+                totals(boots.iter().copied())
+            ));
         }
         for replayed in boots {
             describe_boot(&mut lines, replayed, all.len() <= BOOTS_LISTED_MAX);
@@ -29,7 +41,10 @@ pub(super) fn summary(recordings: &Recordings, all: &[ReplayedBoot]) -> String {
     }
     let boots = counted(all.len(), "boot");
     let nodes = counted(by_node.len(), "node");
-    lines.push(format!("in all        {boots} of {nodes}, {}", totals(all.iter())));
+    lines.push(format!(
+        "in all        {boots} of {nodes}, {}",
+        totals(all.iter())
+    ));
     lines.join("\n")
 }
 
@@ -53,22 +68,39 @@ pub(super) fn totals<'a>(boots: impl Iterator<Item = &'a ReplayedBoot> + Clone) 
 }
 
 fn describe_boot(lines: &mut Vec<String>, replayed: &ReplayedBoot, is_listed: bool) {
-    let ReplayedBoot { boot, begins_ns, ends_ns, outcome } = replayed;
+    let ReplayedBoot {
+        boot,
+        begins_ns,
+        ends_ns,
+        outcome,
+    } = replayed;
     let has_problems = replayed.differs() || outcome.panicked.is_some() || !outcome.notes.is_empty();
     if is_listed || has_problems {
         let from = seconds(*begins_ns);
         let to = seconds(*ends_ns);
         let label = format!("{} boot {}", boot.origin.name, boot.origin.boot);
-        lines.push(format!("{label:<13} {from} to {to}, {}", totals(std::iter::once(replayed))));
+        lines.push(format!(
+            "{label:<13} {from} to {to}, {}",
+            totals(std::iter::once(replayed))
+        ));
     }
     let mut add_detail = |detail: &str| lines.push(format!("              {detail}"));
     outcome.notes.iter().for_each(|note| add_detail(note));
     if let Some(difference) = &outcome.difference {
-        let index = difference.index.map_or_else(|| "its start".to_owned(), |index| format!("input {index}"));
+        let index = difference
+            .index
+            .map_or_else(|| "its start".to_owned(), |index| format!("input {index}"));
         let at = seconds(begins_ns + difference.now.monotonic.since(boot.since.monotonic).as_nanos() as u64);
-        add_detail(&format!("the first difference is at {index}, {at}: {}", truncate(&difference.input)));
+        add_detail(&format!(
+            "the first difference is at {index}, {at}: {}",
+            truncate(&difference.input)
+        ));
         let count = difference.outputs.len();
-        let outputs = if count == 0 { "nothing".into() } else { counted(count, "output") };
+        let outputs = if count == 0 {
+            "nothing".into()
+        } else {
+            counted(count, "output")
+        };
         add_detail(&format!(
             "only a digest of the original outputs is recorded, and it differs; the replay produces {outputs}"
         ));

@@ -22,8 +22,12 @@ impl FromStr for TimeArg {
         let Ok(at) = humantime::parse_rfc3339_weak(text) else {
             return parse_time(text).map(Self::SinceStart);
         };
-        let since = at.duration_since(SystemTime::UNIX_EPOCH).map_err(|_| "expected a date after 1970")?;
-        Ok(Self::WallClock(u64::try_from(since.as_micros()).unwrap_or(u64::MAX)))
+        let since = at
+            .duration_since(SystemTime::UNIX_EPOCH)
+            .map_err(|_| "expected a date after 1970")?;
+        Ok(Self::WallClock(
+            u64::try_from(since.as_micros()).unwrap_or(u64::MAX),
+        ))
     }
 }
 
@@ -51,8 +55,12 @@ pub fn format_wall_time(us: u64) -> String {
 
 /// Parses a time in the format of reports (`2.310 s` or `2.31s`) or of scenario files (`1m 3s 5ms`).
 fn parse_time(text: &str) -> Result<Span, String> {
-    let parsed = humantime::parse_duration(text).ok().and_then(|time| u64::try_from(time.as_nanos()).ok());
-    Ok(Span::from_ns(parsed.ok_or("expected a time with a unit, such as 2.31s, 850ms or `1m 3s`")?))
+    let parsed = humantime::parse_duration(text)
+        .ok()
+        .and_then(|time| u64::try_from(time.as_nanos()).ok());
+    Ok(Span::from_ns(parsed.ok_or(
+        "expected a time with a unit, such as 2.31s, 850ms or `1m 3s`",
+    )?))
 }
 
 #[cfg(test)]
@@ -67,7 +75,16 @@ mod tests {
         assert_eq!(ns("0.000000001s"), Ok(1));
         assert_eq!(ns("850ms"), Ok(850_000_000));
         assert_eq!(ns("1m 3s"), Ok(63_000_000_000));
-        for bad in ["2.31", "s", ".5s", "2.s", "-1s", "soon", "2.3.1s", "99999999999999999999.0s"] {
+        for bad in [
+            "2.31",
+            "s",
+            ".5s",
+            "2.s",
+            "-1s",
+            "soon",
+            "2.3.1s",
+            "99999999999999999999.0s",
+        ] {
             assert!(ns(bad).is_err(), "{bad}");
         }
     }
@@ -79,10 +96,25 @@ mod tests {
         let base_us = 1_764_361_981_000_000;
         assert_eq!(format_wall_time(base_us), "2025-11-28 20:33:01.000000 UTC");
         for text in ["2025-11-28T20:33:01.5Z", "2025-11-28 20:33:01.5"] {
-            assert_eq!(when(text).unwrap().to_offset_ns(base_us).unwrap(), 500_000_000, "{text}");
+            assert_eq!(
+                when(text).unwrap().to_offset_ns(base_us).unwrap(),
+                500_000_000,
+                "{text}"
+            );
         }
-        let early = when("2025-11-28T20:33:00Z").unwrap().to_offset_ns(base_us).unwrap_err().to_string();
-        assert!(early.contains("nothing is recorded before 2025-11-28 20:33:01"), "{early}");
-        assert!(when("yesterday").unwrap_err().contains("expected a time with a unit"));
+        let early = when("2025-11-28T20:33:00Z")
+            .unwrap()
+            .to_offset_ns(base_us)
+            .unwrap_err()
+            .to_string();
+        assert!(
+            early.contains("nothing is recorded before 2025-11-28 20:33:01"),
+            "{early}"
+        );
+        assert!(
+            when("yesterday")
+                .unwrap_err()
+                .contains("expected a time with a unit")
+        );
     }
 }

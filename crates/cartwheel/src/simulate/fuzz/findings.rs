@@ -114,13 +114,28 @@ impl<'a> Findings<'a> {
             Some(StopReason::Failure)
         };
         let failures = failures.collect();
-        let seeds_planned = if args.is_endless() { campaign.seeds } else { seeds_planned };
-        Self { campaign, failures, groups: Vec::new(), seeds_planned, stopped_by, unfinished, took }
+        let seeds_planned = if args.is_endless() {
+            campaign.seeds
+        } else {
+            seeds_planned
+        };
+        Self {
+            campaign,
+            failures,
+            groups: Vec::new(),
+            seeds_planned,
+            stopped_by,
+            unfinished,
+            took,
+        }
     }
 
     pub fn set_groups(&mut self, groups: Vec<Group>) {
         for (index, group) in groups.iter().enumerate() {
-            group.members.iter().for_each(|member| self.failures[*member].group = Some(index));
+            group
+                .members
+                .iter()
+                .for_each(|member| self.failures[*member].group = Some(index));
         }
         self.groups = groups;
     }
@@ -136,30 +151,56 @@ impl<'a> Findings<'a> {
     }
 
     fn seeds_of(&self, group: &Group) -> Vec<u64> {
-        group.members.iter().map(|member| self.failures[*member].report.seed).collect()
+        group
+            .members
+            .iter()
+            .map(|member| self.failures[*member].report.seed)
+            .collect()
     }
 
     /// Describes the check, seeds and kind of cause of `group`.
     pub fn describe(&self, group: &Group) -> String {
         let noun = if group.members.len() == 1 { "seed" } else { "seeds" };
         let cause = group.kind.cause().unwrap_or_else(|| "not determined".into());
-        format!("{} in {noun} {}; kind of cause: {cause}", group.kind.check(), and(self.seeds_of(group)))
+        format!(
+            "{} in {noun} {}; kind of cause: {cause}",
+            group.kind.check(),
+            and(self.seeds_of(group))
+        )
     }
 
     /// Returns the summary of `failure` for CI systems, without any file contents.
     pub fn summary(&self, failure: &Failure<'_>) -> String {
-        let mut lines = vec![format!("{}.", failure.cause), format!("replay: {}", failure.replay)];
+        let mut lines = vec![
+            format!("{}.", failure.cause),
+            format!("replay: {}", failure.replay),
+        ];
         if let Some(index) = failure.group.filter(|_| self.failures.len() > 1) {
-            lines.push(format!("group {}: {}", index + 1, self.describe(&self.groups[index])));
+            lines.push(format!(
+                "group {}: {}",
+                index + 1,
+                self.describe(&self.groups[index])
+            ));
         }
-        if let Some(ShrunkFile { file, replay, summary, .. }) = &failure.shrunk {
+        if let Some(ShrunkFile {
+            file,
+            replay,
+            summary,
+            ..
+        }) = &failure.shrunk
+        {
             lines.push(format!("shrunk {summary}\nfile: {file}\nreplay: {replay}"));
             lines.push("the writes and times below are those of the shrunk run".into());
         }
         lines.extend(failure.why.iter().map(Cause::to_string));
         if let Some(group) = self.group_led_by(failure) {
             lines.extend(group.recurrence.map(|recurrence| format!("recurs {recurrence}")));
-            lines.extend(group.retest.iter().map(|retest| format!("test a fix: {}", retest.command)));
+            lines.extend(
+                group
+                    .retest
+                    .iter()
+                    .map(|retest| format!("test a fix: {}", retest.command)),
+            );
         }
         lines.join("\n")
     }
@@ -182,7 +223,10 @@ impl<'a> Findings<'a> {
         Some(match self.stopped_by? {
             StopReason::Budget => format!("--budget ended the campaign after {seeds}"),
             StopReason::Signal => {
-                format!("the campaign was stopped by {} after {seeds}", watch::signal().unwrap_or("a signal"))
+                format!(
+                    "the campaign was stopped by {} after {seeds}",
+                    watch::signal().unwrap_or("a signal")
+                )
             }
             StopReason::Failure => {
                 format!("the failure ended the campaign after {seeds}; --keep-going runs all of them")
@@ -192,11 +236,13 @@ impl<'a> Findings<'a> {
 
     /// Returns why the campaign does not pass even though no seed failed.
     pub fn nothing_checked(&self) -> Option<&'static str> {
-        self.campaign.has_checked_nothing().then_some(match self.campaign.seeds {
-            0 if self.stopped_by == Some(StopReason::Signal) => "nothing was checked: no seed finished",
-            0 => "nothing was checked: this --shard contains none of the --seeds",
-            _ => "nothing was checked: no seed exercised any guarantee",
-        })
+        self.campaign
+            .has_checked_nothing()
+            .then_some(match self.campaign.seeds {
+                0 if self.stopped_by == Some(StopReason::Signal) => "nothing was checked: no seed finished",
+                0 => "nothing was checked: this --shard contains none of the --seeds",
+                _ => "nothing was checked: no seed exercised any guarantee",
+            })
     }
 
     pub fn to_json(&self) -> String {
@@ -283,7 +329,13 @@ fn cause(report: &Report) -> String {
     if let Some(symptom) = Symptom::of(report) {
         return symptom.cause(report);
     }
-    let unmet = report.expectations.iter().filter(|expectation| !expectation.holds);
+    let unmet = report
+        .expectations
+        .iter()
+        .filter(|expectation| !expectation.holds);
     let unmet = Vec::from_iter(unmet.map(|expectation| expectation.what.as_str()));
-    format!("The run does not meet its scenario's expectations: {}", unmet.join("; "))
+    format!(
+        "The run does not meet its scenario's expectations: {}",
+        unmet.join("; ")
+    )
 }

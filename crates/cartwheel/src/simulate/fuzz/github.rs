@@ -9,15 +9,24 @@ const MESSAGE_BYTES_MAX: usize = 4_096;
 pub fn annotations(findings: &Findings<'_>) -> Vec<String> {
     let errors = findings.groups.iter().map(|group| {
         let failure = findings.first_of(group);
-        let title = format!("seed {} of {} fails", failure.report.seed, failure.report.scenario);
+        let title = format!(
+            "seed {} of {} fails",
+            failure.report.seed, failure.report.scenario
+        );
         let mut message = findings.summary(failure);
-        let file =
-            failure.shrunk.as_ref().map(|shrunk| format!("\n\n{}:\n\n{}", shrunk.file, shrunk.scenario));
+        let file = failure
+            .shrunk
+            .as_ref()
+            .map(|shrunk| format!("\n\n{}:\n\n{}", shrunk.file, shrunk.scenario));
         message.extend(file.filter(|file| message.len() + file.len() <= MESSAGE_BYTES_MAX));
         annotation("error", &title, &message)
     });
-    let notice = findings.stop_note().map(|note| annotation("notice", "cartwheel fuzz", &note));
-    let empty = findings.nothing_checked().map(|reason| annotation("error", "cartwheel fuzz", reason));
+    let notice = findings
+        .stop_note()
+        .map(|note| annotation("notice", "cartwheel fuzz", &note));
+    let empty = findings
+        .nothing_checked()
+        .map(|reason| annotation("error", "cartwheel fuzz", reason));
     errors.chain(empty).chain(notice).collect()
 }
 

@@ -10,11 +10,13 @@ use super::findings::{Failure, Findings, Retest};
 use crate::common::files;
 
 pub fn write(path: &Path, findings: &Findings<'_>) -> Result<()> {
-    let status = findings.nothing_checked().map_or_else(TestCaseStatus::success, |reason| {
-        let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
-        status.set_message(reason);
-        status
-    });
+    let status = findings
+        .nothing_checked()
+        .map_or_else(TestCaseStatus::success, |reason| {
+            let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
+            status.set_message(reason);
+            status
+        });
     let mut whole = TestCase::new(findings.seeds(), status);
     whole.set_time(findings.took);
     if let Some(note) = findings.stop_note() {
@@ -22,7 +24,12 @@ pub fn write(path: &Path, findings: &Findings<'_>) -> Result<()> {
     }
     write_cases(
         path,
-        [whole].into_iter().chain(findings.failures.iter().map(|failure| test_case(findings, failure))),
+        [whole].into_iter().chain(
+            findings
+                .failures
+                .iter()
+                .map(|failure| test_case(findings, failure)),
+        ),
     )
 }
 
@@ -64,14 +71,24 @@ fn test_case(findings: &Findings<'_>, failure: &Failure<'_>) -> TestCase {
     if let Some(shrunk) = &failure.shrunk {
         description += &format!("\n\n{}:\n\n{}", shrunk.file, shrunk.scenario);
     }
-    let retest = findings.group_led_by(failure).and_then(|group| group.retest.as_ref());
-    if let Some(Retest { file, scenario: Some(scenario), .. }) = retest {
+    let retest = findings
+        .group_led_by(failure)
+        .and_then(|group| group.retest.as_ref());
+    if let Some(Retest {
+        file,
+        scenario: Some(scenario),
+        ..
+    }) = retest
+    {
         description += &format!("\n\n{file}:\n\n{scenario}");
     }
     if let Some(mutant) = &failure.mutant {
         description += &format!("\n\nscenario of the first replay command:\n\n{mutant}");
     }
-    description += &format!("\n\nreport of seed {}:\n\n{}\n", failure.report.seed, failure.report);
+    description += &format!(
+        "\n\nreport of seed {}:\n\n{}\n",
+        failure.report.seed, failure.report
+    );
     let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
     status.set_message(&failure.cause).set_description(description);
     let mut test_case = TestCase::new(format!("seed {}", failure.report.seed), status);

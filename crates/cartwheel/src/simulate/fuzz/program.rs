@@ -52,7 +52,10 @@ pub fn run(args: &Args) -> CommandResult {
     for source in settings.sources.iter().chain([&settings.scenario]) {
         files::protect_input(source, "an input of this test");
     }
-    args.junit.iter().chain(&program.report).try_for_each(|path| files::prepare(path))?;
+    args.junit
+        .iter()
+        .chain(&program.report)
+        .try_for_each(|path| files::prepare(path))?;
     let options = Options {
         command: program.command.clone(),
         // Copies of a program may get in each other's way, so parallel runs are a choice.
@@ -84,9 +87,14 @@ pub fn run(args: &Args) -> CommandResult {
 
 fn settings(args: &Args) -> Result<Settings> {
     let path = args.scenario.path().unwrap_or(Path::new(DEFAULT_SCENARIO));
-    let text =
-        if path == DEFAULT_SCENARIO && !path.is_file() { String::new() } else { scenario::read(path)? };
-    let changed = (!args.settings.set.is_empty()).then(|| args.settings.apply(path, &text)).transpose()?;
+    let text = if path == DEFAULT_SCENARIO && !path.is_file() {
+        String::new()
+    } else {
+        scenario::read(path)?
+    };
+    let changed = (!args.settings.set.is_empty())
+        .then(|| args.settings.apply(path, &text))
+        .transpose()?;
     let scenario_text = changed.map(|table| table.to_string());
     // The name must not depend on the working directory.
     let mut words = Vec::new();
@@ -103,7 +111,11 @@ fn settings(args: &Args) -> Result<Settings> {
         sources.extend(source);
     }
     let name = words.join(" ");
-    let options = format!("{} {}", args.program.crashes, scenario_text.as_ref().unwrap_or(&text));
+    let options = format!(
+        "{} {}",
+        args.program.crashes,
+        scenario_text.as_ref().unwrap_or(&text)
+    );
     Ok(Settings {
         scenario: path.into(),
         scenario_text,
@@ -111,14 +123,20 @@ fn settings(args: &Args) -> Result<Settings> {
         has_default_seeds: !matches!(args.seeds, Some(super::Seeds::Range(_))),
         seconds: args.budget.map(|budget| budget.as_secs_f64()),
         shard: args.shard.map(|shard| (shard.shard, shard.of)),
-        owner: Owner { test: String::new(), application: name.clone(), options },
+        owner: Owner {
+            test: String::new(),
+            application: name.clone(),
+            options,
+        },
         threads: 1,
         failures: args.failures.clone(),
         sources,
         report: args.program.report.clone(),
         shrink_seconds: args.shrink.as_secs_f64(),
         test: name,
-        command: std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect(),
+        command: std::env::args_os()
+            .map(|word| word.to_string_lossy().into_owned())
+            .collect(),
         ..Settings::default()
     })
 }

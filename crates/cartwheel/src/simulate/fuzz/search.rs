@@ -26,9 +26,16 @@ pub fn search(
     let bar = if args.is_endless() {
         progress_bar(None, "{spinner} {pos} seeds, {msg}, {elapsed}")
     } else {
-        progress_bar(Some(shard.count(&args.seeds())), "{bar:30} {pos}/{len} seeds, {msg}, {eta} left")
+        progress_bar(
+            Some(shard.count(&args.seeds())),
+            "{bar:30} {pos}/{len} seeds, {msg}, {eta} left",
+        )
     };
-    let on_failure = if args.keep_going { FailurePolicy::KeepGoing } else { FailurePolicy::Stop };
+    let on_failure = if args.keep_going {
+        FailurePolicy::KeepGoing
+    } else {
+        FailurePolicy::Stop
+    };
     let end = args.budget.and_then(|budget| Instant::now().checked_add(budget));
     let fuzzer = Fuzzer::new(threads(args.threads), on_failure);
     let new_scenario = |seed| args.scenario_of_seed(scenario, seed);
@@ -38,7 +45,11 @@ pub fn search(
         if !report.expectations_hold {
             // A mutant's file is only written at the end.
             let is_mutant = *scenario != new_scenario(seed);
-            let replay = if is_mutant { "a mutant".into() } else { args.replay_command(None, seed) };
+            let replay = if is_mutant {
+                "a mutant".into()
+            } else {
+                args.replay_command(None, seed)
+            };
             let kind = FailureKind::of_check(&report);
             bar.suspend(|| {
                 print_progress(&row("found", format!("seed {seed} ({}): {replay}", kind.check())));
@@ -74,5 +85,8 @@ fn progress(campaign: &Campaign, took: Duration) -> String {
     let hours = campaign.simulated_hours() / took.as_secs_f64().max(1e-9);
     let reached = campaign.happened.len();
     let all = Counter::ALL.len();
-    format!("{hours:.2} simulated h/s, {reached}/{all} counters above 0, {} failed", campaign.failures.len())
+    format!(
+        "{hours:.2} simulated h/s, {reached}/{all} counters above 0, {} failed",
+        campaign.failures.len()
+    )
 }

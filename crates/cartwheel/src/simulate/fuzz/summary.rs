@@ -25,7 +25,11 @@ pub fn print_result(args: &Args, findings: &Findings<'_>) {
         (_, Some(reason)) => reason.into(),
         ([], _) => format!("no failure in {seeds} of {name}"),
         ([failure], _) => {
-            format!("seed {} of {name} fails ({})", failure.report.seed, findings.groups[0].kind.check())
+            format!(
+                "seed {} of {name} fails ({})",
+                failure.report.seed,
+                findings.groups[0].kind.check()
+            )
         }
         (failures, _) => {
             let groups = plural(findings.groups.len() as u64, "group", "groups");
@@ -33,13 +37,18 @@ pub fn print_result(args: &Args, findings: &Findings<'_>) {
         }
     };
     print_row("result", result);
-    if let Some(first) =
-        findings.failures.first().filter(|first| first.report.measurements.settle_needed_us.is_some())
+    if let Some(first) = findings
+        .failures
+        .first()
+        .filter(|first| first.report.measurements.settle_needed_us.is_some())
     {
         print_rows(text::verdict(first.report));
     }
     if args.budget.is_some() && findings.stopped_by.is_none() && findings.failures.is_empty() {
-        print_row("budget", "the seeds ran out before --budget did; --seeds fresh uses all of it");
+        print_row(
+            "budget",
+            "the seeds ran out before --budget did; --seeds fresh uses all of it",
+        );
     }
     // The failure itself matters more than the fact that it stopped the campaign, so that note comes later.
     print_rows(stop_row(findings).filter(|_| findings.stopped_by != Some(StopReason::Failure)));
@@ -67,10 +76,15 @@ pub fn print_group(findings: &Findings<'_>, index: usize) {
         None => print_command("replay", &failure.replay),
     }
     print_rows(group.recurrence.map(|recurrence| row("recurs", recurrence)));
-    group.retest.iter().for_each(|retest| print_command("test a fix", &retest.command));
+    group
+        .retest
+        .iter()
+        .for_each(|retest| print_command("test a fix", &retest.command));
     if !group.is_examined {
-        let reason =
-            watch::signal().map_or("--shrink and --triage left no time", |_| "the campaign was stopped");
+        let reason = watch::signal().map_or(
+            "--shrink and --triage left no time",
+            |_| "the campaign was stopped",
+        );
         print_row("not examined", reason);
     }
     if has_heading && index + 1 == findings.groups.len() {
@@ -114,8 +128,13 @@ fn stop_row(findings: &Findings<'_>) -> Option<String> {
 /// Returns a row for each fault that was missed in at least `seeds_min` seeds.
 fn missed_faults(campaign: &Campaign, seeds_min: u64) -> Vec<String> {
     let all = plural(campaign.seeds, "seed", "seeds");
-    let missed = campaign.missed_fault_rows.iter().filter(|(_, seeds)| **seeds >= seeds_min);
-    missed.map(|(sentence, seeds)| row("missed", format!("in {seeds} of {all}, {sentence}"))).collect()
+    let missed = campaign
+        .missed_fault_rows
+        .iter()
+        .filter(|(_, seeds)| **seeds >= seeds_min);
+    missed
+        .map(|(sentence, seeds)| row("missed", format!("in {seeds} of {all}, {sentence}")))
+        .collect()
 }
 
 fn service(campaign: &Campaign) -> Vec<String> {
@@ -123,10 +142,15 @@ fn service(campaign: &Campaign) -> Vec<String> {
     if campaign.requests > 0 {
         availability += &format!(" of {}", plural(campaign.requests, "request", "requests"));
     }
-    let [gets, puts] = campaign.p99_us_max.map(|max_us| max_us.map_or("unknown".into(), milliseconds));
+    let [gets, puts] = campaign
+        .p99_us_max
+        .map(|max_us| max_us.map_or("unknown".into(), milliseconds));
     vec![
         row("availability", availability),
-        row("latency", format!("highest p99 of a seed: get {gets}, put {puts}")),
+        row(
+            "latency",
+            format!("highest p99 of a seed: get {gets}, put {puts}"),
+        ),
     ]
 }
 
@@ -139,17 +163,29 @@ fn checks(campaign: &Campaign) -> Vec<String> {
         }
         _ => judge.to_string(),
     };
-    let mut cases = Vec::from_iter(judgement.rulings().map(|(judge, ruling)| (name(judge), ruling.cases())));
+    let mut cases = Vec::from_iter(
+        judgement
+            .rulings()
+            .map(|(judge, ruling)| (name(judge), ruling.cases())),
+    );
     if let Some(ruling) = linearizability(campaign) {
-        let remark = if ruling.violations() > 0 { " (apart from the expected violations)" } else { "" };
+        let remark = if ruling.violations() > 0 {
+            " (apart from the expected violations)"
+        } else {
+            ""
+        };
         cases.push((format!("{}{remark}", Report::LINEARIZABLE), ruling.cases()));
     }
     let (held, unchecked): (Vec<_>, Vec<_>) = cases.into_iter().partition(|(_, cases)| *cases > 0);
-    let lists = [("held", held), ("not checked", unchecked)].into_iter().filter(|(_, list)| !list.is_empty());
-    let mut rows =
-        Vec::from_iter(lists.map(|(label, list)| {
-            row(label, Vec::from_iter(list.into_iter().map(|entry| entry.0)).join(", "))
-        }));
+    let lists = [("held", held), ("not checked", unchecked)]
+        .into_iter()
+        .filter(|(_, list)| !list.is_empty());
+    let mut rows = Vec::from_iter(lists.map(|(label, list)| {
+        row(
+            label,
+            Vec::from_iter(list.into_iter().map(|entry| entry.0)).join(", "),
+        )
+    }));
     let cases: u64 = judgement.exemptions.values().sum();
     let parts = [
         (cases, "documented exception", "documented exceptions"),
@@ -160,14 +196,21 @@ fn checks(campaign: &Campaign) -> Vec<String> {
         ),
     ];
     let parts = Vec::from_iter(
-        parts.into_iter().filter(|part| part.0 > 0).map(|(count, one, many)| plural(count, one, many)),
+        parts
+            .into_iter()
+            .filter(|part| part.0 > 0)
+            .map(|(count, one, many)| plural(count, one, many)),
     );
     rows.extend((!parts.is_empty()).then(|| row("allowed", parts.join(", ") + "; see --details")));
     rows
 }
 
 fn expected_red(campaign: &Campaign) -> Option<String> {
-    let Campaign { expected_red, expected_losses, .. } = *campaign;
+    let Campaign {
+        expected_red,
+        expected_losses,
+        ..
+    } = *campaign;
     let seeds = plural(expected_red, "seed is red as its", "seeds are red as their");
     let losses = match expected_losses {
         0 => String::new(),
@@ -189,7 +232,11 @@ fn linearizability(campaign: &Campaign) -> Option<Ruling> {
     match campaign.linearizable {
         (0, _) => None,
         (cases, 0) => Some(Ruling::Held { cases }),
-        (cases, violations) => Some(Ruling::Broken { cases, violations, examples: Vec::new() }),
+        (cases, violations) => Some(Ruling::Broken {
+            cases,
+            violations,
+            examples: Vec::new(),
+        }),
     }
 }
 
@@ -200,15 +247,27 @@ fn coverage(campaign: &Campaign) -> Vec<String> {
     let all = ReachedStates::default().missing().len();
     rows.push(row(
         "states",
-        format!("{} of {all} states of the protocol were reached", all - unreached.len()),
+        format!(
+            "{} of {all} states of the protocol were reached",
+            all - unreached.len()
+        ),
     ));
     rows.extend((!unreached.is_empty()).then(|| row("not reached", unreached.join(", "))));
     let missing = campaign.pairs.missing();
     let allowed = FeaturePairs::default().missing().len();
-    rows.push(row("pairs", format!("{} of {allowed} feature pairs were covered", allowed - missing.len())));
+    rows.push(row(
+        "pairs",
+        format!(
+            "{} of {allowed} feature pairs were covered",
+            allowed - missing.len()
+        ),
+    ));
     for pairs in missing.chunk_by(|a, b| a[0] == b[0]) {
         let partners = Vec::from_iter(pairs.iter().map(|pair| pair[1]));
-        rows.push(row("never met", format!("{} with {}", pairs[0][0], partners.join(", "))));
+        rows.push(row(
+            "never met",
+            format!("{} with {}", pairs[0][0], partners.join(", ")),
+        ));
     }
     rows
 }
@@ -221,7 +280,10 @@ fn size(findings: &Findings<'_>) -> String {
     };
     let writes = plural(campaign.acked_writes, "acknowledged write", "acknowledged writes");
     let events = plural(campaign.events, "event", "events");
-    format!("{simulated} in {:.1} s, {events}, {writes}", findings.took.as_secs_f64())
+    format!(
+        "{simulated} in {:.1} s, {events}, {writes}",
+        findings.took.as_secs_f64()
+    )
 }
 
 fn speed(findings: &Findings<'_>) -> String {

@@ -40,7 +40,13 @@ pub struct Triage<'a> {
 
 impl<'a> Triage<'a> {
     pub fn new(args: &'a Args, scenario: Option<&'a Scenario>, campaign: &'a Campaign) -> Self {
-        Self { args, scenario, campaign, shrink_left: args.shrink, triage_left: args.triage }
+        Self {
+            args,
+            scenario,
+            campaign,
+            shrink_left: args.shrink,
+            triage_left: args.triage,
+        }
     }
 
     /// Groups the failures by check and kind of cause, in the order of their first seeds.
@@ -78,15 +84,23 @@ impl<'a> Triage<'a> {
 
         let began = Instant::now();
         let share = self.shrink_left / groups_left;
-        let small = (!share.is_zero()).then(|| shrink_within(&scenario, report.seed, share)).flatten();
+        let small = (!share.is_zero())
+            .then(|| shrink_within(&scenario, report.seed, share))
+            .flatten();
         let path = self.args.failures.join(format!("{name}.toml"));
-        let written = small.as_ref().map(|small| shrink::write(report.seed, small, &path)).transpose();
+        let written = small
+            .as_ref()
+            .map(|small| shrink::write(report.seed, small, &path))
+            .transpose();
         self.shrink_left = self.shrink_left.saturating_sub(began.elapsed());
 
         let began = Instant::now();
         let share = self.triage_left / groups_left;
         failure.why = match &small {
-            Some(small) => self.args.why.explain_within(&small.run.scenario, &small.run.report, share / 2),
+            Some(small) => self
+                .args
+                .why
+                .explain_within(&small.run.scenario, &small.run.report, share / 2),
             // The only thing to explain would be a loss that the scenario expects.
             None if cartwheel_sim::shrink::Failure::of(report).is_none() => None,
             None => self.args.why.explain_within(&scenario, report, share / 2),
@@ -120,7 +134,9 @@ impl<'a> Triage<'a> {
         let watch = Watch::default();
         let outcomes = self.map_within("trying other seeds", &others, time, |seed| {
             // A panic in one of these runs must not lose the campaign's findings.
-            match catch_unwind(AssertUnwindSafe(|| watch.run(&format!("seed {seed}"), scenario, *seed))) {
+            match catch_unwind(AssertUnwindSafe(|| {
+                watch.run(&format!("seed {seed}"), scenario, *seed)
+            })) {
                 Ok(None) => None,
                 Ok(Some(report)) if report.expectations_hold => Some(Outcome::Passes),
                 Ok(Some(report)) if kind.has_check_of(&report) => Some(Outcome::Recurs),
@@ -131,7 +147,11 @@ impl<'a> Triage<'a> {
         let failures = count(Outcome::Recurs);
         let other_failures = count(Outcome::FailsOtherwise);
         let seeds = failures + other_failures + count(Outcome::Passes);
-        (seeds > 0).then_some(Recurrence { seeds, failures, other_failures })
+        (seeds > 0).then_some(Recurrence {
+            seeds,
+            failures,
+            other_failures,
+        })
     }
 
     /// Returns the command that runs `scenario` with many seeds. A swarm scenario is written to a file for
@@ -149,12 +169,24 @@ impl<'a> Triage<'a> {
             }
         };
         let is_common = recurrence.is_some_and(|recurrence| recurrence.failures * 10 >= recurrence.seeds);
-        let Range { start, end } =
-            seeds_from(report.seed, if is_common { RETEST_SEEDS } else { RETEST_SEEDS_RARE });
+        let Range { start, end } = seeds_from(
+            report.seed,
+            if is_common {
+                RETEST_SEEDS
+            } else {
+                RETEST_SEEDS_RARE
+            },
+        );
         let flaw = flaw_option(self.args.flaw);
-        let command =
-            format!("cartwheel fuzz --scenario {} --seeds {start}..{end}{flaw}", self.args.select(&path));
-        Ok(Retest { command, file: path.display().to_string(), scenario: text })
+        let command = format!(
+            "cartwheel fuzz --scenario {} --seeds {start}..{end}{flaw}",
+            self.args.select(&path)
+        );
+        Ok(Retest {
+            command,
+            file: path.display().to_string(),
+            scenario: text,
+        })
     }
 
     /// Calls `work` on each of `items` in parallel. Items that have not started when `time` runs out or a
@@ -168,7 +200,9 @@ impl<'a> Triage<'a> {
     ) -> Vec<Option<T>> {
         let bar = progress_bar(Some(items.len() as u64), "{spinner} {msg}: {pos}/{len}").with_message(what);
         let began = Instant::now();
-        let started = items.iter().take_while(|_| began.elapsed() < time && watch::signal().is_none());
+        let started = items
+            .iter()
+            .take_while(|_| began.elapsed() < time && watch::signal().is_none());
         let mut results = parallel::map(threads(self.args.threads), started, |item| {
             let result = work(item);
             bar.inc(1);

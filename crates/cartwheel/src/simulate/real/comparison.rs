@@ -43,13 +43,26 @@ impl Comparison {
             .map(|report| report.expect("reports serialize to JSON"));
         let figure = |path: String| {
             // Reports omit counters that are 0.
-            let absent = if path.starts_with("counters.") { Value::from(0) } else { Value::Null };
-            let value =
-                |report: &Value| path.split('.').try_fold(report, |parent, name| parent.get(name)).cloned();
-            let [simulated, real] = reports.each_ref().map(|report| value(report).unwrap_or(absent.clone()));
+            let absent = if path.starts_with("counters.") {
+                Value::from(0)
+            } else {
+                Value::Null
+            };
+            let value = |report: &Value| {
+                path.split('.')
+                    .try_fold(report, |parent, name| parent.get(name))
+                    .cloned()
+            };
+            let [simulated, real] = reports
+                .each_ref()
+                .map(|report| value(report).unwrap_or(absent.clone()));
             (path, Figure { simulated, real })
         };
-        Self { figures: paths().into_iter().map(figure).collect(), real, simulated }
+        Self {
+            figures: paths().into_iter().map(figure).collect(),
+            real,
+            simulated,
+        }
     }
 }
 
@@ -58,7 +71,11 @@ fn paths() -> Vec<String> {
     let mut paths = Vec::from(["availability", "visits", "visits_succeeded"].map(String::from));
     for kind in ["gets", "puts"] {
         paths.push(format!("{kind}.attempted"));
-        paths.extend(Failures::default().by_reason().map(|(reason, _)| format!("{kind}.failed.{reason}")));
+        paths.extend(
+            Failures::default()
+                .by_reason()
+                .map(|(reason, _)| format!("{kind}.failed.{reason}")),
+        );
         paths.extend(["p50_us", "p99_us"].map(|quantile| format!("{kind}.latency.{quantile}")));
     }
     paths.extend(COUNTERS.map(|counter| format!("counters.{}", counter.name())));
@@ -74,7 +91,13 @@ fn as_map<S: Serializer>(figures: &[(String, Figure)], to: S) -> Result<S::Ok, S
 fn cells(path: &str, figure: &Figure) -> [String; 3] {
     let values = [&figure.simulated, &figure.real].map(Value::as_f64);
     let is_share = path == "availability";
-    let text = |value: f64| if is_share { format!("{:.2} %", value * 100.0) } else { value.to_string() };
+    let text = |value: f64| {
+        if is_share {
+            format!("{:.2} %", value * 100.0)
+        } else {
+            value.to_string()
+        }
+    };
     let difference = match values {
         [Some(simulated), Some(real)] if is_share => format!("{:+.2} points", (real - simulated) * 100.0),
         [Some(simulated), Some(real)] if simulated > 0.0 => {
@@ -103,8 +126,16 @@ impl fmt::Display for Comparison {
             .chain(self.real.ignored.keys().map(ToString::to_string))
             .collect();
         if !only_simulated.is_empty() {
-            writeln!(f, "THE RUNS ARE NOT ALIKE: only the simulated one had {}.", only_simulated.join(", "))?;
+            writeln!(
+                f,
+                "THE RUNS ARE NOT ALIKE: only the simulated one had {}.",
+                only_simulated.join(", ")
+            )?;
         }
-        write!(f, "The verdict of the simulated run is {}.", self.simulated.verdict)
+        write!(
+            f,
+            "The verdict of the simulated run is {}.",
+            self.simulated.verdict
+        )
     }
 }

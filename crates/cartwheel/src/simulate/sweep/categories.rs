@@ -18,7 +18,8 @@ const ZEROS: [(&str, &str); 7] = [
 
 /// Returns a value's position on a numeric axis, if it has one.
 pub fn number(column: &str, cell: &Cell) -> Option<f64> {
-    cell.as_f64().filter(|number| *number >= 0.0 && meaning_of_zero(column, cell).is_none())
+    cell.as_f64()
+        .filter(|number| *number >= 0.0 && meaning_of_zero(column, cell).is_none())
 }
 
 /// Returns a name for each of `cells`. Different values get different names.
@@ -30,14 +31,27 @@ pub fn names(column: &str, cells: &[&Cell]) -> Vec<String> {
             .map_or_else(|| label::value(column, cell).replace('_', " "), str::to_owned),
     };
     let names: Vec<String> = cells.iter().zip(&outlines).map(name).collect();
-    let clashes =
-        |(name, cell)| names.iter().zip(cells).any(|(other_name, other)| other_name == name && other != cell);
-    if names.iter().zip(cells).any(clashes) { cells.iter().map(|cell| text(cell)).collect() } else { names }
+    let clashes = |(name, cell)| {
+        names
+            .iter()
+            .zip(cells)
+            .any(|(other_name, other)| other_name == name && other != cell)
+    };
+    if names.iter().zip(cells).any(clashes) {
+        cells.iter().map(|cell| text(cell)).collect()
+    } else {
+        names
+    }
 }
 
 fn meaning_of_zero(column: &str, cell: &Cell) -> Option<&'static str> {
-    let setting = column.strip_suffix("_us").or_else(|| column.strip_suffix("_ns")).unwrap_or(column);
-    let (_, meaning) = ZEROS.iter().find(|(name, _)| *name == setting && cell.as_f64() == Some(0.0))?;
+    let setting = column
+        .strip_suffix("_us")
+        .or_else(|| column.strip_suffix("_ns"))
+        .unwrap_or(column);
+    let (_, meaning) = ZEROS
+        .iter()
+        .find(|(name, _)| *name == setting && cell.as_f64() == Some(0.0))?;
     Some(meaning)
 }
 
@@ -51,22 +65,32 @@ struct Outline {
 
 impl Outline {
     fn of(cell: &Cell) -> Option<Self> {
-        let value = format!("value = {}", cell.as_str()?).parse::<Table>().ok()?.remove("value")?;
+        let value = format!("value = {}", cell.as_str()?)
+            .parse::<Table>()
+            .ok()?
+            .remove("value")?;
         let parts = match &value {
             Value::Array(parts) if parts.is_empty() => {
-                return Some(Self { kind: "none".into(), settings: Vec::new() });
+                return Some(Self {
+                    kind: "none".into(),
+                    settings: Vec::new(),
+                });
             }
             Value::Array(parts) if parts.iter().all(Value::is_table) => &parts[..],
             Value::Table(_) => std::slice::from_ref(&value),
             _ => return None,
         };
         let kind_of = |part: &Value| {
-            let table =
-                part.as_table().filter(|table| table.len() == 1 && table.values().all(Value::is_table))?;
+            let table = part
+                .as_table()
+                .filter(|table| table.len() == 1 && table.values().all(Value::is_table))?;
             Some(table.keys().next()?.replace('_', " "))
         };
         let kinds: Option<Vec<String>> = parts.iter().map(kind_of).collect();
-        let mut outline = Self { kind: kinds.unwrap_or_default().join(" + "), settings: Vec::new() };
+        let mut outline = Self {
+            kind: kinds.unwrap_or_default().join(" + "),
+            settings: Vec::new(),
+        };
         for (index, part) in parts.iter().enumerate() {
             outline.add(&index.to_string(), "", part);
         }
@@ -75,10 +99,16 @@ impl Outline {
 
     fn add(&mut self, path: &str, key: &str, value: &Value) {
         if let Value::Table(table) = value {
-            return table.iter().for_each(|(key, value)| self.add(&format!("{path}.{key}"), key, value));
+            return table
+                .iter()
+                .for_each(|(key, value)| self.add(&format!("{path}.{key}"), key, value));
         }
         let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        let words = if key == "value" { value } else { format!("{} {value}", key.replace('_', " ")) };
+        let words = if key == "value" {
+            value
+        } else {
+            format!("{} {value}", key.replace('_', " "))
+        };
         self.settings.push((path.to_owned(), words));
     }
 
@@ -87,8 +117,12 @@ impl Outline {
         let alike = all.filter(|other| other.kind == self.kind);
         let is_distinguishing =
             |setting: &&(String, String)| alike.clone().any(|other| !other.settings.contains(setting));
-        let mut settings: Vec<&str> =
-            self.settings.iter().filter(is_distinguishing).map(|(_, words)| words.as_str()).collect();
+        let mut settings: Vec<&str> = self
+            .settings
+            .iter()
+            .filter(is_distinguishing)
+            .map(|(_, words)| words.as_str())
+            .collect();
         if settings.is_empty() && (self.kind.is_empty() || self.settings.len() == 1) {
             settings.extend(self.settings.iter().map(|(_, words)| words.as_str()));
         }
@@ -116,7 +150,10 @@ mod tests {
             names_of("fault", faults),
             ["none", "crash lasts 1s", "crash lasts 4s", "slow node + pause"]
         );
-        let latencies = [r#"{ fixed = { value = "1ms" } }"#, r#"{ uniform = { min = "1ms", max = "2ms" } }"#];
+        let latencies = [
+            r#"{ fixed = { value = "1ms" } }"#,
+            r#"{ uniform = { min = "1ms", max = "2ms" } }"#,
+        ];
         assert_eq!(names_of("disk_sync", latencies), ["fixed 1ms", "uniform"]);
     }
 

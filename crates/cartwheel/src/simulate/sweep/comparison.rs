@@ -17,11 +17,20 @@ use crate::common::output::print_line;
 use crate::common::table::Table;
 use crate::simulate::data_file::frame::{Cell, Column, Frame, Kind, RUN, text};
 
-const USUAL_COLUMNS: [&str; 4] = ["availability", "stale_reads/gets_succeeded", "get_p99_us", "put_p99_us"];
+const USUAL_COLUMNS: [&str; 4] = [
+    "availability",
+    "stale_reads/gets_succeeded",
+    "get_p99_us",
+    "put_p99_us",
+];
 
 /// Their headings in the summary, and the factors that convert them to its units.
-const USUAL_UNITS: [(&str, f64); 4] =
-    [("availability %", 100.0), ("stale %", 100.0), ("get p99 ms", 1e-3), ("put p99 ms", 1e-3)];
+const USUAL_UNITS: [(&str, f64); 4] = [
+    ("availability %", 100.0),
+    ("stale %", 100.0),
+    ("get p99 ms", 1e-3),
+    ("put p99 ms", 1e-3),
+];
 
 #[derive(clap::Args)]
 pub struct ComparisonArgs {
@@ -55,11 +64,15 @@ pub struct Combinations<'a> {
 impl ComparisonArgs {
     /// Validates the column names before any runs.
     pub fn check(&self, columns: &[Column]) -> Result<()> {
-        self.column.iter().try_for_each(|name| Quantity::find("--column", name, columns).map(drop))
+        self.column
+            .iter()
+            .try_for_each(|name| Quantity::find("--column", name, columns).map(drop))
     }
 
     pub fn print(&self, frame: &Frame) -> Result<()> {
-        let Some(combinations) = Combinations::of(frame) else { return Ok(()) };
+        let Some(combinations) = Combinations::of(frame) else {
+            return Ok(());
+        };
         let mut quantities = self.quantities(frame, &USUAL_COLUMNS)?;
         for quantity in quantities.iter_mut().filter(|_| self.column.is_empty()) {
             if let Some(index) = USUAL_COLUMNS.iter().position(|name| *name == quantity.name) {
@@ -67,13 +80,19 @@ impl ComparisonArgs {
             }
         }
         if !self.column.is_empty() {
-            let means = combinations
-                .table(0, &quantities, |runs, quantity| Some(quantity.estimate(runs)?.to_string()));
-            print_line(&format!("\nmeans over the seeds, with 95 % confidence intervals:\n{means}"));
+            let means = combinations.table(0, &quantities, |runs, quantity| {
+                Some(quantity.estimate(runs)?.to_string())
+            });
+            print_line(&format!(
+                "\nmeans over the seeds, with 95 % confidence intervals:\n{means}"
+            ));
         }
         if let [first, _, ..] = combinations.runs[..] {
             let difference = |runs: &[Vec<Cell>], quantity: &Quantity<'_>| {
-                Some(format!("{:+}", quantity.difference(runs, first, combinations.settings.end)?))
+                Some(format!(
+                    "{:+}",
+                    quantity.difference(runs, first, combinations.settings.end)?
+                ))
             };
             let table = combinations.table(1, &quantities, difference);
             let first = combinations.name(&first[0]);
@@ -86,7 +105,12 @@ impl ComparisonArgs {
 
     /// Draws the plot. `samples` is empty for a merged table.
     pub fn draw(&self, frame: &Frame, samples: &Samples, title: &str) -> Result<()> {
-        self.plot.draw(frame, &self.quantities(frame, &USUAL_COLUMNS[..1])?, samples, title)
+        self.plot.draw(
+            frame,
+            &self.quantities(frame, &USUAL_COLUMNS[..1])?,
+            samples,
+            title,
+        )
     }
 
     fn quantities<'a>(&'a self, frame: &Frame, usual: &[&'a str]) -> Result<Vec<Quantity<'a>>> {
@@ -96,27 +120,44 @@ impl ComparisonArgs {
                 .filter_map(|name| Quantity::find("--column", name, &frame.columns).ok())
                 .collect());
         }
-        self.column.iter().map(|name| Quantity::find("--column", name, &frame.columns)).collect()
+        self.column
+            .iter()
+            .map(|name| Quantity::find("--column", name, &frame.columns))
+            .collect()
     }
 }
 
 impl<'a> Quantity<'a> {
     /// `option` is the one that gave the name, for the error message.
     pub fn find(option: &str, name: &'a str, columns: &[Column]) -> Result<Self> {
-        let numbers = || columns.iter().enumerate().filter(|(_, column)| column.kind != Kind::Text);
-        let position = |name: &str| {
-            numbers().find(|(_, column)| column.name == name).map(|(index, _)| index).with_context(|| {
-                let similarity = |column: &Column| strsim::jaro_winkler(name, &column.name);
-                let nearest = numbers()
-                    .map(|(_, column)| column)
-                    .max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
-                let nearest = nearest.map_or("", |column| &column.name);
-                format!("{option} {name}: no such numeric column; the closest match is {nearest}")
-            })
+        let numbers = || {
+            columns
+                .iter()
+                .enumerate()
+                .filter(|(_, column)| column.kind != Kind::Text)
         };
-        let (first, second) =
-            name.split_once('/').map_or((name, None), |(first, second)| (first, Some(second)));
-        Ok(Self { name, factor: 1.0, column: position(first)?, divisor: second.map(position).transpose()? })
+        let position = |name: &str| {
+            numbers()
+                .find(|(_, column)| column.name == name)
+                .map(|(index, _)| index)
+                .with_context(|| {
+                    let similarity = |column: &Column| strsim::jaro_winkler(name, &column.name);
+                    let nearest = numbers()
+                        .map(|(_, column)| column)
+                        .max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
+                    let nearest = nearest.map_or("", |column| &column.name);
+                    format!("{option} {name}: no such numeric column; the closest match is {nearest}")
+                })
+        };
+        let (first, second) = name
+            .split_once('/')
+            .map_or((name, None), |(first, second)| (first, Some(second)));
+        Ok(Self {
+            name,
+            factor: 1.0,
+            column: position(first)?,
+            divisor: second.map(position).transpose()?,
+        })
     }
 
     pub fn label(&self, largest: f64) -> Label {
@@ -125,7 +166,11 @@ impl<'a> Quantity<'a> {
 
     /// Returns `None` if the run lacks the value or the divisor is 0.
     pub fn value(&self, run: &[Cell]) -> Option<f64> {
-        let number = |index: usize| run[index].as_f64().or_else(|| run[index].as_bool().map(f64::from));
+        let number = |index: usize| {
+            run[index]
+                .as_f64()
+                .or_else(|| run[index].as_bool().map(f64::from))
+        };
         Some(self.factor * number(self.column)? / self.divisor.map_or(Some(1.0), number)?)
             .filter(|value| value.is_finite())
     }
@@ -138,7 +183,9 @@ impl<'a> Quantity<'a> {
         let by_seed = |run: &Vec<Cell>| Some((run[seed].as_i64()?, self.value(run)?));
         let others: BTreeMap<i64, f64> = others.iter().filter_map(by_seed).collect();
         Estimate::of(
-            runs.iter().filter_map(by_seed).filter_map(|(seed, value)| Some(value - others.get(&seed)?)),
+            runs.iter()
+                .filter_map(by_seed)
+                .filter_map(|(seed, value)| Some(value - others.get(&seed)?)),
         )
     }
 }
@@ -147,9 +194,15 @@ impl<'a> Combinations<'a> {
     pub fn of(frame: &'a Frame) -> Option<Self> {
         let settings = frame.position(RUN)? + 1..frame.position("seed")?;
         frame.rows.first()?.get(settings.clone())?;
-        let runs =
-            frame.rows.chunk_by(|one, other| one[settings.clone()] == other[settings.clone()]).collect();
-        Some(Self { frame, settings, runs })
+        let runs = frame
+            .rows
+            .chunk_by(|one, other| one[settings.clone()] == other[settings.clone()])
+            .collect();
+        Some(Self {
+            frame,
+            settings,
+            runs,
+        })
     }
 
     /// Returns the settings of `run`, each with a leading space, such as ` r=1 w=2`.
@@ -164,11 +217,21 @@ impl<'a> Combinations<'a> {
         quantities: &[Quantity<'_>],
         cell: impl Fn(&[Vec<Cell>], &Quantity<'_>) -> Option<String>,
     ) -> String {
-        let settings = self.frame.columns[self.settings.clone()].iter().map(|column| column.name.as_str());
+        let settings = self.frame.columns[self.settings.clone()]
+            .iter()
+            .map(|column| column.name.as_str());
         let mut table = Table::new(settings.chain(quantities.iter().map(|quantity| quantity.name)));
         for runs in &self.runs[skipped..] {
-            let cells = quantities.iter().map(|quantity| cell(runs, quantity).unwrap_or_else(|| "-".into()));
-            table.push(runs[0][self.settings.clone()].iter().map(text).chain(cells).collect());
+            let cells = quantities
+                .iter()
+                .map(|quantity| cell(runs, quantity).unwrap_or_else(|| "-".into()));
+            table.push(
+                runs[0][self.settings.clone()]
+                    .iter()
+                    .map(text)
+                    .chain(cells)
+                    .collect(),
+            );
         }
         table.fitted(self.settings.len())
     }

@@ -28,11 +28,19 @@ const RULES: &[(&str, &str, Unit)] = &[
     ("n", "replicas N", Count),
     ("operations", "requests", Count),
     ("availability", "requests that succeed", Share),
-    ("first_attempt_availability", "requests that succeed at the first attempt", Share),
+    (
+        "first_attempt_availability",
+        "requests that succeed at the first attempt",
+        Share,
+    ),
     ("as_expected", "runs that go as expected", Share),
     ("simulated_s", "simulated time", Time(1.0)),
     ("converge", "time until the replicas agree", Count),
-    ("detect_first", "time until one node suspects a stopped one", Count),
+    (
+        "detect_first",
+        "time until one node suspects a stopped one",
+        Count,
+    ),
     ("detect_all", "time until all nodes suspect a stopped one", Count),
     ("spread", "time until all nodes know a change", Count),
     ("gap", "longest time without service for a key", Count),
@@ -42,7 +50,11 @@ const RULES: &[(&str, &str, Unit)] = &[
     ("read_repair_chance", "chance of read repair", Share),
     ("linearizable_broken", "keys that are not linearizable", Count),
     ("storage_wait_max", "limit of the disk's queue", Count),
-    ("slow_node_factor", "slowness of one node", Other("times the usual latency")),
+    (
+        "slow_node_factor",
+        "slowness of one node",
+        Other("times the usual latency"),
+    ),
     ("settle", "time to settle", Count),
     ("throughput_per_s", "throughput", Other("requests per second")),
     ("ring_change", "duration of a ring change", Count),
@@ -54,8 +66,16 @@ const RULES: &[(&str, &str, Unit)] = &[
     ("past_entries_max", "limit of entries in a vector clock", Count),
     ("imbalance", "load of the busiest disk", Other("times the mean")),
     ("out_of_balance", "nodes out of balance", Share),
-    ("read_your_writes_violations", "gets that break read-your-writes", Count),
-    ("monotonic_reads_violations", "gets that break monotonic reads", Count),
+    (
+        "read_your_writes_violations",
+        "gets that break read-your-writes",
+        Count,
+    ),
+    (
+        "monotonic_reads_violations",
+        "gets that break monotonic reads",
+        Count,
+    ),
     ("items_removed", "removed items", Count),
     ("merkle_trees", "Merkle trees", Count),
     ("anti_entropy", "anti-entropy", Count),
@@ -64,11 +84,19 @@ const RULES: &[(&str, &str, Unit)] = &[
     ("network_duplication", "duplicated messages", Share),
     ("network_reordering", "delayed messages", Share),
     ("network_bandwidth_kib", "bandwidth", Other("KiB per second")),
-    ("background_rate", "rate of background work", Other("records per second")),
+    (
+        "background_rate",
+        "rate of background work",
+        Other("records per second"),
+    ),
     ("workload_file", "file of requests", Count),
     ("workload_*_rate", "load", Other("visits per second")),
     ("workload_*_strict", "strict requests", Share),
-    ("workload_*_primary", "requests that need a majority of homes", Share),
+    (
+        "workload_*_primary",
+        "requests that need a majority of homes",
+        Share,
+    ),
     ("workload_*_crash", "requests whose client crashes", Share),
     ("workload_*_read", "visits that only read", Share),
     ("workload_*_blind", "visits that write without reading", Share),
@@ -129,7 +157,11 @@ impl Label {
     pub fn of(column: &str, largest: f64) -> Self {
         let (words, unit) = translate(column);
         let (unit, factor) = unit.suiting(largest);
-        Self { words, unit: unit.to_owned(), factor }
+        Self {
+            words,
+            unit: unit.to_owned(),
+            factor,
+        }
     }
 
     /// Like [`Self::of`], but also accepts the ratio of two columns.
@@ -141,7 +173,11 @@ impl Label {
     }
 
     pub fn without_unit(column: &str) -> Self {
-        Self { words: translate(column).0, unit: String::new(), factor: 1.0 }
+        Self {
+            words: translate(column).0,
+            unit: String::new(),
+            factor: 1.0,
+        }
     }
 
     fn of_ratio(column: &str, divisor: &str, largest: f64) -> Self {
@@ -150,7 +186,10 @@ impl Label {
         let (divisor, divisor_unit) = translate(divisor);
         let per = |name: &str, divisor_factor: f64| {
             let (unit, factor) = unit.suiting(largest / divisor_factor);
-            (format!("{unit} per {name}").trim_start().to_owned(), factor / divisor_factor)
+            (
+                format!("{unit} per {name}").trim_start().to_owned(),
+                factor / divisor_factor,
+            )
         };
         let multiple = |factor: f64| {
             if largest * factor <= 1.0 {
@@ -167,7 +206,10 @@ impl Label {
             (_, Count) => per(&singular(&divisor), 1.0),
             _ => {
                 let (divisor_unit, divisor_factor) = divisor_unit.suiting(1.0);
-                per(&format!("{} of {divisor}", singular(divisor_unit)), divisor_factor)
+                per(
+                    &format!("{} of {divisor}", singular(divisor_unit)),
+                    divisor_factor,
+                )
             }
         };
         Self { words, unit, factor }
@@ -177,7 +219,11 @@ impl Label {
 impl fmt::Display for Label {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { words, unit, .. } = self;
-        if unit.is_empty() { f.write_str(words) } else { write!(f, "{words} ({unit})") }
+        if unit.is_empty() {
+            f.write_str(words)
+        } else {
+            write!(f, "{words} ({unit})")
+        }
     }
 }
 
@@ -208,7 +254,10 @@ impl Unit {
             Time(seconds) => ("ms", seconds * 1e3),
             Bytes => {
                 let units = [("GB", 1e-9), ("MB", 1e-6), ("kB", 1e-3)];
-                units.into_iter().find(|(_, factor)| largest * factor >= 2.0).unwrap_or(("bytes", 1.0))
+                units
+                    .into_iter()
+                    .find(|(_, factor)| largest * factor >= 2.0)
+                    .unwrap_or(("bytes", 1.0))
             }
         }
     }
@@ -220,23 +269,43 @@ fn translate(name: &str) -> (String, Unit) {
     {
         let (words, unit) = translate(rest);
         let number = u32::from(index) + 1;
-        return (if index == 0 { words } else { format!("{words} in fault no. {number}") }, unit);
+        return (
+            if index == 0 {
+                words
+            } else {
+                format!("{words} in fault no. {number}")
+            },
+            unit,
+        );
     }
     let apply = |&(pattern, words, unit): &(&str, &str, Unit)| {
         let Some((prefix, suffix)) = pattern.split_once('*') else {
             return (pattern == name).then(|| (words.to_owned(), unit));
         };
         let (inner, inner_unit) = translate(name.strip_prefix(prefix)?.strip_suffix(suffix)?);
-        let words = if inner.ends_with('s') { words.replace("*s", "*") } else { words.to_owned() };
-        Some((words.replace('*', &inner), if unit == Count { inner_unit } else { unit }))
+        let words = if inner.ends_with('s') {
+            words.replace("*s", "*")
+        } else {
+            words.to_owned()
+        };
+        Some((
+            words.replace('*', &inner),
+            if unit == Count { inner_unit } else { unit },
+        ))
     };
-    RULES.iter().find_map(apply).unwrap_or_else(|| (name.replace('_', " "), Count))
+    RULES
+        .iter()
+        .find_map(apply)
+        .unwrap_or_else(|| (name.replace('_', " "), Count))
 }
 
 /// Converts the first plural word to its singular.
 fn singular(words: &str) -> String {
     let mut words: Vec<String> = words.split(' ').map(str::to_owned).collect();
-    if let Some(plural) = words.iter_mut().find(|word| word.ends_with('s') && !word.ends_with("ss")) {
+    if let Some(plural) = words
+        .iter_mut()
+        .find(|word| word.ends_with('s') && !word.ends_with("ss"))
+    {
         let endings = [("ies", "y"), ("shes", "sh"), ("ches", "ch"), ("s", "")];
         let replace = |(from, to)| Some(format!("{}{to}", plural.strip_suffix::<&str>(from)?));
         *plural = endings.into_iter().find_map(replace).unwrap_or_default();
@@ -252,20 +321,60 @@ mod tests {
     fn a_column_gets_words_and_a_unit_that_suits_its_values() {
         for (name, largest, title, shown) in [
             ("get_p99_us", 8_400.0, "99th percentile of gets (ms)", 8.4),
-            ("fault_0_partition_lasts_us", 1e7, "duration of the partition (s)", 10.0),
-            ("fault_1_crash_at_us", 5e5, "start of the crash in fault no. 2 (ms)", 500.0),
+            (
+                "fault_0_partition_lasts_us",
+                1e7,
+                "duration of the partition (s)",
+                10.0,
+            ),
+            (
+                "fault_1_crash_at_us",
+                5e5,
+                "start of the crash in fault no. 2 (ms)",
+                500.0,
+            ),
             ("bytes_merkle_trees", 3e5, "traffic for Merkle trees (kB)", 300.0),
             ("hint_bytes_max", 4e6, "maximum hint size (MB)", 4.0),
             ("availability", 0.5, "requests that succeed (%)", 50.0),
             ("workload_ycsb_rate", 400.0, "load (visits per second)", 400.0),
             ("workload_cart_clients", 8.0, "clients", 8.0),
             ("some_new_wait_us", 50.0, "some new wait (µs)", 50.0),
-            ("stale_reads/gets_succeeded", 0.38, "stale reads (% of successful gets)", 38.0),
-            ("messages_sent/operations", 12.0, "messages sent (per request)", 12.0),
-            ("bytes_hints/crashes", 5e3, "traffic for hints (kB per crash)", 5.0),
-            ("events/simulated_s", 9.0, "events (per second of simulated time)", 9.0),
-            ("put_max_us/get_p50_us", 3.0, "slowest put (times the median of gets)", 3.0),
-            ("converge_us/simulated_s", 1e5, "time until the replicas agree (% of simulated time)", 10.0),
+            (
+                "stale_reads/gets_succeeded",
+                0.38,
+                "stale reads (% of successful gets)",
+                38.0,
+            ),
+            (
+                "messages_sent/operations",
+                12.0,
+                "messages sent (per request)",
+                12.0,
+            ),
+            (
+                "bytes_hints/crashes",
+                5e3,
+                "traffic for hints (kB per crash)",
+                5.0,
+            ),
+            (
+                "events/simulated_s",
+                9.0,
+                "events (per second of simulated time)",
+                9.0,
+            ),
+            (
+                "put_max_us/get_p50_us",
+                3.0,
+                "slowest put (times the median of gets)",
+                3.0,
+            ),
+            (
+                "converge_us/simulated_s",
+                1e5,
+                "time until the replicas agree (% of simulated time)",
+                10.0,
+            ),
         ] {
             let label = Label::of_quantity(name, largest);
             assert_eq!(label.to_string(), title);

@@ -25,7 +25,10 @@ pub struct Measure {
 
 impl Measure {
     fn new(name: impl Into<String>, kind: Kind, evaluate: impl Fn(&Report) -> Cell + Sync + 'static) -> Self {
-        Self { column: Column::new(name, kind), evaluate: Box::new(evaluate) }
+        Self {
+            column: Column::new(name, kind),
+            evaluate: Box::new(evaluate),
+        }
     }
 
     fn count(name: impl Into<String>, of: impl Fn(&Report) -> u64 + Sync + 'static) -> Self {
@@ -47,20 +50,28 @@ macro_rules! measured {
 pub fn measures() -> Vec<Measure> {
     let mut all = vec![
         Measure::new("verdict", Kind::Text, |report| report.verdict.as_str().into()),
-        Measure::new("as_expected", Kind::Bool, |report| report.expectations_hold.into()),
-        Measure::new("simulated_s", Kind::Float, |report| (report.simulated_ns as f64 / 1e9).into()),
+        Measure::new("as_expected", Kind::Bool, |report| {
+            report.expectations_hold.into()
+        }),
+        Measure::new("simulated_s", Kind::Float, |report| {
+            (report.simulated_ns as f64 / 1e9).into()
+        }),
         Measure::count("events", |report| report.events),
         Measure::count("messages_sent", |report| report.messages_sent),
         Measure::count("bytes_received", |report| report.bytes_received),
         Measure::count("operations", Report::operations),
-        Measure::count("operations_succeeded", |report| report.gets.succeeded + report.puts.succeeded),
+        Measure::count("operations_succeeded", |report| {
+            report.gets.succeeded + report.puts.succeeded
+        }),
         Measure::new("availability", Kind::Float, |report| report.availability.into()),
     ];
     add_request_measures(&mut all, "get", |report| &report.gets);
     add_request_measures(&mut all, "put", |report| &report.puts);
     all.extend([
         Measure::count("acknowledged_writes", |report| report.acked_writes),
-        Measure::new("lost_writes", Kind::Int, |report| violations(report.oracles.get("NoLostAck"))),
+        Measure::new("lost_writes", Kind::Int, |report| {
+            violations(report.oracles.get("NoLostAck"))
+        }),
         Measure::count("siblings_max", |report| report.siblings_max.into()),
         Measure::count("diverged_keys", |report| report.diverged_keys),
         Measure::count("hints_left", |report| report.hints_left),
@@ -72,16 +83,32 @@ pub fn measures() -> Vec<Measure> {
             // types have the `Merged` invariant.
             let is_known = ![Counter::StaleReads, Counter::FalseConflicts].contains(&counter)
                 || report.violations_of(Promise::Merged).is_none();
-            if is_known { count(report.count_of(counter)) } else { Cell::Null }
+            if is_known {
+                count(report.count_of(counter))
+            } else {
+                Cell::Null
+            }
         })
     }));
-    all.extend(Promise::ALL.iter().copied().filter(|promise| promise.is_universal()).map(promise_measure));
-    all.push(Measure::new("trace_digest", Kind::Text, |report| report.trace_digest.as_str().into()));
+    all.extend(
+        Promise::ALL
+            .iter()
+            .copied()
+            .filter(|promise| promise.is_universal())
+            .map(promise_measure),
+    );
+    all.push(Measure::new("trace_digest", Kind::Text, |report| {
+        report.trace_digest.as_str().into()
+    }));
     all.extend([Promise::Merged, Promise::NoUndo, Promise::Expires].map(promise_measure));
     for guarantee in Guarantee::ALL {
         let name = to_snake_case(&guarantee);
         all.push(Measure::count(format!("{name}_cases"), move |report| {
-            report.judgement.guarantees.get(&guarantee).map_or(0, Ruling::cases)
+            report
+                .judgement
+                .guarantees
+                .get(&guarantee)
+                .map_or(0, Ruling::cases)
         }));
         all.push(Measure::new(format!("{name}_broken"), Kind::Int, move |report| {
             violations(report.judgement.guarantees.get(&guarantee))
@@ -92,11 +119,15 @@ pub fn measures() -> Vec<Measure> {
             report.judgement.exemptions.get(exemption).copied().unwrap_or(0)
         })
     }));
-    all.push(Measure::new(MISSED_FAULTS, Kind::Text, |report| match &report.missed_faults[..] {
-        [] => Cell::Null,
-        sentences => sentences.join(" | ").into(),
+    all.push(Measure::new(MISSED_FAULTS, Kind::Text, |report| {
+        match &report.missed_faults[..] {
+            [] => Cell::Null,
+            sentences => sentences.join(" | ").into(),
+        }
     }));
-    all.push(Measure::new("build", Kind::Text, |report| report.build.as_str().into()));
+    all.push(Measure::new("build", Kind::Text, |report| {
+        report.build.as_str().into()
+    }));
     add_measurements(&mut all);
     for measure in Promise::ALL.iter().copied().map(promise_measure) {
         if all.iter().all(|other| other.column.name != measure.column.name) {
@@ -107,7 +138,9 @@ pub fn measures() -> Vec<Measure> {
         measured! { throughput_per_s: Float, get_mean_us: Int, put_mean_us: Int, ring_change_us: Int },
     );
     all.extend([
-        Measure::new(SETTLE_NEEDED, Kind::Int, |report| report.measurements.settle_needed_us.into()),
+        Measure::new(SETTLE_NEEDED, Kind::Int, |report| {
+            report.measurements.settle_needed_us.into()
+        }),
         // Only the plan knows the command.
         Measure::new(REPLAY, Kind::Text, |_| Cell::Null),
     ]);
@@ -125,15 +158,30 @@ fn add_measurements(all: &mut Vec<Measure>) {
         detect_all_us: Int,
         spread_us: Int,
     });
-    all.push(Measure::new("clock_entries_max", Kind::Int, |Report { measurements, .. }| {
-        measurements.clock_entries_mean.map(|_| measurements.clock_entries_max).into()
-    }));
+    all.push(Measure::new(
+        "clock_entries_max",
+        Kind::Int,
+        |Report { measurements, .. }| {
+            measurements
+                .clock_entries_mean
+                .map(|_| measurements.clock_entries_max)
+                .into()
+        },
+    ));
     all.extend(measured! { clock_entries_mean: Float });
-    all.push(Measure::new("first_attempt_availability", Kind::Float, |report| {
-        report.first_attempt_availability().into()
-    }));
+    all.push(Measure::new(
+        "first_attempt_availability",
+        Kind::Float,
+        |report| report.first_attempt_availability().into(),
+    ));
     // Newer columns come last, so that existing ones keep their positions.
-    all.extend(Traffic::ALL.iter().copied().filter(|traffic| *traffic != Traffic::Log).map(bytes_measure));
+    all.extend(
+        Traffic::ALL
+            .iter()
+            .copied()
+            .filter(|traffic| *traffic != Traffic::Log)
+            .map(bytes_measure),
+    );
     add_node_measures(all, "copies", |node| node.copies);
     add_node_measures(all, "client_requests", |node| node.client_requests);
     add_node_measures(all, "disk_requests", |node| node.disk_requests);
@@ -156,11 +204,15 @@ fn add_measurements(all: &mut Vec<Measure>) {
         bytes_measure(Traffic::Log),
     ]);
     all.extend(Service::ALL.iter().map(|service| {
-        Measure::new(format!("{}_broken", to_snake_case(service)), Kind::Int, |report| {
-            violations(report.judgement.service.get(service))
-        })
+        Measure::new(
+            format!("{}_broken", to_snake_case(service)),
+            Kind::Int,
+            |report| violations(report.judgement.service.get(service)),
+        )
     }));
-    all.push(Measure::new("converge_broken", Kind::Int, |report| violations(report.oracles.get("Converge"))));
+    all.push(Measure::new("converge_broken", Kind::Int, |report| {
+        violations(report.oracles.get("Converge"))
+    }));
     all.extend(measured! { false_suspicions: Int });
 }
 
@@ -173,38 +225,62 @@ fn bytes_measure(traffic: Traffic) -> Measure {
 /// Adds the minimum, mean and maximum across the members.
 fn add_node_measures(all: &mut Vec<Measure>, name: &str, of: fn(&NodeLoad) -> u64) {
     let values = move |report: &Report| -> Vec<u64> {
-        report.measurements.nodes.iter().filter(|node| node.is_member).map(of).collect()
+        report
+            .measurements
+            .nodes
+            .iter()
+            .filter(|node| node.is_member)
+            .map(of)
+            .collect()
     };
-    all.push(Measure::new(format!("node_{name}_min"), Kind::Int, move |report| {
-        values(report).into_iter().min().into()
-    }));
-    all.push(Measure::new(format!("node_{name}_mean"), Kind::Float, move |report| {
-        let values = values(report);
-        (values.iter().sum::<u64>() as f64 / values.len() as f64).into()
-    }));
-    all.push(Measure::new(format!("node_{name}_max"), Kind::Int, move |report| {
-        values(report).into_iter().max().into()
-    }));
+    all.push(Measure::new(
+        format!("node_{name}_min"),
+        Kind::Int,
+        move |report| values(report).into_iter().min().into(),
+    ));
+    all.push(Measure::new(
+        format!("node_{name}_mean"),
+        Kind::Float,
+        move |report| {
+            let values = values(report);
+            (values.iter().sum::<u64>() as f64 / values.len() as f64).into()
+        },
+    ));
+    all.push(Measure::new(
+        format!("node_{name}_max"),
+        Kind::Int,
+        move |report| values(report).into_iter().max().into(),
+    ));
 }
 
 fn promise_measure(promise: Promise) -> Measure {
     let name = format!("{}_broken", to_snake_case(&promise));
-    Measure::new(name, Kind::Int, move |report| violations(report.oracles.get(&promise.to_string())))
+    Measure::new(name, Kind::Int, move |report| {
+        violations(report.oracles.get(&promise.to_string()))
+    })
 }
 
 /// Returns the number of violations, or an empty cell if the run did not exercise the check.
 fn violations(ruling: Option<&Ruling>) -> Cell {
-    ruling.filter(|ruling| ruling.cases() > 0).map_or(Cell::Null, |ruling| count(ruling.violations()))
+    ruling
+        .filter(|ruling| ruling.cases() > 0)
+        .map_or(Cell::Null, |ruling| count(ruling.violations()))
 }
 
 type Quantile = fn(&Quantiles) -> u64;
 
 fn add_request_measures(all: &mut Vec<Measure>, kind: &str, of: fn(&Report) -> &Requests) {
-    all.push(Measure::count(format!("{kind}s"), move |report| of(report).attempted));
-    all.push(Measure::count(format!("{kind}s_succeeded"), move |report| of(report).succeeded));
+    all.push(Measure::count(format!("{kind}s"), move |report| {
+        of(report).attempted
+    }));
+    all.push(Measure::count(format!("{kind}s_succeeded"), move |report| {
+        of(report).succeeded
+    }));
     for (index, (reason, _)) in Requests::default().failed.by_reason().into_iter().enumerate() {
         let name = format!("{kind}s_failed_{reason}");
-        all.push(Measure::count(name, move |report| of(report).failed.by_reason()[index].1));
+        all.push(Measure::count(name, move |report| {
+            of(report).failed.by_reason()[index].1
+        }));
     }
     let quantiles: [(&str, Quantile); 5] = [
         ("p50", |latency| latency.p50_us),
@@ -214,10 +290,18 @@ fn add_request_measures(all: &mut Vec<Measure>, kind: &str, of: fn(&Report) -> &
         ("max", |latency| latency.max_us),
     ];
     for (name, quantile) in quantiles {
-        all.push(Measure::new(format!("{kind}_{name}_us"), Kind::Int, move |report| {
-            let requests = of(report);
-            if requests.succeeded == 0 { Cell::Null } else { count(quantile(&requests.latency)) }
-        }));
+        all.push(Measure::new(
+            format!("{kind}_{name}_us"),
+            Kind::Int,
+            move |report| {
+                let requests = of(report);
+                if requests.succeeded == 0 {
+                    Cell::Null
+                } else {
+                    count(quantile(&requests.latency))
+                }
+            },
+        ));
     }
 }
 
@@ -243,21 +327,39 @@ mod tests {
     #[test]
     fn stale_reads_of_data_types_are_unknown() {
         let measures = measures();
-        let stale = measures.iter().find(|measure| measure.column.name == "stale_reads").unwrap();
+        let stale = measures
+            .iter()
+            .find(|measure| measure.column.name == "stale_reads")
+            .unwrap();
         assert_eq!(stale.cell(&Report::default()), count(0));
         let promises = [(cartwheel_sim::Promise::Merged, Violations::default())].into();
-        assert_eq!(stale.cell(&Report { promises, ..Report::default() }), Cell::Null);
+        assert_eq!(
+            stale.cell(&Report {
+                promises,
+                ..Report::default()
+            }),
+            Cell::Null
+        );
     }
 
     #[test]
     fn column_names_are_unique_and_in_snake_case() {
-        let names: Vec<String> = measures().into_iter().map(|measure| measure.column.name).collect();
+        let names: Vec<String> = measures()
+            .into_iter()
+            .map(|measure| measure.column.name)
+            .collect();
         assert_eq!(names.iter().collect::<BTreeSet<_>>().len(), names.len());
         let is_snake = |name: &str| {
-            name.chars().all(|letter| letter.is_ascii_lowercase() || letter.is_ascii_digit() || letter == '_')
+            name.chars()
+                .all(|letter| letter.is_ascii_lowercase() || letter.is_ascii_digit() || letter == '_')
         };
         assert!(names.iter().all(|name| is_snake(name)), "{names:?}");
-        for expected in ["get_p999_us", "puts_failed_quorum_unmet", "stale_reads", "dot_unique_broken"] {
+        for expected in [
+            "get_p999_us",
+            "puts_failed_quorum_unmet",
+            "stale_reads",
+            "dot_unique_broken",
+        ] {
             assert!(names.iter().any(|name| name == expected), "{expected}");
         }
     }

@@ -32,7 +32,13 @@ pub struct Args {
 
 pub fn run(args: &Args) -> Result<Frame> {
     data_file::check(&args.output, args.force)?;
-    let frame = merge(&args.inputs.iter().map(|path| Input::read(path)).collect::<Result<Vec<_>, _>>()?)?;
+    let frame = merge(
+        &args
+            .inputs
+            .iter()
+            .map(|path| Input::read(path))
+            .collect::<Result<Vec<_>, _>>()?,
+    )?;
     warn_of_several_builds(&frame);
     args.comparison.check(&frame.columns)?;
     args.comparison.plot.check_for_table(&frame.columns)?;
@@ -41,7 +47,9 @@ pub fn run(args: &Args) -> Result<Frame> {
 }
 
 fn warn_of_several_builds(frame: &Frame) {
-    let Some(index) = frame.position("build") else { return };
+    let Some(index) = frame.position("build") else {
+        return;
+    };
     let mut builds = frame.rows.iter().filter_map(|row| row[index].as_str());
     if let Some(first) = builds.next()
         && let Some(other) = builds.find(|build| *build != first)
@@ -73,18 +81,25 @@ fn merge(inputs: &[Input]) -> Result<Frame> {
     let mut rows: BTreeMap<i64, (&Path, Vec<Cell>)> = BTreeMap::new();
     for input @ Input { path, .. } in inputs {
         for (row, (place, _)) in input.typed_rows(&columns)?.into_iter().zip(&input.rows) {
-            let run =
-                row[0].as_i64().with_context(|| format!("{}: a row without `{RUN}`", place.within(path)))?;
+            let run = row[0]
+                .as_i64()
+                .with_context(|| format!("{}: a row without `{RUN}`", place.within(path)))?;
             if let Some((other, _)) = rows.insert(run, (path, row)) {
                 bail!("{} and {}: both have run {run}", other.display(), path.display());
             }
         }
     }
-    Ok(Frame { columns, rows: rows.into_values().map(|(_, row)| row).collect(), metadata })
+    Ok(Frame {
+        columns,
+        rows: rows.into_values().map(|(_, row)| row).collect(),
+        metadata,
+    })
 }
 
 fn check_column_names(inputs: &[Input]) -> Result<()> {
-    let Some((first, rest)) = inputs.split_first() else { return Ok(()) };
+    let Some((first, rest)) = inputs.split_first() else {
+        return Ok(());
+    };
     let missing_column = |from: &Input, other: &Input| {
         let name = other.names.iter().find(|name| from.position(name).is_none())?;
         Some(format!("{} has no column `{name}`", from.path.display()))
@@ -96,8 +111,11 @@ fn check_column_names(inputs: &[Input]) -> Result<()> {
         }
     }
     for input in inputs {
-        if let Some((_, name)) =
-            input.names.iter().enumerate().find(|(index, name)| input.position(name) != Some(*index))
+        if let Some((_, name)) = input
+            .names
+            .iter()
+            .enumerate()
+            .find(|(index, name)| input.position(name) != Some(*index))
         {
             bail!("{}: two columns have the name `{name}`", input.path.display());
         }
@@ -110,7 +128,9 @@ fn check_column_names(inputs: &[Input]) -> Result<()> {
 fn usual_order<'a>(input: &'a Input, measures: &[Column]) -> Vec<&'a String> {
     let measure = |name: &String| measures.iter().position(|measure| measure.name == *name);
     let first_measure = input.names.iter().position(|name| measure(name).is_some());
-    let added_from = first_measure.max(input.position("seed")).filter(|_| input.position(RUN) == Some(0));
+    let added_from = first_measure
+        .max(input.position("seed"))
+        .filter(|_| input.position(RUN) == Some(0));
     let mut names: Vec<&String> = input.names.iter().collect();
     names.sort_by_cached_key(|name| match measure(name) {
         Some(measure) => 3 + measure,
@@ -126,12 +146,21 @@ fn usual_order<'a>(input: &'a Input, measures: &[Column]) -> Vec<&'a String> {
 /// different sweeps.
 fn common_metadata(inputs: &[Input]) -> Result<Metadata> {
     let mut known = inputs.iter().filter(|input| !input.metadata.is_empty());
-    let Some(first) = known.next() else { return Ok(Metadata::new()) };
+    let Some(first) = known.next() else {
+        return Ok(Metadata::new());
+    };
     for other in known {
         let differs = |(name, here): &(String, String)| {
-            let (_, there) = other.metadata.iter().find(|(key, there)| key == name && there != here)?;
+            let (_, there) = other
+                .metadata
+                .iter()
+                .find(|(key, there)| key == name && there != here)?;
             // An error message must be a single line, so it cannot include the scenario.
-            Some(if here.contains('\n') { name.clone() } else { format!("{name} ({here}; {there})") })
+            Some(if here.contains('\n') {
+                name.clone()
+            } else {
+                format!("{name} ({here}; {there})")
+            })
         };
         if let Some(difference) = first.metadata.iter().find_map(differs) {
             let first = first.path.display();
@@ -148,15 +177,21 @@ fn kind_of_setting(name: &str, inputs: &[Input]) -> Kind {
     if [RUN, "seed"].contains(&name) {
         return Kind::Int;
     }
-    let written =
-        inputs.iter().filter(|input| !input.metadata.is_empty()).filter_map(|input| input.kind(name));
+    let written = inputs
+        .iter()
+        .filter(|input| !input.metadata.is_empty())
+        .filter_map(|input| input.kind(name));
     let narrow_first = [Kind::Bool, Kind::Int, Kind::Float, Kind::Text].into_iter();
-    let declared =
-        narrow_first.clone().filter(|kind| inputs.iter().any(|input| input.kind(name) == Some(*kind)));
+    let declared = narrow_first
+        .clone()
+        .filter(|kind| inputs.iter().any(|input| input.kind(name) == Some(*kind)));
     let has_decimals = inputs.iter().any(|input| input.has_decimals(name));
-    let mut kinds =
-        written.chain(declared).chain(narrow_first.filter(|kind| *kind != Kind::Int || !has_decimals));
-    kinds.find(|kind| inputs.iter().all(|input| input.fits(name, *kind))).unwrap_or(Kind::Text)
+    let mut kinds = written
+        .chain(declared)
+        .chain(narrow_first.filter(|kind| *kind != Kind::Int || !has_decimals));
+    kinds
+        .find(|kind| inputs.iter().all(|input| input.fits(name, *kind)))
+        .unwrap_or(Kind::Text)
 }
 
 /// Returns the number of runs missing from the table, or `None` if the metadata does not record the total.
@@ -171,8 +206,15 @@ mod tests {
 
     fn shard(runs: &[i64], metadata: &str) -> Frame {
         let columns = vec![Column::new(RUN, Kind::Int), Column::new("w", Kind::Text)];
-        let rows = runs.iter().map(|run| vec![Cell::from(*run), Cell::from("one")]).collect();
-        Frame { columns, rows, metadata: vec![("cartwheel.command".into(), metadata.into())] }
+        let rows = runs
+            .iter()
+            .map(|run| vec![Cell::from(*run), Cell::from("one")])
+            .collect();
+        Frame {
+            columns,
+            rows,
+            metadata: vec![("cartwheel.command".into(), metadata.into())],
+        }
     }
 
     fn parquet(frame: &Frame) -> Vec<u8> {
@@ -195,7 +237,9 @@ mod tests {
         };
         let inputs: Result<Vec<_>, _> = files.into_iter().zip(["a", "b", "c"]).map(input).collect();
         let folder = format!("{}/", directory.path().display());
-        inputs.and_then(|inputs| merge(&inputs)).map_err(|error| error.to_string().replace(&folder, ""))
+        inputs
+            .and_then(|inputs| merge(&inputs))
+            .map_err(|error| error.to_string().replace(&folder, ""))
     }
 
     #[test]
@@ -212,9 +256,11 @@ mod tests {
 
     #[test]
     fn csv_columns_get_the_types_of_measures_or_of_their_values() {
-        let whole =
-            merge_inputs(vec![texts("run,r,availability\n0,1,1.0\n"), texts("run,r,availability\n1,2,1\n")])
-                .unwrap();
+        let whole = merge_inputs(vec![
+            texts("run,r,availability\n0,1,1.0\n"),
+            texts("run,r,availability\n1,2,1\n"),
+        ])
+        .unwrap();
         let kinds: Vec<Kind> = whole.columns.iter().map(|column| column.kind).collect();
         assert_eq!(kinds, [Kind::Int, Kind::Int, Kind::Float]);
     }
@@ -241,11 +287,17 @@ mod tests {
     #[test]
     fn a_setting_gets_the_narrowest_type_that_fits_all_tables() {
         let kind = |one: &str, other: &str| {
-            let inputs = vec![texts(&format!("run,x\n0,{one}\n")), texts(&format!("run,x\n1,{other}\n"))];
+            let inputs = vec![
+                texts(&format!("run,x\n0,{one}\n")),
+                texts(&format!("run,x\n1,{other}\n")),
+            ];
             merge_inputs(inputs).unwrap().columns[1].kind
         };
         assert_eq!([kind("1", ""), kind("1.0", "3")], [Kind::Int, Kind::Float]);
-        assert_eq!([kind("true", "FALSE"), kind("1", "quorum")], [Kind::Bool, Kind::Text]);
+        assert_eq!(
+            [kind("true", "FALSE"), kind("1", "quorum")],
+            [Kind::Bool, Kind::Text]
+        );
     }
 
     #[test]
@@ -255,7 +307,11 @@ mod tests {
         let rows = (0..)
             .zip(["=1+1", "'=1", "@a", "-a", "-1.5", "'a"])
             .map(|(run, text)| vec![Cell::from(run), text.into()]);
-        let frame = Frame { rows: rows.collect(), metadata: Metadata::new(), ..shard(&[], "") };
+        let frame = Frame {
+            rows: rows.collect(),
+            metadata: Metadata::new(),
+            ..shard(&[], "")
+        };
         data_file::write(&frame, &path, false).unwrap();
         let written = std::fs::read_to_string(path).unwrap();
         assert_eq!(written, "run,w\n0,'=1+1\n1,''=1\n2,'@a\n3,'-a\n4,-1.5\n5,'a\n");
@@ -286,10 +342,22 @@ mod tests {
                 "run,trace_digest\n0,1.23457E+31\n",
                 "a:2: trace_digest: `1.23457E+31`; expected 32 hexadecimal",
             ),
-            ("run,trace_digest\n0,12345678901234500000000000000000\n", "expected 32 hexadecimal"),
-            ("run,seed\n\n0,1.23457E+15\n", "a:3: seed: `1.23457E+15`; a spreadsheet has rounded it"),
-            ("run;events\n0;1.200\n", "a:2: events: `1.200`; the separator could mark decimals or thousands"),
-            ("run,seed,events\n0,1,5\n1,2", "a:3: the row ends before the last column"),
+            (
+                "run,trace_digest\n0,12345678901234500000000000000000\n",
+                "expected 32 hexadecimal",
+            ),
+            (
+                "run,seed\n\n0,1.23457E+15\n",
+                "a:3: seed: `1.23457E+15`; a spreadsheet has rounded it",
+            ),
+            (
+                "run;events\n0;1.200\n",
+                "a:2: events: `1.200`; the separator could mark decimals or thousands",
+            ),
+            (
+                "run,seed,events\n0,1,5\n1,2",
+                "a:3: the row ends before the last column",
+            ),
         ] {
             let error = wrong(vec![texts(text)]);
             assert!(error.contains(reason), "{error}");

@@ -20,7 +20,12 @@ use crate::simulate::watch::Watch;
 
 const COMBINATIONS_MAX: usize = 100_000;
 
-const BUDGET_KEYS: [&str; 4] = ["nemesis.down_max", "nemesis.losses_max", "nemesis.budget", "nemesis"];
+const BUDGET_KEYS: [&str; 4] = [
+    "nemesis.down_max",
+    "nemesis.losses_max",
+    "nemesis.budget",
+    "nemesis",
+];
 /// The column with the file name, when several files are swept.
 const SCENARIO: &str = "scenario";
 
@@ -45,23 +50,40 @@ impl Plan {
     pub fn new(paths: &[PathBuf], args: &SweepArgs) -> Result<Self> {
         let seeds = args.seeds.clone();
         let varied = &[&args.vary[..], &args.with].concat();
-        if let Some(other) = args.with.iter().find(|other| other.values.len() != varied[0].values.len()) {
-            bail!("--with {}: it needs as many values as the first --vary", other.path());
+        if let Some(other) = args
+            .with
+            .iter()
+            .find(|other| other.values.len() != varied[0].values.len())
+        {
+            bail!(
+                "--with {}: it needs as many values as the first --vary",
+                other.path()
+            );
         }
-        let is_repeated =
-            |&index: &usize| varied[..index].iter().any(|other| other.path() == varied[index].path());
+        let is_repeated = |&index: &usize| {
+            varied[..index]
+                .iter()
+                .any(|other| other.path() == varied[index].path())
+        };
         if let Some(twice) = (1..varied.len()).find(is_repeated) {
             bail!("--vary {}: specified twice", varied[twice].path());
         }
         for (index, whole) in varied.iter().enumerate() {
             if let Some(part) = varied[..index].iter().find(|earlier| whole.contains(earlier)) {
-                bail!("--vary {}: it would overwrite {}; specify it first", whole.path(), part.path());
+                bail!(
+                    "--vary {}: it would overwrite {}; specify it first",
+                    whole.path(),
+                    part.path()
+                );
             }
         }
         if i64::try_from(seeds.end).is_err() {
             bail!("--seeds: {} is too large; the limit is {}", seeds.end, i64::MAX);
         }
-        let mut files = paths.iter().map(|path| File::read(path)).collect::<Result<Vec<_>, _>>()?;
+        let mut files = paths
+            .iter()
+            .map(|path| File::read(path))
+            .collect::<Result<Vec<_>, _>>()?;
         let names = names(paths)?;
         let cells: Vec<Vec<Cell>> = varied.iter().map(VariedSetting::cells).collect();
         let mut scenarios = Vec::new();
@@ -70,12 +92,24 @@ impl Plan {
         for mut combination in combinations(&args.vary)? {
             combination.resize(varied.len(), combination.first().copied().unwrap_or(0));
             let mut chosen = args.settings.clone();
-            chosen.set.extend(varied.iter().zip(&combination).map(|(vary, index)| vary.single(*index)));
+            chosen.set.extend(
+                varied
+                    .iter()
+                    .zip(&combination)
+                    .map(|(vary, index)| vary.single(*index)),
+            );
             for (index, file) in files.iter_mut().enumerate() {
                 scenarios.push(file.requests.attach(chosen.parse(file.path, &file.text)?)?);
                 selectors.push(chosen.options());
-                let values = cells.iter().zip(&combination).map(|(cells, index)| cells[*index].clone());
-                settings.push(values.chain(names.get(index).map(|name| name.as_str().into())).collect());
+                let values = cells
+                    .iter()
+                    .zip(&combination)
+                    .map(|(cells, index)| cells[*index].clone());
+                settings.push(
+                    values
+                        .chain(names.get(index).map(|name| name.as_str().into()))
+                        .collect(),
+                );
             }
         }
         if !varied.iter().any(|vary| BUDGET_KEYS.contains(&&*vary.path())) {
@@ -117,19 +151,22 @@ impl Plan {
         let seed = self.seeds.start + run % seeds;
         let scenario = &self.scenarios[combination];
         let name = format!("run {run} (seed {seed})");
-        let mut report = samples
-            .collect(run, scenario, |on_operation| watch.run_observed(&name, scenario, seed, on_operation))?;
+        let mut report = samples.collect(run, scenario, |on_operation| {
+            watch.run_observed(&name, scenario, seed, on_operation)
+        })?;
         scenario.diagnose_settle(&mut report);
         let mut row = Vec::with_capacity(self.columns.len());
         row.push(count(run));
         row.extend(self.settings[combination].iter().cloned());
         row.push(count(seed));
-        row.extend(self.measures.iter().map(|measure| match &*measure.column.name {
-            // The table must not depend on the folders of one machine.
-            super::measure::REPLAY => {
-                self.replay_command(run, |path| path.file_name().map_or(path, Path::new)).into()
+        row.extend(self.measures.iter().map(|measure| {
+            match &*measure.column.name {
+                // The table must not depend on the folders of one machine.
+                super::measure::REPLAY => self
+                    .replay_command(run, |path| path.file_name().map_or(path, Path::new))
+                    .into(),
+                _ => measure.cell(&report),
             }
-            _ => measure.cell(&report),
         }));
         Some(row)
     }
@@ -139,7 +176,10 @@ impl Plan {
         let combination = (run / self.runs_per_combination()) as usize;
         let seed = self.seeds.start + run % self.runs_per_combination();
         let path = shell_path(shown(&self.paths[combination % self.paths.len()]));
-        format!("cartwheel sim run {path}{} --seed {seed}", self.selectors[combination])
+        format!(
+            "cartwheel sim run {path}{} --seed {seed}",
+            self.selectors[combination]
+        )
     }
 }
 
@@ -155,9 +195,14 @@ fn share_budget(scenarios: &mut [Scenario], selectors: &mut [String]) {
     let mut options = BTreeSet::new();
     for (scenario, selector) in scenarios.iter_mut().zip(selectors) {
         let own = scenario.nemesis_limits();
-        let Some(nemesis) = &mut scenario.nemesis else { continue };
+        let Some(nemesis) = &mut scenario.nemesis else {
+            continue;
+        };
         let limits = largest[&scenario.cluster.nodes];
-        for (index, key) in [&mut nemesis.down_max, &mut nemesis.losses_max].into_iter().enumerate() {
+        for (index, key) in [&mut nemesis.down_max, &mut nemesis.losses_max]
+            .into_iter()
+            .enumerate()
+        {
             if key.is_none() && own[index] < limits[index] {
                 *key = Some(limits[index]);
                 let option = format!(" --set {}={}", BUDGET_KEYS[index], limits[index]);
@@ -168,7 +213,10 @@ fn share_budget(scenarios: &mut [Scenario], selectors: &mut [String]) {
     }
     if !options.is_empty() {
         print_progress(&"faults        all settings get the same random faults; to replay a row, use");
-        print_progress(&format!("              its column `replay`, or add{}", String::from_iter(options)));
+        print_progress(&format!(
+            "              its column `replay`, or add{}",
+            String::from_iter(options)
+        ));
     }
 }
 
@@ -182,8 +230,14 @@ impl<'a> File<'a> {
     fn read(path: &'a Path) -> Result<Self> {
         let text = scenario::read(path)?;
         crate::common::files::protect_input(path, "the scenario");
-        scenario::parse(path, &text).iter().for_each(scenario::warn_of_other_build);
-        Ok(Self { path, text, requests: RequestFiles::in_folder(directory(path)) })
+        scenario::parse(path, &text)
+            .iter()
+            .for_each(scenario::warn_of_other_build);
+        Ok(Self {
+            path,
+            text,
+            requests: RequestFiles::in_folder(directory(path)),
+        })
     }
 }
 
@@ -192,7 +246,12 @@ fn names(paths: &[PathBuf]) -> Result<Vec<String>> {
     if paths.len() == 1 {
         return Ok(Vec::new());
     }
-    let stems = paths.iter().map(|path| path.file_stem().unwrap_or_default().to_string_lossy().into_owned());
+    let stems = paths.iter().map(|path| {
+        path.file_stem()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned()
+    });
     let whole = paths.iter().map(|path| path.display().to_string());
     let are_distinct = |names: &Vec<String>| BTreeSet::from_iter(names).len() == names.len();
     [stems.collect::<Vec<String>>(), whole.collect()]
@@ -217,21 +276,37 @@ fn columns(varied: &[VariedSetting], has_several_files: bool, measures: &[Measur
 /// single machine.
 fn metadata(files: &[File<'_>], args: &SweepArgs, rows: u64) -> Metadata {
     let seeds = &args.seeds;
-    let names: String =
-        files.iter().map(|file| format!(" {}", quoted(file.path.file_name().unwrap_or_default()))).collect();
+    let names: String = files
+        .iter()
+        .map(|file| format!(" {}", quoted(file.path.file_name().unwrap_or_default())))
+        .collect();
     let mut varied = args.settings.options();
     varied.extend(args.vary.iter().map(|vary| format!(" --vary {vary}")));
     varied.extend(args.with.iter().map(|vary| format!(" --with {vary}")));
     let entry = |name: &str, value: String| (format!("cartwheel.{name}"), value);
     let mut metadata = vec![
         entry("version", env!("CARGO_PKG_VERSION").to_owned()),
-        entry("command", format!("cartwheel sweep{names}{varied} --seeds {}..{}", seeds.start, seeds.end)),
+        entry(
+            "command",
+            format!(
+                "cartwheel sweep{names}{varied} --seeds {}..{}",
+                seeds.start, seeds.end
+            ),
+        ),
         entry("rows", rows.to_string()),
     ];
     for (number, file) in (1..).zip(files) {
-        let suffix = if number == 1 { String::new() } else { format!(".{number}") };
+        let suffix = if number == 1 {
+            String::new()
+        } else {
+            format!(".{number}")
+        };
         metadata.push(entry(&format!("scenario{suffix}"), file.text.clone()));
-        metadata.extend(file.requests.digests().map(|digests| entry(&format!("requests{suffix}"), digests)));
+        metadata.extend(
+            file.requests
+                .digests()
+                .map(|digests| entry(&format!("requests{suffix}"), digests)),
+        );
     }
     metadata
 }
@@ -256,13 +331,17 @@ mod tests {
 
     #[test]
     fn the_first_setting_varies_slowest() {
-        let varied: Vec<VariedSetting> =
-            ["r=1,2", "w=1,2,3"].iter().map(|text| text.parse().unwrap()).collect();
+        let varied: Vec<VariedSetting> = ["r=1,2", "w=1,2,3"]
+            .iter()
+            .map(|text| text.parse().unwrap())
+            .collect();
         let all = combinations(&varied).unwrap();
         assert_eq!(all, [[0, 0], [0, 1], [0, 2], [1, 0], [1, 1], [1, 2]]);
         assert_eq!(combinations(&[]).unwrap(), [[0_usize; 0]]);
-        let many: Vec<VariedSetting> =
-            ["r=0..100000", "w=0..2"].iter().map(|text| text.parse().unwrap()).collect();
+        let many: Vec<VariedSetting> = ["r=0..100000", "w=0..2"]
+            .iter()
+            .map(|text| text.parse().unwrap())
+            .collect();
         assert!(combinations(&many).is_err());
     }
 }

@@ -72,7 +72,11 @@ impl PlotArgs {
 
     /// Like [`Self::check`], for a table read from files.
     pub fn check_for_table(&self, columns: &[Column]) -> Result<()> {
-        let option = self.cdf.iter().find(|name| is_of_requests(name)).map(|name| format!("--cdf {name}"));
+        let option = self
+            .cdf
+            .iter()
+            .find(|name| is_of_requests(name))
+            .map(|name| format!("--cdf {name}"));
         match option.or_else(|| self.over_time.then(|| "--over-time".into())) {
             Some(option) => Err(anyhow!(
                 "{option}: a table has only one row per run; pass this option to the sweep itself"
@@ -96,15 +100,25 @@ impl PlotArgs {
         let needs_setting = !self.over_time && self.cdf.is_empty();
         let combinations = Combinations::of(frame).filter(|all| !needs_setting || !all.settings.is_empty());
         let combinations = combinations.context("--plot: the table has no runs with a varied setting")?;
-        let mut figure = Figure { title: title.to_owned(), panels: Vec::new() };
+        let mut figure = Figure {
+            title: title.to_owned(),
+            panels: Vec::new(),
+        };
         if self.over_time {
             let courses = samples.courses();
             let names = combinations.legend(combinations.settings.clone());
-            let runs: Vec<_> =
-                names.iter().zip(&courses).map(|(name, (_, report))| (name.as_str(), report)).collect();
+            let runs: Vec<_> = names
+                .iter()
+                .zip(&courses)
+                .map(|(name, (_, report))| (name.as_str(), report))
+                .collect();
             figure = timeline::figure(
                 title,
-                courses.iter().map(|(duration, _)| *duration).max().unwrap_or_default(),
+                courses
+                    .iter()
+                    .map(|(duration, _)| *duration)
+                    .max()
+                    .unwrap_or_default(),
                 &runs,
             );
         } else if self.cdf.is_empty() {
@@ -113,14 +127,20 @@ impl PlotArgs {
             }
         }
         for name in &self.cdf {
-            figure.panels.push(self.distributions(&combinations, name, samples)?);
+            figure
+                .panels
+                .push(self.distributions(&combinations, name, samples)?);
         }
         figure.panels.iter_mut().for_each(drop_points_off_scale);
         files::write_plot(path, &figure)
     }
 
     fn scale(&self, axis: Axis, logarithmic: Scale, otherwise: Scale) -> Scale {
-        if self.log.contains(&axis) { logarithmic } else { otherwise }
+        if self.log.contains(&axis) {
+            logarithmic
+        } else {
+            otherwise
+        }
     }
 
     fn means(&self, combinations: &Combinations<'_>, quantity: &Quantity<'_>) -> Result<Panel> {
@@ -129,16 +149,26 @@ impl PlotArgs {
         if has_names && self.log.contains(&Axis::X) {
             bail!("--log x: the values of \"{x_label}\" are not all numbers; omit this option");
         }
-        let unknown = Estimate { mean: f64::NAN, margin: None };
-        let estimates: Vec<_> =
-            combinations.runs.iter().map(|runs| quantity.estimate(runs).unwrap_or(unknown)).collect();
+        let unknown = Estimate {
+            mean: f64::NAN,
+            margin: None,
+        };
+        let estimates: Vec<_> = combinations
+            .runs
+            .iter()
+            .map(|runs| quantity.estimate(runs).unwrap_or(unknown))
+            .collect();
         let y_label = quantity.label(estimates.iter().map(|estimate| estimate.mean).fold(0.0, f64::max));
         // A line would suggest that there are values between the names.
         let style = if has_names { Style::Dots } else { Style::Line };
         let mut names = Vec::new();
         let mut series = Vec::new();
         let legend = combinations.legend(
-            combinations.settings.clone().skip(1).filter(|index| !combinations.follows_first(*index)),
+            combinations
+                .settings
+                .clone()
+                .skip(1)
+                .filter(|index| !combinations.follows_first(*index)),
         );
         for ((name, x), Estimate { mean, margin }) in legend.iter().zip(places).zip(estimates) {
             let line = index_in(&mut names, name);
@@ -148,7 +178,9 @@ impl PlotArgs {
             let [y, margin] = [mean, margin.unwrap_or(0.0)].map(|value| value * y_label.factor);
             series[line].points.push(Point { x, y, margin });
         }
-        series.iter_mut().for_each(|line| line.points.sort_by(|one, other| one.x.total_cmp(&other.x)));
+        series
+            .iter_mut()
+            .for_each(|line| line.points.sort_by(|one, other| one.x.total_cmp(&other.x)));
         Ok(Panel {
             title: y_label.to_string(),
             x_label: x_label.to_string(),
@@ -169,13 +201,26 @@ impl PlotArgs {
         }
         let label = Label::of_quantity(
             name,
-            distributions.iter().flatten().map(|(value, _)| *value).fold(0.0, f64::max),
+            distributions
+                .iter()
+                .flatten()
+                .map(|(value, _)| *value)
+                .fold(0.0, f64::max),
         );
         let y = self.scale(Axis::Y, Scale::Nines, Scale::Linear);
-        let height =
-            |share: f64| if matches!(y, Scale::Nines) { -(1.0 - share).log10() } else { 100.0 * share };
+        let height = |share: f64| {
+            if matches!(y, Scale::Nines) {
+                -(1.0 - share).log10()
+            } else {
+                100.0 * share
+            }
+        };
         let mut series = Vec::new();
-        for (name, counts) in combinations.legend(combinations.settings.clone()).iter().zip(distributions) {
+        for (name, counts) in combinations
+            .legend(combinations.settings.clone())
+            .iter()
+            .zip(distributions)
+        {
             let total: u64 = counts.iter().map(|(_, count)| count).sum();
             let mut below = 0;
             let steps = counts.iter().flat_map(|(value, count)| {
@@ -184,7 +229,11 @@ impl PlotArgs {
             });
             series.push(Series::new(name, series.len(), Style::Line, steps));
         }
-        let cases = if of_requests.is_some() { "successful requests" } else { "runs" };
+        let cases = if of_requests.is_some() {
+            "successful requests"
+        } else {
+            "runs"
+        };
         let unit = if matches!(y, Scale::Nines) { "" } else { " (%)" };
         Ok(Panel {
             title: format!("{cases} with at most this value{unit}"),
@@ -203,7 +252,9 @@ impl Combinations<'_> {
     }
 
     fn number_of(&self, run: &[Cell]) -> u64 {
-        run[self.settings.start - 1].as_i64().map_or(0, i64::cast_unsigned)
+        run[self.settings.start - 1]
+            .as_i64()
+            .map_or(0, i64::cast_unsigned)
     }
 
     /// Describes the values that each combination has in these columns, such as `hint interval: 200 ms`.
@@ -211,7 +262,10 @@ impl Combinations<'_> {
         let mut parts = vec![Vec::new(); self.runs.len()];
         for index in columns {
             let column = &self.frame.columns[index].name;
-            for (parts, name) in parts.iter_mut().zip(categories::names(column, &self.values(index))) {
+            for (parts, name) in parts
+                .iter_mut()
+                .zip(categories::names(column, &self.values(index)))
+            {
                 parts.push(format!("{}: {name}", Label::without_unit(column)));
             }
         }
@@ -221,7 +275,11 @@ impl Combinations<'_> {
     /// Returns whether a setting varies, but only together with the first one.
     fn follows_first(&self, column: usize) -> bool {
         let changes = |pair: &[&[Vec<Cell>]], column: usize| pair[0][0][column] != pair[1][0][column];
-        let mut steps = self.runs.windows(2).filter(|pair| changes(pair, column)).peekable();
+        let mut steps = self
+            .runs
+            .windows(2)
+            .filter(|pair| changes(pair, column))
+            .peekable();
         steps.peek().is_some() && steps.all(|pair| changes(pair, self.settings.start))
     }
 
@@ -229,8 +287,10 @@ impl Combinations<'_> {
     fn horizontal_axis(&self) -> (Label, Scale, Vec<f64>) {
         let column = &self.frame.columns[self.settings.start].name;
         let values = self.values(self.settings.start);
-        if let Some(numbers) =
-            values.iter().map(|value| categories::number(column, value)).collect::<Option<Vec<f64>>>()
+        if let Some(numbers) = values
+            .iter()
+            .map(|value| categories::number(column, value))
+            .collect::<Option<Vec<f64>>>()
         {
             let label = Label::of(column, numbers.iter().copied().fold(0.0, f64::max));
             let places: Vec<f64> = numbers.iter().map(|number| number * label.factor).collect();
@@ -262,7 +322,11 @@ fn drop_points_off_scale(panel: &mut Panel) {
     let mut has_dropped = false;
     for point in panel.series.iter_mut().flat_map(|series| &mut series.points) {
         if (is_x_log && point.x <= 0.0) || (is_y_log && point.y <= 0.0) {
-            *point = Point { x: f64::NAN, y: f64::NAN, margin: 0.0 };
+            *point = Point {
+                x: f64::NAN,
+                y: f64::NAN,
+                margin: 0.0,
+            };
             has_dropped = true;
         }
     }

@@ -19,9 +19,18 @@ pub struct RequestQuantity {
 }
 
 pub const REQUEST_QUANTITIES: [RequestQuantity; 3] = [
-    RequestQuantity { name: "get_latency_us", value: |row| (row.kind == "get").then_some(row.latency_us) },
-    RequestQuantity { name: "put_latency_us", value: |row| (row.kind != "get").then_some(row.latency_us) },
-    RequestQuantity { name: "behind_us", value: |row| Some(row.staleness?.time_us) },
+    RequestQuantity {
+        name: "get_latency_us",
+        value: |row| (row.kind == "get").then_some(row.latency_us),
+    },
+    RequestQuantity {
+        name: "put_latency_us",
+        value: |row| (row.kind != "get").then_some(row.latency_us),
+    },
+    RequestQuantity {
+        name: "behind_us",
+        value: |row| Some(row.staleness?.time_us),
+    },
 ];
 
 #[derive(Default)]
@@ -47,7 +56,12 @@ impl Samples {
             .into_iter()
             .filter(|quantity| names.iter().any(|name| name == quantity.name))
             .collect();
-        Self { quantities, keeps_courses, runs_per_combination, collected: Mutex::default() }
+        Self {
+            quantities,
+            keeps_courses,
+            runs_per_combination,
+            collected: Mutex::default(),
+        }
     }
 
     /// Calls `simulate` for run number `run`, passing an observer if one is needed.
@@ -70,13 +84,25 @@ impl Samples {
         let combination = run / self.runs_per_combination;
         let mut collected = self.collected();
         for (quantity, histogram) in self.quantities.iter().zip(histograms) {
-            *collected.histograms.entry((combination, quantity.name)).or_insert_with(empty) += histogram;
+            *collected
+                .histograms
+                .entry((combination, quantity.name))
+                .or_insert_with(empty) += histogram;
         }
-        if self.keeps_courses && collected.courses.get(&combination).is_none_or(|(first, ..)| run < *first) {
+        if self.keeps_courses
+            && collected
+                .courses
+                .get(&combination)
+                .is_none_or(|(first, ..)| run < *first)
+        {
             // Next to a longer run, the time after the clients stopped would look like an outage.
             let mut report = report.clone();
-            report.timeline.retain(|entry| entry.from_ms * 1_000_000 < scenario.duration.ns());
-            collected.courses.insert(combination, (run, scenario.duration, report));
+            report
+                .timeline
+                .retain(|entry| entry.from_ms * 1_000_000 < scenario.duration.ns());
+            collected
+                .courses
+                .insert(combination, (run, scenario.duration, report));
         }
         Some(report)
     }
@@ -86,12 +112,18 @@ impl Samples {
         let collected = self.collected();
         let histogram = collected.histograms.get(&(run / self.runs_per_combination, name));
         let values = histogram.into_iter().flat_map(Histogram::iter_recorded);
-        values.map(|bin| (bin.value_iterated_to() as f64, bin.count_at_value())).collect()
+        values
+            .map(|bin| (bin.value_iterated_to() as f64, bin.count_at_value()))
+            .collect()
     }
 
     /// Returns the `duration` and report of the first run of each combination.
     pub fn courses(&self) -> Vec<(Span, Report)> {
-        self.collected().courses.values().map(|(_, duration, report)| (*duration, report.clone())).collect()
+        self.collected()
+            .courses
+            .values()
+            .map(|(_, duration, report)| (*duration, report.clone()))
+            .collect()
     }
 
     fn collected(&self) -> MutexGuard<'_, Collected> {

@@ -36,10 +36,22 @@ fn student(freedom: usize) -> f64 {
 impl fmt::Display for Estimate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Rounding errors can give equal values a tiny margin.
-        let margin = self.margin.map(|margin| if margin > self.mean.abs() * 1e-12 { margin } else { 0.0 });
-        let last_place = margin.filter(|margin| *margin > 0.0).unwrap_or(self.mean.abs() / 100.0);
+        let margin = self.margin.map(|margin| {
+            if margin > self.mean.abs() * 1e-12 {
+                margin
+            } else {
+                0.0
+            }
+        });
+        let last_place = margin
+            .filter(|margin| *margin > 0.0)
+            .unwrap_or(self.mean.abs() / 100.0);
         let is_whole = last_place == 0.0 || (margin.unwrap_or(0.0) == 0.0 && self.mean.fract() == 0.0);
-        let decimals = if is_whole { 0 } else { (1.0 - last_place.log10().floor()).clamp(0.0, 9.0) as usize };
+        let decimals = if is_whole {
+            0
+        } else {
+            (1.0 - last_place.log10().floor()).clamp(0.0, 9.0) as usize
+        };
         if f.sign_plus() {
             write!(f, "{:+.decimals$}", self.mean)
         } else {
@@ -54,14 +66,21 @@ mod tests {
     use super::*;
 
     fn shown(values: &[f64]) -> String {
-        Estimate::of(values.iter().copied()).map(|estimate| format!("{estimate:+}")).unwrap_or_default()
+        Estimate::of(values.iter().copied())
+            .map(|estimate| format!("{estimate:+}"))
+            .unwrap_or_default()
     }
 
     #[test]
     fn intervals_are_those_of_the_textbook() {
         assert_eq!(shown(&[1.0, 2.0, 3.0, 4.0, 5.0]), "+3.0 ± 2.0");
         assert_eq!(
-            [shown(&[]), shown(&[-0.123_456]), shown(&[7.0, 7.0]), shown(&[0.0, 0.0])],
+            [
+                shown(&[]),
+                shown(&[-0.123_456]),
+                shown(&[7.0, 7.0]),
+                shown(&[0.0, 0.0])
+            ],
             ["", "-0.1235", "+7 ± 0", "+0 ± 0"]
         );
         for (freedom, published) in [(10, 2.228), (30, 2.042), (120, 1.980)] {

@@ -11,9 +11,18 @@ use crate::simulate::rows::{print_command, print_row};
 /// run number and the seed. Returns `None` if there are no rows or a column is missing.
 pub fn summary(frame: &Frame) -> Option<String> {
     let Combinations { settings, runs, .. } = Combinations::of(frame)?;
-    let mut header: Vec<&str> =
-        frame.columns[settings.clone()].iter().map(|column| column.name.as_str()).collect();
-    header.extend(["runs", "green", "availability", "lost writes", "stale reads", "stale"]);
+    let mut header: Vec<&str> = frame.columns[settings.clone()]
+        .iter()
+        .map(|column| column.name.as_str())
+        .collect();
+    header.extend([
+        "runs",
+        "green",
+        "availability",
+        "lost writes",
+        "stale reads",
+        "stale",
+    ]);
     header.extend(["get p99 ms", "put p99 ms"]);
     let mut table = Table::new(header);
     for rows in runs {
@@ -23,8 +32,11 @@ pub fn summary(frame: &Frame) -> Option<String> {
         };
         let sum = |name: &str| Some(numbers(name)?.iter().sum::<f64>());
         // Runs with data types do not count stale reads or lost writes.
-        let known_sum =
-            |name: &str| numbers(name).filter(|numbers| !numbers.is_empty()).and_then(|_| sum(name));
+        let known_sum = |name: &str| {
+            numbers(name)
+                .filter(|numbers| !numbers.is_empty())
+                .and_then(|_| sum(name))
+        };
         let stale = known_sum("stale_reads");
         // The mean includes only the runs that have a value.
         let mean = |name: &str| {
@@ -59,12 +71,18 @@ pub fn missed_faults(frame: &Frame) -> Vec<String> {
     for rows in &combinations.runs {
         let settings = combinations.name(&rows[0]);
         let mut runs: BTreeMap<&str, usize> = BTreeMap::new();
-        for sentence in rows.iter().filter_map(|row| row[missed].as_str()).flat_map(|cell| cell.split(" | "))
+        for sentence in rows
+            .iter()
+            .filter_map(|row| row[missed].as_str())
+            .flat_map(|cell| cell.split(" | "))
         {
             *runs.entry(sentence).or_default() += 1;
         }
         let line = |(sentence, runs)| {
-            format!("missed fault  in {runs} of {} runs{settings}: {sentence}", rows.len())
+            format!(
+                "missed fault  in {runs} of {} runs{settings}: {sentence}",
+                rows.len()
+            )
         };
         lines.extend(runs.into_iter().map(line));
     }
@@ -79,15 +97,23 @@ pub fn print_red_runs(frame: &Frame, plan: &super::plan::Plan) {
         return;
     };
     let red = Vec::from_iter(frame.rows.iter().filter(|row| row[verdict] == "red"));
-    let Some(first) = red.first().and_then(|row| row[run].as_i64()) else { return };
+    let Some(first) = red.first().and_then(|row| row[run].as_i64()) else {
+        return;
+    };
     print_line(&"");
     if let short @ 1.. = red.iter().filter(|row| row[settle].as_f64().is_some()).count() {
         print_row(
             "settle",
-            format!("too short: without it, {short} of the {} red runs are green", red.len()),
+            format!(
+                "too short: without it, {short} of the {} red runs are green",
+                red.len()
+            ),
         );
     }
-    print_command("first red run", &plan.replay_command(first.cast_unsigned(), |path| path));
+    print_command(
+        "first red run",
+        &plan.replay_command(first.cast_unsigned(), |path| path),
+    );
 }
 
 fn percent(part: Option<f64>) -> String {

@@ -53,7 +53,12 @@ impl VariedSetting {
             Some(range) => (vec![None; range.len()], range),
             None => list(values, may_repeat)?,
         };
-        Ok(Self { path, values, names, text })
+        Ok(Self {
+            path,
+            values,
+            names,
+            text,
+        })
     }
     /// Returns the path in the format used by scenario error messages.
     pub fn path(&self) -> String {
@@ -92,7 +97,11 @@ impl VariedSetting {
     pub fn column(&self, is_taken: impl Fn(&str) -> bool) -> Column {
         let path = self.path().replace(['.', '['], "_").replace(']', "");
         let name = path.strip_prefix("cluster_").unwrap_or(&path);
-        let name = if is_taken(name) { self.path().replace('.', "_") } else { name.to_owned() };
+        let name = if is_taken(name) {
+            self.path().replace('.', "_")
+        } else {
+            name.to_owned()
+        };
         match self.durations() {
             Some((unit, _)) => Column::new(format!("{name}_{unit}"), Kind::Int),
             None => Column::new(name, self.kind()),
@@ -101,7 +110,10 @@ impl VariedSetting {
 
     pub fn cells(&self) -> Vec<Cell> {
         if let Some((_, counts)) = self.durations() {
-            return counts.into_iter().map(|units| count(u64::try_from(units).unwrap_or(u64::MAX))).collect();
+            return counts
+                .into_iter()
+                .map(|units| count(u64::try_from(units).unwrap_or(u64::MAX)))
+                .collect();
         }
         let kind = self.kind();
         let cell = |(value, name): (&Value, &Option<String>)| {
@@ -129,10 +141,16 @@ impl VariedSetting {
     /// Returns the setting with only its value `index`.
     pub fn single(&self, index: usize) -> Self {
         let chosen = &self.values[index];
-        let word =
-            chosen.as_str().filter(|word| !word.contains([',', '=']) && value(word).as_ref() == Ok(chosen));
+        let word = chosen
+            .as_str()
+            .filter(|word| !word.contains([',', '=']) && value(word).as_ref() == Ok(chosen));
         let text = word.map_or_else(|| chosen.to_string(), str::to_owned);
-        Self { path: self.path.clone(), values: vec![chosen.clone()], names: vec![None], text }
+        Self {
+            path: self.path.clone(),
+            values: vec![chosen.clone()],
+            names: vec![None],
+            text,
+        }
     }
 
     fn not_found(&self, step: &Step) -> String {
@@ -150,7 +168,11 @@ impl VariedSetting {
         }
         let to_ns = |value: &Value| Some(humantime::parse_duration(value.as_str()?).ok()?.as_nanos());
         let all_ns: Vec<u128> = self.values.iter().map(to_ns).collect::<Option<_>>()?;
-        let (unit, unit_ns) = if all_ns.iter().all(|ns| ns % 1_000 == 0) { ("us", 1_000) } else { ("ns", 1) };
+        let (unit, unit_ns) = if all_ns.iter().all(|ns| ns % 1_000 == 0) {
+            ("us", 1_000)
+        } else {
+            ("ns", 1)
+        };
         Some((unit, all_ns.iter().map(|ns| ns / unit_ns).collect()))
     }
 
@@ -189,18 +211,27 @@ impl fmt::Display for VariedSetting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let text = format!("{}={}", self.path(), self.text);
         let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "_-.,=:/".contains(letter);
-        if text.chars().all(is_plain) { f.write_str(&text) } else { f.write_str(&quoted(&text)) }
+        if text.chars().all(is_plain) {
+            f.write_str(&text)
+        } else {
+            f.write_str(&quoted(&text))
+        }
     }
 }
 
 /// Returns the keys of a workload that exclude each other with `key`.
 fn alternatives(key: &str) -> [&str; 2] {
-    [["think", "rate"], ["keys", "carts"]].into_iter().find(|pair| pair.contains(&key)).unwrap_or([key; 2])
+    [["think", "rate"], ["keys", "carts"]]
+        .into_iter()
+        .find(|pair| pair.contains(&key))
+        .unwrap_or([key; 2])
 }
 
 /// Removes `key` and its alternatives, which a file can have in `[workload]` or in the section of its kind.
 fn remove_from_workload(scenario: &mut Value, key: &str) {
-    let Some(Value::Table(workload)) = scenario.get_mut("workload") else { return };
+    let Some(Value::Table(workload)) = scenario.get_mut("workload") else {
+        return;
+    };
     for key in alternatives(key) {
         workload.remove(key);
         for (_, value) in workload.iter_mut() {
@@ -212,9 +243,11 @@ fn remove_from_workload(scenario: &mut Value, key: &str) {
 /// Returns the element at `step`, creating a missing table but not a missing array element.
 fn child<'a>(value: &'a mut Value, step: &Step) -> Option<&'a mut Value> {
     match (value, step) {
-        (Value::Table(table), Step::Key(key)) => {
-            Some(table.entry(key.clone()).or_insert_with(|| Value::Table(Table::new())))
-        }
+        (Value::Table(table), Step::Key(key)) => Some(
+            table
+                .entry(key.clone())
+                .or_insert_with(|| Value::Table(Table::new())),
+        ),
         (Value::Array(array), Step::Index(index)) => array.get_mut(*index),
         _ => None,
     }
@@ -231,7 +264,10 @@ fn steps(path: &str) -> Result<Vec<Step>, String> {
         }
         steps.push(Step::Key(key.to_owned()));
         for index in indices.split('[').skip(1) {
-            let index = index.strip_suffix(']').and_then(|index| index.parse().ok()).ok_or_else(invalid)?;
+            let index = index
+                .strip_suffix(']')
+                .and_then(|index| index.parse().ok())
+                .ok_or_else(invalid)?;
             steps.push(Step::Index(index));
         }
     }
@@ -245,9 +281,10 @@ fn steps(path: &str) -> Result<Vec<Step>, String> {
                 Ok(vec![Step::Key(section.into()), Step::Key(key.clone())])
             }
             [] => Ok(vec![Step::Key("cluster".into()), Step::Key(key.clone())]),
-            ref sections => {
-                Err(format!("several sections have it; use {}.{key}", sections.join(&format!(".{key} or "))))
-            }
+            ref sections => Err(format!(
+                "several sections have it; use {}.{key}",
+                sections.join(&format!(".{key} or "))
+            )),
         },
         _ => Ok(steps),
     }
@@ -255,10 +292,16 @@ fn steps(path: &str) -> Result<Vec<Step>, String> {
 
 /// Parses an exclusive (`A..B`) or inclusive (`A..=B`) range, as in Rust.
 fn range(text: &str) -> Result<Option<Vec<Value>>, String> {
-    let Some((from, to)) = text.split_once("..") else { return Ok(None) };
+    let Some((from, to)) = text.split_once("..") else {
+        return Ok(None);
+    };
     let (to, is_inclusive) = to.strip_prefix('=').map_or((to, false), |to| (to, true));
-    let Ok(from) = from.parse::<i64>() else { return Ok(None) };
-    let Ok(to) = to.parse::<i64>() else { return Ok(None) };
+    let Ok(from) = from.parse::<i64>() else {
+        return Ok(None);
+    };
+    let Ok(to) = to.parse::<i64>() else {
+        return Ok(None);
+    };
     let end = to.saturating_add(i64::from(is_inclusive));
     if !(1..=RANGE_MAX).contains(&end.saturating_sub(from)) {
         return Err(format!(
@@ -275,7 +318,9 @@ fn list(text: &str, may_repeat: bool) -> Result<(Vec<Option<String>>, Vec<Value>
     for item in split(text) {
         let is_name = |name: &str| {
             !name.trim().is_empty()
-                && name.chars().all(|letter| letter.is_alphanumeric() || " _-+%".contains(letter))
+                && name
+                    .chars()
+                    .all(|letter| letter.is_alphanumeric() || " _-+%".contains(letter))
         };
         let named = item.split_once('=').filter(|(name, _)| is_name(name));
         let name = named.map(|(name, _)| name.trim().to_owned());
@@ -287,7 +332,8 @@ fn list(text: &str, may_repeat: bool) -> Result<(Vec<Option<String>>, Vec<Value>
         values.push(value);
     }
     let shown = |(name, value): (&Option<String>, &Value)| {
-        name.as_deref().map_or_else(|| cell(Kind::Text, value), Cell::from)
+        name.as_deref()
+            .map_or_else(|| cell(Kind::Text, value), Cell::from)
     };
     let shown: Vec<Cell> = names.iter().zip(&values).map(shown).collect();
     if names
@@ -304,13 +350,18 @@ fn value(text: &str) -> Result<Value, String> {
     if text.is_empty() {
         return Err("a value is missing; expected PATH=VALUE,VALUE,...".into());
     }
-    let parsed = format!("value = {text}").parse::<Table>().ok().filter(|table| table.len() == 1);
+    let parsed = format!("value = {text}")
+        .parse::<Table>()
+        .ok()
+        .filter(|table| table.len() == 1);
     let parsed = parsed.and_then(|mut table| table.remove("value"));
     match parsed {
         Some(value) => Ok(value),
         // Accept durations and words without the quotes that TOML requires.
         None if !text.contains(['"', '\'', '{', '}', '[', ']', '\n']) => Ok(Value::String(text.to_owned())),
-        None => Err(format!("`{text}` is not a value; expected a TOML value, a bare word or a duration")),
+        None => Err(format!(
+            "`{text}` is not a value; expected a TOML value, a bare word or a duration"
+        )),
     }
 }
 

@@ -38,19 +38,39 @@ fn assert_tests_the_fix(directory: &Path, group: &Value) {
     let red = format!("{command} --shrink 0s --triage 0s --failures again");
     assert_eq!(paste(directory, &red.into()), Some(1), "{command}");
     let (fixed, _) = command.split_once(" --flaw ").unwrap();
-    assert_eq!(paste(directory, &format!("{fixed} --budget 0s --threads 1").into()), Some(0), "{command}");
+    assert_eq!(
+        paste(directory, &format!("{fixed} --budget 0s --threads 1").into()),
+        Some(0),
+        "{command}"
+    );
 }
 
 #[test]
 fn each_group_has_its_own_explanation_in_every_output() {
     let directory = lossy_directory();
     let dir = directory.path();
-    let args = ["fuzz", "--scenario", FILE, "--seeds", "12", "--keep-going", "--junit", "report.xml"];
-    let output = cartwheel(dir, &[&args[..], &["--github", "--json", "--why-seeds", "0"]].concat());
+    let args = [
+        "fuzz",
+        "--scenario",
+        FILE,
+        "--seeds",
+        "12",
+        "--keep-going",
+        "--junit",
+        "report.xml",
+    ];
+    let output = cartwheel(
+        dir,
+        &[&args[..], &["--github", "--json", "--why-seeds", "0"]].concat(),
+    );
     let json: Value = serde_json::from_slice(&output.stdout).unwrap();
     let failures = list(&json["failures"]);
     let groups = list(&json["groups"]);
-    assert!(1 < groups.len() && groups.len() < failures.len(), "{:#}", json["groups"]);
+    assert!(
+        1 < groups.len() && groups.len() < failures.len(),
+        "{:#}",
+        json["groups"]
+    );
     for failure in failures {
         let group = &groups[failure["group"].as_u64().unwrap() as usize];
         assert!(list(&group["seeds"]).contains(&failure["seed"]));
@@ -66,13 +86,24 @@ fn each_group_has_its_own_explanation_in_every_output() {
     for (group, annotation) in groups.iter().zip(annotations) {
         let name = format!("seed {}", group["seeds"][0]);
         let case = cases.iter().find(|case| case.name.as_str() == name).unwrap();
-        let TestCaseStatus::NonSuccess { description: Some(description), .. } = &case.status else {
+        let TestCaseStatus::NonSuccess {
+            description: Some(description),
+            ..
+        } = &case.status
+        else {
             panic!("{case:?}")
         };
         let annotation = annotation.replace("%0A", "\n").replace("%25", "%");
-        let parts = [&group["retest"]["command"], &group["shrunk"]["scenario"], &group["why"][0]["text"]];
+        let parts = [
+            &group["retest"]["command"],
+            &group["shrunk"]["scenario"],
+            &group["why"][0]["text"],
+        ];
         for part in parts.into_iter().filter_map(Value::as_str) {
-            assert!(description.as_str().contains(part) && annotation.contains(part), "{name} lacks {part}");
+            assert!(
+                description.as_str().contains(part) && annotation.contains(part),
+                "{name} lacks {part}"
+            );
         }
     }
 }
@@ -85,22 +116,42 @@ fn the_recurrence_is_that_of_a_campaign_over_the_same_seeds() {
     let group = &json["groups"][0];
     let seed = group["seeds"][0].as_u64().unwrap();
     let others = format!("{}..{}", seed + 1, seed + 41);
-    let all = campaign(directory.path(), &[&args[..], &[&others, "--keep-going", "--triage", "0s"]].concat());
+    let all = campaign(
+        directory.path(),
+        &[&args[..], &[&others, "--keep-going", "--triage", "0s"]].concat(),
+    );
     let count = |field: &str| group["recurrence"][field].as_u64().unwrap() as usize;
     assert_eq!(count("seeds"), 40);
     assert!(count("failures") > 0);
-    assert_eq!(count("failures") + count("other_failures"), list(&all["failures"]).len());
+    assert_eq!(
+        count("failures") + count("other_failures"),
+        list(&all["failures"]).len()
+    );
 }
 
 #[test]
 fn without_time_failures_are_grouped_by_check_and_only_the_first_is_explained() {
     let directory = lossy_directory();
-    let args =
-        ["fuzz", "--scenario", FILE, "--seeds", "12", "--keep-going", "--shrink", "0s", "--triage", "0s"];
+    let args = [
+        "fuzz",
+        "--scenario",
+        FILE,
+        "--seeds",
+        "12",
+        "--keep-going",
+        "--shrink",
+        "0s",
+        "--triage",
+        "0s",
+    ];
     let json = campaign(directory.path(), &args);
     let groups = list(&json["groups"]);
     assert_eq!(groups.len(), 2, "{:#}", json["groups"]);
-    assert!(groups.iter().all(|group| group["kind_of_cause"].is_null() && group["recurrence"].is_null()));
+    assert!(
+        groups
+            .iter()
+            .all(|group| group["kind_of_cause"].is_null() && group["recurrence"].is_null())
+    );
     assert!(groups[0]["retest"].is_object() && groups[1]["retest"].is_null());
 }
 
@@ -119,13 +170,29 @@ fn the_command_that_tests_a_fix_works_for_a_scenario_file() {
 fn the_command_that_tests_a_fix_works_for_each_swarm() {
     for swarm in [&[][..], &["--data-types"], &["--large-data-types"]] {
         let directory = directory();
-        let args = ["fuzz", "--flaw", "actor-from-clock", "--shrink", "0s", "--triage", "0s"];
-        let json = campaign(directory.path(), &[&args[..], swarm, &["--failures", "my failures"]].concat());
+        let args = [
+            "fuzz",
+            "--flaw",
+            "actor-from-clock",
+            "--shrink",
+            "0s",
+            "--triage",
+            "0s",
+        ];
+        let json = campaign(
+            directory.path(),
+            &[&args[..], swarm, &["--failures", "my failures"]].concat(),
+        );
         let retest = &json["groups"][0]["retest"];
         let file = retest["file"].as_str().unwrap();
-        assert_eq!(retest["scenario"], std::fs::read_to_string(directory.path().join(file)).unwrap());
-        let again =
-            cartwheel(directory.path(), &["sim", "run", file, "--flaw", "actor-from-clock", "--json"]);
+        assert_eq!(
+            retest["scenario"],
+            std::fs::read_to_string(directory.path().join(file)).unwrap()
+        );
+        let again = cartwheel(
+            directory.path(),
+            &["sim", "run", file, "--flaw", "actor-from-clock", "--json"],
+        );
         let again: Value = serde_json::from_slice(&again.stdout).unwrap();
         assert_eq!(again["trace_digest"], json["failures"][0]["trace_digest"]);
         assert_tests_the_fix(directory.path(), &json["groups"][0]);
@@ -137,14 +204,26 @@ fn the_command_that_tests_a_fix_works_for_each_swarm() {
 fn the_command_that_tests_a_fix_works_for_a_mutant() {
     let directory = directory();
     let dir = directory.path();
-    cartwheel(dir, &["fuzz", "--scenario", FILE, "--seeds", "1", "--corpus", "corpus"]);
+    cartwheel(
+        dir,
+        &["fuzz", "--scenario", FILE, "--seeds", "1", "--corpus", "corpus"],
+    );
     let mut campaigns = (1..20).map(|seed| {
         let seeds = format!("{seed}..{}", seed + 1);
-        let options = ["--seeds", &seeds, "--corpus", "corpus", "--shrink", "0s", "--triage", "0s", "--json"];
+        let options = [
+            "--seeds", &seeds, "--corpus", "corpus", "--shrink", "0s", "--triage", "0s", "--json",
+        ];
         serde_json::from_slice::<Value>(&cartwheel(dir, &[&RED[..], &options].concat()).stdout).unwrap()
     });
-    let json = campaigns.find(|json| json["failures"][0]["mutant"].is_string()).unwrap();
-    assert!(json["groups"][0]["retest"]["file"].as_str().unwrap().contains("mutant-"));
+    let json = campaigns
+        .find(|json| json["failures"][0]["mutant"].is_string())
+        .unwrap();
+    assert!(
+        json["groups"][0]["retest"]["file"]
+            .as_str()
+            .unwrap()
+            .contains("mutant-")
+    );
     assert_tests_the_fix(dir, &json["groups"][0]);
 }
 
@@ -154,13 +233,35 @@ fn failures_of_one_check_with_different_causes_are_in_different_groups() {
         { wipe_disk = { at = '1s', lasts = '100ms', node = 2 } }]";
     let (scenario, _) = LOSSY.split_once("]\nexpect").unwrap();
     let directory = directory();
-    std::fs::write(directory.path().join(FILE), scenario.replace("600ms", "1200ms") + second_loss).unwrap();
-    let args = ["fuzz", "--scenario", FILE, "--seeds", "12", "--keep-going", "--shrink", "0s"];
+    std::fs::write(
+        directory.path().join(FILE),
+        scenario.replace("600ms", "1200ms") + second_loss,
+    )
+    .unwrap();
+    let args = [
+        "fuzz",
+        "--scenario",
+        FILE,
+        "--seeds",
+        "12",
+        "--keep-going",
+        "--shrink",
+        "0s",
+    ];
     let json = campaign(directory.path(), &args);
     let groups = list(&json["groups"]);
     assert!(groups.len() < list(&json["failures"]).len());
     assert!(groups.iter().all(|group| group["check"] == "NoLostAck"));
-    let with =
-        |fault| groups.iter().position(|group| group["kind_of_cause"].as_str().unwrap().contains(fault));
-    assert!(with("partition").zip(with("one_way")).is_some_and(|(a, b)| a != b), "{:#}", json["groups"]);
+    let with = |fault| {
+        groups
+            .iter()
+            .position(|group| group["kind_of_cause"].as_str().unwrap().contains(fault))
+    };
+    assert!(
+        with("partition")
+            .zip(with("one_way"))
+            .is_some_and(|(a, b)| a != b),
+        "{:#}",
+        json["groups"]
+    );
 }

@@ -16,12 +16,24 @@ fn invalid_settings_are_reported_by_the_loader_for_scenarios() {
         "{unknown}"
     );
     let kind = wrong("workload.cart.clients=many");
-    assert!(kind.contains("workload.cart.clients: invalid type: string \"many\", expected"), "{kind}");
+    assert!(
+        kind.contains("workload.cart.clients: invalid type: string \"many\", expected"),
+        "{kind}"
+    );
     let unit = wrong("cluster.hint_interval=5");
-    assert!(unit.contains("cluster.hint_interval") && unit.contains("duration"), "{unit}");
+    assert!(
+        unit.contains("cluster.hint_interval") && unit.contains("duration"),
+        "{unit}"
+    );
     let kinds = wrong("network.latency={fixed={value='1ms'},uniform={min='1ms',max='2ms'}}");
-    assert!(kinds.ends_with("network.latency: several kinds; allowed: one of them"), "{kinds}");
-    assert_eq!(wrong("fault[0].crash.node=1"), "fault[0].crash.node: there is no [0] in the scenario");
+    assert!(
+        kinds.ends_with("network.latency: several kinds; allowed: one of them"),
+        "{kinds}"
+    );
+    assert_eq!(
+        wrong("fault[0].crash.node=1"),
+        "fault[0].crash.node: there is no [0] in the scenario"
+    );
     assert_eq!(list_files(directory.path()), [""; 0]);
 }
 
@@ -51,7 +63,10 @@ fn existing_files_are_replaced_only_with_force() {
     let here = directory.path();
     std::fs::write(here.join("all.csv"), "precious").unwrap();
     let again = [&["small.toml"], &SIX_RUNS[..], &["-o", "all.csv"]].concat();
-    assert_eq!(run_refused(here, &again), "all.csv: the file already exists; use --force to overwrite it");
+    assert_eq!(
+        run_refused(here, &again),
+        "all.csv: the file already exists; use --force to overwrite it"
+    );
     assert_eq!(read_file(here, "all.csv"), b"precious");
     run_six(here, &["-o", "all.csv", "--force"]);
     assert!(read_file(here, "all.csv").starts_with(b"run,r,seed,"));

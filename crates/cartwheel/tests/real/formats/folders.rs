@@ -37,7 +37,11 @@ fn the_folder_of_a_killed_command_is_refused() {
     run(&node, &["export", text(&file), "--from-backup", text(&backup)], 1);
     assert!(!file.exists());
 
-    run(&node, &["restore", text(&backup), "--config", text(&node.config())], 2);
+    run(
+        &node,
+        &["restore", text(&backup), "--config", text(&node.config())],
+        2,
+    );
     assert!(!node.data().exists());
 }
 
@@ -50,13 +54,21 @@ fn assert_is_usable(folder: &str, check: fn(&Node)) {
     let other_cluster = Cluster::of_size(1, |_| String::new());
     let importer = &other_cluster.nodes[0];
     run(importer, &["backup", "verify", text(&backup)], 0);
-    run(importer, &["export", text(&file), "--from-backup", text(&backup)], 0);
+    run(
+        importer,
+        &["export", text(&file), "--from-backup", text(&backup)],
+        0,
+    );
     run(importer, &["import", text(&file)], 0);
     check(importer);
 
     let mut nodes = members(&dir);
     for node in &nodes {
-        run(node, &["restore", text(&backup), "--config", text(&node.config())], 0);
+        run(
+            node,
+            &["restore", text(&backup), "--config", text(&node.config())],
+            0,
+        );
     }
     for node in &mut nodes {
         node.start();
@@ -76,22 +88,38 @@ fn assert_is_usable(folder: &str, check: fn(&Node)) {
 
 fn assert_has_the_common_keys(node: &Node) {
     for number in 1..=NUMBERED_KEYS {
-        assert_eq!(values(node, &format!("key-{number}")), [format!("value-{number}")]);
+        assert_eq!(
+            values(node, &format!("key-{number}")),
+            [format!("value-{number}")]
+        );
     }
     assert_eq!(values(node, "siblings"), ["one", "two"]);
-    assert_eq!(get(node.http, "/buckets/carts/keys/deleted").expect("answered").status, 404);
-    assert_eq!(run_json(node, &["get", "-t", "counters", "b", "visits"], 0)["value"], 5);
+    assert_eq!(
+        get(node.http, "/buckets/carts/keys/deleted")
+            .expect("answered")
+            .status,
+        404
+    );
+    assert_eq!(
+        run_json(node, &["get", "-t", "counters", "b", "visits"], 0)["value"],
+        5
+    );
 }
 
 fn values(node: &Node, key: &str) -> Vec<String> {
-    let mut values = get(node.http, &format!("/buckets/carts/keys/{key}")).expect("answered").values();
+    let mut values = get(node.http, &format!("/buckets/carts/keys/{key}"))
+        .expect("answered")
+        .values();
     values.sort();
     values
 }
 
 fn merkle_roots(node: &Node) -> Vec<serde_json::Value> {
     let partitions: Vec<serde_json::Value> = node.get_page("partitions");
-    partitions.iter().map(|partition| partition["root"].clone()).collect()
+    partitions
+        .iter()
+        .map(|partition| partition["root"].clone())
+        .collect()
 }
 
 fn unpacked_folders() -> TempDir {

@@ -52,7 +52,10 @@ async fn work(client: Client, number: usize, began: Instant, hurry_until: watch:
             worker.verify(&client).await
         };
         let Err(problem) = run.await else { break };
-        report(began, &format!("PROBLEM, so {bucket} is not checked further: {problem}"));
+        report(
+            began,
+            &format!("PROBLEM, so {bucket} is not checked further: {problem}"),
+        );
         tally.problems += 1;
     }
     tally
@@ -64,7 +67,13 @@ impl Load {
         let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../..");
         let python = command(std::env::var_os("PYTHON").expect("PYTHON names a Python with h11 and urllib3"))
             .arg(root.join("ci/real/one_fault_load.py"))
-            .arg(UNIX_EPOCH.elapsed().expect("after 1970").as_secs_f64().to_string())
+            .arg(
+                UNIX_EPOCH
+                    .elapsed()
+                    .expect("after 1970")
+                    .as_secs_f64()
+                    .to_string(),
+            )
             .args(cluster.nodes.iter().map(|node| node.http.to_string()))
             .env("PYTHONPATH", root.join("python/src"))
             .stdin(Stdio::piped())
@@ -72,9 +81,17 @@ impl Load {
         let hurry_until = watch::Sender::new(began);
         let mut workers = JoinSet::new();
         for number in 0..WORKERS {
-            workers.spawn_on(work(client.clone(), number, began, hurry_until.subscribe()), runtime.handle());
+            workers.spawn_on(
+                work(client.clone(), number, began, hurry_until.subscribe()),
+                runtime.handle(),
+            );
         }
-        Self { began, hurry_until, workers, python: python.expect("Python") }
+        Self {
+            began,
+            hurry_until,
+            workers,
+            python: python.expect("Python"),
+        }
     }
 
     /// Makes the workers run without pausing, and returns while they do, so that a fault hits writes at every

@@ -5,7 +5,11 @@ use crate::{Change, Load, Ruling, Service, ServiceLog, WriteId, judge_service};
 const MS: u64 = 1_000_000;
 
 fn outage(part: Part, from_ms: u64, until_ms: u64) -> Outage {
-    Outage { part, period: from_ms * MS..=until_ms * MS, is_total: true }
+    Outage {
+        part,
+        period: from_ms * MS..=until_ms * MS,
+        is_total: true,
+    }
 }
 
 /// An attempt at node 1 of 5 that starts at 5.0 s and times out at 5.2 s. It needs two nodes, and its homes
@@ -21,19 +25,47 @@ impl Fixture {
     fn new() -> Self {
         let members = vec![1, 2, 3, 4, 5];
         let homes = vec![vec![2, 3, 4]];
-        let failure = Failure { timeout_ns: 200 * MS, w: 2, members, homes, ..Failure::default() };
-        Self { failure, outcome: Outcome::Unknown, outages: Vec::new(), internals: Internals::default() }
+        let failure = Failure {
+            timeout_ns: 200 * MS,
+            w: 2,
+            members,
+            homes,
+            ..Failure::default()
+        };
+        Self {
+            failure,
+            outcome: Outcome::Unknown,
+            outages: Vec::new(),
+            internals: Internals::default(),
+        }
     }
 
     fn parts(&self) -> (Observations, Attempt) {
-        let delays =
-            Delays { write_ns: 600 * MS, try_ns: 20 * MS, detection_ns: 3_000 * MS, recovery_ns: 1_000 * MS };
+        let delays = Delays {
+            write_ns: 600 * MS,
+            try_ns: 20 * MS,
+            detection_ns: 3_000 * MS,
+            recovery_ns: 1_000 * MS,
+        };
         let outages = self.outages.clone();
         let internals = Some(self.internals.clone());
         let failure = Some(Box::new(self.failure.clone()));
-        let attempt =
-            Attempt { node: 1, began_ns: 5_000 * MS, ended_ns: 5_200 * MS, outcome: self.outcome, failure };
-        (Observations { outages, delays, internals, ..Observations::default() }, attempt)
+        let attempt = Attempt {
+            node: 1,
+            began_ns: 5_000 * MS,
+            ended_ns: 5_200 * MS,
+            outcome: self.outcome,
+            failure,
+        };
+        (
+            Observations {
+                outages,
+                delays,
+                internals,
+                ..Observations::default()
+            },
+            attempt,
+        )
     }
 
     fn excuse_of_write(&self) -> Option<Exemption> {
@@ -45,7 +77,9 @@ impl Fixture {
             seen: Vec::new(),
             attempts: vec![attempt],
         };
-        Case::of_write(&Timetables::of(&observations), &write, &write.attempts[0]).unwrap().excuse()
+        Case::of_write(&Timetables::of(&observations), &write, &write.attempts[0])
+            .unwrap()
+            .excuse()
     }
 
     fn is_get_a_violation(&self, witnesses: &[u32], fillers: &[u32]) -> bool {
@@ -55,8 +89,14 @@ impl Fixture {
             fillers: fillers.into(),
             ..FailedGet::new("b/k", attempt)
         };
-        !judge_service(&observations, &ServiceLog { failed_gets: vec![get], ..ServiceLog::default() })
-            .is_green()
+        !judge_service(
+            &observations,
+            &ServiceLog {
+                failed_gets: vec![get],
+                ..ServiceLog::default()
+            },
+        )
+        .is_green()
     }
 }
 
@@ -94,7 +134,10 @@ fn only_a_node_that_coordinated_can_fail_as_the_coordinator() {
 #[test]
 fn one_stalled_disk_excuses_neither_a_refusal_nor_a_get() {
     let mut fixture = Fixture::new();
-    fixture.internals.disk_faults.push(outage(Part::Node(1), 4_000, 9_000));
+    fixture
+        .internals
+        .disk_faults
+        .push(outage(Part::Node(1), 4_000, 9_000));
     assert_eq!(fixture.excuse_of_write(), Some(CoordinatorFailed));
     assert!(fixture.is_get_a_violation(&[2, 3, 4], &[]));
     fixture.outcome = Outcome::Refused;
@@ -104,7 +147,11 @@ fn one_stalled_disk_excuses_neither_a_refusal_nor_a_get() {
 #[test]
 fn detection_time_needs_a_fault_and_ends_with_the_first_message() {
     let mut fixture = Fixture::new();
-    let links = |until_ms| (2..=5).map(|to| outage(Part::Link(1, to), 1_000, until_ms)).collect();
+    let links = |until_ms| {
+        (2..=5)
+            .map(|to| outage(Part::Link(1, to), 1_000, until_ms))
+            .collect()
+    };
     fixture.internals.suspicions = links(5_100);
     assert_eq!(fixture.excuse_of_write(), None);
     fixture.outages = links(4_900);
@@ -117,9 +164,15 @@ fn detection_time_needs_a_fault_and_ends_with_the_first_message() {
 fn an_overload_needs_long_queues_at_the_homes_and_a_cause_that_lasts() {
     let mut fixture = Fixture::new();
     fixture.internals.strains = vec![0..=6_000 * MS];
-    fixture.internals.long_queues.push(outage(Part::Node(2), 1_000, 9_000));
+    fixture
+        .internals
+        .long_queues
+        .push(outage(Part::Node(2), 1_000, 9_000));
     assert_eq!(fixture.excuse_of_write(), None);
-    fixture.internals.long_queues.push(outage(Part::Node(3), 1_000, 9_000));
+    fixture
+        .internals
+        .long_queues
+        .push(outage(Part::Node(3), 1_000, 9_000));
     assert_eq!(fixture.excuse_of_write(), Some(Overloaded));
     fixture.internals.strains = vec![0..=4_000 * MS];
     assert_eq!(fixture.excuse_of_write(), None);
@@ -145,8 +198,14 @@ fn a_cluster_need_only_recover_to_its_earlier_load() {
             attempts,
             failed,
         }));
-        judge_service(&Observations::default(), &ServiceLog { loads, ..ServiceLog::default() }).service
-            [&Service::Recovers]
+        judge_service(
+            &Observations::default(),
+            &ServiceLog {
+                loads,
+                ..ServiceLog::default()
+            },
+        )
+        .service[&Service::Recovers]
             .clone()
     };
     assert_eq!(judge([(1_000, 0), (1_000, 5)]), Ruling::Held { cases: 1 });

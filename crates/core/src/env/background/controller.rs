@@ -33,7 +33,11 @@ impl LatencySummary {
 /// they are comfortably fast or there are none. In between, the rate is unchanged, so that it does not
 /// oscillate around the target.
 pub(super) fn next_rate(rate: u32, summary: LatencySummary, limits: Limits) -> u32 {
-    let Limits { target, floor, ceiling } = limits;
+    let Limits {
+        target,
+        floor,
+        ceiling,
+    } = limits;
     let step = (ceiling.saturating_sub(floor)).div_ceil(STEPS);
     let next = if summary.is_too_slow(target) {
         rate / 2
@@ -62,14 +66,24 @@ mod tests {
             let ceiling = floor + u32::arbitrary(g) % 100_000;
             let target = Duration::from_millis(1 + u64::arbitrary(g) % 200);
             let rate = floor + u32::arbitrary(g) % (ceiling - floor + 1);
-            Self { rate, limits: Limits { target, floor, ceiling } }
+            Self {
+                rate,
+                limits: Limits {
+                    target,
+                    floor,
+                    ceiling,
+                },
+            }
         }
     }
 
     impl Arbitrary for LatencySummary {
         fn arbitrary(g: &mut Gen) -> Self {
             let count = u64::arbitrary(g) % 200;
-            Self { p99: Duration::from_millis(u64::arbitrary(g) % 400), count }
+            Self {
+                p99: Duration::from_millis(u64::arbitrary(g) % 400),
+                count,
+            }
         }
     }
 
@@ -88,7 +102,10 @@ mod tests {
     #[test]
     fn slower_accesses_never_lead_to_a_higher_rate() {
         law((|case: Case, summary: LatencySummary, more: u64| {
-            let worse = LatencySummary { p99: summary.p99 + Duration::from_millis(more % 400), ..summary };
+            let worse = LatencySummary {
+                p99: summary.p99 + Duration::from_millis(more % 400),
+                ..summary
+            };
             next_rate(case.rate, worse, case.limits) <= next_rate(case.rate, summary, case.limits)
         }) as fn(Case, LatencySummary, u64) -> bool);
     }
@@ -111,10 +128,24 @@ mod tests {
 
     #[test]
     fn near_the_target_the_rate_does_not_change() {
-        let limits = Limits { target: Duration::from_millis(50), floor: 10, ceiling: 1_000 };
-        let near = LatencySummary { p99: Duration::from_millis(45), count: 1_000 };
+        let limits = Limits {
+            target: Duration::from_millis(50),
+            floor: 10,
+            ceiling: 1_000,
+        };
+        let near = LatencySummary {
+            p99: Duration::from_millis(45),
+            count: 1_000,
+        };
         assert_eq!(next_rate(500, near, limits), 500);
-        let few = LatencySummary { p99: Duration::from_secs(5), count: ACCESSES_MIN - 1 };
-        assert_eq!(next_rate(500, few, limits), 500, "a few slow requests neither lower nor raise the rate");
+        let few = LatencySummary {
+            p99: Duration::from_secs(5),
+            count: ACCESSES_MIN - 1,
+        };
+        assert_eq!(
+            next_rate(500, few, limits),
+            500,
+            "a few slow requests neither lower nor raise the rate"
+        );
     }
 }

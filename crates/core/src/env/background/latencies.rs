@@ -56,7 +56,9 @@ impl Latencies {
 
     pub fn remove_expired(&mut self, now: Instant) {
         let current = now.0 / self.sub_window_ns;
-        while let Some((_, counts)) = self.recent.pop_front_if(|(number, _)| *number + SUB_WINDOWS < current)
+        while let Some((_, counts)) = self
+            .recent
+            .pop_front_if(|(number, _)| *number + SUB_WINDOWS < current)
         {
             for (total, expired) in self.total.iter_mut().zip(counts.iter()) {
                 *total -= expired;
@@ -82,9 +84,18 @@ impl Latencies {
             return Duration::ZERO;
         }
         // Callers usually want high quantiles, so search from the longest latencies down.
-        let above_max = self.count.saturating_sub((self.count * part).div_ceil(whole).max(1));
+        let above_max = self
+            .count
+            .saturating_sub((self.count * part).div_ceil(whole).max(1));
         let mut above = 0;
-        for (power, counts) in self.total.as_chunks::<{ LINEAR as usize }>().0.iter().enumerate().rev() {
+        for (power, counts) in self
+            .total
+            .as_chunks::<{ LINEAR as usize }>()
+            .0
+            .iter()
+            .enumerate()
+            .rev()
+        {
             if counts.iter().fold(0, |all, count| all | count) == 0 {
                 continue;
             }
@@ -116,7 +127,11 @@ fn bucket(us: u64) -> usize {
 fn largest_latency(bucket: usize) -> u64 {
     let power = bucket as u64 / LINEAR;
     let within = bucket as u64 % LINEAR;
-    if power == 0 { within } else { ((LINEAR + within + 1) << (power - 1)) - 1 }
+    if power == 0 {
+        within
+    } else {
+        ((LINEAR + within + 1) << (power - 1)) - 1
+    }
 }
 
 #[cfg(test)]
@@ -157,7 +172,9 @@ mod tests {
             let exact = if all.is_empty() { 0 } else { all[rank as usize - 1] };
             found >= exact && found <= exact + exact / 8
         }
-        cartwheel_laws::checker().tests(500).quickcheck(law as fn(Vec<u32>, u8) -> bool);
+        cartwheel_laws::checker()
+            .tests(500)
+            .quickcheck(law as fn(Vec<u32>, u8) -> bool);
     }
 
     #[test]
@@ -171,7 +188,10 @@ mod tests {
         assert_eq!(latencies.count(), 13);
         assert!(latencies.quantile(1, 1) < Duration::from_millis(2));
         latencies.remove_expired(Instant(2_000_000_000_000));
-        assert_eq!((latencies.count(), latencies.quantile(99, 100)), (0, Duration::ZERO));
+        assert_eq!(
+            (latencies.count(), latencies.quantile(99, 100)),
+            (0, Duration::ZERO)
+        );
     }
 
     cartwheel_laws::laws! {

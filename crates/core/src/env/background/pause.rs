@@ -34,7 +34,9 @@ impl LastStep {
     /// `period_max`, unless the step alone does.
     pub(super) fn pause(self, now: Instant, factor: u32, period_max: Duration) -> Duration {
         let took = now.since(self.began);
-        took.saturating_mul(factor).min(period_max.saturating_sub(took)).min(PAUSE_MAX)
+        took.saturating_mul(factor)
+            .min(period_max.saturating_sub(took))
+            .min(PAUSE_MAX)
     }
 }
 
@@ -66,12 +68,17 @@ mod tests {
             let took = Duration::from_micros(took_us.into());
             let factor = u32::from(factor % 5);
             let period_max = Duration::from_millis(period_ms.into());
-            let step = LastStep { requests: 0, began: Instant(7) };
+            let step = LastStep {
+                requests: 0,
+                began: Instant(7),
+            };
             let pause = step.pause(step.began + took, factor, period_max);
             let is_allowed =
                 pause <= took * factor && pause <= PAUSE_MAX && took + pause <= period_max.max(took);
             is_allowed && (pause == took * factor || pause == PAUSE_MAX || took + pause >= period_max)
         }
-        cartwheel_laws::checker().tests(2_000).quickcheck(holds as fn(_, _, _) -> _);
+        cartwheel_laws::checker()
+            .tests(2_000)
+            .quickcheck(holds as fn(_, _, _) -> _);
     }
 }

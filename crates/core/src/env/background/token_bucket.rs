@@ -24,7 +24,10 @@ pub(super) struct TokenBucket {
 
 impl TokenBucket {
     pub fn full(rate: u32) -> Self {
-        Self { balance: capacity(rate), filled_at: Instant::default() }
+        Self {
+            balance: capacity(rate),
+            filled_at: Instant::default(),
+        }
     }
 
     pub fn refill(&mut self, now: Instant, rate: u32) {
@@ -42,7 +45,10 @@ impl TokenBucket {
         let needed = tokens(records.min(batch(rate)));
         let missing = u64::try_from(needed.saturating_sub(self.balance)).unwrap_or(0);
         self.balance = self.balance.saturating_sub(tokens(records));
-        Admission { records, at: Instant(now.0.saturating_add(missing.div_ceil(u64::from(rate)))) }
+        Admission {
+            records,
+            at: Instant(now.0.saturating_add(missing.div_ceil(u64::from(rate)))),
+        }
     }
 
     /// Takes the tokens for work that bypassed admission. The resulting debt is capped at the bucket's
@@ -91,7 +97,9 @@ mod tests {
                 is_in_order && granted <= at.0 * u64::from(rate) / 1_000_000_000 + saved
             })
         }
-        cartwheel_laws::checker().tests(500).quickcheck(law as fn(u32, Vec<(u32, u32)>) -> bool);
+        cartwheel_laws::checker()
+            .tests(500)
+            .quickcheck(law as fn(u32, Vec<(u32, u32)>) -> bool);
     }
 
     #[test]
@@ -103,9 +111,21 @@ mod tests {
     #[test]
     fn large_work_starts_immediately_and_later_work_waits_for_it() {
         let mut bucket = TokenBucket::full(100);
-        assert_eq!(bucket.take(Instant(0), 100, 64, 64), Admission { records: 64, at: Instant(0) });
+        assert_eq!(
+            bucket.take(Instant(0), 100, 64, 64),
+            Admission {
+                records: 64,
+                at: Instant(0)
+            }
+        );
         // The bucket had 10 tokens. The other 54 and two more are earned within 560 ms.
-        assert_eq!(bucket.take(Instant(0), 100, 1, 64), Admission { records: 2, at: Instant(560_000_000) });
+        assert_eq!(
+            bucket.take(Instant(0), 100, 1, 64),
+            Admission {
+                records: 2,
+                at: Instant(560_000_000)
+            }
+        );
     }
 
     /// Peers may ask for more than this node can do. Its own work must still get its turn.

@@ -8,15 +8,25 @@ fn wall(ms: u64, error_s: i16) -> WallTime {
 }
 
 fn now(ms: u64, error_s: i16) -> Now {
-    Now { monotonic: Instant(ms * 1_000_000), wall: wall(ms, error_s) }
+    Now {
+        monotonic: Instant(ms * 1_000_000),
+        wall: wall(ms, error_s),
+    }
 }
 
 /// Returns the cluster time on a node that read its peers' clocks at time 0. A `None` peer has not replied.
 fn time(own_error_s: i16, peers: &[Option<i16>], at: Now) -> ClusterTime {
     let mut clocks = Clocks::default();
     let ids = (0..peers.len() as u64).map(NodeId);
-    for (peer, error_s) in ids.clone().zip(peers).filter_map(|(peer, error)| Some((peer, (*error)?))) {
-        clocks.add(ClockReading::new(peer, now(0, own_error_s), wall(0, error_s)), Instant(0));
+    for (peer, error_s) in ids
+        .clone()
+        .zip(peers)
+        .filter_map(|(peer, error)| Some((peer, (*error)?)))
+    {
+        clocks.add(
+            ClockReading::new(peer, now(0, own_error_s), wall(0, error_s)),
+            Instant(0),
+        );
     }
     clocks.time(at, ids)
 }
@@ -28,7 +38,11 @@ fn outvoted(mut peers: Vec<Option<i16>>) -> Vec<Option<i16>> {
 }
 
 fn exactly(wall: WallTime) -> ClusterTime {
-    ClusterTime { for_reads: wall, for_writes: wall, has_majority: true }
+    ClusterTime {
+        for_reads: wall,
+        for_writes: wall,
+        has_majority: true,
+    }
 }
 
 cartwheel_laws::laws! {
@@ -93,5 +107,8 @@ cartwheel_laws::laws! {
 fn a_node_without_readings_deletes_only_if_it_is_the_only_member() {
     assert_eq!(time(9, &[], now(0, 9)), exactly(wall(0, 9)));
     let time = time(9, &[None], now(0, 9));
-    assert_eq!((time.for_reads, time.for_writes, time.for_deletes()), (wall(0, 9), wall(0, 9), WallTime(0)));
+    assert_eq!(
+        (time.for_reads, time.for_writes, time.for_deletes()),
+        (wall(0, 9), wall(0, 9), WallTime(0))
+    );
 }

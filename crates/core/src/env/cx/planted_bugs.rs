@@ -9,14 +9,30 @@ use crate::model::time::WallTime;
 use crate::model::version::{Actor, Siblings};
 
 pub(super) fn constant_actor(node: NodeId) -> Actor {
-    Actor { node, store: StoreId(0), boot: 0, sequence: 0 }
+    Actor {
+        node,
+        store: StoreId(0),
+        boot: 0,
+        sequence: 0,
+    }
 }
 
 pub(super) fn actor_from_clock(started_at: WallTime) -> Actor {
     let second = started_at.0 / 1_000_000;
-    Actor { node: NodeId(0), store: StoreId(second), boot: 0, sequence: 0 }
+    Actor {
+        node: NodeId(0),
+        store: StoreId(second),
+        boot: 0,
+        sequence: 0,
+    }
 }
 
 pub(super) fn unfenced_write(op: OpId, key: Key, siblings: Siblings) -> Message {
-    Message::Replica(ReplicaMessage::Write { op, key, siblings, owed: None, fence: UNFENCED })
+    Message::Replica(ReplicaMessage::Write {
+        op,
+        key,
+        siblings,
+        owed: None,
+        fence: UNFENCED,
+    })
 }

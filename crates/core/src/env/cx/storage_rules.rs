@@ -14,18 +14,30 @@ impl Cx<'_> {
             | Waiter::Dots { from, .. }
             | Waiter::AnswerHashes { from, .. }
             | Waiter::AnswerKeys { from, .. } => {
-                assert!(self.startup.is_serving(), "a node shows data from a disk that may be stale");
+                assert!(
+                    self.startup.is_serving(),
+                    "a node shows data from a disk that may be stale"
+                );
                 assert!(
                     self.startup.is_compared_with(self.env, *from),
                     "a node shows data to a peer that may know that its disk is stale"
                 );
             }
             Waiter::Write { .. } | Waiter::Confirm { .. } => {
-                assert!(self.startup.is_serving(), "a node vouches for a disk that it may quarantine");
-                assert!(!self.env.cluster.is_gone(self.me()), "a former member accepts a write");
+                assert!(
+                    self.startup.is_serving(),
+                    "a node vouches for a disk that it may quarantine"
+                );
+                assert!(
+                    !self.env.cluster.is_gone(self.me()),
+                    "a former member accepts a write"
+                );
             }
             Waiter::ClusterSaved => {
-                assert!(!self.startup.is_checking_new_disk(self.env), "a node saves an assumed state");
+                assert!(
+                    !self.startup.is_checking_new_disk(self.env),
+                    "a node saves an assumed state"
+                );
             }
             _ => {}
         }
@@ -42,11 +54,18 @@ impl Cx<'_> {
                     "a fallback stores a write with neither a hint nor a handoff"
                 );
             }
-            (Update::Settle { settled: LastHintAction::DropRecord, .. }, _)
-                if !self.has(Flaw::HintsBoundToNode) =>
-            {
+            (
+                Update::Settle {
+                    settled: LastHintAction::DropRecord,
+                    ..
+                },
+                _,
+            ) if !self.has(Flaw::HintsBoundToNode) => {
                 assert!(!self.is_home(key), "a home deletes its record with a hint");
-                assert!(!self.env.may_lack_hints, "a fallback deletes a record that other homes may lack");
+                assert!(
+                    !self.env.may_lack_hints,
+                    "a fallback deletes a record that other homes may lack"
+                );
             }
             (Update::Drop { .. }, Waiter::HandoffDrop) => {
                 assert!(!self.is_home(key), "a home hands off its own record");

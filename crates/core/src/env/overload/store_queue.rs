@@ -29,7 +29,12 @@ pub(crate) struct StoreQueue {
 impl StoreQueue {
     /// Until it has measurements, the queue assumes that the store completes 512 requests within `wait_max`.
     pub fn new(wait_max: Option<Duration>) -> Self {
-        Self { wait_max, busy_time: wait_max.unwrap_or_default() / 64, completions: 8, ..Self::default() }
+        Self {
+            wait_max,
+            busy_time: wait_max.unwrap_or_default() / 64,
+            completions: 8,
+            ..Self::default()
+        }
     }
 
     pub fn on_request(&mut self, now: Instant) {
@@ -63,7 +68,10 @@ impl StoreQueue {
 
     /// Returns how long requests have recently taken, or how long the oldest has waited if that is longer.
     pub fn usual_wait(&self, now: Instant) -> Duration {
-        self.arrivals.front().map_or(Duration::ZERO, |arrival| now.since(*arrival)).max(self.mean_wait)
+        self.arrivals
+            .front()
+            .map_or(Duration::ZERO, |arrival| now.since(*arrival))
+            .max(self.mean_wait)
     }
 
     /// Returns how many requests background work may add in one go, while keeping clients' wait near the
@@ -74,7 +82,9 @@ impl StoreQueue {
 
     /// Returns the [room](Self::room_for_background) of an empty queue.
     pub fn capacity_for_background(&self) -> usize {
-        let Some(wait_max) = self.wait_max else { return usize::MAX };
+        let Some(wait_max) = self.wait_max else {
+            return usize::MAX;
+        };
         let limit = wait_max / 16 * Work::Extra.sixteenths();
         let length_max = limit.as_nanos() * u128::from(self.completions) / self.busy_time.as_nanos().max(1);
         usize::try_from(length_max).unwrap_or(usize::MAX)
@@ -114,7 +124,11 @@ mod tests {
         let mut served = 0;
         let mut longest = Duration::ZERO;
         for ms in 0..60_000 {
-            for _ in 0..if ms % step_ms == 0 { batch.min(queue.arrivals.len()) } else { 0 } {
+            for _ in 0..if ms % step_ms == 0 {
+                batch.min(queue.arrivals.len())
+            } else {
+                0
+            } {
                 if ms >= 30_000 {
                     served += 1;
                     longest = longest.max(at(ms).since(queue.arrivals[0]));
@@ -160,6 +174,9 @@ mod tests {
         (0..200).for_each(|_| queue.on_request(at(0)));
         let kinds = [Work::Extra, Work::Fallback, Work::New, Work::Replica];
         assert_eq!(kinds.map(|work| queue.admits(at(1), work)), [true; 4]);
-        assert_eq!(kinds.map(|work| queue.admits(at(3_000), work)), [false, false, true, true]);
+        assert_eq!(
+            kinds.map(|work| queue.admits(at(3_000), work)),
+            [false, false, true, true]
+        );
     }
 }

@@ -45,21 +45,36 @@ impl Cx<'_> {
     }
 
     pub fn longest_distance(&self) -> Duration {
-        self.env.reports.peers.keys().map(|peer| self.distance_to(*peer)).max().unwrap_or_default()
+        self.env
+            .reports
+            .peers
+            .keys()
+            .map(|peer| self.distance_to(*peer))
+            .max()
+            .unwrap_or_default()
     }
 
     /// Returns whether `node` can be expected to reply within the replica timeout.
     pub fn replies_in_time(&self, node: NodeId) -> bool {
         // One or two late answers can come from the start and the end of a partition.
-        self.env.reports.peers.get(&node).is_none_or(|peer| peer.late_answers <= 2)
+        self.env
+            .reports
+            .peers
+            .get(&node)
+            .is_none_or(|peer| peer.late_answers <= 2)
             && !self.env.is_unavailable(node)
             && self.distance_to(node) < self.env.config.replica_timeout
     }
 
     /// Returns the longest of the last round trips to `node`, including one that has not ended yet.
     pub fn round_trip_to(&self, node: NodeId) -> Duration {
-        let Some(peer) = self.env.reports.peers.get(&node) else { return Duration::ZERO };
-        let open = peer.questions.front().map(|(_, asked_at)| self.time().since(asked_at.monotonic));
+        let Some(peer) = self.env.reports.peers.get(&node) else {
+            return Duration::ZERO;
+        };
+        let open = peer
+            .questions
+            .front()
+            .map(|(_, asked_at)| self.time().since(asked_at.monotonic));
         peer.round_trips.into_iter().chain(open).max().unwrap_or_default()
     }
 
@@ -67,12 +82,17 @@ impl Cx<'_> {
     pub fn put_time_at(&self, node: NodeId) -> Duration {
         if node != self.me() {
             let reported = self.env.reports.report_of(node).map(|report| report.put_time);
-            return reported.unwrap_or_default().saturating_add(2 * self.round_trip_to(node));
+            return reported
+                .unwrap_or_default()
+                .saturating_add(2 * self.round_trip_to(node));
         }
         let mut round_trips: Vec<Duration> =
             self.active_peers().map(|peer| self.round_trip_to(peer)).collect();
         round_trips.sort_unstable();
-        let median = round_trips.get(round_trips.len().saturating_sub(1) / 2).copied().unwrap_or_default();
+        let median = round_trips
+            .get(round_trips.len().saturating_sub(1) / 2)
+            .copied()
+            .unwrap_or_default();
         median + self.env.pending_storage.updates.usual_wait(self.time())
     }
 
@@ -83,7 +103,10 @@ impl Cx<'_> {
             return;
         }
         let available = nodes.iter().filter(|node| !self.env.is_unavailable(**node));
-        let fastest = available.map(|node| self.put_time_at(*node)).min().unwrap_or_default();
+        let fastest = available
+            .map(|node| self.put_time_at(*node))
+            .min()
+            .unwrap_or_default();
         let limit = fastest + NOTABLE_DELAY.max(fastest / 4);
         nodes.sort_by_key(|node| self.put_time_at(*node).max(limit));
     }

@@ -68,33 +68,61 @@ impl BootLog {
             (PeersOfCopy::NoneRemain, Some(index)) => Some(boots[index].number.saturating_add(1)),
             (PeersOfCopy::NoneRemain, None) => (boots.len() >= BOOTS_MAX).then_some(0),
         };
-        let first_boot = first_in_doubt.into_iter().chain(next.map(|boot| boot.number)).min()?;
-        Some(Fork { first_boot, fence: next.map(|boot| boot.fence) })
+        let first_boot = first_in_doubt
+            .into_iter()
+            .chain(next.map(|boot| boot.number))
+            .min()?;
+        Some(Fork {
+            first_boot,
+            fence: next.map(|boot| boot.fence),
+        })
     }
 }
 
 impl Cluster {
     /// Records that the member `node` serves in `boot` under the current ring.
     pub(crate) fn log_boot(&mut self, node: NodeId, boot: &Boot) {
-        let BootLog(Register { count, value: mut boots, .. }) = self.boot_log(boot.store);
+        let BootLog(Register {
+            count,
+            value: mut boots,
+            ..
+        }) = self.boot_log(boot.store);
         if !self.is_active(node) || (boots.is_empty() && self.active().count() > MEMBERS_MAX) {
             return;
         }
         let count_min = self.ring.epoch().0.saturating_mul(COUNTS_PER_EPOCH);
-        if !boots.iter().any(|logged| (logged.number, logged.life) == (boot.number, boot.life())) {
-            boots.push(LoggedBoot { number: boot.number, life: boot.life(), fence: self.fence });
+        if !boots
+            .iter()
+            .any(|logged| (logged.number, logged.life) == (boot.number, boot.life()))
+        {
+            boots.push(LoggedBoot {
+                number: boot.number,
+                life: boot.life(),
+                fence: self.fence,
+            });
         } else if count >= count_min {
             return;
         }
         boots.drain(..boots.len().saturating_sub(BOOTS_MAX));
         let count = count.saturating_add(1).max(count_min);
-        self.set_boot_log(boot.store, &BootLog(Register { count, by: node, value: boots }));
+        self.set_boot_log(
+            boot.store,
+            &BootLog(Register {
+                count,
+                by: node,
+                value: boots,
+            }),
+        );
     }
 }
 
 /// Compares the boots of this disk with those that the members of `latest` know.
 pub(super) fn find_fork(env: &Env, latest: &Cluster, original: &BootLog) -> Option<Fork> {
-    let peers = if env.cluster.active().any(|node| node != env.config.node && !latest.is_gone(node)) {
+    let peers = if env
+        .cluster
+        .active()
+        .any(|node| node != env.config.node && !latest.is_gone(node))
+    {
         PeersOfCopy::SomeRemain
     } else {
         PeersOfCopy::NoneRemain
@@ -160,9 +188,13 @@ mod tests {
         let first_boot = |last, peers| {
             let log = after_boots(&alone(), 5..=last, 1).boot_log(STORE);
             assert!(log.boots().len() <= BOOTS_MAX);
-            log.fork_from(&BootLog::default(), peers).map(|fork| fork.first_boot)
+            log.fork_from(&BootLog::default(), peers)
+                .map(|fork| fork.first_boot)
         };
         assert_eq!(first_boot(10, PeersOfCopy::SomeRemain), None);
-        assert_eq!([10, 100].map(|last| first_boot(last, PeersOfCopy::NoneRemain)), [Some(5), Some(0)]);
+        assert_eq!(
+            [10, 100].map(|last| first_boot(last, PeersOfCopy::NoneRemain)),
+            [Some(5), Some(0)]
+        );
     }
 }

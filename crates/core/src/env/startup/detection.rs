@@ -38,8 +38,13 @@ impl Startup {
     /// Adopts the number of a later boot of this store that the members know, so that they accept both.
     /// Returns `false` if there is none.
     pub fn adopt_boot_number(&mut self, env: &Env, theirs: &Cluster) -> bool {
-        let seen = theirs.members.get(&env.config.node).and_then(|own| own.boots.get(&env.boot.store));
-        let Some(seen) = seen.filter(|seen| seen.number >= self.boot.number) else { return false };
+        let seen = theirs
+            .members
+            .get(&env.config.node)
+            .and_then(|own| own.boots.get(&env.boot.store));
+        let Some(seen) = seen.filter(|seen| seen.number >= self.boot.number) else {
+            return false;
+        };
         self.boot.number = seen.number;
         self.boot.lives.extend(&seen.lives);
         true
@@ -118,7 +123,11 @@ impl Startup {
             .members
             .get(&me)
             .is_some_and(|member| member.boots.get(&env.boot.store) == Some(&LastBoot::default()));
-        let restored = if is_forgotten { theirs.ring.epoch().0 } else { theirs.restored_epoch() };
+        let restored = if is_forgotten {
+            theirs.ring.epoch().0
+        } else {
+            theirs.restored_epoch()
+        };
         let has_missed_steps = own.is_active(me) && restored > own.ring.epoch().0.saturating_add(1);
         theirs.is_active(me) && (has_missed_steps || last_boot_of_unknown_store(env, theirs).is_some())
     }
@@ -150,7 +159,10 @@ impl Startup {
     fn has_lost_disk(&self, env: &Env, theirs: &Cluster) -> bool {
         let me = env.config.node;
         let own = &env.cluster;
-        let has_reported = own.members.get(&me).is_some_and(|own| own.progress.seen > RingVersion::default());
+        let has_reported = own
+            .members
+            .get(&me)
+            .is_some_and(|own| own.progress.seen > RingVersion::default());
         let has_missed_founding = theirs.is_active(me)
             && theirs.id().is_some()
             && own.id().is_none()
@@ -162,8 +174,10 @@ impl Startup {
         }
         // The first peer may have had an old ring, in which this node has fewer partitions than its lost disk
         // had.
-        let has_forgotten_a_ring =
-            theirs.members.get(&me).is_some_and(|member| member.progress.seen > own.ring.version());
+        let has_forgotten_a_ring = theirs
+            .members
+            .get(&me)
+            .is_some_and(|member| member.progress.seen > own.ring.version());
         env.boot.cluster.is_none() && (other_store.is_some() || has_missed_founding || has_forgotten_a_ring)
     }
 }

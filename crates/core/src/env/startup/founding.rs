@@ -42,7 +42,12 @@ pub(crate) fn is_sole_founder(env: &Env) -> bool {
 /// has been in contact.
 fn may_bootstrap(config: &NodeConfig, cluster: &Cluster, quiet: Duration) -> bool {
     let founders = &config.founders;
-    let is_known = |node: &&NodeId| cluster.members.get(node).is_some_and(|member| !member.boots.is_empty());
+    let is_known = |node: &&NodeId| {
+        cluster
+            .members
+            .get(node)
+            .is_some_and(|member| !member.boots.is_empty())
+    };
     founders.contains(&config.node)
         && 2 * founders.iter().filter(is_known).count() > founders.len()
         && (founders.len() > 1 || quiet >= config.founding_wait)
@@ -65,9 +70,9 @@ mod tests {
         let ring = Ring::new(&founders, 8, 1).unwrap();
         let mut cluster = Cluster::founded(&founders, ring.clone(), 1, &[].into());
         for node in heard {
-            cluster
-                .members
-                .update(NodeId(*node), |member| _ = member.boots.insert(StoreId(1), LastBoot::new(1, 1)));
+            cluster.members.update(NodeId(*node), |member| {
+                _ = member.boots.insert(StoreId(1), LastBoot::new(1, 1))
+            });
         }
         let mut config = NodeConfig::from(Config::new(NodeId(*me), ring));
         config.founding_wait = Duration::from_secs(wait_s.into());

@@ -44,7 +44,10 @@ impl Startup {
         }
         let cluster = Arc::clone(self.latest_cluster(env));
         let is_member = !cluster.is_gone(env.config.node);
-        let boots = self.unreplicated.boots.filter(|boots| !(boots.are_shared && is_member));
+        let boots = self
+            .unreplicated
+            .boots
+            .filter(|boots| !(boots.are_shared && is_member));
         let has_single_homes = is_member && (has_single_homes(&cluster) || has_single_homes(&env.cluster));
         let is_damaged = is_member && matches!(self.data, LocalData::Damaged { .. });
         let written_since = unreaped_since(env, now, &cluster).filter(|_| is_damaged);
@@ -74,9 +77,17 @@ impl RescueOrder {
     /// Returns the homes of `key` that are reachable, or else any one receiver, which then hands the record
     /// off to the homes.
     pub(crate) fn receivers_of(&self, key: &Key) -> Vec<NodeId> {
-        let mut homes = self.cluster.ring.placement(key.token(), self.cluster.homes_per_key()).homes();
+        let mut homes = self
+            .cluster
+            .ring
+            .placement(key.token(), self.cluster.homes_per_key())
+            .homes();
         homes.retain(|home| self.receivers.contains(home));
-        if homes.is_empty() { self.receivers.iter().take(1).copied().collect() } else { homes }
+        if homes.is_empty() {
+            self.receivers.iter().take(1).copied().collect()
+        } else {
+            homes
+        }
     }
 }
 
@@ -86,14 +97,23 @@ fn unreaped_since(env: &Env, now: Now, cluster: &Cluster) -> Option<WallTime> {
     if cluster.fence == 0 {
         return Some(WallTime(0));
     }
-    let retention =
-        env.config.tombstone_retention.filter(|_| cluster.has_feature(Feature::RetainedTombstones))?;
-    Some(WallTime(env.cluster_time(now).for_writes.0.saturating_sub(retention.as_micros() as u64)))
+    let retention = env
+        .config
+        .tombstone_retention
+        .filter(|_| cluster.has_feature(Feature::RetainedTombstones))?;
+    Some(WallTime(
+        env.cluster_time(now)
+            .for_writes
+            .0
+            .saturating_sub(retention.as_micros() as u64),
+    ))
 }
 
 /// Returns whether some bucket or bucket type has an `n_val` of 1.
 fn has_single_homes(cluster: &Cluster) -> bool {
-    let mut all_props =
-        cluster.props.values().chain(cluster.types.values().map(|bucket_type| &bucket_type.props));
+    let mut all_props = cluster
+        .props
+        .values()
+        .chain(cluster.types.values().map(|bucket_type| &bucket_type.props));
     all_props.any(|props| props.value.n_val == Some(1))
 }

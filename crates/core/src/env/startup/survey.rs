@@ -87,12 +87,18 @@ impl PeerData {
 
 impl Survey {
     pub fn new(now: Instant) -> Self {
-        Self { started_at: now, answers: BTreeMap::new(), compared_with: BTreeSet::new() }
+        Self {
+            started_at: now,
+            answers: BTreeMap::new(),
+            compared_with: BTreeSet::new(),
+        }
     }
 
     fn valid_answer(&self, env: &Env, now: Instant, node: NodeId) -> Option<&PeerAnswer> {
         let valid_for = env.config.gossip_interval * ANSWER_VALID_INTERVALS;
-        self.answers.get(&node).filter(|answer| now.since(answer.at) < valid_for)
+        self.answers
+            .get(&node)
+            .filter(|answer| now.since(answer.at) < valid_for)
     }
 }
 
@@ -111,7 +117,12 @@ impl Startup {
             trigger.is_some_and(|data| data != PeerData::Undecided) || self.may_bootstrap(env, now)
         };
         let answers = self.answers(env, now, has_heard_enough);
-        Evidence { disk: Disk::Current, answers, members: OtherMembers::Undecided }.verdict()
+        Evidence {
+            disk: Disk::Current,
+            answers,
+            members: OtherMembers::Undecided,
+        }
+        .verdict()
     }
 
     /// Returns the verdict in [`Stage::Stale`].
@@ -120,10 +131,17 @@ impl Startup {
             return Verdict::Wait;
         }
         let fences = &self.stale.peers_fences;
-        let mut others = self.latest_cluster(env).active().filter(|node| *node != env.config.node);
+        let mut others = self
+            .latest_cluster(env)
+            .active()
+            .filter(|node| *node != env.config.node);
         let has_heard_enough = others.all(|node| fences.contains_key(&node))
             || (self.is_time_up(env, now) && !fences.is_empty());
-        let disk = if self.is_only_behind(env) { Disk::Behind } else { Disk::Unsafe };
+        let disk = if self.is_only_behind(env) {
+            Disk::Behind
+        } else {
+            Disk::Unsafe
+        };
         Evidence {
             disk,
             answers: self.answers(env, now, has_heard_enough),
@@ -137,12 +155,22 @@ impl Startup {
         let me = env.config.node;
         let latest = self.latest_cluster(env);
         let others = || latest.active().filter(|node| *node != me);
-        let stage = if verdict == Verdict::Serve { Stage::Checking } else { Stage::Stale };
+        let stage = if verdict == Verdict::Serve {
+            Stage::Checking
+        } else {
+            Stage::Stale
+        };
         assert_eq!(self.stage, stage, "{verdict:?} in the wrong stage");
         match verdict {
             Verdict::Serve => {
-                assert!(self.rejecting_peer(env, now).is_none(), "a node serves beside its own copy");
-                assert!(!self.keeps_stale_data() || latest.is_lost(me), "a stale disk passes as complete");
+                assert!(
+                    self.rejecting_peer(env, now).is_none(),
+                    "a node serves beside its own copy"
+                );
+                assert!(
+                    !self.keeps_stale_data() || latest.is_lost(me),
+                    "a stale disk passes as complete"
+                );
                 if env.boot.cluster.is_some() && !self.is_time_up(env, now) {
                     let compared = &self.survey.compared_with;
                     assert!(
@@ -154,7 +182,10 @@ impl Startup {
             }
             Verdict::Keep => {
                 let fence = env.boot.cluster.as_ref().map_or(0, |saved| saved.fence);
-                assert!(!latest.has_reaped_since(fence), "a disk from before a reaping counts as safe");
+                assert!(
+                    !latest.has_reaped_since(fence),
+                    "a disk from before a reaping counts as safe"
+                );
                 assert_eq!(self.data, LocalData::NoConclusion, "suspect data counts as safe");
                 assert!(
                     !self.stale.peers_fences.is_empty() || others().next().is_none(),
@@ -162,11 +193,21 @@ impl Startup {
                 );
             }
             Verdict::Quarantine => {
-                assert!(self.stale.needed_since.is_none(), "a node quarantines data that others need");
-                assert!(!self.stale.peers_fences.is_empty(), "a quarantine without any peer's state");
+                assert!(
+                    self.stale.needed_since.is_none(),
+                    "a node quarantines data that others need"
+                );
+                assert!(
+                    !self.stale.peers_fences.is_empty(),
+                    "a quarantine without any peer's state"
+                );
                 for node in others() {
                     let data = self.survey.valid_answer(env, now, node).map(|answer| answer.data);
-                    assert_eq!(data, Some(PeerData::Complete), "a quarantine while {node} may lack data");
+                    assert_eq!(
+                        data,
+                        Some(PeerData::Complete),
+                        "a quarantine while {node} may lack data"
+                    );
                     assert!(
                         self.stale.peers_fences.contains_key(&node),
                         "a quarantine while {node} may be stale"
@@ -195,7 +236,10 @@ impl Startup {
         let has_given_up = !have_all_data
             && matches!(self.data, LocalData::Damaged { since } if has_waited(since, DAMAGED_STORE_WAIT_INTERVALS));
         if has_given_up
-            || self.stale.needed_since.is_some_and(|since| has_waited(since, KEEP_DELAY_INTERVALS))
+            || self
+                .stale
+                .needed_since
+                .is_some_and(|since| has_waited(since, KEEP_DELAY_INTERVALS))
         {
             OtherMembers::NeedThisDisk
         } else if have_all_data && self.stale.needed_since.is_none() {
@@ -214,7 +258,15 @@ impl Startup {
             last.data == data && is_same_boot && now.since(last.at) <= env.config.gossip_interval
         });
         let (boot, since) = continued.map_or((boot, now), |last| (last.boot, last.since));
-        self.survey.answers.insert(from, PeerAnswer { at: now, data, boot, since });
+        self.survey.answers.insert(
+            from,
+            PeerAnswer {
+                at: now,
+                data,
+                boot,
+                since,
+            },
+        );
     }
 
     /// Records a peer's cluster state in [`Stage::Stale`].
@@ -227,7 +279,10 @@ impl Startup {
         *fence = theirs.fence.max(*fence);
         stale.peers_saved_fence = stale.peers_saved_fence.max(theirs.fence_saved_by_all());
         if knows_other_members(env, theirs) {
-            stale.original_boots.get_or_insert_default().merge(&theirs.boot_log(env.boot.store));
+            stale
+                .original_boots
+                .get_or_insert_default()
+                .merge(&theirs.boot_log(env.boot.store));
         }
     }
 
@@ -237,7 +292,10 @@ impl Startup {
             return self.note_state(env, from, theirs);
         }
         self.survey.compared_with.insert(from);
-        let known = theirs.members.get(&env.config.node).and_then(|own| own.boots.get(&env.boot.store));
+        let known = theirs
+            .members
+            .get(&env.config.node)
+            .and_then(|own| own.boots.get(&env.boot.store));
         if known.is_some_and(|known| known.includes(&self.boot)) {
             self.confirmed_by.insert(from);
             self.is_known_to_majority = self.is_known_to_majority || self.is_confirmed(env);
@@ -284,7 +342,10 @@ impl Startup {
         let cluster = &env.cluster;
         let others = cluster.members.roster().active.len() - usize::from(cluster.is_active(me));
         let is_majority = |peers: usize| 2 * (peers + 1) > others + 1;
-        let active = self.confirmed_by.iter().filter(|node| **node != me && cluster.is_active(**node));
+        let active = self
+            .confirmed_by
+            .iter()
+            .filter(|node| **node != me && cluster.is_active(**node));
         is_majority(self.confirmed_by.len()) && is_majority(active.count())
     }
 
@@ -308,7 +369,9 @@ impl Startup {
     pub(super) fn serving_members(&self, env: &Env, now: Instant) -> Vec<NodeId> {
         let is_serving = |answer: &PeerAnswer| answer.data != PeerData::Undecided;
         let members = self.latest_cluster(env).active();
-        members.filter(|node| self.survey.valid_answer(env, now, *node).is_some_and(is_serving)).collect()
+        members
+            .filter(|node| self.survey.valid_answer(env, now, *node).is_some_and(is_serving))
+            .collect()
     }
 
     /// Returns a peer that is connected to another process with this node's name.
@@ -322,19 +385,34 @@ impl Startup {
     /// remember of this store, or the time to wait for them is up.
     fn has_compared_enough(&self, env: &Env, now: Instant) -> bool {
         let is_awaited = |node: &NodeId| *node != env.config.node && !env.is_unavailable(*node);
-        let needed = env.cluster.active().filter(is_awaited).take(PEERS_ASKED_MAX).count();
-        let compared = self.survey.answers.keys().filter(|node| self.survey.compared_with.contains(node));
-        let answered = compared.filter(|node| env.cluster.is_active(**node) && is_awaited(node)).count();
+        let needed = env
+            .cluster
+            .active()
+            .filter(is_awaited)
+            .take(PEERS_ASKED_MAX)
+            .count();
+        let compared = self
+            .survey
+            .answers
+            .keys()
+            .filter(|node| self.survey.compared_with.contains(node));
+        let answered = compared
+            .filter(|node| env.cluster.is_active(**node) && is_awaited(node))
+            .count();
         answered >= needed || self.is_time_up(env, now)
     }
 
     /// Returns whether, as far as the peers have reported, the cluster still has the tombstone of every
     /// deleted value on this disk.
     fn is_only_behind(&self, env: &Env) -> bool {
-        let (Some(saved), latest) = (&env.boot.cluster, self.latest_cluster(env)) else { return false };
+        let (Some(saved), latest) = (&env.boot.cluster, self.latest_cluster(env)) else {
+            return false;
+        };
         // A copy that has served without the current members may have raised its fence on its own.
-        let fence =
-            self.fork(env).and_then(|fork| fork.fence).map_or(saved.fence, |forked| forked.min(saved.fence));
+        let fence = self
+            .fork(env)
+            .and_then(|fork| fork.fence)
+            .map_or(saved.fence, |forked| forked.min(saved.fence));
         // Earlier releases do not record when they reap, but they do raise the fence.
         let are_reapings_known = saved.has_feature(Feature::RetainedTombstones) || latest.fence <= fence;
         let has_planted_bug = matches!(
@@ -364,12 +442,17 @@ impl Startup {
             PeerData::Recovering => true,
             PeerData::Undecided => answer.at.since(answer.since) >= start_time,
         };
-        let mut answers = latest.active().filter_map(|node| self.survey.valid_answer(env, now, node));
+        let mut answers = latest
+            .active()
+            .filter_map(|node| self.survey.valid_answer(env, now, node));
         (latest.homes_per_get() == 1 || has_removed_home(latest) || answers.any(lacks_data))
             && !self.stale.peers_fences.is_empty()
             && !latest.is_gone(config.node)
             && self.rejecting_peer(env, now).is_none()
-            && !matches!(config.flaw, Some(Flaw::OldCopiesWaitForEachOther | Flaw::DamageCostsEverything))
+            && !matches!(
+                config.flaw,
+                Some(Flaw::OldCopiesWaitForEachOther | Flaw::DamageCostsEverything)
+            )
     }
 
     /// Counts the other members that have yet to report that they have all their data. A member whose fence
@@ -383,10 +466,15 @@ impl Startup {
             latest.fence_saved_by_all()
         };
         let is_complete = |node: &NodeId| {
-            self.survey.valid_answer(env, now, *node).is_some_and(|answer| answer.data == PeerData::Complete)
+            self.survey
+                .valid_answer(env, now, *node)
+                .is_some_and(|answer| answer.data == PeerData::Complete)
                 && self.stale.peers_fences.get(node) >= Some(&fence_min)
         };
-        let listed = latest.active().filter(|node| *node != env.config.node && !is_complete(node)).count();
+        let listed = latest
+            .active()
+            .filter(|node| *node != env.config.node && !is_complete(node))
+            .count();
         // The disk may list no other member, but some peer has shown that it is stale. Only a peer's state says
         // who the members are now.
         listed.max(usize::from(self.stale.peers_fences.is_empty())) as u32
@@ -397,7 +485,9 @@ impl Startup {
 fn knows_other_members(env: &Env, theirs: &Cluster) -> bool {
     let own = &env.cluster;
     own.active().any(|node| theirs.is_gone(node))
-        || theirs.active().any(|node| !own.is_active(node) && !own.is_gone(node))
+        || theirs
+            .active()
+            .any(|node| !own.is_active(node) && !own.is_gone(node))
 }
 
 /// Returns whether a home is gone whose partitions have not been copied to other members yet.

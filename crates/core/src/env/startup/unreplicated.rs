@@ -47,7 +47,11 @@ pub(super) struct UnreplicatedWrites {
 impl Startup {
     /// Call this at the start, if the disk has a cluster state.
     pub fn expect_all_members(&mut self, env: &Env) {
-        self.unreplicated.unheard = env.cluster.active().filter(|node| *node != env.config.node).collect();
+        self.unreplicated.unheard = env
+            .cluster
+            .active()
+            .filter(|node| *node != env.config.node)
+            .collect();
     }
 
     pub fn note_heard(&mut self, member: NodeId) {
@@ -65,7 +69,8 @@ impl Startup {
 
     /// Records that this node coordinates an import of `key` in `boot`.
     pub fn record_import(&mut self, boot: u64, key: &Key, siblings: &Siblings) {
-        self.unreplicated.record_import(boot, key, siblings.versions().iter().map(|version| version.dot));
+        self.unreplicated
+            .record_import(boot, key, siblings.versions().iter().map(|version| version.dot));
     }
 
     /// Records a write from a node that will drop its own copy. With one home per key, this store then has
@@ -76,7 +81,11 @@ impl Startup {
         }
         let dots = &mut self.unreplicated.inherited_dots;
         dots.extend(
-            siblings.versions().iter().map(|version| version.dot).take(INHERITED_DOTS_MAX - dots.len()),
+            siblings
+                .versions()
+                .iter()
+                .map(|version| version.dot)
+                .take(INHERITED_DOTS_MAX - dots.len()),
         );
     }
 
@@ -105,7 +114,10 @@ impl Startup {
             return;
         }
         let UnreplicatedWrites { unheard, saved, .. } = &self.unreplicated;
-        assert!(self.has_unreplicated_writes(), "a node forgets that it has the only copy of a write");
+        assert!(
+            self.has_unreplicated_writes(),
+            "a node forgets that it has the only copy of a write"
+        );
         assert!(
             unheard.is_empty() || saved.boots.is_some_and(|boots| !boots.are_shared),
             "a node acknowledges the only copy of a write before it has saved that it has one"
@@ -131,7 +143,8 @@ impl Startup {
 
     pub fn on_gossip_timer(&mut self, env: &Env) {
         if self.is_known_to_majority {
-            self.unreplicated.on_known_to_majority(!env.hint_totals.totals().is_empty());
+            self.unreplicated
+                .on_known_to_majority(!env.hint_totals.totals().is_empty());
         }
     }
 }
@@ -150,7 +163,10 @@ impl UnreplicatedWrites {
     }
 
     pub fn to_save(&self) -> RescueNotes {
-        RescueNotes { boots: self.boots.filter(|_| self.must_be_saved), imports: self.imports }
+        RescueNotes {
+            boots: self.boots.filter(|_| self.must_be_saved),
+            imports: self.imports,
+        }
     }
 
     pub fn record_write_quorum(&mut self, boot: u64, w: u8) {
@@ -158,8 +174,11 @@ impl UnreplicatedWrites {
             return;
         }
         let before = self.to_save();
-        let boots =
-            self.boots.get_or_insert(UnreplicatedBoots { first: boot, were_heard: true, are_shared: true });
+        let boots = self.boots.get_or_insert(UnreplicatedBoots {
+            first: boot,
+            were_heard: true,
+            are_shared: true,
+        });
         boots.are_shared &= w > 1;
         if !self.unheard.is_empty() {
             boots.were_heard &= self.is_known_to_majority;
@@ -222,7 +241,10 @@ mod tests {
         writes.record_write_quorum(4, 1);
         assert_eq!((writes.awaits_save, writes.to_save().boots), (false, None));
 
-        let mut writes = UnreplicatedWrites { unheard: [NodeId(2)].into(), ..UnreplicatedWrites::default() };
+        let mut writes = UnreplicatedWrites {
+            unheard: [NodeId(2)].into(),
+            ..UnreplicatedWrites::default()
+        };
         writes.record_write_quorum(4, 1);
         writes.on_saved(RescueNotes::default());
         assert!(writes.awaits_save, "that save had begun earlier");
@@ -233,21 +255,42 @@ mod tests {
 
     #[test]
     fn writes_in_isolation_count_as_unheard_until_all_members_have_accepted_the_disk() {
-        let mut writes = UnreplicatedWrites { unheard: [NodeId(2)].into(), ..UnreplicatedWrites::default() };
+        let mut writes = UnreplicatedWrites {
+            unheard: [NodeId(2)].into(),
+            ..UnreplicatedWrites::default()
+        };
         writes.record_write_quorum(4, 1);
         writes.on_known_to_majority(false);
         writes.record_write_quorum(4, 1);
         writes.unheard.clear();
         writes.on_stale_disk();
         writes.on_known_to_majority(true);
-        assert_eq!(writes.boots, Some(UnreplicatedBoots { first: 4, were_heard: false, are_shared: false }));
+        assert_eq!(
+            writes.boots,
+            Some(UnreplicatedBoots {
+                first: 4,
+                were_heard: false,
+                are_shared: false
+            })
+        );
     }
 
     #[test]
     fn the_first_boot_is_saved_until_its_writes_are_delivered_and_remembered_after_that() {
-        let boots = Some(UnreplicatedBoots { first: 4, were_heard: false, are_shared: false });
-        let mut writes = UnreplicatedWrites::new(RescueNotes { boots, ..RescueNotes::default() });
-        let heard = Some(UnreplicatedBoots { first: 4, were_heard: true, are_shared: false });
+        let boots = Some(UnreplicatedBoots {
+            first: 4,
+            were_heard: false,
+            are_shared: false,
+        });
+        let mut writes = UnreplicatedWrites::new(RescueNotes {
+            boots,
+            ..RescueNotes::default()
+        });
+        let heard = Some(UnreplicatedBoots {
+            first: 4,
+            were_heard: true,
+            are_shared: false,
+        });
         writes.record_write_quorum(5, 1);
         writes.on_known_to_majority(true);
         assert_eq!(writes.to_save().boots, heard);
@@ -263,12 +306,23 @@ mod tests {
         use crate::model::version::Actor;
 
         let key = Key::new(b"carts", b"alice");
-        let dot =
-            Dot { actor: Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 1 }, counter: 1 };
+        let dot = Dot {
+            actor: Actor {
+                node: NodeId(1),
+                store: StoreId(1),
+                boot: 1,
+                sequence: 1,
+            },
+            counter: 1,
+        };
         let mut writes = UnreplicatedWrites::default();
         writes.record_import(4, &key, core::iter::repeat_n(dot, IMPORTED_DOTS_MAX));
         assert!(writes.awaits_save && !writes.earlier_imports.may_include(&key, 4));
-        assert!(UnreplicatedWrites::new(writes.to_save()).earlier_imports.may_include(&key, 4));
+        assert!(
+            UnreplicatedWrites::new(writes.to_save())
+                .earlier_imports
+                .may_include(&key, 4)
+        );
         writes.record_import(4, &key, core::iter::once(dot));
         assert!(writes.earlier_imports.may_include(&key, 4));
     }

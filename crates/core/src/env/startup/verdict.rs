@@ -74,12 +74,24 @@ mod tests {
     use super::*;
 
     fn all_cases() -> impl Iterator<Item = Evidence> {
-        [Disk::Current, Disk::Behind, Disk::Unsafe].into_iter().flat_map(|disk| {
-            [Answers::TooFew, Answers::Enough, Answers::Rejected].into_iter().flat_map(move |answers| {
-                [OtherMembers::Undecided, OtherMembers::HaveAllData, OtherMembers::NeedThisDisk]
-                    .map(|members| Evidence { disk, answers, members })
+        [Disk::Current, Disk::Behind, Disk::Unsafe]
+            .into_iter()
+            .flat_map(|disk| {
+                [Answers::TooFew, Answers::Enough, Answers::Rejected]
+                    .into_iter()
+                    .flat_map(move |answers| {
+                        [
+                            OtherMembers::Undecided,
+                            OtherMembers::HaveAllData,
+                            OtherMembers::NeedThisDisk,
+                        ]
+                        .map(|members| Evidence {
+                            disk,
+                            answers,
+                            members,
+                        })
+                    })
             })
-        })
     }
 
     #[test]

@@ -81,7 +81,11 @@ impl Packet {
                 news.push(SwimCodec.decode_member(&mut bytes)?);
             }
         }
-        if bytes.is_empty() { Ok(Self { header, news }) } else { Err(CodecError) }
+        if bytes.is_empty() {
+            Ok(Self { header, news })
+        } else {
+            Err(CodecError)
+        }
     }
 
     pub fn encode(&self) -> Result<Vec<u8>, CodecError> {
@@ -99,7 +103,10 @@ impl Packet {
 }
 
 fn carries_news(message: &Message<Identity>) -> bool {
-    !matches!(message, Message::Announce | Message::TurnUndead | Message::Broadcast)
+    !matches!(
+        message,
+        Message::Announce | Message::TurnUndead | Message::Broadcast
+    )
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -149,7 +156,12 @@ impl Codec<Identity> for SwimCodec {
         let src = read_identity(&mut buf)?;
         let src_incarnation = buf.get_u16();
         let dst = read_identity(&mut buf)?;
-        Ok(Header { src, src_incarnation, dst, message: read_message(kind, &mut buf)? })
+        Ok(Header {
+            src,
+            src_incarnation,
+            dst,
+            message: read_message(kind, &mut buf)?,
+        })
     }
 
     fn encode_member(&mut self, member: &Member<Identity>, mut buf: impl BufMut) -> Result<(), CodecError> {
@@ -183,15 +195,30 @@ impl Codec<Identity> for SwimCodec {
 }
 
 fn read_message(kind: u8, buf: &mut impl Buf) -> Result<Message<Identity>, CodecError> {
-    let probe_number =
-        if kind <= kind::FORWARDED_ACK { buf.try_get_u8().map_err(|_| CodecError)? } else { 0 };
+    let probe_number = if kind <= kind::FORWARDED_ACK {
+        buf.try_get_u8().map_err(|_| CodecError)?
+    } else {
+        0
+    };
     Ok(match kind {
         kind::PING => Message::Ping(probe_number),
         kind::ACK => Message::Ack(probe_number),
-        kind::PING_REQUEST => Message::PingReq { probe_number, target: read_identity(buf)? },
-        kind::INDIRECT_PING => Message::IndirectPing { probe_number, origin: read_identity(buf)? },
-        kind::INDIRECT_ACK => Message::IndirectAck { probe_number, target: read_identity(buf)? },
-        kind::FORWARDED_ACK => Message::ForwardedAck { probe_number, origin: read_identity(buf)? },
+        kind::PING_REQUEST => Message::PingReq {
+            probe_number,
+            target: read_identity(buf)?,
+        },
+        kind::INDIRECT_PING => Message::IndirectPing {
+            probe_number,
+            origin: read_identity(buf)?,
+        },
+        kind::INDIRECT_ACK => Message::IndirectAck {
+            probe_number,
+            target: read_identity(buf)?,
+        },
+        kind::FORWARDED_ACK => Message::ForwardedAck {
+            probe_number,
+            origin: read_identity(buf)?,
+        },
         kind::ANNOUNCE => Message::Announce,
         kind::FEED => Message::Feed,
         kind::GOSSIP => Message::Gossip,
@@ -204,7 +231,11 @@ fn read_identity(buf: &mut impl Buf) -> Result<Identity, CodecError> {
     if buf.remaining() < IDENTITY_BYTES {
         return Err(CodecError);
     }
-    Ok(Identity { node: NodeId(buf.get_u64()), boot: buf.get_u64(), renewal: buf.get_u32() })
+    Ok(Identity {
+        node: NodeId(buf.get_u64()),
+        boot: buf.get_u64(),
+        renewal: buf.get_u32(),
+    })
 }
 
 fn put_identity(buf: &mut impl BufMut, identity: Identity) {

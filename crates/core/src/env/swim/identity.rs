@@ -18,13 +18,21 @@ impl Identity {
     /// Returns the identity of a member that is only known from the ring. It is less than any identity that
     /// the member may be using. It is equal only to that of a node that was started with boot 0.
     pub fn placeholder(node: NodeId) -> Self {
-        Self { node, boot: 0, renewal: 0 }
+        Self {
+            node,
+            boot: 0,
+            renewal: 0,
+        }
     }
 
     pub fn successor(self) -> Option<Self> {
         match self.renewal.checked_add(1) {
             Some(renewal) => Some(Self { renewal, ..self }),
-            None => Some(Self { boot: self.boot.checked_add(1)?, renewal: 0, ..self }),
+            None => Some(Self {
+                boot: self.boot.checked_add(1)?,
+                renewal: 0,
+                ..self
+            }),
         }
     }
 }

@@ -29,7 +29,10 @@ fn periods_to_first_suspicion(nodes: u64, seed: u64) -> u64 {
     for period in 1.. {
         world.run_intervals(1);
         if world.is_suspected_by_any(victim) {
-            assert_eq!(crashed + INTERVAL * u32::try_from(period).expect("the number fits"), world.now);
+            assert_eq!(
+                crashed + INTERVAL * u32::try_from(period).expect("the number fits"),
+                world.now
+            );
             return period;
         }
     }
@@ -44,7 +47,9 @@ fn periods_to_first_suspicion(nodes: u64, seed: u64) -> u64 {
 fn the_first_suspicion_takes_as_long_as_theory_says() {
     const SEEDS: u64 = 600;
     for (nodes, theory_thousandths) in [(8, 1_515), (16, 1_551), (32, 1_567)] {
-        let periods: u64 = (0..SEEDS).map(|seed| periods_to_first_suspicion(nodes, seed)).sum();
+        let periods: u64 = (0..SEEDS)
+            .map(|seed| periods_to_first_suspicion(nodes, seed))
+            .sum();
         let mean_thousandths = periods * 1_000 / SEEDS;
         assert!(
             mean_thousandths.abs_diff(theory_thousandths) * 10 <= theory_thousandths,
@@ -64,11 +69,24 @@ fn all_nodes_find_a_crashed_node_down_within_the_bound() {
         let crashed = world.crash(victim);
         let suspicion = suspicion(INTERVAL, usize::try_from(nodes).expect("the number fits"));
         let bound = INTERVAL * u32::try_from(2 * nodes).expect("the number fits") + suspicion;
-        let took = world.run_until("all consider it down", bound, |world| world.is_down_for_all(victim));
-        assert!(took.since(crashed) > suspicion, "the suspected node had time to refute the suspicion");
-        assert_eq!(world.down_count(), nodes - 1, "each member declares only the crashed node down, once");
+        let took = world.run_until("all consider it down", bound, |world| {
+            world.is_down_for_all(victim)
+        });
+        assert!(
+            took.since(crashed) > suspicion,
+            "the suspected node had time to refute the suspicion"
+        );
+        assert_eq!(
+            world.down_count(),
+            nodes - 1,
+            "each member declares only the crashed node down, once"
+        );
         world.run_intervals(20);
-        assert_eq!(world.down_count(), nodes - 1, "no member changes its status afterwards");
+        assert_eq!(
+            world.down_count(),
+            nodes - 1,
+            "no member changes its status afterwards"
+        );
     }
 }
 
@@ -82,8 +100,12 @@ fn news_that_a_node_is_down_spreads_in_a_few_periods() {
         let victim = NodeId(seed);
         world.crash(victim);
         let bound = INTERVAL * 100;
-        let first = world.run_until("some node considers it down", bound, |world| world.down_count() > 0);
-        let all = world.run_until("all consider it down", bound, |world| world.is_down_for_all(victim));
+        let first = world.run_until("some node considers it down", bound, |world| {
+            world.down_count() > 0
+        });
+        let all = world.run_until("all consider it down", bound, |world| {
+            world.is_down_for_all(victim)
+        });
         assert!(all.since(first) <= INTERVAL * 8, "{:?}", all.since(first));
     }
 }
@@ -120,13 +142,18 @@ fn a_node_that_restarts_after_it_was_declared_down_is_alive_everywhere_quickly()
     let mut world = settled_world(16, 4);
     let victim = NodeId(9);
     world.crash(victim);
-    world.run_until("all consider it down", INTERVAL * 100, |world| world.is_down_for_all(victim));
-    let back = world.start(victim, 2);
-    world.run_until("the nodes that it contacts consider it up", INTERVAL / 20, |world| {
-        world.alive_count() >= 3
+    world.run_until("all consider it down", INTERVAL * 100, |world| {
+        world.is_down_for_all(victim)
     });
-    let alive =
-        world.run_until("it is alive everywhere", INTERVAL * 8, |world| !world.is_down_for_any(victim));
+    let back = world.start(victim, 2);
+    world.run_until(
+        "the nodes that it contacts consider it up",
+        INTERVAL / 20,
+        |world| world.alive_count() >= 3,
+    );
+    let alive = world.run_until("it is alive everywhere", INTERVAL * 8, |world| {
+        !world.is_down_for_any(victim)
+    });
     assert!(alive > back);
     world.run_intervals(50);
     assert_eq!((world.down_count(), world.alive_count()), (15, 15), "once each");
@@ -154,9 +181,13 @@ fn a_node_that_starts_with_an_old_boot_number_is_still_found_alive() {
         world.start(victim, boot);
         world.run_intervals(20);
         world.crash(victim);
-        world.run_until("all consider it down", INTERVAL * 40, |world| world.is_down_for_all(victim));
+        world.run_until("all consider it down", INTERVAL * 40, |world| {
+            world.is_down_for_all(victim)
+        });
         world.start(victim, old_boot);
-        world.run_until("it is alive everywhere", INTERVAL * 12, |world| !world.is_down_for_any(victim));
+        world.run_until("it is alive everywhere", INTERVAL * 12, |world| {
+            !world.is_down_for_any(victim)
+        });
         let down_count = world.down_count();
         let alive_count = world.alive_count();
         world.run_intervals(50);
@@ -170,7 +201,14 @@ fn a_node_that_starts_with_an_old_boot_number_is_still_found_alive() {
 
 #[test]
 fn both_sides_of_a_partition_find_each_other_down_and_recover_afterwards() {
-    for (nodes, side, seed) in [(2, 1, 1), (3, 1, 2), (8, 1, 3), (8, 4, 4), (16, 5, 5), (32, 16, 6)] {
+    for (nodes, side, seed) in [
+        (2, 1, 1),
+        (3, 1, 2),
+        (8, 1, 3),
+        (8, 4, 4),
+        (16, 5, 5),
+        (32, 16, 6),
+    ] {
         let mut world = settled_world(nodes, seed);
         world.partition(side);
         world.run_until("each side considers the other down", INTERVAL * 200, |world| {
@@ -201,9 +239,11 @@ fn a_removed_member_is_forgotten_and_does_not_return_through_late_news() {
     }
     world.run_intervals(30);
     world.crash(removed);
-    world.run_until("the nodes that still list it consider it down", INTERVAL * 50, |world| {
-        world.down_count() == 3
-    });
+    world.run_until(
+        "the nodes that still list it consider it down",
+        INTERVAL * 50,
+        |world| world.down_count() == 3,
+    );
     world.run_intervals(30);
     let by: Vec<NodeId> = world.log.iter().map(|&(_, by, _)| by).collect();
     assert!(by.iter().all(|&by| by > removed), "{by:?}");
@@ -231,7 +271,9 @@ fn a_member_that_is_added_or_comes_back_under_its_name_is_probed() {
     for node in old {
         world.set_members(node, &all);
     }
-    world.run_until("all consider it down", INTERVAL * 20, |world| world.is_down_for_all(NodeId(3)));
+    world.run_until("all consider it down", INTERVAL * 20, |world| {
+        world.is_down_for_all(NodeId(3))
+    });
     world.start(NodeId(3), 1);
     world.run_until("all are alive", INTERVAL * 10, World::all_are_alive);
 }
@@ -268,7 +310,11 @@ fn load_per_node_does_not_grow_with_the_cluster() {
 fn packets_are_bounded_when_a_big_cluster_starts_at_once() {
     let mut world = World::new(200, 9);
     world.run_intervals(10);
-    assert!(world.longest > PACKET_BYTES_MAX - 50, "full ones were sent: {}", world.longest);
+    assert!(
+        world.longest > PACKET_BYTES_MAX - 50,
+        "full ones were sent: {}",
+        world.longest
+    );
     assert!(world.longest <= PACKET_BYTES_MAX);
     assert_eq!(world.log, []);
 }
@@ -305,30 +351,66 @@ struct AnyPacket {
 }
 
 fn any_identity(g: &mut Gen) -> Identity {
-    let boot = if u8::arbitrary(g) < 4 { u64::MAX } else { u64::arbitrary(g) % 3 };
-    let renewal = if u8::arbitrary(g) < 4 { u32::MAX } else { u32::arbitrary(g) % 3 };
-    Identity { node: NodeId(u64::arbitrary(g) % 5), boot, renewal }
+    let boot = if u8::arbitrary(g) < 4 {
+        u64::MAX
+    } else {
+        u64::arbitrary(g) % 3
+    };
+    let renewal = if u8::arbitrary(g) < 4 {
+        u32::MAX
+    } else {
+        u32::arbitrary(g) % 3
+    };
+    Identity {
+        node: NodeId(u64::arbitrary(g) % 5),
+        boot,
+        renewal,
+    }
 }
 
 fn any_member(g: &mut Gen) -> Member<Identity> {
-    let state = *g.choose(&[State::Alive, State::Suspect, State::Down]).expect("the list is not empty");
-    let incarnation = if bool::arbitrary(g) { u16::arbitrary(g) % 3 } else { u16::MAX };
+    let state = *g
+        .choose(&[State::Alive, State::Suspect, State::Down])
+        .expect("the list is not empty");
+    let incarnation = if bool::arbitrary(g) {
+        u16::arbitrary(g) % 3
+    } else {
+        u16::MAX
+    };
     Member::new(any_identity(g), incarnation, state)
 }
 
 impl Arbitrary for AnyPacket {
     fn arbitrary(g: &mut Gen) -> Self {
-        let src = Identity { node: NodeId(1 + u64::arbitrary(g) % 4), ..any_identity(g) };
-        let dst = Identity { node: NodeId(0), ..any_identity(g) };
+        let src = Identity {
+            node: NodeId(1 + u64::arbitrary(g) % 4),
+            ..any_identity(g)
+        };
+        let dst = Identity {
+            node: NodeId(0),
+            ..any_identity(g)
+        };
         let about = any_identity(g);
         let probe_number = u8::arbitrary(g) % 4;
         let message = match u8::arbitrary(g) % 10 {
             0 => Message::Ping(probe_number),
             1 => Message::Ack(probe_number),
-            2 => Message::PingReq { target: about, probe_number },
-            3 => Message::IndirectPing { origin: about, probe_number },
-            4 => Message::IndirectAck { target: about, probe_number },
-            5 => Message::ForwardedAck { origin: about, probe_number },
+            2 => Message::PingReq {
+                target: about,
+                probe_number,
+            },
+            3 => Message::IndirectPing {
+                origin: about,
+                probe_number,
+            },
+            4 => Message::IndirectAck {
+                target: about,
+                probe_number,
+            },
+            5 => Message::ForwardedAck {
+                origin: about,
+                probe_number,
+            },
             6 => Message::Announce,
             7 => Message::Feed,
             8 => Message::Gossip,
@@ -337,7 +419,12 @@ impl Arbitrary for AnyPacket {
         let has_no_news = matches!(message, Message::Announce | Message::TurnUndead);
         let count = if has_no_news { 0 } else { usize::arbitrary(g) % 4 };
         let news = (0..count).map(|_| any_member(g)).collect();
-        let header = foca::Header { src, src_incarnation: u16::arbitrary(g) % 3, dst, message };
+        let header = foca::Header {
+            src,
+            src_incarnation: u16::arbitrary(g) % 3,
+            dst,
+            message,
+        };
         let packet = Packet { header, news };
         let mut bytes = packet.encode().expect("encodable");
         assert_eq!(Packet::decode(&bytes), Ok(packet));
@@ -345,12 +432,18 @@ impl Arbitrary for AnyPacket {
             let index = usize::arbitrary(g) % bytes.len();
             bytes[index] = u8::arbitrary(g);
         }
-        Self { from: src.node.0, bytes }
+        Self {
+            from: src.node.0,
+            bytes,
+        }
     }
 }
 
 fn is_answer(payload: &[u8]) -> bool {
-    let message = Packet::decode(payload).expect("own packets decode").header.message;
+    let message = Packet::decode(payload)
+        .expect("own packets decode")
+        .header
+        .message;
     matches!(message, Message::Ack(_) | Message::IndirectAck { .. })
 }
 
@@ -392,5 +485,7 @@ fn random_packets_break_no_invariant() {
         let known = swim.foca.iter_membership_state().map(|member| member.id().node);
         swim.down().eq(down) && swim.members.nodes().eq(known.collect::<BTreeSet<_>>())
     }
-    cartwheel_laws::checker().tests(2_000).quickcheck(is_lawful as fn(Vec<AnyPacket>) -> bool);
+    cartwheel_laws::checker()
+        .tests(2_000)
+        .quickcheck(is_lawful as fn(Vec<AnyPacket>) -> bool);
 }

@@ -61,7 +61,10 @@ pub enum Event {
     MemberChanged { node: NodeId, status: MemberStatus },
     /// This node switched to another version of the ring. `phase` is `None` if no ownership change is in
     /// progress.
-    RingChanged { version: RingVersion, phase: Option<Phase> },
+    RingChanged {
+        version: RingVersion,
+        phase: Option<Phase>,
+    },
     /// Two operators committed changes independently, and this node has switched from one commit to the
     /// other. The members carry out the losing commit's joins and leaves afterwards. Its other changes to
     /// weights and zones must be committed again.

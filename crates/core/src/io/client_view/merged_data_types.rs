@@ -21,9 +21,15 @@ pub(super) fn with_merged_data_types(answer: Answer, request: RequestId) -> Answ
     }
     kinds.sort_unstable();
     kinds.dedup();
-    let merged = kinds.into_iter().filter_map(|kind| merged_version(&answer.siblings, kind, request));
+    let merged = kinds
+        .into_iter()
+        .filter_map(|kind| merged_version(&answer.siblings, kind, request));
     let siblings = Siblings::from_versions(merged.chain(versions.iter().filter(is_plain).cloned()).collect());
-    Answer { siblings, seen: Some(answer.context()), ..answer }
+    Answer {
+        siblings,
+        seen: Some(answer.context()),
+        ..answer
+    }
 }
 
 fn kind_of(version: &Version) -> Option<Kind> {
@@ -35,18 +41,34 @@ fn kind_of(version: &Version) -> Option<Kind> {
 
 fn merged_version(siblings: &Siblings, kind: Kind, asking: RequestId) -> Option<Version> {
     let value = Value::DataType(MergedValue::of(siblings, kind).value?);
-    let of_kind = siblings.versions().iter().filter(|version| kind_of(version) == Some(kind));
+    let of_kind = siblings
+        .versions()
+        .iter()
+        .filter(|version| kind_of(version) == Some(kind));
     let latest = of_kind.max_by_key(|version| (version.written_at, version.dot))?;
     let request = siblings.by_request(asking).map_or(latest.request, |_| asking);
     if latest.value == value {
-        return Some(Version { request, ..latest.clone() });
+        return Some(Version {
+            request,
+            ..latest.clone()
+        });
     }
     // A synthetic dot that no write has. The ETag is computed from it, so it must be the same on every node,
     // and differ for different siblings.
     let digest = siblings.digest().0;
-    let actor = Actor { boot: (digest >> 64) as u64, sequence: digest as u64, ..latest.dot.actor };
+    let actor = Actor {
+        boot: (digest >> 64) as u64,
+        sequence: digest as u64,
+        ..latest.dot.actor
+    };
     let dot = Dot { actor, ..latest.dot };
-    Some(Version { dot, past: VersionVector::EMPTY, value, request, ..latest.clone() })
+    Some(Version {
+        dot,
+        past: VersionVector::EMPTY,
+        value,
+        request,
+        ..latest.clone()
+    })
 }
 
 #[cfg(test)]
@@ -62,8 +84,15 @@ mod tests {
     use super::*;
 
     fn version(node: u64, value: impl FnOnce(Dot) -> Value) -> Version {
-        let dot =
-            Dot { actor: Actor { node: NodeId(node), store: StoreId(1), boot: 1, sequence: 1 }, counter: 1 };
+        let dot = Dot {
+            actor: Actor {
+                node: NodeId(node),
+                store: StoreId(1),
+                boot: 1,
+                sequence: 1,
+            },
+            counter: 1,
+        };
         let request = RequestId(node.into());
         let written_at = WallTime(node);
         Version {
@@ -79,8 +108,13 @@ mod tests {
     fn gset(node: u64, element: &'static str) -> Version {
         version(node, |dot| {
             let mut value = DataType::new(Kind::GSet);
-            let mutation = Mutation { op: Op::GSet(vec![element.into()]), context: None };
-            value.apply(&mutation, dot, RequestId(node.into())).expect("nothing is removed");
+            let mutation = Mutation {
+                op: Op::GSet(vec![element.into()]),
+                context: None,
+            };
+            value
+                .apply(&mutation, dot, RequestId(node.into()))
+                .expect("nothing is removed");
             Value::DataType(value.into())
         })
     }
@@ -90,7 +124,11 @@ mod tests {
         let siblings = Siblings::from_versions(versions.to_vec());
         let answer = Answer::new(&siblings, Policy::KeepSiblings, None, Vec::new());
         let shown = with_merged_data_types(answer.clone(), RequestId(0));
-        assert_eq!(shown.context(), answer.context(), "the next write replaces all versions");
+        assert_eq!(
+            shown.context(),
+            answer.context(),
+            "the next write replaces all versions"
+        );
         let text = |version: &Version| match &version.value {
             Value::DataType(value) => match value.state() {
                 State::GSet(elements) => format!("{elements:?}"),
@@ -99,7 +137,10 @@ mod tests {
             other => format!("{other:?}"),
         };
         let versions = shown.siblings.versions();
-        (versions.iter().map(text).collect(), versions.iter().map(|version| version.dot).collect())
+        (
+            versions.iter().map(text).collect(),
+            versions.iter().map(|version| version.dot).collect(),
+        )
     }
 
     #[test]

@@ -21,14 +21,20 @@ pub(super) fn without_copies(answer: Answer) -> Answer {
     let shown: Vec<&Version> = versions
         .iter()
         .filter(|version| {
-            values.insert(version.request, &version.value).is_none_or(|earlier| *earlier != version.value)
+            values
+                .insert(version.request, &version.value)
+                .is_none_or(|earlier| *earlier != version.value)
         })
         .collect();
     if shown.len() == versions.len() {
         return answer;
     }
     let siblings = Siblings::from_versions(shown.into_iter().cloned().collect());
-    Answer { siblings, seen: Some(answer.context()), ..answer }
+    Answer {
+        siblings,
+        seen: Some(answer.context()),
+        ..answer
+    }
 }
 
 #[cfg(test)]
@@ -42,7 +48,12 @@ mod tests {
     use super::*;
 
     fn version(node: u64, request: u128, value: &'static str) -> Version {
-        let actor = Actor { node: NodeId(node), store: StoreId(1), boot: 1, sequence: 1 };
+        let actor = Actor {
+            node: NodeId(node),
+            store: StoreId(1),
+            boot: 1,
+            sequence: 1,
+        };
         Version {
             dot: Dot { actor, counter: 1 },
             past: VersionVector::EMPTY,
@@ -54,25 +65,55 @@ mod tests {
     }
 
     fn shown(versions: Vec<Version>) -> Vec<u64> {
-        let answer = Answer::new(&Siblings::from_versions(versions), Policy::KeepSiblings, None, Vec::new());
+        let answer = Answer::new(
+            &Siblings::from_versions(versions),
+            Policy::KeepSiblings,
+            None,
+            Vec::new(),
+        );
         let shown = without_copies(answer.clone());
-        assert_eq!(shown.context(), answer.context(), "the next write replaces the duplicates too");
-        shown.siblings.versions().iter().map(|version| version.dot.actor.node.0).collect()
+        assert_eq!(
+            shown.context(),
+            answer.context(),
+            "the next write replaces the duplicates too"
+        );
+        shown
+            .siblings
+            .versions()
+            .iter()
+            .map(|version| version.dot.actor.node.0)
+            .collect()
     }
 
     #[test]
     fn a_write_that_was_applied_twice_is_shown_once() {
-        assert_eq!(shown(vec![version(1, 7, "milk"), version(2, 7, "milk"), version(3, 8, "milk")]), [1, 3]);
+        assert_eq!(
+            shown(vec![
+                version(1, 7, "milk"),
+                version(2, 7, "milk"),
+                version(3, 8, "milk")
+            ]),
+            [1, 3]
+        );
     }
 
     #[test]
     fn the_remainder_of_an_earlier_attempt_does_not_hide_a_retried_delete() {
-        let delete = |node| Version { value: Value::Tombstone, ..version(node, 7, "") };
-        let earlier = Version { expiry: Expiry(WallTime(1)), ..delete(1) };
+        let delete = |node| Version {
+            value: Value::Tombstone,
+            ..version(node, 7, "")
+        };
+        let earlier = Version {
+            expiry: Expiry(WallTime(1)),
+            ..delete(1)
+        };
         let versions = vec![earlier, delete(2), version(3, 8, "milk")];
         let siblings = Siblings::from_versions(versions.clone());
         let answer = Answer::new(&siblings, Policy::KeepSiblings, None, Vec::new());
-        assert_eq!(answer.shown_to_client(RequestId(0)).siblings.versions(), &versions[1..]);
+        assert_eq!(
+            answer.shown_to_client(RequestId(0)).siblings.versions(),
+            &versions[1..]
+        );
     }
 
     #[test]

@@ -51,8 +51,9 @@ impl History {
             let seen = self.replicas[writer].merge(&self.replicas[other], self.policy);
             self.replicas[writer] = self.write(&seen, writer as u64);
         }
-        let all =
-            self.replicas.iter().fold(Siblings::default(), |all, replica| all.merge(replica, self.policy));
+        let all = self.replicas.iter().fold(Siblings::default(), |all, replica| {
+            all.merge(replica, self.policy)
+        });
         self.replicas.fill(all.clone());
         all.visible(self.policy)
     }
@@ -60,18 +61,33 @@ impl History {
     fn write(&mut self, seen: &Siblings, node: u64) -> Siblings {
         let version = self.tombstone(seen, node);
         let name = Bytes::from(format!("{}", self.now));
-        let add = SetOp { adds: vec![name.clone()], removes: Vec::new() };
+        let add = SetOp {
+            adds: vec![name.clone()],
+            removes: Vec::new(),
+        };
         let map = |ops: Vec<FieldOp>| MapOp {
             updates: ops.into_iter().map(|op| (Bytes::new(), op)).collect(),
             removes: Vec::new(),
         };
         let op = match self.kind {
-            0..3 => return seen.with(Version { value: Value::Data(name), ..version }, self.policy),
+            0..3 => {
+                return seen.with(
+                    Version {
+                        value: Value::Data(name),
+                        ..version
+                    },
+                    self.policy,
+                );
+            }
             3 => Op::Counter(1),
             4 => Op::Set(add),
             _ => {
                 let inner = map(vec![FieldOp::Counter(1), FieldOp::Flag(FlagOp::Enable)]);
-                Op::Map(map(vec![FieldOp::Register(name), FieldOp::Set(add), FieldOp::Map(inner)]))
+                Op::Map(map(vec![
+                    FieldOp::Register(name),
+                    FieldOp::Set(add),
+                    FieldOp::Map(inner),
+                ]))
             }
         };
         let merged = MergedValue::of(seen, op.kind());
@@ -84,15 +100,35 @@ impl History {
             limits: &Limits::DEFAULT,
         };
         let value = merged.updated(edit).unwrap();
-        seen.with(Version { value: Value::DataType(Arc::new(value)), ..version }, self.policy)
+        seen.with(
+            Version {
+                value: Value::DataType(Arc::new(value)),
+                ..version
+            },
+            self.policy,
+        )
     }
 
     fn tombstone(&mut self, seen: &Siblings, node: u64) -> Version {
         self.now += 10;
-        let actor = Actor { node: NodeId(node + 1), store: StoreId(1), boot: 1, sequence: 0 };
+        let actor = Actor {
+            node: NodeId(node + 1),
+            store: StoreId(1),
+            boot: 1,
+            sequence: 0,
+        };
         Version {
-            dot: Dot { actor, counter: seen.counter(actor) + 1 },
-            past: seen.context().0.entries().iter().copied().collect::<VersionVector>(),
+            dot: Dot {
+                actor,
+                counter: seen.counter(actor) + 1,
+            },
+            past: seen
+                .context()
+                .0
+                .entries()
+                .iter()
+                .copied()
+                .collect::<VersionVector>(),
             request: RequestId(self.now.into()),
             written_at: WallTime(self.now),
             value: Value::Tombstone,
@@ -123,13 +159,17 @@ impl History {
             was_reaped_lately: self.has_reaped,
             stores: self.stores.clone(),
         };
-        let (outcome, state) =
-            target.decide(file, (&Answer::new(held, policy, None, Vec::new()), homes), deletes);
+        let (outcome, state) = target.decide(
+            file,
+            (&Answer::new(held, policy, None, Vec::new()), homes),
+            deletes,
+        );
         (outcome, held.merge(&state.unwrap_or_default(), policy))
     }
 
     fn import_without_a_home(&mut self, file: &Siblings) -> Siblings {
-        self.import(file, &Siblings::default(), Homes::Majority, Deletes::Keep).1
+        self.import(file, &Siblings::default(), Homes::Majority, Deletes::Keep)
+            .1
     }
 
     fn content(&self, state: &Siblings) -> String {
@@ -154,13 +194,19 @@ fn content_of(value: &FieldValue) -> String {
     match value {
         // Not `value()`, whose deduplication of recent requests would hide a doubled count.
         FieldValue::Counter(counter) => {
-            format!("{}", counter.0.values().map(|count| count.increments).sum::<u128>())
+            format!(
+                "{}",
+                counter.0.values().map(|count| count.increments).sum::<u128>()
+            )
         }
         FieldValue::Register(register) => format!("{:?}", register.value()),
         FieldValue::Flag(flag) => format!("{}", flag.is_on()),
         FieldValue::Set(set) => format!("{:?}", Vec::from_iter(set.elements())),
         FieldValue::Map(map) => {
-            format!("{:?}", Vec::from_iter(map.0.values().map(|entry| content_of(&entry.value))))
+            format!(
+                "{:?}",
+                Vec::from_iter(map.0.values().map(|entry| content_of(&entry.value)))
+            )
         }
     }
 }
@@ -277,7 +323,11 @@ fn a_counter_in_a_map_is_not_doubled_by_a_stale_disk() {
     let file = history.write(&Siblings::default(), 0);
     let stale = history.write(&file, 0);
     let state = history.import_without_a_home(&file).merge(&stale, history.policy);
-    assert!(history.content(&state).contains(r#"[\"2\", \"true\"]"#), "{}", history.content(&state));
+    assert!(
+        history.content(&state).contains(r#"[\"2\", \"true\"]"#),
+        "{}",
+        history.content(&state)
+    );
 }
 
 #[test]
@@ -298,9 +348,14 @@ fn an_imported_count_is_added_to_one_that_started_from_zero() {
     let file = history.write(&Siblings::default(), 0);
     let deleted = history.delete(&file);
     // As in a record, the change leaves the tombstone as its sibling.
-    let change = Version { past: VersionVector::EMPTY, ..history.write(&deleted, 0).versions()[0].clone() };
+    let change = Version {
+        past: VersionVector::EMPTY,
+        ..history.write(&deleted, 0).versions()[0].clone()
+    };
     let restarted = deleted.with(change, history.policy);
-    let state = history.import_without_a_home(&file).merge(&restarted, history.policy);
+    let state = history
+        .import_without_a_home(&file)
+        .merge(&restarted, history.policy);
     assert_eq!(history.content(&state), "2");
 }
 
@@ -309,7 +364,10 @@ fn an_import_does_not_revive_a_counter_whose_expiry_no_home_has_stored() {
     let mut history = History::new(3);
     let exported = history.write(&Siblings::default(), 0);
     let changed = history.write(&exported, 0);
-    let with_expiry = |version: &Version| Version { expiry: Expiry(WallTime(25)), ..version.clone() };
+    let with_expiry = |version: &Version| Version {
+        expiry: Expiry(WallTime(25)),
+        ..version.clone()
+    };
     let stored = Siblings::from_versions(changed.versions().iter().map(with_expiry).collect());
     let read = Answer::new(&stored.expired(WallTime(30)), history.policy, None, Vec::new());
     let target = Target {
@@ -322,5 +380,8 @@ fn an_import_does_not_revive_a_counter_whose_expiry_no_home_has_stored() {
     };
     let (outcome, state) = target.decide(&exported, (&read, Homes::All), Deletes::Undo);
     assert_eq!(outcome, Outcome::Undeleted);
-    assert_eq!(history.content(&stored.merge(&state.unwrap(), history.policy)), "1");
+    assert_eq!(
+        history.content(&stored.merge(&state.unwrap(), history.policy)),
+        "1"
+    );
 }

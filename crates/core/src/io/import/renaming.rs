@@ -24,14 +24,23 @@ impl Renaming {
     pub fn between(exported: &Context, held: &Context) -> Option<Self> {
         let exported = latest_renamings(exported);
         let held = latest_renamings(held);
-        exported.iter().filter_map(|(actor, own)| Some(held.get(actor)?.saturating_sub(*own))).max().map(Self)
+        exported
+            .iter()
+            .filter_map(|(actor, own)| Some(held.get(actor)?.saturating_sub(*own)))
+            .max()
+            .map(Self)
     }
 
     /// Returns a renaming that has not been used yet. A tombstone reaped under `fence` covers only the
     /// renamings of lower fences, but an export can carry those of another cluster.
     pub fn unused(exported: &Context, fence: u64) -> Self {
         let mut renaming = Self(fence);
-        while exported.0.actor_entries().iter().any(|dot| exported.0.counter(renaming.actor(dot.actor)) > 0) {
+        while exported
+            .0
+            .actor_entries()
+            .iter()
+            .any(|dot| exported.0.counter(renaming.actor(dot.actor)) > 0)
+        {
             renaming.0 = renaming.0.wrapping_add(1);
         }
         renaming
@@ -49,17 +58,29 @@ impl Renaming {
             };
             // A tombstone also deletes the earlier attempts of a request, whatever their dots.
             let request = RequestId(version.request.0.wrapping_add(u128::from(self.0) << 96));
-            Version { dot: self.dot(version.dot), past, request, value, ..version.clone() }
+            Version {
+                dot: self.dot(version.dot),
+                past,
+                request,
+                value,
+                ..version.clone()
+            }
         });
         Siblings::from_versions(renamed.collect())
     }
 
     fn actor(self, actor: Actor) -> Actor {
-        Actor { boot: actor.boot.wrapping_add(self.0 << Actor::BOOT_BITS), ..actor }
+        Actor {
+            boot: actor.boot.wrapping_add(self.0 << Actor::BOOT_BITS),
+            ..actor
+        }
     }
 
     fn dot(self, dot: Dot) -> Dot {
-        Dot { actor: self.actor(dot.actor), ..dot }
+        Dot {
+            actor: self.actor(dot.actor),
+            ..dot
+        }
     }
 
     fn dots<T: FromIterator<Dot>>(self, dots: &[Dot]) -> T {
@@ -79,12 +100,25 @@ impl Renaming {
             State::Map(map) => State::Map(self.map(map)),
             state @ (State::Hll(_) | State::GSet(_)) => state.clone(),
         };
-        let deferred = value.deferred().0.iter().map(|(dots, removals)| (self.dots(dots), removals.clone()));
-        DataType::from_parts(self.with_renamed(value.clock()), state, DeferredRemovals(deferred.collect()))
+        let deferred = value
+            .deferred()
+            .0
+            .iter()
+            .map(|(dots, removals)| (self.dots(dots), removals.clone()));
+        DataType::from_parts(
+            self.with_renamed(value.clock()),
+            state,
+            DeferredRemovals(deferred.collect()),
+        )
     }
 
     fn counter(self, Counter(counts): &Counter) -> Counter {
-        Counter(counts.iter().map(|(actor, count)| (self.actor(*actor), count.clone())).collect())
+        Counter(
+            counts
+                .iter()
+                .map(|(actor, count)| (self.actor(*actor), count.clone()))
+                .collect(),
+        )
     }
 
     fn set(self, Set(elements): &Set) -> Set {
@@ -99,7 +133,10 @@ impl Renaming {
             presence: self.dots(entry.presence.dots()),
             value: self.field(&entry.value),
         };
-        Map(fields.iter().map(|(field, entry)| (field.clone(), rename(entry))).collect())
+        Map(fields
+            .iter()
+            .map(|(field, entry)| (field.clone(), rename(entry)))
+            .collect())
     }
 
     fn field(self, value: &FieldValue) -> FieldValue {

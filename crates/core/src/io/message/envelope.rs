@@ -106,6 +106,9 @@ impl Callee {
     #[doc(hidden)]
     pub fn accepts(self, message: &Message) -> bool {
         self == Self::Intended
-            || matches!(message, Message::Membership(_) | Message::Liveness(LivenessMessage::Ping))
+            || matches!(
+                message,
+                Message::Membership(_) | Message::Liveness(LivenessMessage::Ping)
+            )
     }
 }

@@ -13,6 +13,8 @@ pub fn mark(cluster: &Cluster, sender: NodeId) -> Option<NodeId> {
 
 /// Removes the mark from `message`. Returns `true` if it had one.
 pub fn take_rescue_mark(from: NodeId, message: &mut Message) -> bool {
-    let Message::Replica(ReplicaMessage::Write { owed, .. }) = message else { return false };
+    let Message::Replica(ReplicaMessage::Write { owed, .. }) = message else {
+        return false;
+    };
     owed.take_if(|home| *home == from).is_some()
 }

@@ -41,7 +41,10 @@ pub struct NamedPolicy {
 impl NamedPolicy {
     /// Returns the policy `P` under `name`. Each node starts with `P::default()`.
     pub fn of<P: StatefulReadPolicy + Default + 'static>(name: &'static str) -> Self {
-        Self { name, new: || Box::new(P::default()) }
+        Self {
+            name,
+            new: || Box::new(P::default()),
+        }
     }
 }
 

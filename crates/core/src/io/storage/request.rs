@@ -32,14 +32,25 @@ pub enum StorageOp {
     Apply { key: Key, update: Update },
     /// Lists the keys after `after` that have a hint for `home`, in key order. The store may stop early once
     /// the values reach [`HINT_PAGE_BYTES_MAX`] bytes.
-    ScanHints { home: NodeId, after: Option<Key>, limit: u32 },
+    ScanHints {
+        home: NodeId,
+        after: Option<Key>,
+        limit: u32,
+    },
     /// Returns the hashes of some nodes of a partition's [`MerkleTree`](crate::model::merkle_tree::MerkleTree). The
     /// tree must match the stored records at all times.
-    TreeHashes { partition: Partition, nodes: Vec<TreeNode> },
+    TreeHashes {
+        partition: Partition,
+        nodes: Vec<TreeNode>,
+    },
     /// Lists the stored keys in some leaves of a partition.
     LeafKeys { partition: Partition, leaves: Vec<Leaf> },
     /// Reads a page of a partition's records after `after`, in key order, skipping those with hints.
-    ScanPartition { partition: Partition, after: Option<Key>, limit: u32 },
+    ScanPartition {
+        partition: Partition,
+        after: Option<Key>,
+        limit: u32,
+    },
     /// Reads a page of the [reapable](crate::internal::Record::is_reapable) records after `after`, in key
     /// order: those that have only tombstones and no hints. Records that are still waiting under a [retention
     /// timestamp](crate::internal::Stamp) are skipped. [`ScanExpired`](Self::ScanExpired) returns them when
@@ -56,5 +67,9 @@ pub enum StorageOp {
     /// Reads the first page of the records that are [due](crate::internal::Record::is_due): first those with
     /// a value that has expired by `now`, then those whose tombstones are waiting under a [retention
     /// timestamp](crate::internal::Stamp) of `stamped_by` or earlier. Each group is ordered earliest first.
-    ScanExpired { now: WallTime, stamped_by: WallTime, limit: u32 },
+    ScanExpired {
+        now: WallTime,
+        stamped_by: WallTime,
+        limit: u32,
+    },
 }

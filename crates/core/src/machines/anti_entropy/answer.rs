@@ -30,17 +30,22 @@ impl ExchangeServer {
                 && ring.is_home_of(cx.me(), partition, cx.n())
         };
         match question {
-            AntiEntropyMessage::Compare { op, partition, nodes: theirs }
-                if can_read(partition) && theirs.len() <= NODES_PER_STEP =>
-            {
+            AntiEntropyMessage::Compare {
+                op,
+                partition,
+                nodes: theirs,
+            } if can_read(partition) && theirs.len() <= NODES_PER_STEP => {
                 cx.background_done(1);
                 let nodes = theirs.iter().map(|(node, _)| *node).collect();
                 let waiter = Waiter::AnswerHashes { from, op, theirs };
                 cx.storage(StorageOp::TreeHashes { partition, nodes }, waiter);
             }
-            AntiEntropyMessage::Keys { op, partition, leaves, keys: theirs }
-                if can_read(partition) && leaves.len() <= LEAVES_PER_STEP =>
-            {
+            AntiEntropyMessage::Keys {
+                op,
+                partition,
+                leaves,
+                keys: theirs,
+            } if can_read(partition) && leaves.len() <= LEAVES_PER_STEP => {
                 cx.background_done(leaves.len());
                 let waiter = Waiter::AnswerKeys { from, op, theirs };
                 cx.storage(StorageOp::LeafKeys { partition, leaves }, waiter);
@@ -58,9 +63,15 @@ impl ExchangeServer {
         result: Result<Vec<TreeHash>, StorageError>,
     ) {
         let Ok(ours) = result else { return };
-        let differing = theirs.iter().zip(ours).filter(|((_, theirs), ours)| theirs != ours);
+        let differing = theirs
+            .iter()
+            .zip(ours)
+            .filter(|((_, theirs), ours)| theirs != ours);
         let nodes = differing.map(|((node, _), _)| *node).collect();
-        cx.send(from, Message::AntiEntropy(AntiEntropyMessage::Differ { op, nodes }));
+        cx.send(
+            from,
+            Message::AntiEntropy(AntiEntropyMessage::Differ { op, nodes }),
+        );
     }
 
     /// Compares the store's keys with those of the leader, and replies with the keys that differ.
@@ -74,7 +85,10 @@ impl ExchangeServer {
         let Ok(ours) = result else { return };
         cx.background_done(ours.len());
         let keys = differing_keys(theirs, ours);
-        cx.send(from, Message::AntiEntropy(AntiEntropyMessage::KeysDiffer { op, keys }));
+        cx.send(
+            from,
+            Message::AntiEntropy(AntiEntropyMessage::KeysDiffer { op, keys }),
+        );
     }
 }
 

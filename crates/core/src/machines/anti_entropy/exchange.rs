@@ -162,19 +162,33 @@ impl Exchange {
     fn repairs_max(&self) -> usize {
         let (keys, bytes) = self.last_repair;
         let keys_that_fit = keys as u64 * REPAIR_BYTES / bytes.max(1);
-        usize::try_from(keys_that_fit).unwrap_or(usize::MAX).clamp(1, REPAIRS_PER_STEP)
+        usize::try_from(keys_that_fit)
+            .unwrap_or(usize::MAX)
+            .clamp(1, REPAIRS_PER_STEP)
     }
 
     fn check_invariants(&self, op: OpId, node: &Inspection) {
-        assert!(self.peer != node.env.config.node, "a node runs an exchange with itself");
-        assert!(self.nodes_sent.len() <= NODES_PER_STEP, "an exchange compares too many hashes at once");
-        assert!(self.repairs.reads.len() <= REPAIRS_PER_STEP, "an exchange repairs too many keys at once");
+        assert!(
+            self.peer != node.env.config.node,
+            "a node runs an exchange with itself"
+        );
+        assert!(
+            self.nodes_sent.len() <= NODES_PER_STEP,
+            "an exchange compares too many hashes at once"
+        );
+        assert!(
+            self.repairs.reads.len() <= REPAIRS_PER_STEP,
+            "an exchange repairs too many keys at once"
+        );
         if !node.has_timer(self.timer, Timer::Exchange(op)) {
             let is_own = |waiter: &Waiter| match waiter {
                 Waiter::ExchangeHashes { op: own } | Waiter::ExchangeKeys { op: own, .. } => *own == op,
                 _ => false,
             };
-            assert!(node.may_await_store(is_own), "an exchange has neither a timer nor a storage request");
+            assert!(
+                node.may_await_store(is_own),
+                "an exchange has neither a timer nor a storage request"
+            );
         }
         if self.repairs.merges_in_flight > 0 {
             assert!(
@@ -219,7 +233,12 @@ impl Exchanges {
 
     pub fn is_running(&self, key: &Key) -> bool {
         self.running.values().any(|exchange| {
-            let Repairs { reads, writes, local_reads, .. } = &exchange.repairs;
+            let Repairs {
+                reads,
+                writes,
+                local_reads,
+                ..
+            } = &exchange.repairs;
             local_reads.contains(key) || reads.values().chain(writes.values()).any(|busy| busy == key)
         })
     }
@@ -227,7 +246,9 @@ impl Exchanges {
     /// Resumes a throttled exchange. One that is still waiting for a reply has timed out and is abandoned. That
     /// does not make the peer a suspect, because a live peer also stays silent if its store cannot answer.
     pub fn on_exchange_timer(&mut self, cx: &mut Cx, op: OpId) {
-        let Some(exchange) = self.running.get_mut(&op) else { return };
+        let Some(exchange) = self.running.get_mut(&op) else {
+            return;
+        };
         exchange.timer = None;
         if let Some((step, batch)) = exchange.throttled.take() {
             return self.run_step(cx, op, step, batch);
@@ -240,7 +261,10 @@ impl Exchanges {
             let repairs = &exchange.repairs;
             let unfinished = repairs.reads.len() + repairs.writes.len() + repairs.merges_in_flight;
             if unfinished >= exchange.last_repair.0.max(1) {
-                let timeouts = self.slow_repairs.entry((exchange.partition, exchange.peer)).or_default();
+                let timeouts = self
+                    .slow_repairs
+                    .entry((exchange.partition, exchange.peer))
+                    .or_default();
                 *timeouts = DOUBLINGS_MAX.min(*timeouts + 1);
             }
         }
@@ -262,15 +286,25 @@ impl Exchanges {
     /// Starts fetches until together they keep this node about as busy as one from a nearby peer would.
     fn start_more_fetches(&mut self, cx: &mut Cx) {
         loop {
-            let nearest =
-                self.running.values().map(|exchange| cx.distance_to(exchange.peer)).min().unwrap_or_default();
+            let nearest = self
+                .running
+                .values()
+                .map(|exchange| cx.distance_to(exchange.peer))
+                .min()
+                .unwrap_or_default();
             let count = self.running.len();
             if count >= FETCHES_MAX || nearest < NOTABLE_DELAY / 2 * (count as u32 + 1) {
                 return;
             }
             // Two fetches of one partition would transfer its keys twice.
-            let is_free = |partition| self.running.values().all(|exchange| exchange.partition != partition);
-            let Some(next) = self.schedule.next_fetch(cx, is_free) else { return };
+            let is_free = |partition| {
+                self.running
+                    .values()
+                    .all(|exchange| exchange.partition != partition)
+            };
+            let Some(next) = self.schedule.next_fetch(cx, is_free) else {
+                return;
+            };
             self.start(cx, next);
         }
     }
@@ -315,15 +349,21 @@ impl Exchanges {
 
     /// Sends the store's hashes to the peer, asking which of them differ.
     pub fn on_hashes(&mut self, cx: &mut Cx, op: OpId, result: Result<Vec<TreeHash>, StorageError>) {
-        let Some(exchange) = self.running.get_mut(&op) else { return };
-        let Ok(hashes) = result else { return self.abandon(cx, op) };
+        let Some(exchange) = self.running.get_mut(&op) else {
+            return;
+        };
+        let Ok(hashes) = result else {
+            return self.abandon(cx, op);
+        };
         let partition = exchange.partition;
         let nodes = exchange.nodes_sent.iter().copied().zip(hashes).collect();
         self.send_question(cx, op, |op| AntiEntropyMessage::Compare { op, partition, nodes });
     }
 
     pub fn on_differ(&mut self, cx: &mut Cx, from: NodeId, question: OpId, nodes: &[TreeNode]) {
-        let Some((op, exchange)) = self.take_answered(from, question) else { return };
+        let Some((op, exchange)) = self.take_answered(from, question) else {
+            return;
+        };
         if exchange.purpose != Purpose::Compare {
             cx.watch(from, cx.time().since(exchange.asked_at));
         }
@@ -332,7 +372,11 @@ impl Exchanges {
             exchange.leaves_left.extend(node.leaf());
             exchange.nodes_left.extend(node.children());
         }
-        let step = if exchange.nodes_left.is_empty() { Step::List } else { Step::Compare };
+        let step = if exchange.nodes_left.is_empty() {
+            Step::List
+        } else {
+            Step::Compare
+        };
         self.start_step(cx, op, step);
         self.start_more_fetches(cx);
     }
@@ -345,23 +389,36 @@ impl Exchanges {
         leaves: Vec<Leaf>,
         result: Result<Vec<(Key, Digest)>, StorageError>,
     ) {
-        let Some(exchange) = self.running.get_mut(&op) else { return };
-        let Ok(keys) = result else { return self.abandon(cx, op) };
+        let Some(exchange) = self.running.get_mut(&op) else {
+            return;
+        };
+        let Ok(keys) = result else {
+            return self.abandon(cx, op);
+        };
         exchange.last_list = (leaves.len(), keys.len());
         cx.background_done(keys.len());
         let partition = exchange.partition;
-        self.send_question(cx, op, |op| AntiEntropyMessage::Keys { op, partition, leaves, keys });
+        self.send_question(cx, op, |op| AntiEntropyMessage::Keys {
+            op,
+            partition,
+            leaves,
+            keys,
+        });
     }
 
     pub fn on_keys_differ(&mut self, cx: &mut Cx, from: NodeId, question: OpId, keys: Vec<Key>) {
         let ring = cx.env.cluster.ring.clone();
-        let Some((op, exchange)) = self.take_answered(from, question) else { return };
+        let Some((op, exchange)) = self.take_answered(from, question) else {
+            return;
+        };
         // Each of the peer's keys in these leaves either differs or is also one of ours.
         let (leaves, own_keys) = exchange.last_list;
         let keys_max = (own_keys + keys.len()).max(1);
         exchange.leaves_per_step = (leaves * KEYS_PER_LIST / keys_max).clamp(1, LEAVES_PER_STEP);
         let partition = exchange.partition;
-        let in_partition = keys.into_iter().filter(|key| ring.partition(key.token()) == partition);
+        let in_partition = keys
+            .into_iter()
+            .filter(|key| ring.partition(key.token()) == partition);
         exchange.repairs.keys_left.extend(in_partition);
         self.continue_if_repaired(cx, op);
     }
@@ -369,26 +426,42 @@ impl Exchanges {
     /// Repairs the next `batch` keys, reading each one both locally (to send it to the peer) and from the
     /// peer.
     fn repair(&mut self, cx: &mut Cx, op: OpId, batch: usize) {
-        let Some(exchange) = self.running.get_mut(&op) else { return };
+        let Some(exchange) = self.running.get_mut(&op) else {
+            return;
+        };
         let peer = exchange.peer;
         let batch = batch.min(exchange.repairs.keys_left.len());
         exchange.last_repair = (batch, 0);
         exchange.extensions = (1 << self.slow_repairs.get(&(exchange.partition, peer)).unwrap_or(&0)) - 1;
         for key in exchange.repairs.keys_left.drain(..batch) {
             self.keys_repaired += 1;
-            cx.event(Event::AntiEntropyRepair { key: key.clone(), peer });
+            cx.event(Event::AntiEntropyRepair {
+                key: key.clone(),
+                peer,
+            });
             let read = cx.next_request(Requester::Exchange(op));
             exchange.repairs.reads.insert(read, key.clone());
             exchange.repairs.local_reads.insert(key.clone());
-            cx.send(peer, Message::Replica(ReplicaMessage::Read { op: read, key: key.clone() }));
-            cx.storage(StorageOp::Read { key: key.clone() }, Waiter::ExchangeRead { op, key });
+            cx.send(
+                peer,
+                Message::Replica(ReplicaMessage::Read {
+                    op: read,
+                    key: key.clone(),
+                }),
+            );
+            cx.storage(
+                StorageOp::Read { key: key.clone() },
+                Waiter::ExchangeRead { op, key },
+            );
         }
         self.await_peer(cx, op);
     }
 
     /// Sends the peer this node's state of a key that differs.
     pub fn on_local_read(&mut self, cx: &mut Cx, op: OpId, key: Key, result: Result<Siblings, StorageError>) {
-        let Some(exchange) = self.running.get_mut(&op) else { return };
+        let Some(exchange) = self.running.get_mut(&op) else {
+            return;
+        };
         exchange.repairs.local_reads.remove(&key);
         if let Ok(siblings) = result
             && !siblings.is_empty()
@@ -412,8 +485,12 @@ impl Exchanges {
         read: OpId,
         result: Result<Siblings, ReplicaError>,
     ) {
-        let Some(exchange) = self.running.get_mut(&op) else { return };
-        let Some(key) = exchange.repairs.reads.remove(&read) else { return };
+        let Some(exchange) = self.running.get_mut(&op) else {
+            return;
+        };
+        let Some(key) = exchange.repairs.reads.remove(&read) else {
+            return;
+        };
         match result {
             Ok(siblings) if siblings.is_empty() => {}
             Ok(siblings) => {
@@ -432,7 +509,9 @@ impl Exchanges {
 
     /// Records that the store has durably merged a state from the peer, or has failed to do so.
     pub fn on_merged(&mut self, cx: &mut Cx, op: OpId, result: Result<(), StorageError>) {
-        let Some(exchange) = self.running.get_mut(&op) else { return };
+        let Some(exchange) = self.running.get_mut(&op) else {
+            return;
+        };
         exchange.repairs.merges_in_flight -= 1;
         exchange.is_incomplete |= result.is_err();
         exchange.repairs.is_step_rejected |= result.is_err() && !exchange.has_awaited_sync;
@@ -473,7 +552,9 @@ impl Exchanges {
     /// Starts `step` with as many items as the background budget allows, or waits if the budget is exhausted.
     /// Finishes the exchange if nothing is left to do.
     fn start_step(&mut self, cx: &mut Cx, op: OpId, step: Step) {
-        let Some(exchange) = self.running.get_mut(&op) else { return };
+        let Some(exchange) = self.running.get_mut(&op) else {
+            return;
+        };
         let batch_max = match step {
             Step::Compare => 1,
             Step::List => exchange.leaves_per_step.min(exchange.leaves_left.len()),
@@ -494,19 +575,27 @@ impl Exchanges {
     }
 
     fn run_step(&mut self, cx: &mut Cx, op: OpId, step: Step, batch: usize) {
-        let Some(exchange) = self.running.get_mut(&op) else { return };
+        let Some(exchange) = self.running.get_mut(&op) else {
+            return;
+        };
         let partition = exchange.partition;
         match step {
             Step::Compare => {
                 let start = exchange.nodes_left.len().saturating_sub(NODES_PER_STEP);
                 exchange.nodes_sent = exchange.nodes_left.split_off(start);
                 let nodes = exchange.nodes_sent.clone();
-                cx.storage(StorageOp::TreeHashes { partition, nodes }, Waiter::ExchangeHashes { op });
+                cx.storage(
+                    StorageOp::TreeHashes { partition, nodes },
+                    Waiter::ExchangeHashes { op },
+                );
             }
             Step::List => {
                 let batch = batch.min(exchange.leaves_left.len());
                 let leaves: Vec<Leaf> = exchange.leaves_left.drain(..batch).collect();
-                let waiter = Waiter::ExchangeKeys { op, leaves: leaves.clone() };
+                let waiter = Waiter::ExchangeKeys {
+                    op,
+                    leaves: leaves.clone(),
+                };
                 cx.storage(StorageOp::LeafKeys { partition, leaves }, waiter);
             }
             Step::Repair => self.repair(cx, op, batch),
@@ -514,18 +603,26 @@ impl Exchanges {
     }
 
     fn continue_if_repaired(&mut self, cx: &mut Cx, op: OpId) {
-        let Some(exchange) = self.running.get_mut(&op) else { return };
+        let Some(exchange) = self.running.get_mut(&op) else {
+            return;
+        };
         if exchange.repairs.is_idle() && exchange.throttled.is_none() {
             if core::mem::take(&mut exchange.repairs.is_step_rejected) {
                 self.pause.extend(cx.time(), exchange.last_repair.1);
             }
-            let step = if exchange.repairs.keys_left.is_empty() { Step::List } else { Step::Repair };
+            let step = if exchange.repairs.keys_left.is_empty() {
+                Step::List
+            } else {
+                Step::Repair
+            };
             self.start_step(cx, op, step);
         }
     }
 
     fn send_question(&mut self, cx: &mut Cx, op: OpId, question: impl FnOnce(OpId) -> AntiEntropyMessage) {
-        let Some(exchange) = self.running.get_mut(&op) else { return };
+        let Some(exchange) = self.running.get_mut(&op) else {
+            return;
+        };
         let request = cx.next_op();
         exchange.open_question = Some(request);
         exchange.asked_at = cx.time();
@@ -553,11 +650,24 @@ impl Exchanges {
             && !exchange.is_incomplete
         {
             assert!(exchange.nodes_left.is_empty(), "a fetch skips a part of the tree");
-            assert!(exchange.leaves_left.is_empty(), "a fetch skips leaves that differ");
-            assert!(exchange.repairs.keys_left.is_empty(), "a fetch skips keys that differ");
-            assert!(exchange.repairs.reads.is_empty(), "a fetch ends before its records have arrived");
-            assert_eq!(exchange.repairs.merges_in_flight, 0, "a fetch ends before its records are durable");
-            self.schedule.finish_fetch(cx, exchange.partition, exchange.peer, exchange.purpose);
+            assert!(
+                exchange.leaves_left.is_empty(),
+                "a fetch skips leaves that differ"
+            );
+            assert!(
+                exchange.repairs.keys_left.is_empty(),
+                "a fetch skips keys that differ"
+            );
+            assert!(
+                exchange.repairs.reads.is_empty(),
+                "a fetch ends before its records have arrived"
+            );
+            assert_eq!(
+                exchange.repairs.merges_in_flight, 0,
+                "a fetch ends before its records are durable"
+            );
+            self.schedule
+                .finish_fetch(cx, exchange.partition, exchange.peer, exchange.purpose);
 
             // The peer may have lost its disk since the first question.
             if exchange.has_complete_source && has_complete_copy(cx, exchange.peer, exchange.partition) {

@@ -77,13 +77,22 @@ impl Schedule {
             self.receiving.insert(partition);
             // Another new home may have stored a write as a fallback. It delivers that to an old home, but
             // perhaps only after this node has fetched from there.
-            let new_homes = cluster.ring.gaining_homes(partition, n).filter(|home| !cluster.is_gone(*home));
+            let new_homes = cluster
+                .ring
+                .gaining_homes(partition, n)
+                .filter(|home| !cluster.is_gone(*home));
             let others = homes.into_iter().chain(new_homes).filter(|home| *home != me);
-            self.fetches.extend(others.map(|peer| Fetch { partition, peer, purpose: Purpose::Receive }));
+            self.fetches.extend(others.map(|peer| Fetch {
+                partition,
+                peer,
+                purpose: Purpose::Receive,
+            }));
         }
         self.fetch_lost(cx);
         let receiving: Vec<Partition> = self.receiving.iter().copied().collect();
-        receiving.into_iter().for_each(|partition| self.finish_partition_if_fetched(cx, partition));
+        receiving
+            .into_iter()
+            .for_each(|partition| self.finish_partition_if_fetched(cx, partition));
     }
 
     /// Stops fetching from nodes that have left the cluster. Either the other homes have the same data, or no
@@ -92,14 +101,17 @@ impl Schedule {
         let is_gone = |fetch: &Fetch| cx.env.cluster.is_gone(fetch.peer);
         let (gone, left): (Vec<Fetch>, _) = core::mem::take(&mut self.fetches).into_iter().partition(is_gone);
         self.fetches = left.into();
-        gone.into_iter().for_each(|fetch| self.finish_partition_if_fetched(cx, fetch.partition));
+        gone.into_iter()
+            .for_each(|fetch| self.finish_partition_if_fetched(cx, fetch.partition));
     }
 
     /// Schedules exchanges that fetch the `lost` partitions from the other homes, if this node is a home of
     /// them.
     pub fn recover(&mut self, cx: &mut Cx, lost: Vec<Partition>) {
         let partitions = cx.env.cluster.ring.partitions();
-        cx.env.recovering.extend(lost.into_iter().filter(|partition| partition.0 < partitions));
+        cx.env
+            .recovering
+            .extend(lost.into_iter().filter(|partition| partition.0 < partitions));
         self.fetch_lost(cx);
     }
 
@@ -107,12 +119,20 @@ impl Schedule {
         let me = cx.me();
         let n = cx.n();
         let ring = cx.env.cluster.ring.clone();
-        cx.env.recovering.retain(|partition| ring.is_home_of(me, *partition, n));
+        cx.env
+            .recovering
+            .retain(|partition| ring.is_home_of(me, *partition, n));
         let lost: Vec<Partition> = cx.env.recovering.iter().copied().collect();
         for partition in lost {
             let homes = cx.env.cluster.ring.read_homes(partition, n).to_vec();
-            let others = homes.into_iter().filter(|home| *home != me && !cx.env.cluster.is_gone(*home));
-            let fetches = others.map(|peer| Fetch { partition, peer, purpose: Purpose::Recover });
+            let others = homes
+                .into_iter()
+                .filter(|home| *home != me && !cx.env.cluster.is_gone(*home));
+            let fetches = others.map(|peer| Fetch {
+                partition,
+                peer,
+                purpose: Purpose::Recover,
+            });
             let new: Vec<Fetch> = fetches.filter(|fetch| !self.fetches.contains(fetch)).collect();
             self.fetches.extend(new);
             self.finish_partition_if_fetched(cx, partition);
@@ -121,7 +141,11 @@ impl Schedule {
 
     /// Schedules a fetch during which this node keeps counting towards quorums.
     pub fn fetch_again(&mut self, partition: Partition, peer: NodeId) {
-        self.fetches.push_back(Fetch { partition, peer, purpose: Purpose::Recover });
+        self.fetches.push_back(Fetch {
+            partition,
+            peer,
+            purpose: Purpose::Recover,
+        });
     }
 
     /// Returns the partitions that this node has yet to fetch from some peer.
@@ -163,16 +187,25 @@ impl Schedule {
         let ring = cluster.ring.version();
         let all_know_the_ring = cluster.all_have_seen(ring);
         let mut fetches = self.fetches.iter().enumerate();
-        fetches.find_map(|(index, &Fetch { partition, peer, purpose })| {
-            if cx.env.is_unavailable(peer) || !is_free(partition) {
-                None
-            } else if all_know_the_ring || purpose == Purpose::Recover {
-                Some((index, purpose))
-            } else {
-                (cluster.has_seen(peer, ring) && !self.prefetched.contains(&(partition, peer)))
-                    .then_some((index, Purpose::Prefetch))
-            }
-        })
+        fetches.find_map(
+            |(
+                index,
+                &Fetch {
+                    partition,
+                    peer,
+                    purpose,
+                },
+            )| {
+                if cx.env.is_unavailable(peer) || !is_free(partition) {
+                    None
+                } else if all_know_the_ring || purpose == Purpose::Recover {
+                    Some((index, purpose))
+                } else {
+                    (cluster.has_seen(peer, ring) && !self.prefetched.contains(&(partition, peer)))
+                        .then_some((index, Purpose::Prefetch))
+                }
+            },
+        )
     }
 
     fn next_pair(&mut self, cx: &mut Cx) -> Option<(Partition, NodeId, Purpose)> {
@@ -200,7 +233,9 @@ impl Schedule {
     /// ordinary home.
     fn finish_partition_if_fetched(&mut self, cx: &mut Cx, partition: Partition) {
         let is_open = |purpose| {
-            self.fetches.iter().any(|fetch| (fetch.partition, fetch.purpose) == (partition, purpose))
+            self.fetches
+                .iter()
+                .any(|fetch| (fetch.partition, fetch.purpose) == (partition, purpose))
         };
         let recovers = is_open(Purpose::Recover);
         let receives = is_open(Purpose::Receive);

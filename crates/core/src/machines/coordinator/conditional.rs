@@ -41,15 +41,27 @@ pub(crate) enum ReadPurpose {
 
 impl ConditionalPut {
     pub fn new(caller: Caller, purpose: ReadPurpose, put: PutRequest) -> Self {
-        Self { caller, purpose, put, is_applied: false }
+        Self {
+            caller,
+            purpose,
+            put,
+            is_applied: false,
+        }
     }
 }
 
 impl Condition {
     /// Asserts that the client of a put that meets this condition knows every value in `read`.
     pub(crate) fn assert_covers(&self, read: &Answer) {
-        for version in read.siblings.versions().iter().filter(|version| version.value != Value::Tombstone) {
-            let Self::NotModified(context) = self else { panic!("a put ignores if_none_match") };
+        for version in read
+            .siblings
+            .versions()
+            .iter()
+            .filter(|version| version.value != Value::Tombstone)
+        {
+            let Self::NotModified(context) = self else {
+                panic!("a put ignores if_none_match")
+            };
             assert!(
                 context.0.contains(version.dot) || *context == read.context(),
                 "a put ignores if_not_modified"

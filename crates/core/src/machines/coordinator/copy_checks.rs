@@ -70,14 +70,22 @@ impl CopyChecks {
         }
         let mut pending: Vec<NodeId> = list.homes().iter().copied().filter(|home| *home != me).collect();
         if !Reports::majority_suffices(cx) {
-            pending.extend(list.fallbacks().iter().find(|node| !cx.env.is_unavailable(**node)));
+            pending.extend(
+                list.fallbacks()
+                    .iter()
+                    .find(|node| !cx.env.is_unavailable(**node)),
+            );
         }
         let op = cx.next_op();
         for &node in &pending {
             cx.send(node, Message::Dots(DotsMessage::Ask { op, key: key.clone() }));
         }
         cx.storage(StorageOp::Read { key: key.clone() }, Waiter::CopyCheck(op));
-        let timer_at = cx.time() + cx.env.config.replica_timeout.min(put.expires_at.since(cx.time()) / 8);
+        let timer_at = cx.time()
+            + cx.env
+                .config
+                .replica_timeout
+                .min(put.expires_at.since(cx.time()) / 8);
         cx.arm(timer_at, Timer::CopyCheck(op));
         let check = Check {
             caller,
@@ -116,18 +124,24 @@ impl CopyChecks {
         dots: Option<VersionVector>,
     ) -> Option<CheckedCopy> {
         let check = self.0.get_mut(&op)?;
-        check.pending.swap_remove(check.pending.iter().position(|node| *node == from)?);
+        check
+            .pending
+            .swap_remove(check.pending.iter().position(|node| *node == from)?);
         // Later replies of a busy key would always be ahead of the second read.
         if let Some(dots) = dots.filter(|_| !check.has_read_again) {
             check.dots.join(&dots);
-            check.homes_missing = check.homes_missing.saturating_sub(check.homes.contains(&from).into());
+            check.homes_missing = check
+                .homes_missing
+                .saturating_sub(check.homes.contains(&from).into());
         }
         self.advance(cx, op)
     }
 
     /// Handles the local copy, which is `None` if the store has failed.
     pub fn on_copy(&mut self, cx: &mut Cx, op: OpId, copy: Option<Siblings>) -> Option<CheckedCopy> {
-        let Some(copy) = copy else { return self.end(cx, op, false) };
+        let Some(copy) = copy else {
+            return self.end(cx, op, false);
+        };
         self.0.get_mut(&op)?.copy = Some(copy);
         self.advance(cx, op)
     }
@@ -157,9 +171,18 @@ impl CopyChecks {
     }
 
     fn end(&mut self, cx: &mut Cx, op: OpId, is_current: bool) -> Option<CheckedCopy> {
-        let Check { caller, put, timer_at, .. } = self.0.remove(&op)?;
+        let Check {
+            caller,
+            put,
+            timer_at,
+            ..
+        } = self.0.remove(&op)?;
         cx.disarm(timer_at, Timer::CopyCheck(op));
-        Some(CheckedCopy { caller, put, is_current })
+        Some(CheckedCopy {
+            caller,
+            put,
+            is_current,
+        })
     }
 
     pub fn running(&self) -> usize {
@@ -177,7 +200,12 @@ impl CopyChecks {
 
 impl Check {
     fn is_current(&self) -> bool {
-        let Some(copy) = self.copy.as_ref().filter(|_| self.homes_missing == 0) else { return false };
-        self.dots.entries().iter().all(|dot| copy.counter(dot.actor) >= dot.counter)
+        let Some(copy) = self.copy.as_ref().filter(|_| self.homes_missing == 0) else {
+            return false;
+        };
+        self.dots
+            .entries()
+            .iter()
+            .all(|dot| copy.counter(dot.actor) >= dot.counter)
     }
 }

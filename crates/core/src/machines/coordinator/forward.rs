@@ -131,7 +131,15 @@ impl ForwardedPuts {
         let mut candidates = candidates(cx, &put);
         candidates.retain(|node| *node != cx.me() && !cx.env.is_unavailable(*node));
         candidates.insert(0, cx.me());
-        self.forward_to(cx, candidates, caller, PutRequest { is_last_resort: true, ..put })
+        self.forward_to(
+            cx,
+            candidates,
+            caller,
+            PutRequest {
+                is_last_resort: true,
+                ..put
+            },
+        )
     }
 
     fn forward_to(
@@ -167,15 +175,19 @@ impl ForwardedPuts {
                 forward.choose(cx, op, from, Some(ticket));
                 forward.question_coordinator(cx, op);
             }
-            Some(ForwardedPut { coordinator: Some(chosen), .. })
-                if (chosen.node, chosen.ticket) == (from, Some(ticket)) => {}
+            Some(ForwardedPut {
+                coordinator: Some(chosen),
+                ..
+            }) if (chosen.node, chosen.ticket) == (from, Some(ticket)) => {}
             _ => cx.send(from, Message::Forward(ForwardMessage::Withdraw { op, ticket })),
         }
     }
 
     /// Records that `from` is working on the put.
     pub fn on_accepted(&mut self, cx: &mut Cx, from: NodeId, op: OpId) {
-        let Some(forward) = self.running.get_mut(&op) else { return };
+        let Some(forward) = self.running.get_mut(&op) else {
+            return;
+        };
         match &mut forward.coordinator {
             Some(coordinator) if coordinator.node == from => coordinator.working_at = cx.time(),
             None if forward.undecided.contains(&from) => forward.choose(cx, op, from, None),
@@ -186,9 +198,15 @@ impl ForwardedPuts {
     /// Keeps waiting for `from`, because the offer, the reply or a state for the homes is still being
     /// transferred.
     pub fn on_in_transit(&mut self, cx: &mut Cx, from: NodeId, op: OpId) {
-        let Some(forward) = self.running.get_mut(&op) else { return };
+        let Some(forward) = self.running.get_mut(&op) else {
+            return;
+        };
         // Searches are repeated, so their replies would keep a put alive that nobody is working on.
-        if forward.coordinator.as_ref().is_some_and(|chosen| chosen.searched.contains(&from)) {
+        if forward
+            .coordinator
+            .as_ref()
+            .is_some_and(|chosen| chosen.searched.contains(&from))
+        {
             return;
         }
         if let Some(at) = cx.grant_time_for_transit(forward.caller, forward.started_at) {
@@ -205,12 +223,17 @@ impl ForwardedPuts {
     /// Handles a declined offer. If the put itself is invalid, it fails, because the next node would decline
     /// it too.
     pub fn on_declined(&mut self, cx: &mut Cx, from: NodeId, op: OpId, error: ClientError) -> ReturnedPut {
-        let forward = self.running.get_mut(&op).filter(|forward| forward.coordinator.is_none())?;
+        let forward = self
+            .running
+            .get_mut(&op)
+            .filter(|forward| forward.coordinator.is_none())?;
         let index = forward.undecided.iter().position(|node| *node == from)?;
         forward.undecided.remove(index);
         let was_asked_last = index == forward.undecided.len();
-        forward.put.may_be_applied |=
-            matches!(error, ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. });
+        forward.put.may_be_applied |= matches!(
+            error,
+            ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. }
+        );
         let may_lag = error == ClientError::NotAMember;
         if may_lag {
             forward.put.adopt_lower_n(cx);
@@ -222,10 +245,22 @@ impl ForwardedPuts {
         if !is_about_node(&error) || (forward.candidates.is_empty() && forward.undecided.is_empty()) {
             // The client would take `NotAMember` to mean this node. Candidates run out only if this node is
             // not among them, because its disk has failed.
-            self.fail(cx, op, if may_lag { ClientError::StorageFailed } else { error });
+            self.fail(
+                cx,
+                op,
+                if may_lag {
+                    ClientError::StorageFailed
+                } else {
+                    error
+                },
+            );
             return None;
         }
-        if was_asked_last { self.try_next(cx, op) } else { None }
+        if was_asked_last {
+            self.try_next(cx, op)
+        } else {
+            None
+        }
     }
 
     /// Handles the coordinator's result. One that could not start has applied nothing, so the next candidate
@@ -238,10 +273,18 @@ impl ForwardedPuts {
         result: Result<Answer, ClientError>,
     ) -> ReturnedPut {
         let forward = self.running.get_mut(&op)?;
-        let is_coordinator = forward.coordinator.as_ref().is_some_and(|chosen| chosen.node == from);
+        let is_coordinator = forward
+            .coordinator
+            .as_ref()
+            .is_some_and(|chosen| chosen.node == from);
         match result {
             Ok(answer) => {
-                let ForwardedPut { caller, put, started_at, .. } = self.end(cx, op)?;
+                let ForwardedPut {
+                    caller,
+                    put,
+                    started_at,
+                    ..
+                } = self.end(cx, op)?;
                 cx.watch(from, cx.time().since(started_at));
                 answer_caller(cx, caller, put.acknowledgement(cx, answer));
                 None
@@ -260,7 +303,9 @@ impl ForwardedPuts {
 
     /// Handles a coordinator whose reply was lost, or that has restarted.
     pub fn on_ended(&mut self, cx: &mut Cx, from: NodeId, op: OpId, dot: Option<Dot>) {
-        let Some(forward) = self.running.get_mut(&op) else { return };
+        let Some(forward) = self.running.get_mut(&op) else {
+            return;
+        };
         if let Some(coordinator) = forward.coordinator.as_mut().filter(|chosen| chosen.node == from) {
             coordinator.has_ended = true;
             coordinator.dot = dot.or(coordinator.dot);
@@ -288,7 +333,10 @@ impl ForwardedPuts {
 
     pub fn on_timer(&mut self, cx: &mut Cx, op: OpId) -> ReturnedPut {
         let forward = self.running.get_mut(&op)?;
-        let silence = forward.coordinator.as_ref().map(|chosen| cx.time().since(chosen.working_at));
+        let silence = forward
+            .coordinator
+            .as_ref()
+            .map(|chosen| cx.time().since(chosen.working_at));
         let may_act_unasked = |node: &NodeId| {
             let member = cx.env.cluster.members.get(node);
             !member.is_some_and(|member| member.contact.value.capabilities().accepts_offers)
@@ -314,7 +362,11 @@ impl ForwardedPuts {
         if forward.candidates.is_empty() {
             // The offers may have been lost.
             forward.candidates = forward.undecided.iter().rev().copied().collect();
-            if forward.candidates.iter().all(|node| cx.env.cluster.is_gone(*node)) {
+            if forward
+                .candidates
+                .iter()
+                .all(|node| cx.env.cluster.is_gone(*node))
+            {
                 // Former members never answer, and this node would be a candidate if its disk had not failed.
                 self.fail(cx, op, ClientError::StorageFailed);
                 return None;
@@ -335,8 +387,16 @@ impl ForwardedPuts {
         }
         match forward.candidates.pop() {
             Some(next) if next == cx.me() => {
-                assert!(forward.coordinator.is_none(), "a forwarder takes a put back from its coordinator");
-                let ForwardedPut { caller, mut put, undecided, .. } = self.end(cx, op)?;
+                assert!(
+                    forward.coordinator.is_none(),
+                    "a forwarder takes a put back from its coordinator"
+                );
+                let ForwardedPut {
+                    caller,
+                    mut put,
+                    undecided,
+                    ..
+                } = self.end(cx, op)?;
                 if put.may_be_applied || !undecided.is_empty() {
                     // The put has waited, and later ones may have overtaken it, so the write keeps its
                     // timestamp.
@@ -347,7 +407,9 @@ impl ForwardedPuts {
             }
             Some(next) if forward.lagging[forward.informed..].contains(&next) => {
                 // The offer waits for the timer, because it could overtake the state.
-                forward.lagging[forward.informed..].iter().for_each(|node| send_state(cx, *node));
+                forward.lagging[forward.informed..]
+                    .iter()
+                    .for_each(|node| send_state(cx, *node));
                 forward.informed = forward.lagging.len();
                 forward.candidates.push(next);
             }
@@ -359,8 +421,17 @@ impl ForwardedPuts {
     }
 
     fn fail(&mut self, cx: &mut Cx, op: OpId, error: ClientError) {
-        if let Some(ForwardedPut { caller, put, coordinator, .. }) = self.end(cx, op) {
-            assert!(coordinator.is_none() || put.may_be_applied, "a running put is reported as not applied");
+        if let Some(ForwardedPut {
+            caller,
+            put,
+            coordinator,
+            ..
+        }) = self.end(cx, op)
+        {
+            assert!(
+                coordinator.is_none() || put.may_be_applied,
+                "a running put is reported as not applied"
+            );
             put.refuse(cx, caller, error);
         }
     }
@@ -378,15 +449,27 @@ impl ForwardedPuts {
 
     pub fn check_invariants(&self, node: &Inspection) {
         for (&op, forward) in ends(self.running.iter()) {
-            assert!(node.has_timer(forward.timer_at, Timer::Forward(op)), "a forward has no timer");
+            assert!(
+                node.has_timer(forward.timer_at, Timer::Forward(op)),
+                "a forward has no timer"
+            );
             assert!(
                 forward.timer_at <= forward.put.expires_at,
                 "the timer of a forward is later than its time limit"
             );
-            assert!(node.routes_replies(op, Requester::Forwards), "replies do not reach a forward");
+            assert!(
+                node.routes_replies(op, Requester::Forwards),
+                "replies do not reach a forward"
+            );
             if let Some(chosen) = &forward.coordinator {
-                assert!(!forward.undecided.contains(&chosen.node), "a coordinator still has an open offer");
-                assert!(!forward.candidates.contains(&chosen.node), "a coordinator is still a candidate");
+                assert!(
+                    !forward.undecided.contains(&chosen.node),
+                    "a coordinator still has an open offer"
+                );
+                assert!(
+                    !forward.candidates.contains(&chosen.node),
+                    "a coordinator is still a candidate"
+                );
             } else {
                 assert!(
                     !forward.undecided.is_empty() || !forward.candidates.is_empty(),
@@ -399,10 +482,19 @@ impl ForwardedPuts {
 
 impl ForwardedPut {
     fn offer(&mut self, cx: &mut Cx, op: OpId, to: NodeId) {
-        assert!(self.coordinator.is_none(), "a put that has a coordinator is offered again");
+        assert!(
+            self.coordinator.is_none(),
+            "a put that has a coordinator is offered again"
+        );
         self.undecided.retain(|node| *node != to);
         self.undecided.push(to);
-        let PutRequest { key, write, needs, expires_at, .. } = &self.put;
+        let PutRequest {
+            key,
+            write,
+            needs,
+            expires_at,
+            ..
+        } = &self.put;
         let request = write.request;
         let key = key.clone();
         let needs = *needs;
@@ -420,8 +512,11 @@ impl ForwardedPut {
             time_left,
             expiry: write.expiry,
         };
-        let message =
-            if planted_bugs::skips_handshake(cx) { planted_bugs::without_handshake(offer) } else { offer };
+        let message = if planted_bugs::skips_handshake(cx) {
+            planted_bugs::without_handshake(offer)
+        } else {
+            offer
+        };
         cx.send(to, Message::Forward(message));
     }
 
@@ -431,15 +526,23 @@ impl ForwardedPut {
         self.undecided.retain(|other| *other != node);
         self.candidates.retain(|other| *other != node);
         let working_at = cx.time();
-        self.coordinator =
-            Some(Coordinator { node, ticket, working_at, has_ended: false, dot: None, searched: Vec::new() });
+        self.coordinator = Some(Coordinator {
+            node,
+            ticket,
+            working_at,
+            has_ended: false,
+            dot: None,
+            searched: Vec::new(),
+        });
         self.wait(cx, op);
     }
 
     /// Asks the coordinator whether it is still working on the put. If it did not answer the last time, also
     /// searches the homes.
     fn watch_coordinator(&mut self, cx: &mut Cx, op: OpId) {
-        let Some(coordinator) = &mut self.coordinator else { return };
+        let Some(coordinator) = &mut self.coordinator else {
+            return;
+        };
         if !coordinator.has_ended {
             // A node on an earlier release does not report what it is working on.
             let heard_at = cx.env.liveness.last_heard(coordinator.node);
@@ -456,9 +559,21 @@ impl ForwardedPut {
     }
 
     fn question_coordinator(&self, cx: &mut Cx, op: OpId) {
-        let Some(Coordinator { node, ticket, has_ended: false, .. }) = self.coordinator else { return };
+        let Some(Coordinator {
+            node,
+            ticket,
+            has_ended: false,
+            ..
+        }) = self.coordinator
+        else {
+            return;
+        };
         let question = ticket.map_or(Message::Liveness(LivenessMessage::Ping), |ticket| {
-            Message::Forward(ForwardMessage::Proceed { op, ticket, key: self.put.key.clone() })
+            Message::Forward(ForwardMessage::Proceed {
+                op,
+                ticket,
+                key: self.put.key.clone(),
+            })
         });
         cx.send(node, question);
     }
@@ -467,8 +582,16 @@ impl ForwardedPut {
     fn search(&self, cx: &mut Cx, op: OpId) {
         let me = cx.me();
         let key = &self.put.key;
-        for home in cx.placement(key, self.put.needs.n).homes().into_iter().filter(|home| *home != me) {
-            cx.send(home, Message::Replica(ReplicaMessage::Read { op, key: key.clone() }));
+        for home in cx
+            .placement(key, self.put.needs.n)
+            .homes()
+            .into_iter()
+            .filter(|home| *home != me)
+        {
+            cx.send(
+                home,
+                Message::Replica(ReplicaMessage::Read { op, key: key.clone() }),
+            );
         }
     }
 
@@ -482,7 +605,10 @@ impl ForwardedPut {
 
 /// Returns whether `error` means that one node could not start the put, although another might.
 fn is_about_node(error: &ClientError) -> bool {
-    matches!(error, ClientError::Overloaded { .. } | ClientError::StorageFailed | ClientError::NotAMember)
+    matches!(
+        error,
+        ClientError::Overloaded { .. } | ClientError::StorageFailed | ClientError::NotAMember
+    )
 }
 
 /// Returns how long a coordinator may be silent before the put times out. This is generous, because a busy

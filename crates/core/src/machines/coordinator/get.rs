@@ -127,13 +127,20 @@ impl Gets {
         } else {
             Hedging::default()
         };
-        let digests =
-            Digests::new(cx, &key, list.homes().iter().copied().filter(|home| !hedging.delays(*home)));
+        let digests = Digests::new(
+            cx,
+            &key,
+            list.homes().iter().copied().filter(|home| !hedging.delays(*home)),
+        );
         let mut get = Get {
             ring: cx.env.cluster.ring.version(),
             caller: Some(caller),
             reads: Vec::with_capacity(usize::from(needs.n)),
-            fallbacks: if needs.sloppy { list.fallbacks().to_vec() } else { Vec::new() },
+            fallbacks: if needs.sloppy {
+                list.fallbacks().to_vec()
+            } else {
+                Vec::new()
+            },
             tally: Tally::new(needs),
             merged: Siblings::default(),
             policy: cx.policy(&key),
@@ -189,7 +196,10 @@ impl Gets {
         if get.caller.is_some() && has_quorum && !get.awaits_more_replies(cx, op) {
             let count = u32::try_from(get.merged.versions().len()).unwrap_or(u32::MAX);
             if count > 1 && !matches!(get.caller, Some(GetCaller::Repair)) {
-                cx.event(Event::SiblingsRead { key: get.key.clone(), count });
+                cx.event(Event::SiblingsRead {
+                    key: get.key.clone(),
+                    count,
+                });
             }
             // The update will send its state to all homes, so they need no repair.
             let is_over = get.is_read_before_update();
@@ -214,10 +224,14 @@ impl Gets {
     }
 
     fn finish(&mut self, cx: &mut Cx, op: OpId) {
-        let Some(mut get) = self.running.remove(&op) else { return };
+        let Some(mut get) = self.running.remove(&op) else {
+            return;
+        };
         cx.env.peer_requests.end(op);
         for read in &get.reads {
-            cx.env.read_planner.end_read(cx.now.monotonic, op, read.node, ReadOutcome::Unanswered);
+            cx.env
+                .read_planner
+                .end_read(cx.now.monotonic, op, read.node, ReadOutcome::Unanswered);
         }
         cx.disarm(get.timing.timer_at, Timer::Get(op));
         get.digests.disarm(cx, op);
@@ -240,7 +254,10 @@ impl Get {
         if self.fallbacks.is_empty() {
             return false;
         }
-        let available = self.fallbacks.iter().position(|&node| !cx.env.is_unavailable(node));
+        let available = self
+            .fallbacks
+            .iter()
+            .position(|&node| !cx.env.is_unavailable(node));
         let fallback = self.fallbacks.remove(available.unwrap_or(0));
         self.send_read(cx, op, fallback, Role::Fallback);
         true
@@ -258,7 +275,13 @@ impl Get {
         cx.env.read_planner.on_request(cx.now.monotonic, op, node);
         let key = self.key.clone();
         if is_local {
-            cx.storage(StorageOp::Read { key }, Waiter::Get { op, began: cx.copy_status(&self.key) });
+            cx.storage(
+                StorageOp::Read { key },
+                Waiter::Get {
+                    op,
+                    began: cx.copy_status(&self.key),
+                },
+            );
         } else {
             let request = digests::read_request(cx, op, key, needs_state);
             cx.send(node, Message::Replica(request));
@@ -269,7 +292,9 @@ impl Get {
     ///
     /// "Not found" from a fallback does not count, because a fallback normally does not have the key.
     fn add_reply(&mut self, cx: &Cx, from: NodeId, result: Result<Siblings, ReplicaError>) {
-        let Some(read) = self.reads.iter_mut().find(|read| read.node == from) else { return };
+        let Some(read) = self.reads.iter_mut().find(|read| read.node == from) else {
+            return;
+        };
         if read.reply.is_some() {
             return;
         }
@@ -293,7 +318,10 @@ impl Get {
             || self.awaits_state_of_digest(cx)
             || (searches_other_homes && self.reads.iter().any(|read| read.may_reply(cx)))
             || (self.may_miss_delete(cx)
-                && self.reads.iter().any(|read| read.may_reply(cx) && cx.replies_in_time(read.node)))
+                && self
+                    .reads
+                    .iter()
+                    .any(|read| read.may_reply(cx) && cx.replies_in_time(read.node)))
             || self.awaits_former_homes(cx)
     }
 
@@ -317,7 +345,10 @@ impl Get {
             self.assert_options_are_met(cx);
         }
         // The remaining replies only serve read repair.
-        self.timing.expires_at = self.timing.expires_at.min(cx.time() + cx.env.config.request_timeout);
+        self.timing.expires_at = self
+            .timing
+            .expires_at
+            .min(cx.time() + cx.env.config.request_timeout);
         match self.caller.take()? {
             GetCaller::Client(call, _) => {
                 cx.reply(call, result);

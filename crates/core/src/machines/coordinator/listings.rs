@@ -128,7 +128,12 @@ impl Listings {
 
     /// Starts a listing. `lags` are those of this node's own writes.
     pub fn begin(&mut self, cx: &mut Cx, call: CallId, request: Listing, lags: Lags) {
-        let Listing { query, after, limit, timeout } = request;
+        let Listing {
+            query,
+            after,
+            limit,
+            timeout,
+        } = request;
         let expires_at = cx.time() + timeout.unwrap_or(TIMEOUT);
         if self.running.len() >= LISTINGS_MAX as usize {
             return reply(cx, call, Err(ListingError::Overloaded { limit: LISTINGS_MAX }));
@@ -166,8 +171,12 @@ impl Listings {
     }
 
     fn continue_survey(&mut self, cx: &mut Cx, call: CallId) {
-        let Some(listing) = self.running.get_mut(&call) else { return };
-        let Some(mut survey) = listing.survey.take() else { return };
+        let Some(listing) = self.running.get_mut(&call) else {
+            return;
+        };
+        let Some(mut survey) = listing.survey.take() else {
+            return;
+        };
         cx.disarm(survey.timer_at, Timer::ListingPage(survey.op));
         Reports::renew(cx);
         let streams = match survey.poll(cx, &mut listing.lags) {
@@ -178,7 +187,9 @@ impl Listings {
                 listing.survey = Some(survey);
                 return cx.arm(survey.timer_at, Timer::ListingPage(survey.op));
             }
-            Progress::NoQuorum => Err(ListingError::Uncovered { partition: Partition(0) }),
+            Progress::NoQuorum => Err(ListingError::Uncovered {
+                partition: Partition(0),
+            }),
             Progress::Done => {
                 let all: Vec<Partition> = (0..cx.env.cluster.ring.partitions()).map(Partition).collect();
                 listing.plan_streams(cx, &all, listing.last.as_ref())
@@ -199,7 +210,9 @@ impl Listings {
     }
 
     pub fn cancel(&mut self, cx: &mut Cx, call: CallId) {
-        let Some(listing) = self.running.remove(&call) else { return };
+        let Some(listing) = self.running.remove(&call) else {
+            return;
+        };
         cx.disarm(listing.expires_at, Timer::Listing(call));
         if let Some(survey) = listing.survey {
             cx.disarm(survey.timer_at, Timer::ListingPage(survey.op));
@@ -227,8 +240,18 @@ impl Listings {
 
     /// Retries a request for a page that has timed out. After the second timeout, other homes take over.
     pub fn on_page_timeout(&mut self, cx: &mut Cx, op: OpId) {
-        let Some((_, listing, index)) = self.waiting_for(op) else { return self.on_report(cx) };
-        let Stream { node, n, pending: Some(pending), .. } = &mut listing.streams[index] else { return };
+        let Some((_, listing, index)) = self.waiting_for(op) else {
+            return self.on_report(cx);
+        };
+        let Stream {
+            node,
+            n,
+            pending: Some(pending),
+            ..
+        } = &mut listing.streams[index]
+        else {
+            return;
+        };
         match pending.attempt {
             Attempt::First => {}
             Attempt::Second => return self.reassign(cx, op, &Refusal::Overloaded),
@@ -238,13 +261,21 @@ impl Listings {
         pending.attempt = Attempt::Second;
         pending.timer_at = cx.time() + cx.env.config.replica_timeout * SECOND_TIMEOUT_FACTOR;
         cx.arm(pending.timer_at, Timer::ListingPage(op));
-        let ask = ListingMessage::Ask { op, n: *n, scan: pending.scan.clone() };
+        let ask = ListingMessage::Ask {
+            op,
+            n: *n,
+            scan: pending.scan.clone(),
+        };
         cx.send(*node, Message::Coverage(ask));
     }
 
     pub fn on_in_transit(&mut self, cx: &mut Cx, op: OpId) {
-        let Some((_, listing, index)) = self.waiting_for(op) else { return };
-        let Some(pending) = &mut listing.streams[index].pending else { return };
+        let Some((_, listing, index)) = self.waiting_for(op) else {
+            return;
+        };
+        let Some(pending) = &mut listing.streams[index].pending else {
+            return;
+        };
         if pending.attempt != Attempt::Paused {
             cx.disarm(pending.timer_at, Timer::ListingPage(op));
             pending.timer_at = pending.timer_at.max(cx.time() + cx.env.config.replica_timeout);
@@ -255,7 +286,9 @@ impl Listings {
     /// Handles the result of a local scan. If this node is no longer a home of all the partitions, the scan
     /// fails, because it may lack records that were handed off and deleted.
     pub fn on_scanned(&mut self, cx: &mut Cx, scan: &LocalScan, found: Result<EntryPage, StorageError>) {
-        let result = scan.check_partitions(cx).and(found.map_err(|_| Refusal::StorageFailed));
+        let result = scan
+            .check_partitions(cx)
+            .and(found.map_err(|_| Refusal::StorageFailed));
         if scan.from == cx.me() {
             self.on_page(cx, scan.from, scan.op, result);
         } else {
@@ -264,7 +297,9 @@ impl Listings {
     }
 
     pub fn on_page(&mut self, cx: &mut Cx, from: NodeId, op: OpId, result: Result<EntryPage, Refusal>) {
-        let Some((call, listing, index)) = self.waiting_for(op) else { return };
+        let Some((call, listing, index)) = self.waiting_for(op) else {
+            return;
+        };
         let stream = &mut listing.streams[index];
         match result {
             _ if stream.node != from => {}
@@ -281,8 +316,18 @@ impl Listings {
 
     /// Records that the node has not sent the page `op`, and assigns the rest of its entries to other homes.
     fn reassign(&mut self, cx: &mut Cx, op: OpId, why: &Refusal) {
-        let Some((_, listing, index)) = self.waiting_for(op) else { return };
-        let Stream { node, partitions, pending: Some(pending), .. } = &listing.streams[index] else { return };
+        let Some((_, listing, index)) = self.waiting_for(op) else {
+            return;
+        };
+        let Stream {
+            node,
+            partitions,
+            pending: Some(pending),
+            ..
+        } = &listing.streams[index]
+        else {
+            return;
+        };
         if pending.attempt == Attempt::Paused {
             // The network has duplicated the refusal.
             return;
@@ -304,9 +349,13 @@ impl Listings {
     /// Replaces the stream that is waiting for the page `op` with streams from other homes. If all homes have
     /// failed, but some may answer later, the stream pauses first.
     fn replace_stream(&mut self, cx: &mut Cx, op: OpId) {
-        let Some((call, listing, index)) = self.waiting_for(op) else { return };
+        let Some((call, listing, index)) = self.waiting_for(op) else {
+            return;
+        };
         let mut stream = listing.streams.swap_remove(index);
-        let Some(pending) = &mut stream.pending else { return };
+        let Some(pending) = &mut stream.pending else {
+            return;
+        };
         cx.disarm(pending.timer_at, Timer::ListingPage(op));
         let partitions = &stream.partitions;
         let after = stream.after.as_ref();
@@ -317,7 +366,9 @@ impl Listings {
         let is_final = |one: &Partition, may_answer_later: bool| {
             !may_answer_later || partitions.binary_search(one).is_err()
         };
-        listing.failed_homes.retain(|(one, _), may_answer_later| is_final(one, *may_answer_later));
+        listing
+            .failed_homes
+            .retain(|(one, _), may_answer_later| is_final(one, *may_answer_later));
         if let Err(error) = listing.plan_streams(cx, partitions, after) {
             return self.end(cx, call, error);
         }
@@ -329,18 +380,24 @@ impl Listings {
 
     /// Sends the next part to the caller if it is complete, and otherwise requests the missing pages.
     fn advance(&mut self, cx: &mut Cx, call: CallId) {
-        let Some(listing) = self.running.get_mut(&call) else { return };
+        let Some(listing) = self.running.get_mut(&call) else {
+            return;
+        };
         if !listing.is_part_requested || listing.survey.is_some() {
             return;
         }
         let most = listing.entries_left.map_or(usize::MAX, |left| left as usize);
-        let ActiveListing { part, streams, last, .. } = listing;
+        let ActiveListing {
+            part, streams, last, ..
+        } = listing;
         let mut sources: Vec<&mut Source> = streams.iter_mut().map(|stream| &mut stream.source).collect();
         part.take(&mut sources, last, most);
         let is_last = part.len() >= most || sources.iter().all(|source| source.is_done());
         if is_last || part.is_full(most) {
             let entries = part.finish();
-            listing.entries_left = listing.entries_left.map(|left| left.saturating_sub(entries.len() as u32));
+            listing.entries_left = listing
+                .entries_left
+                .map(|left| left.saturating_sub(entries.len() as u32));
             listing.is_part_requested = false;
             if is_last {
                 self.cancel(cx, call);
@@ -358,9 +415,15 @@ impl Listings {
     }
 
     pub fn check_invariants(&self, node: &Inspection) {
-        assert!(self.running.len() <= LISTINGS_MAX as usize, "too many listings are running");
+        assert!(
+            self.running.len() <= LISTINGS_MAX as usize,
+            "too many listings are running"
+        );
         for (call, listing) in ends(&self.running) {
-            assert!(node.has_timer(listing.expires_at, Timer::Listing(*call)), "a listing has no timer");
+            assert!(
+                node.has_timer(listing.expires_at, Timer::Listing(*call)),
+                "a listing has no timer"
+            );
             for stream in ends(&listing.streams) {
                 let Some(page) = &stream.pending else { continue };
                 if stream.node != node.env.config.node || page.attempt == Attempt::Paused {
@@ -378,8 +441,10 @@ impl ActiveListing {
     /// Adds `stream`, without the partitions that its node already delivers. A partition can be read from two
     /// homes, so the streams would otherwise double each time that they are replaced.
     fn add_stream(&mut self, mut stream: Stream) {
-        for other in
-            self.streams.iter().filter(|other| other.node == stream.node && other.start <= stream.start)
+        for other in self
+            .streams
+            .iter()
+            .filter(|other| other.node == stream.node && other.start <= stream.start)
         {
             let rest = stream
                 .partitions
@@ -411,7 +476,9 @@ impl ActiveListing {
             of_first_homes.push(partition);
             // A first home that is behind may still have the only copy of old keys, so both homes are read.
             if first_lag > assumed_lag(cx)
-                && self.least_lag(cx, partition, now).is_some_and(|lag| lag < first_lag)
+                && self
+                    .least_lag(cx, partition, now)
+                    .is_some_and(|lag| lag < first_lag)
             {
                 of_any_home.push(partition);
             }
@@ -420,14 +487,18 @@ impl ActiveListing {
         for (n, partitions) in [(least, of_first_homes), (now, of_any_home)] {
             let plan = plan(&partitions, cx.me(), |partition| {
                 let least_lag = self.least_lag(cx, partition, n);
-                self.available_homes(cx, partition, n).filter(move |home| Some(self.lag(*home)) == least_lag)
+                self.available_homes(cx, partition, n)
+                    .filter(move |home| Some(self.lag(*home)) == least_lag)
             });
             let plan = plan.map_err(|UncoveredPartition(partition)| ListingError::Uncovered { partition })?;
             streams.extend(plan.into_iter().map(|one| Stream {
                 node: one.node,
                 partitions: one.partitions.into(),
                 n,
-                source: Source { entries: VecDeque::new(), is_open: true },
+                source: Source {
+                    entries: VecDeque::new(),
+                    is_open: true,
+                },
                 start: after.cloned(),
                 after: after.cloned(),
                 pending: None,
@@ -437,18 +508,26 @@ impl ActiveListing {
     }
 
     fn available_homes(&self, cx: &Cx, partition: Partition, n: u8) -> impl Iterator<Item = NodeId> {
-        cx.env.cluster.ring.read_homes(partition, n).iter().copied().filter(move |&home| {
-            let is_unavailable = if home == cx.me() {
-                cx.env.recovering.contains(&partition)
-            } else {
-                cx.env.is_unavailable(home)
-            };
-            !is_unavailable && !self.failed_homes.contains_key(&(partition, home))
-        })
+        cx.env
+            .cluster
+            .ring
+            .read_homes(partition, n)
+            .iter()
+            .copied()
+            .filter(move |&home| {
+                let is_unavailable = if home == cx.me() {
+                    cx.env.recovering.contains(&partition)
+                } else {
+                    cx.env.is_unavailable(home)
+                };
+                !is_unavailable && !self.failed_homes.contains_key(&(partition, home))
+            })
     }
 
     fn least_lag(&self, cx: &Cx, partition: Partition, n: u8) -> Option<Duration> {
-        self.available_homes(cx, partition, n).map(|home| self.lag(home)).min()
+        self.available_homes(cx, partition, n)
+            .map(|home| self.lag(home))
+            .min()
     }
 
     fn lag(&self, node: NodeId) -> Duration {
@@ -473,20 +552,40 @@ impl HomeCounts {
         let cluster = &cx.env.cluster;
         let defaults = cx.env.config.effective_props();
         let of_bucket = |bucket: &Bucket| {
-            let now = cluster.effective_props_of(bucket, &defaults).n.min(cluster.homes_per_get());
-            Self { least: *cluster.home_counts_of_bucket(bucket, now).start(), now }
+            let now = cluster
+                .effective_props_of(bucket, &defaults)
+                .n
+                .min(cluster.homes_per_get());
+            Self {
+                least: *cluster.home_counts_of_bucket(bucket, now).start(),
+                now,
+            }
         };
         match query {
             Query::Keys { bucket, .. } | Query::Index { bucket, .. } => of_bucket(bucket),
             Query::Buckets { bucket_type } => {
                 // One bucket with few homes must not make the listing depend on every node. If the first home
                 // of its keys is unavailable, the result may lack that bucket.
-                let now =
-                    cluster.effective_props_of_type(bucket_type, &defaults).n.min(cluster.homes_per_get());
-                let without_props = Bucket { bucket_type: bucket_type.to_vec(), name: Vec::new() };
-                let with_props = cluster.props.keys().filter(|one| one.bucket_type == bucket_type[..]);
-                let least = with_props.chain([&without_props]).map(|bucket| of_bucket(bucket).least).min();
-                Self { least: least.unwrap_or(now), now }
+                let now = cluster
+                    .effective_props_of_type(bucket_type, &defaults)
+                    .n
+                    .min(cluster.homes_per_get());
+                let without_props = Bucket {
+                    bucket_type: bucket_type.to_vec(),
+                    name: Vec::new(),
+                };
+                let with_props = cluster
+                    .props
+                    .keys()
+                    .filter(|one| one.bucket_type == bucket_type[..]);
+                let least = with_props
+                    .chain([&without_props])
+                    .map(|bucket| of_bucket(bucket).least)
+                    .min();
+                Self {
+                    least: least.unwrap_or(now),
+                    now,
+                }
             }
         }
     }
@@ -497,7 +596,10 @@ impl Stream {
         if let Some(pending) = self.pending.take() {
             cx.disarm(pending.timer_at, Timer::ListingPage(pending.op));
         }
-        self.source = Source { entries: found.entries.into(), is_open: found.next.is_some() };
+        self.source = Source {
+            entries: found.entries.into(),
+            is_open: found.next.is_some(),
+        };
         self.after = found.next;
     }
 
@@ -514,13 +616,28 @@ impl Stream {
         let sent_at = cx.time();
         let timer_at = sent_at + cx.env.config.replica_timeout;
         let awaits_clocks = self.node == cx.me() && cx.env.awaits_clocks(cx.now);
-        let attempt = if awaits_clocks { Attempt::Paused } else { Attempt::First };
-        self.pending = Some(PendingScan { op, scan: scan.clone(), sent_at, timer_at, attempt });
+        let attempt = if awaits_clocks {
+            Attempt::Paused
+        } else {
+            Attempt::First
+        };
+        self.pending = Some(PendingScan {
+            op,
+            scan: scan.clone(),
+            sent_at,
+            timer_at,
+            attempt,
+        });
         if awaits_clocks {
             cx.arm(timer_at, Timer::ListingPage(op));
         } else if self.node == cx.me() {
             // A local scan has no timer. If the store does not reply, the whole listing times out.
-            let local = LocalScan { from: self.node, op, n, partitions: scan.partitions.clone() };
+            let local = LocalScan {
+                from: self.node,
+                op,
+                n,
+                partitions: scan.partitions.clone(),
+            };
             local.start(cx, scan);
         } else {
             cx.arm(timer_at, Timer::ListingPage(op));
@@ -532,7 +649,12 @@ impl Stream {
 impl LocalScan {
     /// Starts a scan for the coordinator `from`. `is_serving` is `false` if this node is not ready yet.
     pub fn on_ask(cx: &mut Cx, from: NodeId, op: OpId, n: u8, scan: Box<Scan>, is_serving: bool) {
-        let local = Self { from, op, n, partitions: Arc::clone(&scan.partitions) };
+        let local = Self {
+            from,
+            op,
+            n,
+            partitions: Arc::clone(&scan.partitions),
+        };
         if !is_serving || !cx.storage_has_room() {
             return local.reply(cx, Err(Refusal::Overloaded));
         }
@@ -554,7 +676,10 @@ impl LocalScan {
     }
 
     fn reply(&self, cx: &mut Cx, result: Result<EntryPage, Refusal>) {
-        cx.send(self.from, Message::Coverage(ListingMessage::Answer { op: self.op, result }));
+        cx.send(
+            self.from,
+            Message::Coverage(ListingMessage::Answer { op: self.op, result }),
+        );
     }
 
     fn check_partitions(&self, cx: &Cx) -> Result<(), Refusal> {
@@ -566,9 +691,17 @@ impl LocalScan {
                 && ring.is_home_of(me, *partition, n)
                 && !cx.env.recovering.contains(partition)
         };
-        let missing: Vec<Partition> =
-            self.partitions.iter().copied().filter(|partition| !is_here(partition)).collect();
-        if missing.is_empty() { Ok(()) } else { Err(Refusal::NotHere(missing)) }
+        let missing: Vec<Partition> = self
+            .partitions
+            .iter()
+            .copied()
+            .filter(|partition| !is_here(partition))
+            .collect();
+        if missing.is_empty() {
+            Ok(())
+        } else {
+            Err(Refusal::NotHere(missing))
+        }
     }
 }
 

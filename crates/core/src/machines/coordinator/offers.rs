@@ -41,20 +41,24 @@ impl Offers {
         let until = put.expires_at.min(cx.time() + cx.env.config.request_timeout);
         cx.arm(until, Timer::Offer(ticket));
         self.value_bytes += put.write.value.value_bytes();
-        self.by_ticket.insert(ticket, (Caller::Peer { node: from, op }, put, until));
+        self.by_ticket
+            .insert(ticket, (Caller::Peer { node: from, op }, put, until));
         cx.send(from, Message::Forward(ForwardMessage::Ready { op, ticket }));
     }
 
     /// Consumes a ticket of `caller`, and returns its put.
     pub fn take(&mut self, cx: &mut Cx, caller: Caller, ticket: OpId) -> Option<PutRequest> {
-        self.by_ticket.get(&ticket).filter(|(owner, ..)| *owner == caller)?;
+        self.by_ticket
+            .get(&ticket)
+            .filter(|(owner, ..)| *owner == caller)?;
         self.remove(cx, ticket)
     }
 
     /// Like [`Self::take`], but remembers that the put was allowed to proceed.
     pub fn redeem(&mut self, cx: &mut Cx, caller: Caller, ticket: OpId) -> Option<PutRequest> {
         let put = self.take(cx, caller, ticket)?;
-        self.executed.insert(ticket, (caller, put.write.identity(), put.needs));
+        self.executed
+            .insert(ticket, (caller, put.write.identity(), put.needs));
         if self.executed.len() > super::recent_puts::PUTS_MIN.min(cx.env.config.request_memory_max as usize) {
             self.executed.pop_first();
         }
@@ -80,11 +84,21 @@ impl Offers {
 
     pub fn check_invariants(&self, node: &Inspection) {
         for (ticket, (.., until)) in ends(&self.by_ticket) {
-            assert!(node.has_timer(*until, Timer::Offer(*ticket)), "an offer has no timer");
-            assert!(!self.executed.contains_key(ticket), "an executed offer can be executed again");
+            assert!(
+                node.has_timer(*until, Timer::Offer(*ticket)),
+                "an offer has no timer"
+            );
+            assert!(
+                !self.executed.contains_key(ticket),
+                "an executed offer can be executed again"
+            );
         }
         if self.by_ticket.len() <= SCAN_ENTRIES_MAX {
-            let bytes: u64 = self.by_ticket.values().map(|(_, put, _)| put.write.value.value_bytes()).sum();
+            let bytes: u64 = self
+                .by_ticket
+                .values()
+                .map(|(_, put, _)| put.write.value.value_bytes())
+                .sum();
             assert_eq!(self.value_bytes, bytes, "the total size of the offers is wrong");
         }
         assert!(

@@ -93,7 +93,8 @@ impl Puts {
         cx.env.retry_budget.on_request();
         // With W = 1, this disk may get the only copy. Note that, because if the disk proves to be an old
         // snapshot, the node must send such writes to its peers before it discards the disk.
-        cx.startup.record_write_quorum(cx.env.boot.number, request.needs.total);
+        cx.startup
+            .record_write_quorum(cx.env.boot.number, request.needs.total);
         let op = cx.next_request(Requester::Puts);
         let (mut put, hint_home) = Put::new(cx, request, identity, vec![waiting], earlier_dot, &[]);
         let update = put.request.update(cx, earlier_dot, hint_home, put.policy);
@@ -111,8 +112,13 @@ impl Puts {
     /// Sends the new state to the other replicas. The local store has applied the write, but not synced it
     /// yet.
     pub fn on_applied(&mut self, cx: &mut Cx, op: OpId, change: &Change) {
-        let Some(put) = self.running.get_mut(&op).filter(|put| put.new_state.is_none()) else { return };
-        let state = NewState { siblings: change.siblings.clone(), dot: change.dot };
+        let Some(put) = self.running.get_mut(&op).filter(|put| put.new_state.is_none()) else {
+            return;
+        };
+        let state = NewState {
+            siblings: change.siblings.clone(),
+            dot: change.dot,
+        };
         put.new_state = Some(state.clone());
         put.report_large_siblings(cx);
         if !self.restart_if_outdated(cx, op)
@@ -125,7 +131,9 @@ impl Puts {
     /// Counts this node's own copy, which is now on disk.
     pub fn on_durable(&mut self, cx: &mut Cx, op: OpId) {
         let me = cx.me();
-        let Some(put) = self.running.get_mut(&op) else { return };
+        let Some(put) = self.running.get_mut(&op) else {
+            return;
+        };
         assert!(put.new_state.is_some(), "a write is durable before it is applied");
         // The latency of client requests sets the throttle on background work.
         cx.foreground_access(me, put.started_at);
@@ -139,7 +147,9 @@ impl Puts {
     /// Counts a replica's durable copy, or replaces a replica that has rejected the write.
     pub fn on_write_reply(&mut self, cx: &mut Cx, from: NodeId, op: OpId, result: Result<(), ReplicaError>) {
         let me = cx.me();
-        let Some(put) = self.running.get_mut(&op).filter(|put| put.slots.was_asked(from)) else { return };
+        let Some(put) = self.running.get_mut(&op).filter(|put| put.slots.was_asked(from)) else {
+            return;
+        };
         match result {
             Err(ReplicaError::Overloaded) => cx.foreground_failure(put.sent_at),
             _ => cx.foreground_access(from, put.sent_at),
@@ -153,8 +163,10 @@ impl Puts {
             // writes with a lower one, which could restore a deleted value. Resend with the new number,
             // unless this node has refused it because its own disk may be a stale copy (an old snapshot).
             Err(ReplicaError::Fenced(fence)) => {
-                if let Some(hint_home) =
-                    put.slots.pending_write(from).filter(|_| cx.env.cluster.fence >= fence)
+                if let Some(hint_home) = put
+                    .slots
+                    .pending_write(from)
+                    .filter(|_| cx.env.cluster.fence >= fence)
                 {
                     put.send(cx, op, from, hint_home);
                 }
@@ -173,8 +185,14 @@ impl Puts {
     /// Acknowledges the write when W is met, and finishes the put when every home has the write or a durable
     /// hint.
     fn advance(&mut self, cx: &mut Cx, op: OpId) {
-        let later_context = if cx.has(Flaw::ContextOfLaterWrites) { self.latest_context(op) } else { None };
-        let Some(put) = self.running.get_mut(&op) else { return };
+        let later_context = if cx.has(Flaw::ContextOfLaterWrites) {
+            self.latest_context(op)
+        } else {
+            None
+        };
+        let Some(put) = self.running.get_mut(&op) else {
+            return;
+        };
         if put.is_met() && !put.callers.is_empty() {
             if put.adopt_higher_n(cx) {
                 self.restart(cx, op, &[]);
@@ -191,7 +209,9 @@ impl Puts {
             let mut answer = Answer::new(&siblings, put.policy, dot, put.tally.by().to_vec());
             answer.seen = later_context.or(answer.seen);
             if answer.by.iter().any(|&node| !put.slots.is_home(node)) {
-                cx.event(Event::SloppyWrite { key: put.request.key.clone() });
+                cx.event(Event::SloppyWrite {
+                    key: put.request.key.clone(),
+                });
             }
             put.acknowledge(cx, &answer);
             if !put.callers.is_empty() {
@@ -201,7 +221,8 @@ impl Puts {
             }
             if let Some(dot) = dot {
                 let answer = (answer, put.request.needs);
-                self.memory.record_success(put.identity, &put.request.key, dot, answer, Retention::of(cx));
+                self.memory
+                    .record_success(put.identity, &put.request.key, dot, answer, Retention::of(cx));
             }
         }
         if put.new_state.is_none() {
@@ -217,7 +238,10 @@ impl Puts {
             put.report_unmet_quorum(cx);
         }
         if put.callers.is_empty() {
-            assert!(put.slots.pending_nodes(cx.me()).is_empty(), "a put ends before each home has a hint");
+            assert!(
+                put.slots.pending_nodes(cx.me()).is_empty(),
+                "a put ends before each home has a hint"
+            );
             self.finish(cx, op);
         } else if put.next_needs().is_some() {
             self.restart(cx, op, &[]);
@@ -225,11 +249,14 @@ impl Puts {
     }
 
     fn finish(&mut self, cx: &mut Cx, op: OpId) {
-        let Some(put) = self.running.remove(&op) else { return };
+        let Some(put) = self.running.remove(&op) else {
+            return;
+        };
         assert!(put.callers.is_empty(), "a put ends without a response");
         cx.env.peer_requests.end(op);
         cx.disarm(put.timer_at, Timer::Put(op));
-        self.memory.record_end(put.identity, &put.request.key, op, put.dot(), Retention::of(cx));
+        self.memory
+            .record_end(put.identity, &put.request.key, op, put.dot(), Retention::of(cx));
     }
 }
 

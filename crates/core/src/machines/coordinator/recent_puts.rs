@@ -28,7 +28,10 @@ pub(crate) struct Retention {
 
 impl Retention {
     pub fn of(cx: &Cx) -> Self {
-        Self { now: cx.time(), puts_max: cx.env.config.request_memory_max }
+        Self {
+            now: cx.time(),
+            puts_max: cx.env.config.request_memory_max,
+        }
     }
 }
 
@@ -52,7 +55,12 @@ pub(crate) struct RecentPuts<T> {
 
 impl<T> Default for RecentPuts<T> {
     fn default() -> Self {
-        Self { slots: VecDeque::new(), times: VecDeque::new(), first: 0, index: BTreeSet::new() }
+        Self {
+            slots: VecDeque::new(),
+            times: VecDeque::new(),
+            first: 0,
+            index: BTreeSet::new(),
+        }
     }
 }
 
@@ -63,7 +71,9 @@ impl<T> RecentPuts<T> {
     }
 
     pub fn get(&self, request: RequestId, key: &Key) -> Option<&T> {
-        self.slots[self.position(request, key)?].as_ref().map(|(_, _, value)| value)
+        self.slots[self.position(request, key)?]
+            .as_ref()
+            .map(|(_, _, value)| value)
     }
 
     pub fn get_mut(&mut self, request: RequestId, key: &Key) -> Option<&mut T> {
@@ -78,7 +88,8 @@ impl<T> RecentPuts<T> {
     /// The put must not be in the queue yet.
     pub fn push(&mut self, now: Instant, request: RequestId, key: &Key, value: T) {
         let key = key.digest();
-        self.index.insert(self.index_entry(request, key, self.slots.len()));
+        self.index
+            .insert(self.index_entry(request, key, self.slots.len()));
         self.slots.push_back(Some((request, key, value)));
         self.times.push_back(now);
     }
@@ -111,7 +122,10 @@ impl<T> RecentPuts<T> {
     fn position(&self, request: RequestId, key: &Key) -> Option<usize> {
         let key = key.digest();
         let wanted = fingerprint(request, key);
-        let candidates = self.index.range(wanted..).take_while(|entry| *entry >> 32 == wanted >> 32);
+        let candidates = self
+            .index
+            .range(wanted..)
+            .take_while(|entry| *entry >> 32 == wanted >> 32);
         candidates.map(|entry| (*entry as u32).wrapping_sub(self.first) as usize).find(
             |position| matches!(&self.slots[*position], Some((id, hash, _)) if *id == request && *hash == key),
         )
@@ -122,7 +136,10 @@ impl<T> RecentPuts<T> {
     }
 
     pub fn check_invariants(&self, memory_max: u32) {
-        assert!(self.slots.len() <= memory_max as usize, "the recent puts exceed request_memory_max");
+        assert!(
+            self.slots.len() <= memory_max as usize,
+            "the recent puts exceed request_memory_max"
+        );
         assert!(
             self.index.len() <= self.slots.len(),
             "the index has more entries than there are recent puts"
@@ -145,27 +162,37 @@ mod tests {
     #[test]
     fn behaves_like_a_list_of_slots_even_when_the_numbers_wrap_around() {
         fn holds(steps: Vec<(u8, u8, bool)>) -> bool {
-            let mut queue = RecentPuts { first: u32::MAX - 3, ..RecentPuts::default() };
+            let mut queue = RecentPuts {
+                first: u32::MAX - 3,
+                ..RecentPuts::default()
+            };
             let mut model: VecDeque<Slot<usize>> = VecDeque::new();
-            steps.into_iter().enumerate().all(|(step, (action, id, is_alice))| {
-                let request = RequestId(u128::from(id % 8));
-                let key = Key::new(b"carts", if is_alice { b"alice" } else { b"bob" });
-                let mut slots = model.iter_mut();
-                let slot = slots
-                    .find(|slot| slot.as_ref().is_some_and(|put| (put.0, put.1) == (request, key.digest())));
-                let is_equal = match (action % 4, slot) {
-                    (0, _) => queue.pop() == model.pop_front().flatten().map(|put| put.2),
-                    (1, slot) => queue.take(request, &key) == slot.and_then(Option::take).map(|put| put.2),
-                    (_, Some(slot)) => queue.get(request, &key) == slot.as_ref().map(|put| &put.2),
-                    (_, None) => {
-                        let is_absent = queue.get(request, &key).is_none();
-                        queue.push(Instant(0), request, &key, step);
-                        model.push_back(Some((request, key.digest(), step)));
-                        is_absent
-                    }
-                };
-                is_equal && queue.slots == model && queue.index.len() == model.iter().flatten().count()
-            })
+            steps
+                .into_iter()
+                .enumerate()
+                .all(|(step, (action, id, is_alice))| {
+                    let request = RequestId(u128::from(id % 8));
+                    let key = Key::new(b"carts", if is_alice { b"alice" } else { b"bob" });
+                    let mut slots = model.iter_mut();
+                    let slot = slots.find(|slot| {
+                        slot.as_ref()
+                            .is_some_and(|put| (put.0, put.1) == (request, key.digest()))
+                    });
+                    let is_equal = match (action % 4, slot) {
+                        (0, _) => queue.pop() == model.pop_front().flatten().map(|put| put.2),
+                        (1, slot) => {
+                            queue.take(request, &key) == slot.and_then(Option::take).map(|put| put.2)
+                        }
+                        (_, Some(slot)) => queue.get(request, &key) == slot.as_ref().map(|put| &put.2),
+                        (_, None) => {
+                            let is_absent = queue.get(request, &key).is_none();
+                            queue.push(Instant(0), request, &key, step);
+                            model.push_back(Some((request, key.digest(), step)));
+                            is_absent
+                        }
+                    };
+                    is_equal && queue.slots == model && queue.index.len() == model.iter().flatten().count()
+                })
         }
         cartwheel_laws::checker().quickcheck(holds as fn(Vec<(u8, u8, bool)>) -> bool);
     }
@@ -176,13 +203,20 @@ mod tests {
         let key = Key::new(b"carts", b"alice");
         (0..10_000).for_each(|request| queue.push(Instant(0), RequestId(request), &key, ()));
         let mut left_after = |seconds, puts_max| {
-            while queue.exceeds(Retention { now: Instant(0) + Duration::from_secs(seconds), puts_max }) {
+            while queue.exceeds(Retention {
+                now: Instant(0) + Duration::from_secs(seconds),
+                puts_max,
+            }) {
                 queue.pop();
             }
             queue.len()
         };
         assert_eq!(
-            [left_after(59, 20_000), left_after(59, 9_000), left_after(60, 9_000)],
+            [
+                left_after(59, 20_000),
+                left_after(59, 9_000),
+                left_after(60, 9_000)
+            ],
             [10_000, 9_000, PUTS_MIN]
         );
     }
@@ -198,6 +232,9 @@ mod tests {
         queue.push(Instant(0), first, &key, 1);
         assert_eq!(queue.get(second, &key), None);
         queue.push(Instant(0), second, &key, 2);
-        assert_eq!((queue.take(second, &key), queue.get(first, &key)), (Some(2), Some(&1)));
+        assert_eq!(
+            (queue.take(second, &key), queue.get(first, &key)),
+            (Some(2), Some(&1))
+        );
     }
 }

@@ -16,7 +16,11 @@ pub(crate) struct RemotePuts(RecentPuts<Dot>);
 impl RemotePuts {
     /// Records the requests that created the `siblings` of `key`, which another node has sent.
     pub fn record(&mut self, key: &Key, siblings: &Siblings, retention: Retention) {
-        for version in siblings.versions().iter().filter(|version| !version.has_expired()) {
+        for version in siblings
+            .versions()
+            .iter()
+            .filter(|version| !version.has_expired())
+        {
             let identity = identity(version.request, Some(&version.value));
             match self.0.get_mut(identity, key) {
                 Some(dot) => *dot = version.dot,
@@ -46,8 +50,16 @@ mod tests {
     use alloc::vec;
 
     fn siblings(request: u128) -> Siblings {
-        let actor = Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 1 };
-        let dot = Dot { actor, counter: request as u64 };
+        let actor = Actor {
+            node: NodeId(1),
+            store: StoreId(1),
+            boot: 1,
+            sequence: 1,
+        };
+        let dot = Dot {
+            actor,
+            counter: request as u64,
+        };
         let past = VersionVector::EMPTY;
         let written_at = WallTime(0);
         let value = Value::Tombstone;
@@ -66,11 +78,21 @@ mod tests {
         let mut remote_puts = RemotePuts::default();
         let key = Key::new(b"carts", b"alice");
         for request in [1, 2, 2, 3] {
-            remote_puts.record(&key, &siblings(request), Retention { now: Instant(0), puts_max: 2 });
+            remote_puts.record(
+                &key,
+                &siblings(request),
+                Retention {
+                    now: Instant(0),
+                    puts_max: 2,
+                },
+            );
         }
         let delete = |request| identity(RequestId(request), Some(&Value::Tombstone));
         let counter = |request, key: &Key| remote_puts.dot(delete(request), key).map(|dot| dot.counter);
-        assert_eq!([1, 2, 3].map(|request| counter(request, &key)), [None, Some(2), Some(3)]);
+        assert_eq!(
+            [1, 2, 3].map(|request| counter(request, &key)),
+            [None, Some(2), Some(3)]
+        );
         assert_eq!(counter(3, &Key::new(b"carts", b"bob")), None);
     }
 }

@@ -27,7 +27,10 @@ pub(crate) enum RequestStatus {
     Tried(Dot),
     /// The put succeeded. `answer` is its response, and the quorum that it met. If that has been dropped, or
     /// a retry needs a stronger quorum, the version is sent again.
-    Done { dot: Dot, answer: Option<Box<(Answer, Needs)>> },
+    Done {
+        dot: Dot,
+        answer: Option<Box<(Answer, Needs)>>,
+    },
 }
 
 /// All running puts, and the recently finished ones that created a version.
@@ -42,12 +45,15 @@ pub(crate) struct RequestMemory {
 
 impl RequestMemory {
     pub fn status(&self, request: RequestId, key: &Key) -> Option<&RequestStatus> {
-        self.running.get(&(request, key.clone())).or_else(|| self.ended.get(request, key))
+        self.running
+            .get(&(request, key.clone()))
+            .or_else(|| self.ended.get(request, key))
     }
 
     pub fn record_start(&mut self, request: RequestId, key: &Key, op: OpId) {
         self.forget_ended(request, key);
-        self.running.insert((request, key.clone()), RequestStatus::Running(op));
+        self.running
+            .insert((request, key.clone()), RequestStatus::Running(op));
     }
 
     pub fn record_success(
@@ -59,7 +65,10 @@ impl RequestMemory {
         retention: Retention,
     ) {
         let is_kept = bytes_of(&answer).is_some_and(|bytes| bytes <= ANSWERS_BYTES_MAX);
-        let status = RequestStatus::Done { dot, answer: is_kept.then(|| Box::new((answer, met))) };
+        let status = RequestStatus::Done {
+            dot,
+            answer: is_kept.then(|| Box::new((answer, met))),
+        };
         if self.running.remove(&(request, key.clone())).is_none() {
             self.forget_ended(request, key);
         }
@@ -86,7 +95,10 @@ impl RequestMemory {
     }
 
     fn forget_ended(&mut self, request: RequestId, key: &Key) {
-        self.answers_bytes -= self.ended.take(request, key).map_or(0, |status| status.answer_bytes());
+        self.answers_bytes -= self
+            .ended
+            .take(request, key)
+            .map_or(0, |status| status.answer_bytes());
     }
 
     fn insert_ended(&mut self, request: RequestId, key: &Key, status: RequestStatus, retention: Retention) {
@@ -110,7 +122,10 @@ impl RequestMemory {
 
     pub fn check_invariants(&self, memory_max: u32, is_running: impl Fn(OpId) -> bool) {
         self.ended.check_invariants(memory_max);
-        assert!(self.answers_bytes <= ANSWERS_BYTES_MAX, "the remembered responses exceed their limit");
+        assert!(
+            self.answers_bytes <= ANSWERS_BYTES_MAX,
+            "the remembered responses exceed their limit"
+        );
         for status in ends(self.running.values()) {
             assert!(
                 matches!(status, RequestStatus::Running(op) if is_running(*op)),
@@ -124,9 +139,10 @@ impl RequestStatus {
     fn answer_bytes(&self) -> u64 {
         match self {
             Self::Running(_) | Self::Tried(_) => 0,
-            Self::Done { answer, .. } => {
-                answer.as_deref().and_then(|(answer, _)| bytes_of(answer)).unwrap_or(0)
-            }
+            Self::Done { answer, .. } => answer
+                .as_deref()
+                .and_then(|(answer, _)| bytes_of(answer))
+                .unwrap_or(0),
         }
     }
 }
@@ -140,10 +156,17 @@ fn bytes_of(answer: &Answer) -> Option<u64> {
         Value::Tombstone => Some(0),
         Value::DataType(_) => None,
     };
-    let seen = answer.seen.as_ref().map_or(0, |seen| seen.0.entries().len() as u64);
-    answer.siblings.versions().iter().try_fold(DOT_BYTES * seen, |sum, version| {
-        Some(sum + bytes(version)? + VERSION_BYTES + DOT_BYTES * dots(version))
-    })
+    let seen = answer
+        .seen
+        .as_ref()
+        .map_or(0, |seen| seen.0.entries().len() as u64);
+    answer
+        .siblings
+        .versions()
+        .iter()
+        .try_fold(DOT_BYTES * seen, |sum, version| {
+            Some(sum + bytes(version)? + VERSION_BYTES + DOT_BYTES * dots(version))
+        })
 }
 
 #[cfg(test)]
@@ -156,11 +179,21 @@ mod tests {
     use alloc::sync::Arc;
     use alloc::vec;
 
-    const DOT: Dot =
-        Dot { actor: Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 1 }, counter: 1 };
+    const DOT: Dot = Dot {
+        actor: Actor {
+            node: NodeId(1),
+            store: StoreId(1),
+            boot: 1,
+            sequence: 1,
+        },
+        counter: 1,
+    };
 
     fn up_to(puts_max: u32) -> Retention {
-        Retention { now: Instant(0), puts_max }
+        Retention {
+            now: Instant(0),
+            puts_max,
+        }
     }
 
     fn key() -> Key {
@@ -179,12 +212,23 @@ mod tests {
     fn add_successful(memory: &mut RequestMemory, request: u128, value: Value, memory_max: u32) {
         let past = VersionVector::EMPTY;
         let written_at = WallTime(0);
-        let version =
-            Version { dot: DOT, past, request: RequestId(request), written_at, value, expiry: Expiry::NEVER };
+        let version = Version {
+            dot: DOT,
+            past,
+            request: RequestId(request),
+            written_at,
+            value,
+            expiry: Expiry::NEVER,
+        };
         let siblings = Siblings::from_versions(vec![version]);
         let answer = Answer::new(&siblings, Policy::KeepSiblings, Some(DOT), vec![NodeId(1)]);
         memory.record_start(RequestId(request), &key(), OpId(1));
-        let met = Needs { n: 3, total: 1, homes: 0, sloppy: true };
+        let met = Needs {
+            n: 3,
+            total: 1,
+            homes: 0,
+            sloppy: true,
+        };
         memory.record_success(RequestId(request), &key(), DOT, (answer, met), up_to(memory_max));
     }
 
@@ -198,7 +242,10 @@ mod tests {
         assert!(matches!(status(&memory, 2), Some(RequestStatus::Tried(DOT))));
         memory.record_start(RequestId(2), &key(), OpId(2));
         add_tried(&mut memory, 4, 3, 2);
-        assert!(matches!(status(&memory, 2), Some(RequestStatus::Running(OpId(2)))));
+        assert!(matches!(
+            status(&memory, 2),
+            Some(RequestStatus::Running(OpId(2)))
+        ));
         memory.record_end(RequestId(2), &key(), OpId(1), Some(DOT), up_to(2));
         assert!(
             matches!(status(&memory, 2), Some(RequestStatus::Running(OpId(2)))),
@@ -230,11 +277,20 @@ mod tests {
             add_successful(&mut memory, request, Value::Data(vec![0; EACH].into()), 64);
         }
         let kept = (1..=100).filter(|request| {
-            matches!(status(&memory, *request), Some(RequestStatus::Done { answer: Some(_), .. }))
+            matches!(
+                status(&memory, *request),
+                Some(RequestStatus::Done { answer: Some(_), .. })
+            )
         });
         assert!(kept.eq(86..=100), "only 15 responses of just over 1 MiB fit");
         let without_answer = (1..=100).filter(|request| {
-            matches!(status(&memory, *request), Some(RequestStatus::Done { dot: DOT, answer: None }))
+            matches!(
+                status(&memory, *request),
+                Some(RequestStatus::Done {
+                    dot: DOT,
+                    answer: None
+                })
+            )
         });
         assert!(without_answer.eq(37..=85));
         // Evicting older puts makes room for new responses.
@@ -254,12 +310,32 @@ mod tests {
         add_successful(&mut memory, 1, Value::Tombstone, 64);
         let large = vec![0; usize::try_from(ANSWERS_BYTES_MAX).unwrap()];
         add_successful(&mut memory, 2, Value::Data(large.into()), 64);
-        add_successful(&mut memory, 3, Value::DataType(Arc::new(DataType::new(Kind::Set))), 64);
+        add_successful(
+            &mut memory,
+            3,
+            Value::DataType(Arc::new(DataType::new(Kind::Set))),
+            64,
+        );
         assert!(
-            matches!(status(&memory, 1), Some(RequestStatus::Done { answer: Some(_), .. })),
+            matches!(
+                status(&memory, 1),
+                Some(RequestStatus::Done { answer: Some(_), .. })
+            ),
             "an oversized response displaces no other"
         );
-        assert!(matches!(status(&memory, 2), Some(RequestStatus::Done { dot: DOT, answer: None })));
-        assert!(matches!(status(&memory, 3), Some(RequestStatus::Done { dot: DOT, answer: None })));
+        assert!(matches!(
+            status(&memory, 2),
+            Some(RequestStatus::Done {
+                dot: DOT,
+                answer: None
+            })
+        ));
+        assert!(matches!(
+            status(&memory, 3),
+            Some(RequestStatus::Done {
+                dot: DOT,
+                answer: None
+            })
+        ));
     }
 }

@@ -20,8 +20,13 @@ impl Peers {
         let roster = members.roster();
         if self.roster.as_ref() != Some(roster) {
             let named = config.founders.iter().filter(|node| !members.contains_key(node));
-            self.nodes =
-                roster.remaining.iter().chain(named).copied().filter(|node| *node != config.node).collect();
+            self.nodes = roster
+                .remaining
+                .iter()
+                .chain(named)
+                .copied()
+                .filter(|node| *node != config.node)
+                .collect();
         }
         self.roster = Some(Arc::clone(roster));
         &self.nodes
@@ -30,10 +35,17 @@ impl Peers {
     /// Picks up to `count` random peers with a partial Fisher-Yates shuffle, which it then undoes.
     pub fn choose(&mut self, count: usize, mut random: impl FnMut() -> u64) -> Vec<NodeId> {
         let positions = (0..self.nodes.len()).rev().take(count);
-        let swaps: Vec<_> = positions.map(|last| ((random() % (last as u64 + 1)) as usize, last)).collect();
-        swaps.iter().for_each(|&(drawn, last)| self.nodes.swap(drawn, last));
+        let swaps: Vec<_> = positions
+            .map(|last| ((random() % (last as u64 + 1)) as usize, last))
+            .collect();
+        swaps
+            .iter()
+            .for_each(|&(drawn, last)| self.nodes.swap(drawn, last));
         let chosen = swaps.iter().map(|&(_, last)| self.nodes[last]).collect();
-        swaps.iter().rev().for_each(|&(drawn, last)| self.nodes.swap(drawn, last));
+        swaps
+            .iter()
+            .rev()
+            .for_each(|&(drawn, last)| self.nodes.swap(drawn, last));
         chosen
     }
 }

@@ -67,7 +67,9 @@ impl Gossip {
             }
         }
         if cx.startup.has_stranded_writes(cx.env, theirs)
-            || cx.startup.has_forgotten_saved_state(cx.env, theirs, self.saved.ring)
+            || cx
+                .startup
+                .has_forgotten_saved_state(cx.env, theirs, self.saved.ring)
         {
             self.declare_stale(cx, cx.env.boot.number);
         }
@@ -106,7 +108,10 @@ impl Gossip {
             self.save(cx);
         }
         self.send_digest_to_all(cx);
-        cx.event(Event::OldCopy { seen, number: cx.env.boot.number });
+        cx.event(Event::OldCopy {
+            seen,
+            number: cx.env.boot.number,
+        });
     }
 
     /// Learns who the members are, without adopting their state: if this node saved their fence, its disk
@@ -132,7 +137,10 @@ impl Gossip {
             if node != cx.env.config.node
                 && before.is_none_or(|before| before.contact.value != member.contact.value)
             {
-                cx.out.push(Output::Contact { node, contact: member.contact.value.clone() });
+                cx.out.push(Output::Contact {
+                    node,
+                    contact: member.contact.value.clone(),
+                });
             }
         }
     }
@@ -149,7 +157,10 @@ impl Gossip {
     }
 
     pub fn detect_former_peer(&mut self, cx: &mut Cx, from: NodeId, message: &Message) {
-        if cx.startup.detect_former_peer(cx.env, cx.now.monotonic, from, message) {
+        if cx
+            .startup
+            .detect_former_peer(cx.env, cx.now.monotonic, from, message)
+        {
             self.peers_to_greet.insert(from);
         }
     }
@@ -161,15 +172,24 @@ impl Gossip {
             let store = cx.env.boot.store;
             let boot = cx.startup.boot().clone();
             self.change(cx, |cluster| {
-                cluster.members.update(me, |member| member.boots.entry(store).or_default().merge(&boot));
+                cluster
+                    .members
+                    .update(me, |member| member.boots.entry(store).or_default().merge(&boot));
             });
         }
     }
 
     /// Records in the cluster state whether this node still lacks data, so that a restart does not forget it.
     pub(super) fn set_lost(&mut self, cx: &mut Cx, is_lost: bool) {
-        assert!(is_lost || cx.env.recovering.is_empty(), "a recovering node reports that it has all data");
+        assert!(
+            is_lost || cx.env.recovering.is_empty(),
+            "a recovering node reports that it has all data"
+        );
         let me = cx.me();
-        self.change(cx, |cluster| cluster.members.update(me, |own| own.lost.set_if_different(me, is_lost)));
+        self.change(cx, |cluster| {
+            cluster
+                .members
+                .update(me, |own| own.lost.set_if_different(me, is_lost))
+        });
     }
 }

@@ -15,7 +15,10 @@ const HOME_TIMER: Timer = Timer::Hints(HOME);
 /// Returns keys for which n2 is a home and n1 is not, with the state that n1 stores for each.
 fn hinted_records(node: &mut TestNode, count: usize) -> Vec<(Key, Siblings)> {
     let keys = node.keys([2, 3, 4], count);
-    keys.into_iter().zip(1..).map(|(key, number)| (key, state(number, data(10)))).collect()
+    keys.into_iter()
+        .zip(1..)
+        .map(|(key, number)| (key, state(number, data(10))))
+        .collect()
 }
 
 fn store_hints(node: &mut TestNode, hints: &mut HintDelivery, hinted: &[(Key, Siblings)]) {
@@ -35,7 +38,13 @@ fn begin_pass(node: &mut TestNode, hints: &mut HintDelivery) -> (Option<Key>, u3
 fn take_scan(node: &mut TestNode) -> Option<(Option<Key>, u32)> {
     match node.take_storage_ops().as_slice() {
         [] => None,
-        [StorageOp::ScanHints { home: HOME, after, limit }] => Some((after.clone(), *limit)),
+        [
+            StorageOp::ScanHints {
+                home: HOME,
+                after,
+                limit,
+            },
+        ] => Some((after.clone(), *limit)),
         other => panic!("no scan: {other:?}"),
     }
 }
@@ -66,7 +75,14 @@ fn finish_update(
 ) {
     let change = left.map(changed);
     node.run(|cx| {
-        hints.on_delete_result(cx, HOME, key.clone(), sent.digest(), cx.last_ticket(), change.as_ref());
+        hints.on_delete_result(
+            cx,
+            HOME,
+            key.clone(),
+            sent.digest(),
+            cx.last_ticket(),
+            change.as_ref(),
+        );
     });
 }
 
@@ -104,7 +120,11 @@ fn a_pass_goes_page_by_page_and_ends_when_all_hints_are_deleted() {
     let mut hints = HintDelivery::default();
     let hinted = hinted_records(&mut node, 3);
     store_hints(&mut node, &mut hints, &hinted);
-    assert_eq!(node.next_timer(), Some(INTERVAL), "hints stored soon after each other go together");
+    assert_eq!(
+        node.next_timer(),
+        Some(INTERVAL),
+        "hints stored soon after each other go together"
+    );
     assert_eq!(begin_pass(&mut node, &mut hints), (None, 2));
     assert!(!hints.is_idle());
 
@@ -114,13 +134,21 @@ fn a_pass_goes_page_by_page_and_ends_when_all_hints_are_deleted() {
         assert_eq!(take_scan(&mut node), None, "the page is not over");
         assert!(reply(&mut node, &mut hints, op, Ok(())));
         let delivered = siblings.digest();
-        let deletion = Update::Settle { home: HOME, delivered, settled: LastHintAction::DropRecord };
+        let deletion = Update::Settle {
+            home: HOME,
+            delivered,
+            settled: LastHintAction::DropRecord,
+        };
         assert_eq!(node.take_updates(), [(key.clone(), deletion)]);
     }
     finish_update(&mut node, &mut hints, &hinted[0], Some(&hinted[0].1));
     assert_eq!(take_scan(&mut node), None, "the second hint is not deleted yet");
     finish_update(&mut node, &mut hints, &hinted[1], Some(&hinted[1].1));
-    assert_eq!(take_scan(&mut node), Some((Some(hinted[1].0.clone()), 2)), "a full page may not be the last");
+    assert_eq!(
+        take_scan(&mut node),
+        Some((Some(hinted[1].0.clone()), 2)),
+        "a full page may not be the last"
+    );
 
     let ops = send_page(&mut node, &mut hints, &hinted[2..]);
     assert!(reply(&mut node, &mut hints, ops[0], Ok(())));
@@ -129,7 +157,10 @@ fn a_pass_goes_page_by_page_and_ends_when_all_hints_are_deleted() {
     finish_update(&mut node, &mut hints, &hinted[2], Some(&hinted[2].1));
     assert!(hints.is_idle());
     assert_eq!((take_scan(&mut node), node.next_timer()), (None, None));
-    let delivered = hinted.iter().map(|(key, _)| Event::HintDelivered { home: HOME, key: key.clone() });
+    let delivered = hinted.iter().map(|(key, _)| Event::HintDelivered {
+        home: HOME,
+        key: key.clone(),
+    });
     assert_eq!(node.take_events(), delivered.collect::<Vec<_>>());
     assert_eq!(node.env.hint_totals.totals(), []);
 }
@@ -146,14 +177,20 @@ fn a_page_with_large_values_is_shortened_and_the_next_one_continues_after_it() {
     begin_pass(&mut node, &mut hints);
     let ops = send_page(&mut node, &mut hints, &hinted);
     assert_eq!(ops.len(), 1);
-    assert!(node.run(|cx| cx.background(1) > cx.time()), "the page has used up the background budget");
+    assert!(
+        node.run(|cx| cx.background(1) > cx.time()),
+        "the page has used up the background budget"
+    );
     reply(&mut node, &mut hints, ops[0], Ok(()));
     node.take_updates();
     finish_update(&mut node, &mut hints, &hinted[0], Some(&hinted[0].1));
     // The next page must wait until the background budget is refilled.
     node.take_timer();
     node.run(|cx| hints.on_timer(cx, HOME));
-    assert_eq!(take_scan(&mut node).map(|(after, _)| after), Some(Some(hinted[0].0.clone())));
+    assert_eq!(
+        take_scan(&mut node).map(|(after, _)| after),
+        Some(Some(hinted[0].0.clone()))
+    );
 }
 
 /// The store ends a page early if the values are large.
@@ -175,7 +212,10 @@ fn a_short_page_with_large_values_is_not_mistaken_for_the_last_one() {
 fn a_page_has_a_size_limit_but_at_least_one_hint() {
     let key = Key::new(b"b", b"k");
     let page = |sizes: &[usize]| -> Vec<_> {
-        sizes.iter().map(|bytes| (key.clone(), state(1, data(*bytes)))).collect()
+        sizes
+            .iter()
+            .map(|bytes| (key.clone(), state(1, data(*bytes))))
+            .collect()
     };
     assert_eq!(count_fitting(&page(&[10, 10, 10, 10]), 25), 3);
     assert_eq!(count_fitting(&page(&[10, 10, 10]), 20), 2);
@@ -194,8 +234,11 @@ fn a_home_keeps_its_record_after_delivering_the_last_hint() {
     begin_pass(&mut node, &mut hints);
     let ops = send_page(&mut node, &mut hints, &hinted);
     reply(&mut node, &mut hints, ops[0], Ok(()));
-    let deletion =
-        Update::Settle { home: HOME, delivered: hinted[0].1.digest(), settled: LastHintAction::KeepRecord };
+    let deletion = Update::Settle {
+        home: HOME,
+        delivered: hinted[0].1.digest(),
+        settled: LastHintAction::KeepRecord,
+    };
     assert_eq!(node.take_updates(), [(hinted[0].0.clone(), deletion)]);
 }
 
@@ -211,8 +254,11 @@ fn a_record_that_may_lack_hints_is_kept_for_handoff() {
     begin_pass(&mut node, &mut hints);
     let ops = send_page(&mut node, &mut hints, &hinted);
     reply(&mut node, &mut hints, ops[0], Ok(()));
-    let deletion =
-        Update::Settle { home: HOME, delivered: hinted[0].1.digest(), settled: LastHintAction::KeepRecord };
+    let deletion = Update::Settle {
+        home: HOME,
+        delivered: hinted[0].1.digest(),
+        settled: LastHintAction::KeepRecord,
+    };
     assert_eq!(node.take_updates(), [(hinted[0].0.clone(), deletion)]);
 }
 
@@ -224,10 +270,25 @@ fn a_state_that_the_home_refused_is_sent_again_in_another_pass() {
     store_hints(&mut node, &mut hints, &hinted);
     begin_pass(&mut node, &mut hints);
     let ops = send_page(&mut node, &mut hints, &hinted);
-    assert!(reply(&mut node, &mut hints, ops[0], Err(ReplicaError::Overloaded)));
-    assert!(!reply(&mut node, &mut hints, ops[0], Ok(())), "a reply counts once");
-    assert!(!reply(&mut node, &mut hints, OpId(0), Ok(())), "hint delivery has sent no such request");
-    assert_eq!(node.next_timer(), Some(REPLY_TIMEOUT), "the home may still acknowledge the other one");
+    assert!(reply(
+        &mut node,
+        &mut hints,
+        ops[0],
+        Err(ReplicaError::Overloaded)
+    ));
+    assert!(
+        !reply(&mut node, &mut hints, ops[0], Ok(())),
+        "a reply counts once"
+    );
+    assert!(
+        !reply(&mut node, &mut hints, OpId(0), Ok(())),
+        "hint delivery has sent no such request"
+    );
+    assert_eq!(
+        node.next_timer(),
+        Some(REPLY_TIMEOUT),
+        "the home may still acknowledge the other one"
+    );
     reply(&mut node, &mut hints, ops[1], Err(ReplicaError::Overloaded));
     assert_eq!(node.next_timer(), Some(INTERVAL));
     assert_eq!(begin_pass(&mut node, &mut hints), (None, 64));
@@ -243,7 +304,10 @@ fn a_pass_that_times_out_is_repeated() {
         store_hints(&mut node, &mut hints, &hinted);
         begin_pass(&mut node, &mut hints);
         node.advance(Duration::from_millis(20));
-        for op in send_page(&mut node, &mut hints, &hinted).into_iter().skip(usize::from(!all_answered)) {
+        for op in send_page(&mut node, &mut hints, &hinted)
+            .into_iter()
+            .skip(usize::from(!all_answered))
+        {
             reply(&mut node, &mut hints, op, Ok(()));
         }
         assert_eq!(node.next_timer(), Some(REPLY_TIMEOUT));
@@ -279,7 +343,10 @@ fn a_home_has_more_time_for_a_page_with_large_values() {
         if is_suspected {
             node.suspect(HOME);
         }
-        assert_eq!((node.next_timer(), node.take_timer()), (Some(REPLY_TIMEOUT), HOME_TIMER));
+        assert_eq!(
+            (node.next_timer(), node.take_timer()),
+            (Some(REPLY_TIMEOUT), HOME_TIMER)
+        );
         node.run(|cx| hints.on_timer(cx, HOME));
         assert_eq!(reply(&mut node, &mut hints, ops[0], Ok(())), !is_suspected);
         assert_eq!(node.take_updates().len(), usize::from(!is_suspected));
@@ -334,7 +401,10 @@ fn a_pass_pauses_three_times_as_long_as_its_last_page_took_while_clients_send_re
     node.advance(Duration::from_millis(2));
     node.run(|cx| (0..100).for_each(|_| cx.foreground_request()));
     deliver_one(&mut node, &mut hints, &hinted[0], Some(&hinted[0].1));
-    assert_eq!((take_scan(&mut node), node.next_timer()), (None, Some(Duration::from_millis(6))));
+    assert_eq!(
+        (take_scan(&mut node), node.next_timer()),
+        (None, Some(Duration::from_millis(6)))
+    );
     assert_eq!(begin_pass(&mut node, &mut hints), (Some(hinted[0].0.clone()), 1));
 }
 
@@ -375,14 +445,27 @@ fn a_busy_key_loses_its_hint_unless_the_home_has_missed_a_write_that_the_scan_ma
         let hinted = hinted_records(&mut node, 1);
         let key = hinted[0].0.clone();
         store_hints(&mut node, &mut hints, &hinted);
-        node.run(|cx| cx.merge(key.clone(), state(7, data(1)), is_missed.then_some(HOME), Waiter::Ignored));
+        node.run(|cx| {
+            cx.merge(
+                key.clone(),
+                state(7, data(1)),
+                is_missed.then_some(HOME),
+                Waiter::Ignored,
+            )
+        });
         node.take_storage_ops();
         begin_pass(&mut node, &mut hints);
         let ops = send_page(&mut node, &mut hints, &hinted);
         reply(&mut node, &mut hints, ops[0], Ok(()));
         node.take_storage_ops();
         finish_update(&mut node, &mut hints, &hinted[0], Some(&state(7, data(1))));
-        let release = StorageOp::Apply { key, update: Update::Redirect { home: HOME, to: Vec::new() } };
+        let release = StorageOp::Apply {
+            key,
+            update: Update::Redirect {
+                home: HOME,
+                to: Vec::new(),
+            },
+        };
         assert_eq!(node.take_storage_ops().contains(&release), !is_missed);
     }
 }
@@ -409,7 +492,11 @@ fn a_hint_that_could_not_be_deleted_is_delivered_again() {
             _ => finish_update(&mut node, &mut hints, &hinted[0], None),
         }
         assert_eq!(node.take_events(), [], "{outcome}");
-        assert_eq!((hints.is_idle(), node.next_timer()), (false, Some(INTERVAL)), "{outcome}");
+        assert_eq!(
+            (hints.is_idle(), node.next_timer()),
+            (false, Some(INTERVAL)),
+            "{outcome}"
+        );
     }
 }
 
@@ -441,9 +528,11 @@ fn a_ring_change_starts_a_pass_for_every_home_with_hints() {
 /// dead: another node will replace it. n1 stores no hint for itself.
 #[test]
 fn a_hint_for_a_former_home_moves_to_the_current_homes() {
-    for (homes, gone, to) in
-        [([3, 4, 5], None, vec![3, 4, 5]), ([1, 3, 4], None, vec![3, 4]), ([1, 3, 4], Some(4), vec![3, 4])]
-    {
+    for (homes, gone, to) in [
+        ([3, 4, 5], None, vec![3, 4, 5]),
+        ([1, 3, 4], None, vec![3, 4]),
+        ([1, 3, 4], Some(4), vec![3, 4]),
+    ] {
         let mut node = TestNode::new();
         let owners = homes.map(NodeId);
         node.move_partitions(|index, _| owners[index % 3]);
@@ -461,18 +550,30 @@ fn a_hint_for_a_former_home_moves_to_the_current_homes() {
         begin_pass(&mut node, &mut hints);
         assert_eq!(send_page(&mut node, &mut hints, &hinted), [], "n2 gets nothing");
         let to: Vec<NodeId> = to.into_iter().map(NodeId).collect();
-        let redirect = Update::Redirect { home: HOME, to: to.clone() };
+        let redirect = Update::Redirect {
+            home: HOME,
+            to: to.clone(),
+        };
         assert_eq!(node.take_updates(), [(hinted[0].0.clone(), redirect)]);
         assert!(!to.contains(&ME));
 
         let key = hinted[0].0.clone();
         node.run(|cx| hints.on_redirected(cx, HOME, to.clone(), key.clone(), 10));
         assert_eq!(node.take_events(), [Event::HintRedirected { home: HOME, key }]);
-        let totals: Vec<NodeId> = node.env.hint_totals.totals().into_iter().map(|(home, _)| home).collect();
+        let totals: Vec<NodeId> = node
+            .env
+            .hint_totals
+            .totals()
+            .into_iter()
+            .map(|(home, _)| home)
+            .collect();
         assert_eq!(totals, to);
         assert_eq!(node.next_timer(), Some(INTERVAL), "the pass towards n2 is over");
         let passes: Vec<Timer> = to.iter().map(|_| node.take_timer()).collect();
-        assert_eq!(passes, to.iter().map(|home| Timer::Hints(*home)).collect::<Vec<_>>());
+        assert_eq!(
+            passes,
+            to.iter().map(|home| Timer::Hints(*home)).collect::<Vec<_>>()
+        );
         assert_eq!(node.next_timer(), None);
     }
 }
@@ -515,7 +616,10 @@ fn a_hint_for_a_dead_home_waits_for_the_ring_change_that_replaces_it() {
 fn a_page_ends_when_all_redirections_and_deliveries_are_done() {
     let mut node = TestNode::with(|config| config.hint_batch_max = 2);
     let mut hints = HintDelivery::default();
-    let hinted = [(node.key([3, 4, 5]), state(1, data(1))), (node.key([2, 3, 4]), state(2, data(1)))];
+    let hinted = [
+        (node.key([3, 4, 5]), state(1, data(1))),
+        (node.key([2, 3, 4]), state(2, data(1))),
+    ];
     store_hints(&mut node, &mut hints, &hinted);
     begin_pass(&mut node, &mut hints);
     let ops = send_page(&mut node, &mut hints, &hinted);
@@ -553,7 +657,11 @@ fn the_total_is_reset_when_a_pass_finds_no_hints() {
     // One hint was lost with its record before the scan, the other one before it was deleted.
     deliver_one(&mut node, &mut hints, &hinted[0], None);
     assert_eq!(node.env.hint_totals.totals()[0].1.keys, 2);
-    assert_eq!(begin_pass(&mut node, &mut hints), (None, 64), "another pass corrects the total");
+    assert_eq!(
+        begin_pass(&mut node, &mut hints),
+        (None, 64),
+        "another pass corrects the total"
+    );
     assert_eq!(send_page(&mut node, &mut hints, &[]), []);
     assert_eq!(node.env.hint_totals.totals(), []);
     assert!(hints.is_idle());
@@ -588,8 +696,13 @@ fn a_hint_that_moves_to_a_home_with_a_hint_is_counted_once() {
     let key = hinted[0].0.clone();
     node.run(|cx| hints.on_stored(cx, NodeId(3), key.clone(), 10));
     node.run(|cx| hints.on_redirected(cx, HOME, vec![NodeId(4)], key, 10));
-    let counted: Vec<_> =
-        node.env.hint_totals.totals().into_iter().map(|(home, total)| (home.0, total.keys)).collect();
+    let counted: Vec<_> = node
+        .env
+        .hint_totals
+        .totals()
+        .into_iter()
+        .map(|(home, total)| (home.0, total.keys))
+        .collect();
     assert_eq!(counted, [(3, 1), (4, 1)]);
 }
 
@@ -605,7 +718,15 @@ fn the_next_page_waits_in_proportion_to_what_the_home_could_not_store() {
         store_hints(&mut node, &mut hints, &hinted);
         begin_pass(&mut node, &mut hints);
         let ops = send_page(&mut node, &mut hints, &hinted);
-        reply(&mut node, &mut hints, ops[0], Err(ReplicaError::Storage(StorageError::Failed)));
-        assert_eq!((take_scan(&mut node), node.next_timer()), (None, Some(Duration::from_millis(pause_ms))));
+        reply(
+            &mut node,
+            &mut hints,
+            ops[0],
+            Err(ReplicaError::Storage(StorageError::Failed)),
+        );
+        assert_eq!(
+            (take_scan(&mut node), node.next_timer()),
+            (None, Some(Duration::from_millis(pause_ms)))
+        );
     }
 }

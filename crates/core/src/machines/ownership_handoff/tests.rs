@@ -20,8 +20,16 @@ type Request = (NodeId, OpId);
 fn foreign_records(node: &TestNode, count: usize) -> (Partition, Vec<StoredRecord>) {
     let partition = node.partition(&node.key([2, 3, 4]));
     let keys = node.keys([2, 3, 4], 64 * count);
-    let keys = keys.into_iter().filter(|key| node.partition(key) == partition).take(count);
-    (partition, keys.zip(1..).map(|(key, number)| (key, state(number, data(10)))).collect())
+    let keys = keys
+        .into_iter()
+        .filter(|key| node.partition(key) == partition)
+        .take(count);
+    (
+        partition,
+        keys.zip(1..)
+            .map(|(key, number)| (key, state(number, data(10))))
+            .collect(),
+    )
 }
 
 /// Returns the key after which the scan starts, and the maximum number of records.
@@ -38,9 +46,13 @@ fn begin_pass(
 fn take_scan(node: &mut TestNode, partition: Partition) -> Option<(Option<Key>, u32)> {
     match node.take_storage_ops().as_slice() {
         [] => None,
-        [StorageOp::ScanPartition { partition: scanned, after, limit }] if *scanned == partition => {
-            Some((after.clone(), *limit))
-        }
+        [
+            StorageOp::ScanPartition {
+                partition: scanned,
+                after,
+                limit,
+            },
+        ] if *scanned == partition => Some((after.clone(), *limit)),
         other => panic!("no scan of {partition:?}: {other:?}"),
     }
 }
@@ -53,7 +65,10 @@ fn receive_page(
     records: &[StoredRecord],
     next: Option<Key>,
 ) -> Vec<Request> {
-    let page = Page { records: records.to_vec(), next };
+    let page = Page {
+        records: records.to_vec(),
+        next,
+    };
     node.run(|cx| handoff.on_page(cx, partition, Ok(page)));
     node.take_ops()
 }
@@ -85,7 +100,12 @@ fn request_confirmations(
 }
 
 fn deletion_of((key, siblings): &StoredRecord) -> (Key, Update) {
-    (key.clone(), Update::Drop { held: siblings.digest() })
+    (
+        key.clone(),
+        Update::Drop {
+            held: siblings.digest(),
+        },
+    )
 }
 
 #[test]
@@ -101,7 +121,10 @@ fn after_a_start_all_partitions_of_other_nodes_are_checked_one_after_the_other()
     node.run(|cx| handoff.check_all(cx));
     assert_eq!((handoff.is_idle(), node.next_timer()), (false, Some(INTERVAL)));
     list_partitions(&mut node, &mut handoff, Err(StorageError::Failed));
-    assert_eq!((handoff.open(), node.next_timer()), (others.len(), Some(INTERVAL)));
+    assert_eq!(
+        (handoff.open(), node.next_timer()),
+        (others.len(), Some(INTERVAL))
+    );
 
     for (index, partition) in others.iter().copied().enumerate() {
         begin_pass(&mut node, &mut handoff, partition);
@@ -114,7 +137,14 @@ fn after_a_start_all_partitions_of_other_nodes_are_checked_one_after_the_other()
         receive_page(&mut node, &mut handoff, partition, &[], None);
         let last = index + 1 == others.len();
         assert_eq!(handoff.is_idle(), last);
-        assert_eq!(node.next_timer(), if last { Some(REPLY_TIMEOUT) } else { Some(Duration::ZERO) });
+        assert_eq!(
+            node.next_timer(),
+            if last {
+                Some(REPLY_TIMEOUT)
+            } else {
+                Some(Duration::ZERO)
+            }
+        );
     }
     node.take_timer();
     node.run(|cx| handoff.on_timer(cx));
@@ -129,7 +159,11 @@ fn a_partition_is_checked_again_if_a_write_still_waits_for_the_disk() {
     let mut handoff = OwnershipHandoff::default();
     let (partition, records) = foreign_records(&node, 1);
     let (key, siblings) = records[0].clone();
-    let merge = Update::Merge { siblings, owed: None, policy: Policy::KeepSiblings };
+    let merge = Update::Merge {
+        siblings,
+        owed: None,
+        policy: Policy::KeepSiblings,
+    };
     node.run(|cx| cx.apply(key, merge, Waiter::Ignored));
     node.take_updates();
     node.run(|cx| handoff.schedule_check(cx, partition));
@@ -137,7 +171,10 @@ fn a_partition_is_checked_again_if_a_write_still_waits_for_the_disk() {
     receive_page(&mut node, &mut handoff, partition, &[], None);
     assert!(!handoff.is_idle());
 
-    node.env.pending_storage.complete_update(Ticket(1)).expect("the update is pending");
+    node.env
+        .pending_storage
+        .complete_update(Ticket(1))
+        .expect("the update is pending");
     begin_pass(&mut node, &mut handoff, partition);
     receive_page(&mut node, &mut handoff, partition, &[], None);
     assert!(handoff.is_idle());
@@ -150,7 +187,11 @@ fn a_partition_whose_first_write_still_waits_for_the_disk_is_checked_after_a_rin
     let mut handoff = OwnershipHandoff::default();
     let (partition, records) = foreign_records(&node, 1);
     let (key, siblings) = records[0].clone();
-    let merge = Update::Merge { siblings, owed: None, policy: Policy::KeepSiblings };
+    let merge = Update::Merge {
+        siblings,
+        owed: None,
+        policy: Policy::KeepSiblings,
+    };
     node.run(|cx| cx.apply(key, merge, Waiter::Ignored));
     node.take_updates();
     node.run(|cx| handoff.check_all(cx));
@@ -168,7 +209,10 @@ fn list_partitions(
 ) {
     assert_eq!(node.take_timer(), Timer::Handoff);
     node.run(|cx| handoff.on_timer(cx));
-    assert_eq!((node.take_storage_ops(), node.next_timer()), (vec![StorageOp::Occupied], None));
+    assert_eq!(
+        (node.take_storage_ops(), node.next_timer()),
+        (vec![StorageOp::Occupied], None)
+    );
     assert_eq!((handoff.is_idle(), handoff.open()), (false, 1));
     node.run(|cx| handoff.on_occupied(cx, held));
 }
@@ -177,8 +221,9 @@ fn list_partitions(
 fn only_partitions_with_records_that_belong_to_other_nodes_are_checked() {
     let mut node = TestNode::new();
     let ring = node.env.cluster.ring.clone();
-    let (own, others): (Vec<Partition>, Vec<Partition>) =
-        (0..ring.partitions()).map(Partition).partition(|partition| ring.is_home_of(ME, *partition, 3));
+    let (own, others): (Vec<Partition>, Vec<Partition>) = (0..ring.partitions())
+        .map(Partition)
+        .partition(|partition| ring.is_home_of(ME, *partition, 3));
     let mut handoff = OwnershipHandoff::default();
     node.run(|cx| handoff.check_all(cx));
     list_partitions(&mut node, &mut handoff, Ok(vec![own[0], others[1]]));
@@ -205,7 +250,10 @@ fn the_partition_list_is_requested_again_if_the_ring_changes_before_the_reply() 
 fn a_record_is_deleted_when_every_home_has_confirmed_its_state() {
     let mut node = TestNode::new();
     let (mut handoff, _, records, ops) = request_confirmations(&mut node, 2);
-    assert_eq!(ops.iter().map(|(to, _)| *to).collect::<Vec<_>>(), [HOMES, HOMES].concat());
+    assert_eq!(
+        ops.iter().map(|(to, _)| *to).collect::<Vec<_>>(),
+        [HOMES, HOMES].concat()
+    );
     assert!(records.iter().all(|(key, _)| handoff.is_running(key)));
     for (index, op) in ops.into_iter().enumerate() {
         assert_eq!(node.take_updates(), []);
@@ -232,9 +280,22 @@ fn a_home_with_a_different_state_gets_the_record_and_must_acknowledge_it() {
     reply(&mut node, &mut handoff, ops[0], Ok(()));
     reply(&mut node, &mut handoff, ops[1], Ok(()));
     assert!(reply(&mut node, &mut handoff, ops[2], Err(ReplicaError::Differs)));
-    assert!(!reply(&mut node, &mut handoff, ops[2], Ok(())), "an answer counts once");
+    assert!(
+        !reply(&mut node, &mut handoff, ops[2], Ok(())),
+        "an answer counts once"
+    );
     let sent = node.take_sent();
-    let [(to, Message::Replica(ReplicaMessage::Write { op, siblings, owed: None, .. }))] = sent.as_slice()
+    let [
+        (
+            to,
+            Message::Replica(ReplicaMessage::Write {
+                op,
+                siblings,
+                owed: None,
+                ..
+            }),
+        ),
+    ] = sent.as_slice()
     else {
         panic!("no write: {sent:?}");
     };
@@ -265,7 +326,16 @@ fn a_record_that_could_not_be_moved_is_tried_again() {
         assert_eq!(ops.len(), if obstacle == "away" { 2 } else { 3 });
         for (index, op) in ops.into_iter().enumerate() {
             let refused = obstacle == "refused" && index == 1;
-            reply(&mut node, &mut handoff, op, if refused { Err(ReplicaError::Overloaded) } else { Ok(()) });
+            reply(
+                &mut node,
+                &mut handoff,
+                op,
+                if refused {
+                    Err(ReplicaError::Overloaded)
+                } else {
+                    Ok(())
+                },
+            );
         }
         match (obstacle, node.take_updates().len()) {
             ("away" | "refused", 0) => {}
@@ -275,7 +345,11 @@ fn a_record_that_could_not_be_moved_is_tried_again() {
         }
         assert_eq!((handoff.open(), handoff.records_given), (1, 0), "{obstacle}");
         assert_eq!(node.next_timer(), Some(INTERVAL), "{obstacle}");
-        assert_eq!(begin_pass(&mut node, &mut handoff, partition), (None, 64), "{obstacle}");
+        assert_eq!(
+            begin_pass(&mut node, &mut handoff, partition),
+            (None, 64),
+            "{obstacle}"
+        );
     }
 }
 
@@ -287,7 +361,13 @@ fn a_pass_goes_page_by_page() {
     node.run(|cx| handoff.schedule_check(cx, partition));
     assert_eq!(begin_pass(&mut node, &mut handoff, partition), (None, 1));
     let first = records[0].0.clone();
-    for op in receive_page(&mut node, &mut handoff, partition, &records[..1], Some(first.clone())) {
+    for op in receive_page(
+        &mut node,
+        &mut handoff,
+        partition,
+        &records[..1],
+        Some(first.clone()),
+    ) {
         reply(&mut node, &mut handoff, op, Ok(()));
     }
     assert_eq!(node.take_updates().len(), 1);
@@ -307,7 +387,10 @@ fn a_page_waits_until_the_background_budget_is_refilled() {
     begin_pass(&mut node, &mut handoff, partition);
     let retry_after = node.use_up_background_budget();
     receive_page(&mut node, &mut handoff, partition, &[], Some(first.clone()));
-    assert_eq!((take_scan(&mut node, partition), node.next_timer()), (None, Some(retry_after)));
+    assert_eq!(
+        (take_scan(&mut node, partition), node.next_timer()),
+        (None, Some(retry_after))
+    );
     assert_eq!(begin_pass(&mut node, &mut handoff, partition), (Some(first), 1));
     receive_page(&mut node, &mut handoff, partition, &[], None);
     assert!(handoff.is_idle());
@@ -324,14 +407,20 @@ fn a_pass_pauses_three_times_as_long_as_its_last_page_took_while_clients_send_re
     node.advance(Duration::from_millis(2));
     node.run(|cx| (0..100).for_each(|_| cx.foreground_request()));
     receive_page(&mut node, &mut handoff, partition, &[], Some(first.clone()));
-    assert_eq!((take_scan(&mut node, partition), node.next_timer()), (None, Some(Duration::from_millis(6))));
+    assert_eq!(
+        (take_scan(&mut node, partition), node.next_timer()),
+        (None, Some(Duration::from_millis(6)))
+    );
     assert_eq!(begin_pass(&mut node, &mut handoff, partition).0, Some(first));
 }
 
 #[test]
 fn a_removed_node_stops_handing_off_and_keeps_its_count() {
     let mut node = TestNode::new();
-    let mut handoff = OwnershipHandoff { records_given: 7, ..OwnershipHandoff::default() };
+    let mut handoff = OwnershipHandoff {
+        records_given: 7,
+        ..OwnershipHandoff::default()
+    };
     let (partition, _) = foreign_records(&node, 1);
     node.run(|cx| handoff.schedule_check(cx, partition));
     node.set_status(ME, MemberStatus::Removed);
@@ -363,7 +452,10 @@ fn large_records_use_up_the_background_budget() {
     node.run(|cx| handoff.schedule_check(cx, partition));
     begin_pass(&mut node, &mut handoff, partition);
     let ops = receive_page(&mut node, &mut handoff, partition, &records, None);
-    assert!(node.run(|cx| cx.background(1) <= cx.time()), "a confirmation request carries no value");
+    assert!(
+        node.run(|cx| cx.background(1) <= cx.time()),
+        "a confirmation request carries no value"
+    );
     reply(&mut node, &mut handoff, ops[0], Err(ReplicaError::Differs));
     assert!(node.run(|cx| cx.background(1) > cx.time()));
 }
@@ -375,9 +467,15 @@ fn a_pass_without_replies_is_repeated() {
     assert_eq!(node.next_timer(), Some(REPLY_TIMEOUT));
     node.take_timer();
     node.run(|cx| handoff.on_timer(cx));
-    assert_eq!((node.take_storage_ops(), node.next_timer()), (vec![], Some(INTERVAL)));
+    assert_eq!(
+        (node.take_storage_ops(), node.next_timer()),
+        (vec![], Some(INTERVAL))
+    );
     assert!(!handoff.is_running(&records[0].0));
-    assert!(!reply(&mut node, &mut handoff, ops[0], Ok(())), "that pass is over");
+    assert!(
+        !reply(&mut node, &mut handoff, ops[0], Ok(())),
+        "that pass is over"
+    );
     assert_eq!(begin_pass(&mut node, &mut handoff, partition), (None, 64));
 }
 
@@ -390,7 +488,10 @@ fn no_pass_begins_while_the_disk_is_busy() {
     let ticket = node.env.pending_storage.issue(Waiter::Ignored, None);
     node.take_timer();
     node.run(|cx| handoff.on_timer(cx));
-    assert_eq!((node.take_storage_ops(), node.next_timer()), (vec![], Some(INTERVAL)));
+    assert_eq!(
+        (node.take_storage_ops(), node.next_timer()),
+        (vec![], Some(INTERVAL))
+    );
     node.env.pending_storage.complete(ticket);
     assert_eq!(begin_pass(&mut node, &mut handoff, partition), (None, 64));
 }
@@ -404,16 +505,30 @@ fn a_page_that_failed_or_is_for_another_partition_or_an_older_ring_sends_no_requ
     begin_pass(&mut node, &mut handoff, partition);
 
     let elsewhere = Partition((partition.0 + 1) % 64);
-    assert_eq!(receive_page(&mut node, &mut handoff, elsewhere, &records, None), []);
-    assert_eq!(node.next_timer(), Some(REPLY_TIMEOUT), "the page is still awaited");
+    assert_eq!(
+        receive_page(&mut node, &mut handoff, elsewhere, &records, None),
+        []
+    );
+    assert_eq!(
+        node.next_timer(),
+        Some(REPLY_TIMEOUT),
+        "the page is still awaited"
+    );
 
     node.run(|cx| handoff.on_page(cx, partition, Err(StorageError::Failed)));
     assert_eq!((node.take_ops(), handoff.open()), (vec![], 1));
     begin_pass(&mut node, &mut handoff, partition);
 
     node.rotate_ring();
-    assert_eq!(receive_page(&mut node, &mut handoff, partition, &records, None), []);
-    assert_eq!(handoff.open(), 1, "the partition is scanned again under the new ring");
+    assert_eq!(
+        receive_page(&mut node, &mut handoff, partition, &records, None),
+        []
+    );
+    assert_eq!(
+        handoff.open(),
+        1,
+        "the partition is scanned again under the new ring"
+    );
 }
 
 /// The page belongs to an earlier pass over the same partition, which has timed out.
@@ -447,15 +562,19 @@ fn a_new_home_keeps_its_records_during_a_ring_change() {
     let (partition, records) = foreign_records(&node, 1);
     node.change_cluster(|cluster| {
         let owners = cluster.ring.owners().iter().enumerate();
-        let owners =
-            owners.map(|(index, node)| if index == partition.index() { ME } else { *node }).collect();
+        let owners = owners
+            .map(|(index, node)| if index == partition.index() { ME } else { *node })
+            .collect();
         cluster.ring = cluster.ring.moving_to(owners);
         assert_eq!(cluster.ring.phase(), Some(Phase::Copying));
     });
     let mut handoff = OwnershipHandoff::default();
     node.run(|cx| handoff.schedule_check(cx, partition));
     begin_pass(&mut node, &mut handoff, partition);
-    assert_eq!(receive_page(&mut node, &mut handoff, partition, &records, None), []);
+    assert_eq!(
+        receive_page(&mut node, &mut handoff, partition, &records, None),
+        []
+    );
     assert!(handoff.is_idle());
 }
 

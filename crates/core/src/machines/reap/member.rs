@@ -110,8 +110,13 @@ impl Reaper {
         for (from, Question { op, keys, fence }) in ready {
             cx.startup.on_fence_agreed(fence);
             let names: Vec<Key> = keys.iter().map(|(key, _)| key.clone()).collect();
-            cx.env.write_barrier.raise(&cx.env.cluster, &names, fence, cx.now.monotonic);
-            cx.storage(StorageOp::Names { keys: names }, Waiter::ReapAnswer { from, op, keys });
+            cx.env
+                .write_barrier
+                .raise(&cx.env.cluster, &names, fence, cx.now.monotonic);
+            cx.storage(
+                StorageOp::Names { keys: names },
+                Waiter::ReapAnswer { from, op, keys },
+            );
         }
     }
 
@@ -123,7 +128,10 @@ impl Reaper {
             let is_ignored = cx.has(Flaw::ReapIgnoresFallbacks) && expected.is_none();
             is_ignored || (name.digest == expected && !name.is_owed)
         };
-        let agreed = asked.iter().zip(names).filter(|((key, digest), name)| agrees(key, *digest, name));
+        let agreed = asked
+            .iter()
+            .zip(names)
+            .filter(|((key, digest), name)| agrees(key, *digest, name));
         agreed.map(|((key, _), _)| key.clone()).collect()
     }
 
@@ -142,7 +150,8 @@ impl Reaper {
         for (home, keys) in core::mem::take(&mut self.drops) {
             if home == cx.me() {
                 for (key, held) in keys {
-                    self.updates.push_back((key, Update::Drop { held }, Waiter::ReapDrop));
+                    self.updates
+                        .push_back((key, Update::Drop { held }, Waiter::ReapDrop));
                 }
             } else {
                 for batch in keys.chunks(REAP_BATCH_MAX) {

@@ -5,7 +5,12 @@ use crate::env::cx::Cx;
 use crate::model::flaw::Flaw;
 
 pub(super) fn end_on_quorum(cx: &Cx, round: &mut Round) {
-    let answered = cx.env.cluster.active().count().checked_sub(round.unanswered.len());
+    let answered = cx
+        .env
+        .cluster
+        .active()
+        .count()
+        .checked_sub(round.unanswered.len());
     if answered.is_none_or(|answered| answered >= usize::from(cx.n() / 2 + 1)) {
         round.unanswered.clear();
     }

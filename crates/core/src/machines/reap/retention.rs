@@ -24,19 +24,27 @@ pub(super) const AGREEMENTS: u8 = 3;
 
 /// Returns the retention period, or `None` if tombstones are not retained.
 pub(super) fn in_force(cx: &Cx) -> Option<Duration> {
-    cx.env.config.tombstone_retention.filter(|_| cx.env.cluster.has_feature(Feature::RetainedTombstones))
+    cx.env
+        .config
+        .tombstone_retention
+        .filter(|_| cx.env.cluster.has_feature(Feature::RetainedTombstones))
 }
 
 impl Reaper {
     pub(super) fn stamp(&mut self, cx: &Cx, key: Key, stamp: Stamp, valid_from: u64) {
-        let waiter = Waiter::ReapStamp { ring: cx.env.cluster.ring.version() };
-        self.updates.push_back((key, Update::Stamp { stamp, valid_from }, waiter));
+        let waiter = Waiter::ReapStamp {
+            ring: cx.env.cluster.ring.version(),
+        };
+        self.updates
+            .push_back((key, Update::Stamp { stamp, valid_from }, waiter));
     }
 
     /// Reaps the tombstone if it has a valid timestamp whose retention is over. `ring` is that of its last
     /// round.
     pub fn on_stamped(&mut self, cx: &Cx, key: &Key, ring: RingVersion, change: &Change) {
-        let Some(Stamp { fence, due: None, .. }) = change.stamp else { return };
+        let Some(Stamp { fence, due: None, .. }) = change.stamp else {
+            return;
+        };
         if fence >= cx.env.cluster.stamps_valid_from() && ring == cx.env.cluster.ring.version() {
             self.drop_on_all_homes(cx, key, change.siblings.digest(), fence);
         }
@@ -51,7 +59,9 @@ impl Reaper {
         records: Vec<(Key, Siblings)>,
         reap_after: Duration,
     ) {
-        let Some(retention) = records.first().and_then(|_| in_force(cx)) else { return };
+        let Some(retention) = records.first().and_then(|_| in_force(cx)) else {
+            return;
+        };
         // A short retention would cost two updates to save one scan.
         if retention <= reap_after && cx.time() < self.backlog_until {
             return;
@@ -59,7 +69,12 @@ impl Reaper {
         let time = cx.cluster_time();
         for (key, siblings) in records {
             if is_old(&siblings, time.for_reads, reap_after) {
-                self.stamp(cx, key, Stamp::new(siblings.digest(), 0, time.for_writes, retention), u64::MAX);
+                self.stamp(
+                    cx,
+                    key,
+                    Stamp::new(siblings.digest(), 0, time.for_writes, retention),
+                    u64::MAX,
+                );
             }
         }
     }

@@ -24,7 +24,10 @@ fn tombstones(node: &TestNode, count: usize) -> Vec<(Key, Siblings)> {
 }
 
 fn digests(tombstones: &[(Key, Siblings)]) -> Vec<(Key, Digest)> {
-    tombstones.iter().map(|(key, siblings)| (key.clone(), siblings.digest())).collect()
+    tombstones
+        .iter()
+        .map(|(key, siblings)| (key.clone(), siblings.digest()))
+        .collect()
 }
 
 fn keys(tombstones: &[(Key, Siblings)]) -> Vec<Key> {
@@ -32,7 +35,10 @@ fn keys(tombstones: &[(Key, Siblings)]) -> Vec<Key> {
 }
 
 fn receive_tombstones(node: &mut TestNode, reaper: &mut Reaper, tombstones: &[(Key, Siblings)]) {
-    let page = Page { records: tombstones.to_vec(), next: None };
+    let page = Page {
+        records: tombstones.to_vec(),
+        next: None,
+    };
     node.run(|cx| reaper.on_page(cx, Ok(page)));
 }
 
@@ -88,16 +94,35 @@ fn each_scan_for_tombstones_goes_through_all_pages_at_once() {
     let mut node = TestNode::new();
     let mut reaper = Reaper::default();
     let last = node.key([1, 2, 3]);
-    let page = |after: Option<&Key>| StorageOp::ScanTombstones { after: after.cloned(), limit: 64 };
+    let page = |after: Option<&Key>| StorageOp::ScanTombstones {
+        after: after.cloned(),
+        limit: 64,
+    };
     node.run(Reaper::schedule_scan);
     for _ in 0..2 {
         assert_eq!(node.next_timer(), Some(REAP_AFTER / 2));
         assert_eq!(node.take_timer(), Timer::Reap);
         node.run(|cx| reaper.on_timer(cx));
         assert_eq!(node.take_storage_ops(), [page(None)]);
-        node.run(|cx| reaper.on_page(cx, Ok(Page { records: vec![], next: Some(last.clone()) })));
+        node.run(|cx| {
+            reaper.on_page(
+                cx,
+                Ok(Page {
+                    records: vec![],
+                    next: Some(last.clone()),
+                }),
+            )
+        });
         assert_eq!(node.take_storage_ops(), [page(Some(&last))]);
-        node.run(|cx| reaper.on_page(cx, Ok(Page { records: vec![], next: None })));
+        node.run(|cx| {
+            reaper.on_page(
+                cx,
+                Ok(Page {
+                    records: vec![],
+                    next: None,
+                }),
+            )
+        });
         assert_eq!(node.take_storage_ops(), []);
     }
 }
@@ -112,11 +137,25 @@ fn a_scan_waits_for_the_background_budget_and_continues_where_it_was() {
     node.run(|cx| reaper.on_timer(cx));
     assert_eq!(node.take_storage_ops(), [], "one page at a time");
     node.use_up_background_budget();
-    node.run(|cx| reaper.on_page(cx, Ok(Page { records: vec![], next: Some(last.clone()) })));
+    node.run(|cx| {
+        reaper.on_page(
+            cx,
+            Ok(Page {
+                records: vec![],
+                next: Some(last.clone()),
+            }),
+        )
+    });
     assert_eq!(node.take_storage_ops(), []);
     assert_eq!(node.take_timer(), Timer::ReapMore);
     node.run(|cx| reaper.on_budget(cx));
-    assert_eq!(node.take_storage_ops(), [StorageOp::ScanTombstones { after: Some(last), limit: 64 }]);
+    assert_eq!(
+        node.take_storage_ops(),
+        [StorageOp::ScanTombstones {
+            after: Some(last),
+            limit: 64
+        }]
+    );
 }
 
 #[test]
@@ -155,7 +194,10 @@ fn due_tombstones_come_before_the_next_page() {
     assert!(take_question(&mut node).is_none());
     assert_eq!(node.take_timer(), Timer::ReapMore);
     node.run(|cx| reaper.on_budget(cx));
-    assert_eq!(take_question(&mut node).expect("it is due").keys, digests(&tombstones));
+    assert_eq!(
+        take_question(&mut node).expect("it is due").keys,
+        digests(&tombstones)
+    );
 }
 
 #[test]
@@ -168,7 +210,10 @@ fn a_tombstone_is_reaped_when_all_members_have_agreed_twice() {
     receive_tombstones(&mut node, &mut reaper, &tombstones);
     node.advance(REAP_AFTER - Duration::from_nanos(1));
     receive_tombstones(&mut node, &mut reaper, &tombstones);
-    assert!(take_question(&mut node).is_none(), "the tombstones are younger than reap_after");
+    assert!(
+        take_question(&mut node).is_none(),
+        "the tombstones are younger than reap_after"
+    );
     let first = next_question(&mut node, &mut reaper);
     assert_eq!((&first.keys, first.fence), (&digests, 0));
 
@@ -182,13 +227,27 @@ fn a_tombstone_is_reaped_when_all_members_have_agreed_twice() {
     let second = next_question(&mut node, &mut reaper);
     assert_eq!((&second.keys, second.fence), (&digests, 7));
     agree(&mut node, &mut reaper, &all_members(), &second, &keys);
-    assert_eq!(node.take_sent(), [], "the cluster state must record the reaping first");
+    assert_eq!(
+        node.take_sent(),
+        [],
+        "the cluster state must record the reaping first"
+    );
     assert_eq!(reaper.fence_to_announce, Some(7));
     release_drops(&mut node, &mut reaper);
-    let drop = |to: u64| (NodeId(to), Message::Reap(ReapMessage::Drop { keys: digests.clone() }));
+    let drop = |to: u64| {
+        (
+            NodeId(to),
+            Message::Reap(ReapMessage::Drop {
+                keys: digests.clone(),
+            }),
+        )
+    };
     assert_eq!(node.take_sent(), [drop(2), drop(3)]);
     let held = |(key, held): (Key, Digest)| (key, Update::Drop { held });
-    assert_eq!(node.take_updates(), digests.iter().cloned().map(held).collect::<Vec<_>>());
+    assert_eq!(
+        node.take_updates(),
+        digests.iter().cloned().map(held).collect::<Vec<_>>()
+    );
     assert!(reaper.known.is_empty());
 }
 
@@ -218,7 +277,13 @@ fn a_round_does_not_count_if_the_ring_has_changed() {
     finish_first_round(&mut node, &mut reaper, &tombstones);
     let second = next_question(&mut node, &mut reaper);
     node.rotate_ring();
-    agree(&mut node, &mut reaper, &all_members(), &second, &keys(&tombstones));
+    agree(
+        &mut node,
+        &mut reaper,
+        &all_members(),
+        &second,
+        &keys(&tombstones),
+    );
     assert!(reaper.drops.is_empty());
 }
 
@@ -229,14 +294,23 @@ fn a_silent_member_is_asked_again_and_its_late_reply_counts() {
     let tombstones = tombstones(&node, 1);
     finish_first_round(&mut node, &mut reaper, &tombstones);
     let second = next_question(&mut node, &mut reaper);
-    agree(&mut node, &mut reaper, &all_members()[..4], &second, &keys(&tombstones));
+    agree(
+        &mut node,
+        &mut reaper,
+        &all_members()[..4],
+        &second,
+        &keys(&tombstones),
+    );
     for _ in 0..10 {
         node.advance(REPLY_TIMEOUT - Duration::from_nanos(1));
         node.run(|cx| reaper.on_timer(cx));
         assert_eq!(node.take_sent(), []);
         node.advance(Duration::from_nanos(1));
         node.run(|cx| reaper.on_timer(cx));
-        assert_eq!(node.sent.iter().map(|(to, _)| *to).collect::<Vec<_>>(), [OTHERS[3]]);
+        assert_eq!(
+            node.sent.iter().map(|(to, _)| *to).collect::<Vec<_>>(),
+            [OTHERS[3]]
+        );
         assert_eq!(take_question(&mut node).as_ref(), Some(&second));
     }
     agree(&mut node, &mut reaper, &[OTHERS[3]], &second, &keys(&tombstones));
@@ -245,8 +319,10 @@ fn a_silent_member_is_asked_again_and_its_late_reply_counts() {
 
 #[test]
 fn an_overdue_round_ends_when_a_member_is_suspected_or_has_left() {
-    let obstacles: [fn(&mut TestNode); 2] =
-        [|node| node.suspect(OTHERS[3]), |node| node.set_status(OTHERS[3], MemberStatus::Left)];
+    let obstacles: [fn(&mut TestNode); 2] = [
+        |node| node.suspect(OTHERS[3]),
+        |node| node.set_status(OTHERS[3], MemberStatus::Left),
+    ];
     for add_obstacle in obstacles {
         let mut node = TestNode::new();
         let mut reaper = Reaper::default();
@@ -256,7 +332,13 @@ fn an_overdue_round_ends_when_a_member_is_suspected_or_has_left() {
         add_obstacle(&mut node);
         node.advance(REPLY_TIMEOUT);
         node.run(|cx| reaper.on_timer(cx));
-        agree(&mut node, &mut reaper, &all_members(), &second, &keys(&tombstones));
+        agree(
+            &mut node,
+            &mut reaper,
+            &all_members(),
+            &second,
+            &keys(&tombstones),
+        );
         assert!(reaper.drops.is_empty());
         assert_eq!(reaper.known.len(), 1);
     }
@@ -270,10 +352,16 @@ fn rounds_follow_each_other_immediately_and_share_one_fence() {
     receive_tombstones(&mut node, &mut reaper, &tombstones);
     for fence in [0, 1] {
         let full = next_question(&mut node, &mut reaper);
-        assert_eq!((&full.keys, full.fence), (&digests(&tombstones[..REAP_BATCH_MAX]), fence));
+        assert_eq!(
+            (&full.keys, full.fence),
+            (&digests(&tombstones[..REAP_BATCH_MAX]), fence)
+        );
         agree(&mut node, &mut reaper, &all_members(), &full, &keys(&tombstones));
         let rest = take_question(&mut node).expect("one is left");
-        assert_eq!((&rest.keys, rest.fence), (&digests(&tombstones[REAP_BATCH_MAX..]), fence));
+        assert_eq!(
+            (&rest.keys, rest.fence),
+            (&digests(&tombstones[REAP_BATCH_MAX..]), fence)
+        );
         agree(&mut node, &mut reaper, &all_members(), &rest, &keys(&tombstones));
     }
 }
@@ -282,7 +370,11 @@ fn rounds_follow_each_other_immediately_and_share_one_fence() {
 fn the_scan_pauses_at_the_limit_of_candidates_or_of_waiting_drops() {
     for (candidates_max, waiting_drops_max, pages) in [(3, 3, 1), (2, 3, 0), (3, 2, 0)] {
         let mut node = TestNode::new();
-        node.env.config.reap_limits = ReapLimits { batch_max: 2, candidates_max, waiting_drops_max };
+        node.env.config.reap_limits = ReapLimits {
+            batch_max: 2,
+            candidates_max,
+            waiting_drops_max,
+        };
         let mut reaper = Reaper::default();
         let tombstones = tombstones(&node, 2);
         receive_tombstones(&mut node, &mut reaper, &tombstones);
@@ -347,7 +439,9 @@ fn no_round_starts_while_a_member_cannot_reply_or_the_ring_changes() {
             "a member has not seen the ring",
             |node| {
                 node.change_cluster(|cluster| {
-                    cluster.members.update(OTHERS[0], |member| member.progress.seen = RingVersion::default());
+                    cluster
+                        .members
+                        .update(OTHERS[0], |member| member.progress.seen = RingVersion::default());
                 });
             },
             TestNode::confirm_ring_on_all_members,
@@ -418,9 +512,11 @@ fn a_reply_counts_once_and_only_in_its_round_and_with_the_required_fence() {
     let keys = keys(&tombstones);
     agree(&mut node, &mut reaper, &all_members()[..4], &question, &keys);
     let last = OTHERS[3];
-    for (from, op, fence) in
-        [(OTHERS[0], question.op, 1), (last, OpId(question.op.0 + 1), 1), (last, question.op, 0)]
-    {
+    for (from, op, fence) in [
+        (OTHERS[0], question.op, 1),
+        (last, OpId(question.op.0 + 1), 1),
+        (last, question.op, 0),
+    ] {
         node.run(|cx| reaper.on_agree(cx, from, op, &keys, fence));
         assert_eq!((node.take_storage_ops().len(), node.take_sent().len()), (0, 0));
     }
@@ -443,7 +539,13 @@ fn a_disputed_tombstone_starts_from_the_beginning() {
     let both = keys(&tombstones);
     let one = keys(&tombstones[..1]);
     agree(&mut node, &mut reaper, &[OTHERS[0]], &second_question, &one);
-    agree(&mut node, &mut reaper, &[ME, OTHERS[1], OTHERS[2], OTHERS[3]], &second_question, &both);
+    agree(
+        &mut node,
+        &mut reaper,
+        &[ME, OTHERS[1], OTHERS[2], OTHERS[3]],
+        &second_question,
+        &both,
+    );
     release_drops(&mut node, &mut reaper);
     let drops: Vec<Key> = node.take_updates().into_iter().map(|(key, _)| key).collect();
     assert_eq!(drops, one);
@@ -474,7 +576,10 @@ fn a_node_agrees_only_if_it_has_no_older_version() {
     assert!(agrees(&here, Some(tombstone), false));
     assert!(!agrees(&here, Some(tombstone), true));
     assert!(!agrees(&here, Some(other), false));
-    assert!(!agrees(&here, None, false), "a home without the tombstone could accept an older version");
+    assert!(
+        !agrees(&here, None, false),
+        "a home without the tombstone could accept an older version"
+    );
     assert!(agrees(&elsewhere, None, false));
     assert!(!agrees(&elsewhere, Some(tombstone), false));
 }
@@ -492,6 +597,16 @@ fn a_planted_bug_reaps_on_a_quorum() {
     node.advance(REAP_AFTER);
     receive_tombstones(&mut node, &mut reaper, &[]);
     let question = take_question(&mut node).expect("it is due");
-    agree(&mut node, &mut reaper, &all_members()[..3], &question, &keys(&tombstones));
-    assert_eq!(next_question(&mut node, &mut reaper).fence, 1, "this is the second round");
+    agree(
+        &mut node,
+        &mut reaper,
+        &all_members()[..3],
+        &question,
+        &keys(&tombstones),
+    );
+    assert_eq!(
+        next_question(&mut node, &mut reaper).fence,
+        1,
+        "this is the second round"
+    );
 }

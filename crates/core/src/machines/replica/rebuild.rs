@@ -87,7 +87,9 @@ impl RecordRebuilder {
         }
         cx.event(Event::RecordDamaged { key: key.clone() });
         self.end_finished_reads(cx);
-        let Some(rebuild) = Rebuild::new(cx, key) else { return };
+        let Some(rebuild) = Rebuild::new(cx, key) else {
+            return;
+        };
         self.records.insert(key.clone(), rebuild);
         self.continue_rebuild(cx, key);
     }
@@ -102,20 +104,35 @@ impl RecordRebuilder {
 
     /// Asks the homes that have not replied. Once all have, replaces the record with their merged state.
     fn continue_rebuild(&mut self, cx: &mut Cx, key: &Key) {
-        let Some(rebuild) = self.records.get_mut(key) else { return };
+        let Some(rebuild) = self.records.get_mut(key) else {
+            return;
+        };
         if rebuild.missing.is_empty() {
-            let update = Update::Salvage { siblings: rebuild.merged.clone(), policy: cx.policy(key) };
+            let update = Update::Salvage {
+                siblings: rebuild.merged.clone(),
+                policy: cx.policy(key),
+            };
             return cx.apply(key.clone(), update, Waiter::Rebuild);
         }
         for home in rebuild.missing.iter().copied() {
             // A retried read keeps its ID, so that the reply counts however long a large record takes.
-            let open = self.reads.iter().find(|(_, read)| (&read.0, read.1) == (key, home));
+            let open = self
+                .reads
+                .iter()
+                .find(|(_, read)| (&read.0, read.1) == (key, home));
             let op = open.map_or_else(|| cx.next_request(Requester::Rebuilder), |(op, _)| *op);
             self.reads.insert(op, (key.clone(), home));
-            cx.send(home, Message::Replica(ReplicaMessage::Read { op, key: key.clone() }));
+            cx.send(
+                home,
+                Message::Replica(ReplicaMessage::Read { op, key: key.clone() }),
+            );
         }
         if self.timer.is_none() {
-            cx.rearm(&mut self.timer, cx.time() + cx.env.config.request_timeout, Timer::Rebuild);
+            cx.rearm(
+                &mut self.timer,
+                cx.time() + cx.env.config.request_timeout,
+                Timer::Rebuild,
+            );
         }
     }
 
@@ -131,7 +148,10 @@ impl RecordRebuilder {
     }
 
     fn end_finished_reads(&mut self, cx: &mut Cx) {
-        for (op, _) in self.reads.extract_if(.., |_, (key, _)| !self.records.contains_key(key)) {
+        for (op, _) in self
+            .reads
+            .extract_if(.., |_, (key, _)| !self.records.contains_key(key))
+        {
             cx.env.peer_requests.end(op);
         }
     }
@@ -139,7 +159,9 @@ impl RecordRebuilder {
     /// Restarts the rebuild if the ring has changed, and otherwise stops waiting for homes that have left the
     /// cluster.
     fn update_homes(&mut self, cx: &mut Cx, key: &Key) {
-        let Some(rebuild) = self.records.get_mut(key) else { return };
+        let Some(rebuild) = self.records.get_mut(key) else {
+            return;
+        };
         if rebuild.ring == cx.env.cluster.ring.version() {
             rebuild.missing.retain(|home| !cx.env.cluster.is_gone(*home));
         } else if let Some(restarted) = Rebuild::new(cx, key) {
@@ -156,8 +178,12 @@ impl RecordRebuilder {
         op: OpId,
         result: Result<Siblings, ReplicaError>,
     ) {
-        let Some((key, home)) = self.reads.remove(&op) else { return };
-        let (Some(rebuild), true) = (self.records.get_mut(&key), home == from) else { return };
+        let Some((key, home)) = self.reads.remove(&op) else {
+            return;
+        };
+        let (Some(rebuild), true) = (self.records.get_mut(&key), home == from) else {
+            return;
+        };
         // A home that could not send its state is asked again at the next timer.
         let has_progress = match result {
             Ok(siblings) if rebuild.missing.remove(&home) => {
@@ -198,8 +224,14 @@ impl RecordRebuilder {
     pub fn check_invariants(&self, node: &Inspection) {
         assert!(self.records.len() <= RECORDS_MAX, "too many rebuilds are running");
         for rebuild in ends(self.records.values()).filter(|rebuild| !rebuild.missing.is_empty()) {
-            assert!(node.has_timer(self.timer, Timer::Rebuild), "a rebuild waits for homes without a timer");
-            assert!(!rebuild.missing.contains(&node.env.config.node), "a rebuild waits for its own node");
+            assert!(
+                node.has_timer(self.timer, Timer::Rebuild),
+                "a rebuild waits for homes without a timer"
+            );
+            assert!(
+                !rebuild.missing.contains(&node.env.config.node),
+                "a rebuild waits for its own node"
+            );
         }
     }
 }

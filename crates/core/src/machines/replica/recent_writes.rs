@@ -31,7 +31,10 @@ fn keys_max(cx: &Cx) -> usize {
 
 impl RecentWrites {
     pub fn record(&mut self, cx: &Cx, from: NodeId, key: &Key) {
-        let new = || OfPeer { keys: VecDeque::new(), cluster: Arc::clone(&cx.env.cluster) };
+        let new = || OfPeer {
+            keys: VecDeque::new(),
+            cluster: Arc::clone(&cx.env.cluster),
+        };
         let keys = &mut self.0.entry(from).or_insert_with(new).keys;
         keys.push_back((cx.time(), key.clone()));
         if keys.len() > keys_max(cx) {

@@ -24,7 +24,16 @@ impl ReplicaServer {
         if cx.storage_has_room() && cx.admits_read(&key) {
             let read = StorageOp::Read { key: key.clone() };
             let began = cx.copy_status(&key);
-            cx.storage(read, Waiter::Read { from, op, key, digest_reply_bytes_min, began });
+            cx.storage(
+                read,
+                Waiter::Read {
+                    from,
+                    op,
+                    key,
+                    digest_reply_bytes_min,
+                    began,
+                },
+            );
         } else {
             Self::read_reply(cx, from, op, Err(ReplicaError::Overloaded));
         }
@@ -59,7 +68,11 @@ impl ReplicaServer {
     ) -> Result<Siblings, ReplicaError> {
         let held = result.map_err(ReplicaError::Storage)?;
         let may_be_lost = held.is_empty() && [began, cx.copy_status(key)].contains(&CopyStatus::Recovering);
-        if may_be_lost { Err(ReplicaError::Recovering) } else { Ok(held) }
+        if may_be_lost {
+            Err(ReplicaError::Recovering)
+        } else {
+            Ok(held)
+        }
     }
 
     /// Confirms that this node stores exactly the state with this `digest`. The reply waits until that state
@@ -152,9 +165,19 @@ mod tests {
             });
             (node.take_updates().len(), node.take_sent())
         };
-        assert_eq!(write(1, &larger_than_the_limit), (1, Vec::new()), "one value always has room");
-        let refusal = ReplicaMessage::WriteReply { op: OpId(2), result: Err(ReplicaError::Overloaded) };
-        assert_eq!(write(2, &state(2, data(1))), (0, vec![(NodeId(2), Message::Replica(refusal))]));
+        assert_eq!(
+            write(1, &larger_than_the_limit),
+            (1, Vec::new()),
+            "one value always has room"
+        );
+        let refusal = ReplicaMessage::WriteReply {
+            op: OpId(2),
+            result: Err(ReplicaError::Overloaded),
+        };
+        assert_eq!(
+            write(2, &state(2, data(1))),
+            (0, vec![(NodeId(2), Message::Replica(refusal))])
+        );
         let applied = node.env.pending_storage.complete(crate::io::storage::Ticket(1));
         assert!(applied.is_some());
         let is_taken = node.run(|cx| cx.storage_has_room_for_values());

@@ -41,7 +41,10 @@ pub struct Bucket {
 
 impl Bucket {
     pub fn of(key: &Key) -> Self {
-        Self { bucket_type: key.bucket_type().to_vec(), name: key.bucket().to_vec() }
+        Self {
+            bucket_type: key.bucket_type().to_vec(),
+            name: key.bucket().to_vec(),
+        }
     }
 
     pub fn contains(&self, key: &Key) -> bool {
@@ -114,10 +117,26 @@ pub const HLL_PRECISIONS: core::ops::RangeInclusive<u8> = 4..=16;
 /// properties. The newer properties are therefore hashed only if at least one of them is set.
 impl Hash for Props {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        let Self { n_val, r, w, pr, pw, dw, node_confirms, notfound_ok, basic_quorum, .. } = self;
+        let Self {
+            n_val,
+            r,
+            w,
+            pr,
+            pw,
+            dw,
+            node_confirms,
+            notfound_ok,
+            basic_quorum,
+            ..
+        } = self;
         (n_val, r, w, pr, pw, dw, node_confirms, notfound_ok, basic_quorum).hash(state);
         (self.allow_mult, self.last_write_wins).hash(state);
-        let Self { datatype, hll_precision, write_once, .. } = self;
+        let Self {
+            datatype,
+            hll_precision,
+            write_once,
+            ..
+        } = self;
         let others = self.encoded_others();
         if datatype.is_some() || hll_precision.is_some() || write_once.is_some() || !others.is_empty() {
             // The marker distinguishes these properties from the next bucket, which would otherwise follow
@@ -134,7 +153,12 @@ pub enum PropsError {
     /// `n_val` is zero, or above the cluster's N.
     Replicas { asked: u8, n: u8 },
     /// No request could meet this quorum. `n` is `n_val` after the requested change.
-    Quorum { name: &'static str, asked: u8, least: u8, n: u8 },
+    Quorum {
+        name: &'static str,
+        asked: u8,
+        least: u8,
+        n: u8,
+    },
     /// The bucket type and bucket name are too long.
     Name { bytes: usize, limit: usize },
     /// [`PROPS_BUCKETS_MAX`] other buckets already have properties, or twice as many have ever had any.
@@ -146,7 +170,11 @@ pub enum PropsError {
     /// The property conflicts with another one, or is immutable. `why` is Riak's error text.
     Unfit { name: &'static str, why: &'static str },
     /// The uninterpreted properties exceed a limit.
-    Others { what: &'static str, got: usize, limit: usize },
+    Others {
+        what: &'static str,
+        got: usize,
+        limit: usize,
+    },
     /// There is no active bucket type with this name.
     NoType,
 }
@@ -210,7 +238,10 @@ impl Props {
             return unfit("allow_mult", "Data Type buckets must be allow_mult=true");
         }
         if self.datatype.is_some() && self.last_write_wins == Some(true) {
-            return unfit("last_write_wins", "Data Type buckets must be last_write_wins=false");
+            return unfit(
+                "last_write_wins",
+                "Data Type buckets must be last_write_wins=false",
+            );
         }
         Ok(())
     }
@@ -239,7 +270,11 @@ impl Props {
         {
             return Err(PropsError::Precision(asked));
         }
-        Self { datatype: before.datatype, ..self.clone() }.check_datatype()
+        Self {
+            datatype: before.datatype,
+            ..self.clone()
+        }
+        .check_datatype()
     }
 
     /// Checks that requests can meet these properties in a cluster with N = `n`.
@@ -262,7 +297,12 @@ impl Props {
             if let Some(Quorum::Count(asked)) = quorum
                 && !(least..=n_val).contains(&asked)
             {
-                return Err(PropsError::Quorum { name, asked, least, n: n_val });
+                return Err(PropsError::Quorum {
+                    name,
+                    asked,
+                    least,
+                    n: n_val,
+                });
             }
         }
         Ok(())
@@ -278,7 +318,11 @@ impl Props {
         let others = self.encoded_others();
         let counts = [
             ("properties", others.len(), OTHERS_MAX),
-            ("bytes of a property's name", others.longest_name(), OTHER_NAME_BYTES_MAX),
+            (
+                "bytes of a property's name",
+                others.longest_name(),
+                OTHER_NAME_BYTES_MAX,
+            ),
             ("bytes of names and values", others.bytes(), OTHERS_BYTES_MAX),
         ];
         match counts.into_iter().find(|(_, got, limit)| got > limit) {
@@ -334,8 +378,12 @@ impl EffectiveProps {
 
     /// `inherited` supplies `allow_mult`, which cannot be recovered from a last-write-wins policy.
     fn policy_with(&self, props: &Props, inherited: Option<&Props>) -> Policy {
-        let last_write_wins = props.last_write_wins.unwrap_or(self.policy == Policy::LastWriteWins);
-        let allow_mult = props.allow_mult.or(inherited.and_then(|inherited| inherited.allow_mult));
+        let last_write_wins = props
+            .last_write_wins
+            .unwrap_or(self.policy == Policy::LastWriteWins);
+        let allow_mult = props
+            .allow_mult
+            .or(inherited.and_then(|inherited| inherited.allow_mult));
         let allow_mult = allow_mult.unwrap_or(self.policy != Policy::OneValue);
         let write_once = props.write_once.unwrap_or(self.write_once);
         match (last_write_wins, allow_mult && !write_once) {
@@ -348,7 +396,10 @@ impl EffectiveProps {
 
 impl Cluster {
     pub fn props_of(&self, bucket: &Bucket) -> Props {
-        self.props.get(bucket).map(|register| register.value.clone()).unwrap_or_default()
+        self.props
+            .get(bucket)
+            .map(|register| register.value.clone())
+            .unwrap_or_default()
     }
 
     /// Overlays the properties of `key`'s bucket type and bucket on `defaults`, the node's settings.
@@ -363,11 +414,20 @@ impl Cluster {
         defaults: &EffectiveProps,
     ) -> EffectiveProps {
         let of_type = self.effective_props_of_type(bucket_type, defaults);
-        let Some(Register { value: own, .. }) = own else { return of_type };
+        let Some(Register { value: own, .. }) = own else {
+            return of_type;
+        };
         let policy = of_type.policy_with(own, self.props_of_type(bucket_type));
         // These two come from the bucket type, even if they were set for a bucket of the default type.
-        let EffectiveProps { datatype, write_once, .. } = of_type;
-        EffectiveProps { policy, datatype, write_once, ..self.within_n(of_type.with(own)) }
+        let EffectiveProps {
+            datatype, write_once, ..
+        } = of_type;
+        EffectiveProps {
+            policy,
+            datatype,
+            write_once,
+            ..self.within_n(of_type.with(own))
+        }
     }
 
     /// Returns the `n_val` that an operator has given the bucket of `key`, or else its type.
@@ -381,7 +441,10 @@ impl Cluster {
         if self.props.len() > BUCKETS_SCANNED_MAX {
             return self.props.get(&Bucket::of(key));
         }
-        self.props.iter().find(|(bucket, _)| bucket.contains(key)).map(|(_, register)| register)
+        self.props
+            .iter()
+            .find(|(bucket, _)| bucket.contains(key))
+            .map(|(_, register)| register)
     }
 
     pub fn effective_props_of(&self, bucket: &Bucket, defaults: &EffectiveProps) -> EffectiveProps {
@@ -390,20 +453,31 @@ impl Cluster {
 
     /// Returns the effective properties of the buckets of a type that have no properties of their own.
     pub fn effective_props_of_type(&self, name: &[u8], defaults: &EffectiveProps) -> EffectiveProps {
-        let n = if defaults.n == self.n { self.homes_per_key() } else { defaults.n };
+        let n = if defaults.n == self.n {
+            self.homes_per_key()
+        } else {
+            defaults.n
+        };
         let defaults = &EffectiveProps { n, ..*defaults };
         if name == Key::DEFAULT_TYPE {
             return *defaults;
         }
         // The type's creator decides how concurrent versions are handled. Until this node learns of that
         // decision, it keeps all versions.
-        let defaults = EffectiveProps { policy: Policy::KeepSiblings, ..*defaults };
-        self.props_of_type(name).map_or(defaults, |of_type| self.within_n(defaults.with(of_type)))
+        let defaults = EffectiveProps {
+            policy: Policy::KeepSiblings,
+            ..*defaults
+        };
+        self.props_of_type(name)
+            .map_or(defaults, |of_type| self.within_n(defaults.with(of_type)))
     }
 
     /// Caps `n_val`, which can be too high if it was set during an increase of N that was then cancelled.
     fn within_n(&self, props: EffectiveProps) -> EffectiveProps {
-        EffectiveProps { n: props.n.min(self.homes_per_key()), ..props }
+        EffectiveProps {
+            n: props.n.min(self.homes_per_key()),
+            ..props
+        }
     }
 
     /// Returns the range of home counts with which `key` may have been written, given that its bucket
@@ -433,8 +507,10 @@ impl Cluster {
         if was_replaced(of_type, &b""[..]) || was_replaced(own, name) {
             return 1..=self.homes_per_get();
         }
-        let inherited =
-            of_type.and_then(|register| register.value.n_val).unwrap_or(u8::MAX).min(self.homes_per_get());
+        let inherited = of_type
+            .and_then(|register| register.value.n_val)
+            .unwrap_or(u8::MAX)
+            .min(self.homes_per_get());
         n.min(inherited)..=n.max(inherited)
     }
 
@@ -442,7 +518,10 @@ impl Cluster {
     pub fn set_props(&mut self, by: NodeId, bucket: Bucket, props: Props) -> Result<(), PropsError> {
         let bytes = bucket.bucket_type.len() + bucket.name.len();
         if bytes > PROPS_NAME_BYTES_MAX {
-            return Err(PropsError::Name { bytes, limit: PROPS_NAME_BYTES_MAX });
+            return Err(PropsError::Name {
+                bytes,
+                limit: PROPS_NAME_BYTES_MAX,
+            });
         }
         let before = self.props_of(&bucket);
         if bucket.bucket_type == Key::DEFAULT_TYPE {
@@ -466,12 +545,21 @@ impl Cluster {
         }
         let none = Props::default();
         if before == none
-            && self.props.values().filter(|register| register.value != none).count() >= PROPS_BUCKETS_MAX
+            && self
+                .props
+                .values()
+                .filter(|register| register.value != none)
+                .count()
+                >= PROPS_BUCKETS_MAX
         {
-            return Err(PropsError::TooMany { limit: PROPS_BUCKETS_MAX });
+            return Err(PropsError::TooMany {
+                limit: PROPS_BUCKETS_MAX,
+            });
         }
         if self.props.len() >= PROPS_NAMES_MAX && !self.props.contains_key(&bucket) {
-            return Err(PropsError::TooMany { limit: PROPS_NAMES_MAX });
+            return Err(PropsError::TooMany {
+                limit: PROPS_NAMES_MAX,
+            });
         }
         self.check_room(&before, &after)?;
         self.props.entry(bucket).or_default().set(by, after);
@@ -498,7 +586,10 @@ impl Cluster {
         let types = self.types.keys().filter(move |name| {
             is_last_write_wins(self.props_of_type(name)) && !is_last_write_wins(before.props_of_type(name))
         });
-        let all_buckets_of = |name: &Vec<u8>| Bucket { bucket_type: name.clone(), name: Vec::new() };
+        let all_buckets_of = |name: &Vec<u8>| Bucket {
+            bucket_type: name.clone(),
+            name: Vec::new(),
+        };
         buckets.cloned().chain(types.map(all_buckets_of))
     }
 }
@@ -507,22 +598,48 @@ impl fmt::Display for PropsError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Replicas { asked, n } => {
-                write!(f, "n_val = {asked}: must be in 1..={n} (the cluster's n, or its type's n_val)")
+                write!(
+                    f,
+                    "n_val = {asked}: must be in 1..={n} (the cluster's n, or its type's n_val)"
+                )
             }
-            Self::Quorum { name, asked, least, n } => {
-                write!(f, "{name} = {asked}: must be in {least}..={n} (n_val), or one, quorum or all")
+            Self::Quorum {
+                name,
+                asked,
+                least,
+                n,
+            } => {
+                write!(
+                    f,
+                    "{name} = {asked}: must be in {least}..={n} (n_val), or one, quorum or all"
+                )
             }
             Self::Name { bytes, limit } => {
-                write!(f, "bucket type and bucket name are too long: {bytes} bytes, the limit is {limit}")
+                write!(
+                    f,
+                    "bucket type and bucket name are too long: {bytes} bytes, the limit is {limit}"
+                )
             }
-            Self::TooMany { limit: limit @ PROPS_BUCKETS_MAX } => {
-                write!(f, "{limit} buckets have properties; reset or delete one, or use a bucket type")
+            Self::TooMany {
+                limit: limit @ PROPS_BUCKETS_MAX,
+            } => {
+                write!(
+                    f,
+                    "{limit} buckets have properties; reset or delete one, or use a bucket type"
+                )
             }
             Self::TooMany { limit } => {
-                write!(f, "{limit} buckets have or had properties; use one of their names, or a bucket type")
+                write!(
+                    f,
+                    "{limit} buckets have or had properties; use one of their names, or a bucket type"
+                )
             }
             Self::Datatype(asked) => {
-                write!(f, "datatype: {} not supported for bucket datatype property", asked.name())
+                write!(
+                    f,
+                    "datatype: {} not supported for bucket datatype property",
+                    asked.name()
+                )
             }
             Self::Precision(asked) => {
                 write!(

@@ -50,6 +50,10 @@ impl Quorum {
             Self::All => n,
             Self::Count(count) => count,
         };
-        if (1..=n).contains(&count) { Ok(count) } else { Err(InvalidRequest::Quorum { asked: count, n }) }
+        if (1..=n).contains(&count) {
+            Ok(count)
+        } else {
+            Err(InvalidRequest::Quorum { asked: count, n })
+        }
     }
 }

@@ -88,7 +88,11 @@ pub enum TypeError {
 
 impl Cluster {
     pub fn has_type(&self, name: &[u8]) -> bool {
-        name == Key::DEFAULT_TYPE || self.types.get(name).is_some_and(|bucket_type| bucket_type.is_active)
+        name == Key::DEFAULT_TYPE
+            || self
+                .types
+                .get(name)
+                .is_some_and(|bucket_type| bucket_type.is_active)
     }
 
     /// Returns `None` for the type `default`, and for a type that was never created.
@@ -111,7 +115,10 @@ impl Cluster {
             return Err(TypeError::Default);
         }
         if name.is_empty() || name.len() > TYPE_NAME_BYTES_MAX {
-            return Err(TypeError::Name { bytes: name.len(), limit: TYPE_NAME_BYTES_MAX });
+            return Err(TypeError::Name {
+                bytes: name.len(),
+                limit: TYPE_NAME_BYTES_MAX,
+            });
         }
         if self.has_type(&name) {
             return Err(TypeError::AlreadyActive);
@@ -143,8 +150,11 @@ impl Cluster {
         if name == Key::DEFAULT_TYPE {
             return Err(TypeError::Default);
         }
-        let active =
-            self.types.get(name).filter(|bucket_type| bucket_type.is_active).ok_or(TypeError::NotActive)?;
+        let active = self
+            .types
+            .get(name)
+            .filter(|bucket_type| bucket_type.is_active)
+            .ok_or(TypeError::NotActive)?;
         let before = active.props.value.clone();
         props.check_change(&before)?;
         let after = props.over(&before);
@@ -164,10 +174,18 @@ impl Cluster {
         let grows = after.others.bytes().saturating_sub(before.others.bytes());
         let of_buckets = self.props.values().map(|register| &register.value);
         let of_types = self.types.values().map(|bucket_type| &bucket_type.props.value);
-        let got = grows + of_buckets.chain(of_types).map(|props| props.others.bytes()).sum::<usize>();
+        let got = grows
+            + of_buckets
+                .chain(of_types)
+                .map(|props| props.others.bytes())
+                .sum::<usize>();
         if grows > 0 && got > OTHERS_BYTES_OF_ALL_MAX {
             let what = "bytes in all buckets and types";
-            return Err(PropsError::Others { what, got, limit: OTHERS_BYTES_OF_ALL_MAX });
+            return Err(PropsError::Others {
+                what,
+                got,
+                limit: OTHERS_BYTES_OF_ALL_MAX,
+            });
         }
         Ok(())
     }
@@ -185,9 +203,15 @@ impl fmt::Display for TypeError {
             Self::Default => write!(f, "the default bucket type is built in and cannot be changed"),
             Self::Undefined => write!(f, "there is no such bucket type; create it first"),
             Self::AlreadyActive => write!(f, "the bucket type is already active; it can be updated"),
-            Self::NotActive => write!(f, "there is no such active bucket type; create and activate it first"),
+            Self::NotActive => write!(
+                f,
+                "there is no such active bucket type; create and activate it first"
+            ),
             Self::Name { bytes, limit } => {
-                write!(f, "the bucket type name has {bytes} bytes: must be in 1..={limit}")
+                write!(
+                    f,
+                    "the bucket type name has {bytes} bytes: must be in 1..={limit}"
+                )
             }
             Self::TooMany { limit } => write!(f, "too many bucket types: the limit is {limit}"),
             Self::Props(error) => error.fmt(f),

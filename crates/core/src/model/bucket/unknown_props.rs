@@ -36,7 +36,9 @@ impl UnknownProps {
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
-        self.0.iter().map(|(name, value)| (name.as_slice(), value.as_slice()))
+        self.0
+            .iter()
+            .map(|(name, value)| (name.as_slice(), value.as_slice()))
     }
 
     pub fn len(&self) -> usize {
@@ -48,7 +50,8 @@ impl UnknownProps {
     }
 
     pub(super) fn with_ttl(mut self, ttl: Option<u32>) -> Self {
-        self.0.extend(ttl.map(|ttl| (TTL_NAME.to_vec(), ttl.to_string().into_bytes())));
+        self.0
+            .extend(ttl.map(|ttl| (TTL_NAME.to_vec(), ttl.to_string().into_bytes())));
         self
     }
 

@@ -68,11 +68,14 @@ impl Counter {
     /// Returns the value, counting each request once even if several actors have counted it.
     pub fn value(&self) -> i128 {
         let mut value = self.0.values().fold(0i128, |sum, count| {
-            sum.saturating_add_unsigned(count.increments).saturating_sub_unsigned(count.decrements)
+            sum.saturating_add_unsigned(count.increments)
+                .saturating_sub_unsigned(count.decrements)
         });
         let requests = self.duplicates(|_| true);
         for pair in requests.windows(2) {
-            let [(request, ..), (again, _, amount)] = pair else { continue };
+            let [(request, ..), (again, _, amount)] = pair else {
+                continue;
+            };
             if request == again {
                 value -= i128::from(*amount);
             }
@@ -81,7 +84,10 @@ impl Counter {
     }
 
     pub(super) fn value_bytes(&self) -> u64 {
-        self.0.values().map(|count| 16 + 10 * count.recent.len() as u64).sum()
+        self.0
+            .values()
+            .map(|count| 16 + 10 * count.recent.len() as u64)
+            .sum()
     }
 
     /// Adds `amount` under the dot of `edit`, unless some count remembers its request. If the actor's count
@@ -95,7 +101,12 @@ impl Counter {
             own.add_to_latest(request, amount);
             return;
         }
-        if self.0.values().flat_map(|count| &count.recent).any(|recent| recent.request == request) {
+        if self
+            .0
+            .values()
+            .flat_map(|count| &count.recent)
+            .any(|recent| recent.request == request)
+        {
             return;
         }
         let others = self.duplicates(|other| other != actor);
@@ -105,7 +116,9 @@ impl Counter {
         if !edit.request.is_anonymous() || edit.limits.kept_names == Some(KeptIds::Anonymous) {
             own.recent.push(RecentRequest { request, amount });
         }
-        own.forget(edit.limits.names_max, edit, |request| is_open(&others, actor, request));
+        own.forget(edit.limits.names_max, edit, |request| {
+            is_open(&others, actor, request)
+        });
         own.counter = dot.counter;
         self.forget_requests_of_earlier_actors(edit);
     }
@@ -116,12 +129,26 @@ impl Counter {
         let value = self.value();
         let share = REQUESTS_MAX / self.0.len().max(1);
         let mut seen = BTreeSet::new();
-        let latest = self.0.values().flat_map(|count| count.recent.iter().rev().take(share));
-        let recent =
-            latest.copied().filter(|entry| entry.amount != 0 && seen.insert(entry.request)).collect();
+        let latest = self
+            .0
+            .values()
+            .flat_map(|count| count.recent.iter().rev().take(share));
+        let recent = latest
+            .copied()
+            .filter(|entry| entry.amount != 0 && seen.insert(entry.request))
+            .collect();
         let increments = value.max(0).unsigned_abs();
         let decrements = value.min(0).unsigned_abs();
-        self.0 = [(dot.actor, Count { counter: dot.counter, increments, decrements, recent })].into();
+        self.0 = [(
+            dot.actor,
+            Count {
+                counter: dot.counter,
+                increments,
+                decrements,
+                recent,
+            },
+        )]
+        .into();
     }
 
     /// Limits the requests that all actors of the editing node remember between them. The node's other actors
@@ -156,7 +183,10 @@ impl Counter {
         }
         let mut found = Vec::new();
         for (&actor, count) in self.0.iter().filter(|(actor, _)| is_selected(**actor)) {
-            let repeated = count.recent.iter().filter(|recent| hits[recent.request as usize & mask] > 1);
+            let repeated = count
+                .recent
+                .iter()
+                .filter(|recent| hits[recent.request as usize & mask] > 1);
             found.extend(repeated.map(|recent| (recent.request, actor, recent.amount)));
         }
         found.sort_unstable();
@@ -176,13 +206,19 @@ fn entries_of(requests: &[CountedRequest], request: u64) -> &[CountedRequest] {
 
 /// Returns whether an actor other than `actor` has also counted `request` and not yet subtracted it.
 fn is_open(requests: &[CountedRequest], actor: Actor, request: u64) -> bool {
-    entries_of(requests, request).iter().any(|(_, other, amount)| *other != actor && *amount != 0)
+    entries_of(requests, request)
+        .iter()
+        .any(|(_, other, amount)| *other != actor && *amount != 0)
 }
 
 impl Count {
     fn add(&mut self, amount: i64) {
         let size = u128::from(amount.unsigned_abs());
-        let sum = if amount < 0 { &mut self.decrements } else { &mut self.increments };
+        let sum = if amount < 0 {
+            &mut self.decrements
+        } else {
+            &mut self.increments
+        };
         *sum = sum.saturating_add(size);
     }
 
@@ -198,11 +234,16 @@ impl Count {
     /// Subtracts the requests that a lower actor has also counted.
     fn undo_duplicates(&mut self, actor: Actor, others: &[CountedRequest]) {
         for recent in &mut self.recent {
-            let is_theirs =
-                entries_of(others, recent.request).first().is_some_and(|(_, first, _)| *first < actor);
+            let is_theirs = entries_of(others, recent.request)
+                .first()
+                .is_some_and(|(_, first, _)| *first < actor);
             if is_theirs {
                 let size = u128::from(recent.amount.unsigned_abs());
-                let sum = if recent.amount < 0 { &mut self.decrements } else { &mut self.increments };
+                let sum = if recent.amount < 0 {
+                    &mut self.decrements
+                } else {
+                    &mut self.increments
+                };
                 *sum = sum.saturating_sub(size);
                 recent.amount = 0;
             }
@@ -218,8 +259,10 @@ impl Count {
         let room = match edit.limits.kept_names {
             // What an earlier phase of the outage has kept stays.
             Some(KeptIds::UpTo(kept)) => {
-                let is_added =
-                    self.recent.last().is_some_and(|last| last.request == request_hash(edit.request));
+                let is_added = self
+                    .recent
+                    .last()
+                    .is_some_and(|last| last.request == request_hash(edit.request));
                 kept.max(self.recent.len() - usize::from(is_added))
             }
             _ if is_long => KEPT_REQUESTS_MAX,
@@ -242,8 +285,14 @@ impl Count {
             return self.clone();
         }
         let remembered: BTreeSet<u64> = other.recent.iter().map(|recent| recent.request).collect();
-        let recent = self.recent.iter().filter(|recent| remembered.contains(&recent.request));
-        Self { recent: recent.copied().collect(), ..self.clone() }
+        let recent = self
+            .recent
+            .iter()
+            .filter(|recent| remembered.contains(&recent.request));
+        Self {
+            recent: recent.copied().collect(),
+            ..self.clone()
+        }
     }
 }
 
@@ -252,8 +301,14 @@ impl DotStore for Counter {
         let mut merged = BTreeMap::new();
         let mut keep = |counts: &Self, others: &Self, seen: &VersionVector| {
             for (&actor, count) in &counts.0 {
-                let dot = Dot { actor, counter: count.counter };
-                let copy = others.0.get(&actor).filter(|other| other.counter == count.counter);
+                let dot = Dot {
+                    actor,
+                    counter: count.counter,
+                };
+                let copy = others
+                    .0
+                    .get(&actor)
+                    .filter(|other| other.counter == count.counter);
                 if copy.is_some() || !seen.contains(dot) {
                     merged
                         .entry(actor)
@@ -267,7 +322,12 @@ impl DotStore for Counter {
     }
 
     fn remove_dots(&mut self, seen: &VersionVector) {
-        self.0.retain(|&actor, count| !seen.contains(Dot { actor, counter: count.counter }));
+        self.0.retain(|&actor, count| {
+            !seen.contains(Dot {
+                actor,
+                counter: count.counter,
+            })
+        });
     }
 
     fn is_empty(&self) -> bool {

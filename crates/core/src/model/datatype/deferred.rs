@@ -43,11 +43,17 @@ impl Arrivals<'_> {
     /// Returns the dots for which a remove with the context `seen` must wait, if there are any.
     pub fn awaited(&self, seen: &VersionVector, clock: &VersionVector) -> Option<Vec<Dot>> {
         let seen = seen.actor_entries();
-        let open: Vec<Dot> = seen.iter().copied().filter(|&dot| !self.is_settled(dot, clock)).collect();
+        let open: Vec<Dot> = seen
+            .iter()
+            .copied()
+            .filter(|&dot| !self.is_settled(dot, clock))
+            .collect();
         // Otherwise the client may have read content that has expired here, and that another home has
         // renewed.
-        let has_read_this_value =
-            || seen.iter().any(|&dot| clock.counter(dot.actor) > 0 && !self.deleted.contains_version_of(dot));
+        let has_read_this_value = || {
+            seen.iter()
+                .any(|&dot| clock.counter(dot.actor) > 0 && !self.deleted.contains_version_of(dot))
+        };
         let is_done = open.is_empty() || (self.have_arrived(&open, clock) && has_read_this_value());
         (!is_done).then_some(open)
     }
@@ -59,7 +65,8 @@ impl Arrivals<'_> {
     }
 
     fn have_arrived(&self, dots: &[Dot], clock: &VersionVector) -> bool {
-        dots.iter().all(|&dot| self.is_settled(dot, clock) || self.replaced.contains_version_of(dot))
+        dots.iter()
+            .all(|&dot| self.is_settled(dot, clock) || self.replaced.contains_version_of(dot))
     }
 }
 
@@ -74,12 +81,16 @@ impl DeferredRemovals {
 
     pub(super) fn with_values(&self, convert: &dyn Fn(&Bytes) -> Bytes) -> Self {
         let removal = |removal: &Removal| match &removal.removed {
-            RemovalTarget::Element(element) => {
-                Removal { removed: RemovalTarget::Element(convert(element)), ..removal.clone() }
-            }
+            RemovalTarget::Element(element) => Removal {
+                removed: RemovalTarget::Element(convert(element)),
+                ..removal.clone()
+            },
             RemovalTarget::Field | RemovalTarget::Flag => removal.clone(),
         };
-        let waiting = self.0.iter().map(|(dots, all)| (dots.clone(), all.iter().map(removal).collect()));
+        let waiting = self
+            .0
+            .iter()
+            .map(|(dots, all)| (dots.clone(), all.iter().map(removal).collect()));
         Self(waiting.collect())
     }
 
@@ -98,7 +109,10 @@ impl DeferredRemovals {
 
     pub(super) fn join(&mut self, other: &Self) {
         for (dots, removals) in &other.0 {
-            self.0.entry(dots.clone()).or_default().extend(removals.iter().cloned());
+            self.0
+                .entry(dots.clone())
+                .or_default()
+                .extend(removals.iter().cloned());
         }
     }
 
@@ -110,6 +124,7 @@ impl DeferredRemovals {
     }
 
     pub(super) fn remove_completed(&mut self, clock: &VersionVector) {
-        self.0.retain(|dots, _| !dots.iter().all(|&dot| clock.contains(dot)));
+        self.0
+            .retain(|dots, _| !dots.iter().all(|&dot| clock.contains(dot)));
     }
 }

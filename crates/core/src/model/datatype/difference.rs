@@ -23,15 +23,24 @@ pub struct Difference {
 
 impl Difference {
     pub fn new([base_digest, result_digest]: [u128; 2], changed: DataType, removed: Vec<Removal>) -> Self {
-        Self { base_digest, result_digest, changed, removed }
+        Self {
+            base_digest,
+            result_digest,
+            changed,
+            removed,
+        }
     }
 }
 
 impl DataType {
     /// Returns the delta from `base`, or `None` unless both values are large and share most of their content.
     pub fn difference_from(&self, base: &Self) -> Option<Difference> {
-        let Form::Large(new) = &self.state else { return None };
-        let Form::Large(old) = &base.state else { return None };
+        let Form::Large(new) = &self.state else {
+            return None;
+        };
+        let Form::Large(old) = &base.state else {
+            return None;
+        };
         let (changed, removed) = (new.kind == old.kind).then(|| new.changes_since(old))??;
         let changed = Self::from_parts(self.clock.clone(), changed, self.deferred.clone());
         Some(Difference::new([digest(base), digest(self)], changed, removed))
@@ -49,19 +58,34 @@ impl DataType {
 
     /// Returns an ID that is equal for large values that share their common content in memory.
     pub(crate) fn origin(&self) -> usize {
-        if let Form::Large(large) = &self.state { large.origin() } else { 0 }
+        if let Form::Large(large) = &self.state {
+            large.origin()
+        } else {
+            0
+        }
     }
 
     /// Applies a delta. Returns `None` if this value is not its base, or the delta is corrupt.
     pub fn with_difference(&self, difference: &Difference) -> Option<Self> {
-        let Difference { base_digest, result_digest, changed, removed } = difference;
-        let Form::Large(base) = &self.state else { return None };
+        let Difference {
+            base_digest,
+            result_digest,
+            changed,
+            removed,
+        } = difference;
+        let Form::Large(base) = &self.state else {
+            return None;
+        };
         if digest(self) != *base_digest {
             return None;
         }
         let mut state = Form::Large(base.with_changes(&changed.to_state(), removed)?);
         state.adapt();
-        let result = Self { clock: changed.clock.clone(), state, deferred: changed.deferred.clone() };
+        let result = Self {
+            clock: changed.clock.clone(),
+            state,
+            deferred: changed.deferred.clone(),
+        };
         (digest(&result) == *result_digest).then_some(result)
     }
 }

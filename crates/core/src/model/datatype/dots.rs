@@ -77,7 +77,10 @@ impl<K: Clone + Ord, V: DotStore + Clone> DotStore for BTreeMap<K, V> {
         });
         let added = other.iter().filter(|(key, _)| !self.contains_key(key));
         let merged = own.chain(added.map(|(key, part)| (key, without(part, clock))));
-        merged.filter(|(_, part)| !part.is_empty()).map(|(key, part)| (key.clone(), part)).collect()
+        merged
+            .filter(|(_, part)| !part.is_empty())
+            .map(|(key, part)| (key.clone(), part))
+            .collect()
     }
 
     fn remove_dots(&mut self, seen: &VersionVector) {

@@ -29,7 +29,10 @@ impl Hll {
     /// Creates an empty HyperLogLog. `precision` is clamped to [`PRECISION_MIN`]`..=`[`PRECISION_MAX`].
     pub fn new(precision: u8) -> Self {
         let precision = precision.clamp(PRECISION_MIN, PRECISION_MAX);
-        Self { precision, registers: vec![0; 1 << precision] }
+        Self {
+            precision,
+            registers: vec![0; 1 << precision],
+        }
     }
 
     /// Creates a HyperLogLog from its registers. Returns `None` if their number or any of their values is
@@ -56,7 +59,10 @@ impl Hll {
     pub(super) fn add(&mut self, element: &[u8]) {
         let hash = xxh3_64(element);
         let index = (hash >> (64 - self.precision)) as usize;
-        let rank = (hash << self.precision).leading_zeros().min(64 - u32::from(self.precision)) + 1;
+        let rank = (hash << self.precision)
+            .leading_zeros()
+            .min(64 - u32::from(self.precision))
+            + 1;
         self.registers[index] = self.registers[index].max(rank as u8);
     }
 
@@ -86,7 +92,11 @@ impl Hll {
             // remaining bits.
             let rest = (index & ((1 << spare) - 1)) as u32;
             let leading = rest.leading_zeros() - (32 - u32::from(spare));
-            let rank = if rest == 0 { spare + rank } else { leading as u8 + 1 };
+            let rank = if rest == 0 {
+                spare + rank
+            } else {
+                leading as u8 + 1
+            };
             let register = &mut reduced.registers[index >> spare];
             *register = (*register).max(rank);
         }
@@ -108,7 +118,9 @@ mod tests {
 
     fn of(precision: u8, elements: &[u32]) -> Hll {
         let mut hll = Hll::new(precision);
-        elements.iter().for_each(|element| hll.add(&element.to_le_bytes()));
+        elements
+            .iter()
+            .for_each(|element| hll.add(&element.to_le_bytes()));
         hll
     }
 

@@ -16,9 +16,13 @@ impl DataType {
     /// `deleted` is what its siblings have deleted.
     pub(super) fn without_included_counts(&self, deleted: &VersionVector) -> Option<Self> {
         let clock = self.clock.entries();
-        let renamed = clock.iter().filter(|dot| dot.actor != dot.actor.before_renaming());
-        let overtaken: VersionVector =
-            renamed.filter(|dot| clock.iter().any(|other| follows(*other, **dot))).copied().collect();
+        let renamed = clock
+            .iter()
+            .filter(|dot| dot.actor != dot.actor.before_renaming());
+        let overtaken: VersionVector = renamed
+            .filter(|dot| clock.iter().any(|other| follows(*other, **dot)))
+            .copied()
+            .collect();
         if overtaken.is_empty() || !matches!(self.kind(), Kind::Counter | Kind::Map) {
             return None;
         }
@@ -38,11 +42,22 @@ impl DataType {
 
 impl Counter {
     fn remove_included_counts(&mut self, deleted: &VersionVector) {
-        let dots: Vec<Dot> =
-            self.0.iter().map(|(&actor, count)| Dot { actor, counter: count.counter }).collect();
+        let dots: Vec<Dot> = self
+            .0
+            .iter()
+            .map(|(&actor, count)| Dot {
+                actor,
+                counter: count.counter,
+            })
+            .collect();
         for &dot in &dots {
-            let includes =
-                |later: &Dot| follows(*later, dot) && !deleted.contains(Dot { actor: later.actor, ..dot });
+            let includes = |later: &Dot| {
+                follows(*later, dot)
+                    && !deleted.contains(Dot {
+                        actor: later.actor,
+                        ..dot
+                    })
+            };
             if dots.iter().any(includes) {
                 self.0.remove(&dot.actor);
             }

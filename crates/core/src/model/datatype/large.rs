@@ -44,7 +44,12 @@ impl LargeState {
     /// `state` must be a set, a grow-only set or a map.
     pub fn new(state: &State) -> Self {
         let tree = Tree::default().edited(split(state).into_iter().map(Edit::Put));
-        Self { kind: state.kind(), tree, origin: Arc::new(()), materialized: OnceBox::new() }
+        Self {
+            kind: state.kind(),
+            tree,
+            origin: Arc::new(()),
+            materialized: OnceBox::new(),
+        }
     }
 
     pub fn digest(&self) -> u128 {
@@ -94,19 +99,30 @@ impl LargeState {
     /// `None` if that would not be much smaller than the full state.
     pub fn changes_since(&self, base: &Self) -> Option<(State, Vec<Removal>)> {
         let [new, mut old] = self.tree.differences(&base.tree);
-        old.retain(|part| new.binary_search_by(|other| other.place.cmp(&part.place)).is_err());
+        old.retain(|part| {
+            new.binary_search_by(|other| other.place.cmp(&part.place))
+                .is_err()
+        });
         let bytes: u64 = new.iter().chain(&old).map(|part| part.totals().size_bytes).sum();
         if bytes > self.totals().size_bytes / 2 {
             return None;
         }
         let mut selection = Selection::new(&self.tree);
         selection.add_parts(new);
-        Some((self.excerpt(&selection.places), old.iter().map(|part| removal_of(&part.place)).collect()))
+        Some((
+            self.excerpt(&selection.places),
+            old.iter().map(|part| removal_of(&part.place)).collect(),
+        ))
     }
 
     /// Returns the size of the parts that only one of the two states has.
     pub fn differing_bytes(&self, other: &Self) -> u64 {
-        self.tree.differences(&other.tree).iter().flatten().map(|part| part.totals().size_bytes).sum()
+        self.tree
+            .differences(&other.tree)
+            .iter()
+            .flatten()
+            .map(|part| part.totals().size_bytes)
+            .sum()
     }
 
     pub fn origin(&self) -> usize {
@@ -142,7 +158,12 @@ impl LargeState {
     }
 
     fn with_tree(&self, tree: Tree) -> Self {
-        Self { kind: self.kind, tree, origin: Arc::clone(&self.origin), materialized: OnceBox::new() }
+        Self {
+            kind: self.kind,
+            tree,
+            origin: Arc::clone(&self.origin),
+            materialized: OnceBox::new(),
+        }
     }
 }
 
@@ -159,7 +180,10 @@ fn missing_containers<'a>(tree: &Tree, places: impl IntoIterator<Item = &'a Plac
 
 fn removal_of(Place { path, element }: &Place) -> Removal {
     let element = element.as_deref().map(Bytes::copy_from_slice);
-    Removal { path: path.to_vec(), removed: element.map_or(RemovalTarget::Field, RemovalTarget::Element) }
+    Removal {
+        path: path.to_vec(),
+        removed: element.map_or(RemovalTarget::Field, RemovalTarget::Element),
+    }
 }
 
 fn place_of(Removal { path, removed }: &Removal) -> Place {

@@ -34,7 +34,13 @@ impl Default for World {
     /// Limits causal histories to a few entries, so that superseded versions reappear as false siblings.
     fn default() -> Self {
         let records = Default::default();
-        Self { records, contexts: Vec::new(), minted: 0, requests: 0, past_entries_max: 4 }
+        Self {
+            records,
+            contexts: Vec::new(),
+            minted: 0,
+            requests: 0,
+            past_entries_max: 4,
+        }
     }
 }
 
@@ -88,7 +94,11 @@ impl World {
 
     fn send(&mut self, from: usize, to: usize) {
         let siblings = self.records[from].siblings.clone();
-        let update = Update::Merge { siblings, owed: None, policy: Policy::KeepSiblings };
+        let update = Update::Merge {
+            siblings,
+            owed: None,
+            policy: Policy::KeepSiblings,
+        };
         let (record, _) = update.apply(Some(&self.records[to])).unwrap();
         self.records[to] = record.unwrap();
     }
@@ -127,9 +137,18 @@ fn field(n: u8) -> (Bytes, FieldOp) {
         1 => FieldOp::Register(element(n / 7)),
         2 => FieldOp::Flag(FlagOp::Enable),
         3 => FieldOp::Flag(FlagOp::Disable),
-        4 => FieldOp::Set(SetOp { adds: vec![element(n / 7)], removes: vec![] }),
-        5 => FieldOp::Set(SetOp { adds: vec![], removes: vec![element(n / 7)] }),
-        _ => FieldOp::Map(MapOp { removes: vec![], updates: vec![field(n / 7)] }),
+        4 => FieldOp::Set(SetOp {
+            adds: vec![element(n / 7)],
+            removes: vec![],
+        }),
+        5 => FieldOp::Set(SetOp {
+            adds: vec![],
+            removes: vec![element(n / 7)],
+        }),
+        _ => FieldOp::Map(MapOp {
+            removes: vec![],
+            updates: vec![field(n / 7)],
+        }),
     };
     (element(n / 3), op)
 }
@@ -137,14 +156,32 @@ fn field(n: u8) -> (Bytes, FieldOp) {
 fn op(kind: Kind, n: u8) -> Op {
     match kind {
         Kind::Counter => Op::Counter(i64::from(n) - 100),
-        Kind::Set if n.is_multiple_of(2) => Op::Set(SetOp { adds: vec![element(n / 2)], removes: vec![] }),
-        Kind::Set => Op::Set(SetOp { adds: vec![], removes: vec![element(n / 2)] }),
+        Kind::Set if n.is_multiple_of(2) => Op::Set(SetOp {
+            adds: vec![element(n / 2)],
+            removes: vec![],
+        }),
+        Kind::Set => Op::Set(SetOp {
+            adds: vec![],
+            removes: vec![element(n / 2)],
+        }),
         Kind::Map if n.is_multiple_of(4) => {
             let (name, op) = field(n / 4);
-            Op::Map(MapOp { removes: vec![Field { name, kind: op.kind() }], updates: vec![] })
+            Op::Map(MapOp {
+                removes: vec![Field {
+                    name,
+                    kind: op.kind(),
+                }],
+                updates: vec![],
+            })
         }
-        Kind::Map => Op::Map(MapOp { removes: vec![], updates: vec![field(n)] }),
-        Kind::Hll => Op::Hll { precision: 4 + n % 3, adds: vec![element(n)] },
+        Kind::Map => Op::Map(MapOp {
+            removes: vec![],
+            updates: vec![field(n)],
+        }),
+        Kind::Hll => Op::Hll {
+            precision: 4 + n % 3,
+            adds: vec![element(n)],
+        },
         Kind::GSet => Op::GSet(vec![element(n)]),
     }
 }
@@ -377,7 +414,9 @@ cartwheel_laws::laws! {
 #[test]
 fn the_depth_of_a_map_includes_nested_maps() {
     let world = run(Kind::Map, &[(0, 4, 6)]);
-    let State::Map(map) = world.value(0, Kind::Map).state().clone() else { panic!("a map") };
+    let State::Map(map) = world.value(0, Kind::Map).state().clone() else {
+        panic!("a map")
+    };
     assert_eq!(map.depth(), 2);
     let entry = map.0.values().next().unwrap();
     assert!(matches!(entry.value, FieldValue::Map(_)));
@@ -387,17 +426,27 @@ fn the_depth_of_a_map_includes_nested_maps() {
 #[test]
 fn a_plain_value_replaces_only_the_elements_that_its_client_knew() {
     let mut world = World::default();
-    let adds = |n| Op::Set(SetOp { adds: vec![element(n)], removes: vec![] });
+    let adds = |n| {
+        Op::Set(SetOp {
+            adds: vec![element(n)],
+            removes: vec![],
+        })
+    };
     world.change(0, adds(0), None);
     world.send(0, 1);
     world.change(1, adds(1), None);
     let context = world.records[0].siblings.context();
     world.coordinate(0, RequestId(1), Value::Data(element(2)).into(), context.clone());
-    let removes = Op::Set(SetOp { adds: vec![], removes: vec![element(0)] });
+    let removes = Op::Set(SetOp {
+        adds: vec![],
+        removes: vec![element(0)],
+    });
     world.change(0, removes, Some(context));
     assert!(world.value(0, Kind::Set).deferred().is_empty());
     // The other store has merged the replaced element, and has a new one.
     world.send(1, 0);
-    let State::Set(set) = world.converge(Kind::Set).state().clone() else { panic!("a set") };
+    let State::Set(set) = world.converge(Kind::Set).state().clone() else {
+        panic!("a set")
+    };
     assert_eq!(set.elements().collect::<Vec<_>>(), [&element(1)]);
 }

@@ -84,9 +84,9 @@ impl FieldValue {
 
     fn with_values(&self, convert: &dyn Fn(&Bytes) -> Bytes) -> Self {
         match self {
-            Self::Register(Register(values)) => {
-                Self::Register(Register(values.iter().map(|(dot, value)| (*dot, convert(value))).collect()))
-            }
+            Self::Register(Register(values)) => Self::Register(Register(
+                values.iter().map(|(dot, value)| (*dot, convert(value))).collect(),
+            )),
             Self::Map(map) => Self::Map(map.with_values(convert)),
             Self::Set(set) => Self::Set(set.with_values(convert)),
             Self::Counter(_) | Self::Flag(_) => self.clone(),
@@ -98,20 +98,29 @@ impl Map {
     /// Marks `field` as changed by `dot`, creating it if necessary, and returns its value.
     pub(super) fn touch(&mut self, dot: Dot, field: Field) -> &mut FieldValue {
         let kind = field.kind;
-        let entry =
-            self.0.entry(field).or_insert_with(|| Entry { presence: DotSet::default(), value: kind.empty() });
+        let entry = self.0.entry(field).or_insert_with(|| Entry {
+            presence: DotSet::default(),
+            value: kind.empty(),
+        });
         entry.presence.replace(dot);
         &mut entry.value
     }
 
     pub(super) fn remove(&mut self, field: &Field) -> Result<(), Refusal> {
-        self.0.remove(field).map(|_| ()).ok_or_else(|| Refusal::NoField(field.clone()))
+        self.0
+            .remove(field)
+            .map(|_| ())
+            .ok_or_else(|| Refusal::NoField(field.clone()))
     }
 
     /// Removes whatever the dots in `seen` wrote to the target at the end of `path`.
     pub(super) fn remove_known(&mut self, path: &[Field], removed: &RemovalTarget, seen: &VersionVector) {
-        let Some((field, rest)) = path.split_first() else { return };
-        let Some(entry) = self.0.get_mut(field) else { return };
+        let Some((field, rest)) = path.split_first() else {
+            return;
+        };
+        let Some(entry) = self.0.get_mut(field) else {
+            return;
+        };
         match (rest, removed, &mut entry.value) {
             ([], RemovalTarget::Field, _) => entry.remove_dots(seen),
             ([], RemovalTarget::Element(element), FieldValue::Set(set)) => set.remove_known(element, seen),
@@ -126,12 +135,21 @@ impl Map {
 
     /// Returns the nesting depth, counting this map as one level.
     pub fn depth(&self) -> usize {
-        let nested = |entry: &Entry| if let FieldValue::Map(map) = &entry.value { map.depth() } else { 0 };
+        let nested = |entry: &Entry| {
+            if let FieldValue::Map(map) = &entry.value {
+                map.depth()
+            } else {
+                0
+            }
+        };
         1 + self.0.values().map(nested).max().unwrap_or(0)
     }
 
     pub(super) fn value_bytes(&self) -> u64 {
-        self.0.iter().map(|(field, entry)| field.name.len() as u64 + entry.value.value_bytes()).sum()
+        self.0
+            .iter()
+            .map(|(field, entry)| field.name.len() as u64 + entry.value.value_bytes())
+            .sum()
     }
 
     pub(super) fn with_values(&self, convert: &dyn Fn(&Bytes) -> Bytes) -> Self {
@@ -139,7 +157,12 @@ impl Map {
             presence: entry.presence.clone(),
             value: entry.value.with_values(convert),
         };
-        Self(self.0.iter().map(|(field, value)| (field.clone(), entry(value))).collect())
+        Self(
+            self.0
+                .iter()
+                .map(|(field, value)| (field.clone(), entry(value)))
+                .collect(),
+        )
     }
 }
 

@@ -53,8 +53,10 @@ impl MergedValue {
             Arc::make_mut(&mut value).apply_siblings(&result.arrivals());
             result.value = Some(value);
         }
-        if let Some(value) =
-            result.value.as_ref().and_then(|value| value.without_included_counts(&result.deleted))
+        if let Some(value) = result
+            .value
+            .as_ref()
+            .and_then(|value| value.without_included_counts(&result.deleted))
         {
             result.with_all_counts = result.value.replace(Arc::new(value));
         }
@@ -67,15 +69,22 @@ impl MergedValue {
     }
 
     fn arrivals(&self) -> Arrivals<'_> {
-        Arrivals { deleted: &self.deleted, staying: &self.staying, replaced: &self.replaced }
+        Arrivals {
+            deleted: &self.deleted,
+            staying: &self.staying,
+            replaced: &self.replaced,
+        }
     }
 
     /// Merges all siblings of the same kind as the first data type in `siblings`.
     pub fn of_any(siblings: &Siblings) -> Option<Arc<DataType>> {
-        let mut values = siblings.versions().iter().filter_map(|version| match &version.value {
-            Value::DataType(value) => Some(value.kind()),
-            Value::Data(_) | Value::Tombstone => None,
-        });
+        let mut values = siblings
+            .versions()
+            .iter()
+            .filter_map(|version| match &version.value {
+                Value::DataType(value) => Some(value.kind()),
+                Value::Data(_) | Value::Tombstone => None,
+            });
         Self::of(siblings, values.next()?).value
     }
 
@@ -111,7 +120,10 @@ impl MergedValue {
         }
         let is_current = |entry: &&Dot| entry.counter == previous && entry.actor.is_generation_of(lane);
         let current = clock.entries().iter().find(is_current).map(|entry| entry.actor);
-        Dot { actor: current.unwrap_or_else(|| lane.generation(dot.counter)), ..dot }
+        Dot {
+            actor: current.unwrap_or_else(|| lane.generation(dot.counter)),
+            ..dot
+        }
     }
 
     /// Returns the causal histories of the deletes and plain values among the siblings.
@@ -130,9 +142,15 @@ impl MergedValue {
         let before_staying = |dot: &Dot| {
             let staying = self.staying.iter().filter(|staying| staying.actor == dot.actor);
             let first = staying.map(|staying| staying.counter).min().unwrap_or(u64::MAX);
-            Dot { counter: dot.counter.min(first - 1), ..*dot }
+            Dot {
+                counter: dot.counter.min(first - 1),
+                ..*dot
+            }
         };
         let entries = self.replaced.entries().iter().map(before_staying);
-        entries.filter(|dot| dot.counter > 0).collect::<VersionVector>().without_generations()
+        entries
+            .filter(|dot| dot.counter > 0)
+            .collect::<VersionVector>()
+            .without_generations()
     }
 }

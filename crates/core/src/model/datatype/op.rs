@@ -128,9 +128,10 @@ impl Op {
             Self::Counter(amount) => Self::Counter(*amount),
             Self::Set(op) => Self::Set(op.with_values(convert)),
             Self::Map(op) => Self::Map(op.with_values(convert)),
-            Self::Hll { precision, adds } => {
-                Self::Hll { precision: *precision, adds: adds.iter().map(convert).collect() }
-            }
+            Self::Hll { precision, adds } => Self::Hll {
+                precision: *precision,
+                adds: adds.iter().map(convert).collect(),
+            },
             Self::GSet(adds) => Self::GSet(adds.iter().map(convert).collect()),
         }
     }
@@ -152,7 +153,10 @@ impl SetOp {
 impl MapOp {
     fn value_bytes(&self) -> u64 {
         let removes = self.removes.iter().map(|field| field.name.len() as u64);
-        let updates = self.updates.iter().map(|(name, op)| name.len() as u64 + op.value_bytes());
+        let updates = self
+            .updates
+            .iter()
+            .map(|(name, op)| name.len() as u64 + op.value_bytes());
         removes.chain(updates).sum()
     }
 
@@ -167,8 +171,14 @@ impl MapOp {
     }
 
     fn with_values(&self, convert: &dyn Fn(&Bytes) -> Bytes) -> Self {
-        let updates = self.updates.iter().map(|(name, op)| (name.clone(), op.with_values(convert)));
-        Self { removes: self.removes.clone(), updates: updates.collect() }
+        let updates = self
+            .updates
+            .iter()
+            .map(|(name, op)| (name.clone(), op.with_values(convert)));
+        Self {
+            removes: self.removes.clone(),
+            updates: updates.collect(),
+        }
     }
 }
 
@@ -216,7 +226,10 @@ impl fmt::Display for Refusal {
             }
             Self::TooDeep { max } => write!(f, "maps are nested deeper than {max}"),
             Self::TooManyDeferred { max } => {
-                write!(f, "{max} removes already wait for changes that their clients had seen")
+                write!(
+                    f,
+                    "{max} removes already wait for changes that their clients had seen"
+                )
             }
             Self::TooLarge { bytes, max } => write!(
                 f,

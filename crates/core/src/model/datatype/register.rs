@@ -24,7 +24,10 @@ impl Register {
     pub fn value(&self) -> Option<&Bytes> {
         // Assignments made by older releases have no timestamp, and are ordered by actor.
         let order = |dot: Dot| (Some(dot.counter).filter(|&time| time >= TIMED_COUNTER_MIN), dot);
-        self.0.iter().max_by_key(|(dot, _)| order(**dot)).map(|(_, value)| value)
+        self.0
+            .iter()
+            .max_by_key(|(dot, _)| order(**dot))
+            .map(|(_, value)| value)
     }
 
     pub(super) fn assign(&mut self, dot: Dot, value: Bytes) {
@@ -38,7 +41,14 @@ impl Op {
     pub(crate) fn timed(&self, next: Dot, time: WallTime) -> Dot {
         let is_timed = self.any_field(|op| matches!(op, FieldOp::Register(_)))
             && (TIMED_COUNTER_MIN..Dot::COUNTER_MAX).contains(&time.0);
-        if is_timed { Dot { counter: next.counter.max(time.0), ..next } } else { next }
+        if is_timed {
+            Dot {
+                counter: next.counter.max(time.0),
+                ..next
+            }
+        } else {
+            next
+        }
     }
 }
 

@@ -32,7 +32,11 @@ impl Map {
             match &mut entry.value {
                 FieldValue::Counter(counter) => counter.rewrite(dot),
                 FieldValue::Register(register) => {
-                    register.0 = register.value().map(|value| (dot, value.clone())).into_iter().collect();
+                    register.0 = register
+                        .value()
+                        .map(|value| (dot, value.clone()))
+                        .into_iter()
+                        .collect();
                 }
                 FieldValue::Map(map) => map.rewrite(dot),
                 FieldValue::Flag(flag) => flag.0 = flag.0.dots().iter().map(|_| dot).collect(),

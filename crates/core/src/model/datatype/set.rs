@@ -16,7 +16,12 @@ impl Set {
     }
 
     pub(super) fn with_values(&self, convert: &dyn Fn(&Bytes) -> Bytes) -> Self {
-        Self(self.0.iter().map(|(element, dots)| (convert(element), dots.clone())).collect())
+        Self(
+            self.0
+                .iter()
+                .map(|(element, dots)| (convert(element), dots.clone()))
+                .collect(),
+        )
     }
 
     pub(super) fn add(&mut self, dot: Dot, element: Bytes) {
@@ -24,7 +29,10 @@ impl Set {
     }
 
     pub(super) fn remove(&mut self, element: &Bytes) -> Result<(), Refusal> {
-        self.0.remove(element).map(|_| ()).ok_or_else(|| Refusal::NoElement(element.clone()))
+        self.0
+            .remove(element)
+            .map(|_| ())
+            .ok_or_else(|| Refusal::NoElement(element.clone()))
     }
 
     pub(super) fn remove_known(&mut self, element: &Bytes, seen: &VersionVector) {

@@ -82,6 +82,14 @@ pub(super) fn of_field(field: &Field, entry: &Entry) -> u64 {
 }
 
 fn of_removal(Removal { path, removed }: &Removal) -> u64 {
-    let element = if let RemovalTarget::Element(element) = removed { of_content(element) } else { 0 };
-    element + path.iter().map(|Field { name, .. }| of_content(name)).sum::<u64>()
+    let element = if let RemovalTarget::Element(element) = removed {
+        of_content(element)
+    } else {
+        0
+    };
+    element
+        + path
+            .iter()
+            .map(|Field { name, .. }| of_content(name))
+            .sum::<u64>()
 }

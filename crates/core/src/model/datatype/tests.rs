@@ -18,7 +18,15 @@ use crate::model::limits::Limits;
 use crate::model::version::{Actor, Context, Dot, VersionVector};
 
 fn dot(node: u64, counter: u64) -> Dot {
-    Dot { actor: Actor { node: NodeId(node), store: StoreId(1), boot: 1, sequence: 1 }, counter }
+    Dot {
+        actor: Actor {
+            node: NodeId(node),
+            store: StoreId(1),
+            boot: 1,
+            sequence: 1,
+        },
+        counter,
+    }
 }
 
 fn apply(value: &mut DataType, op: Op, dot: Dot) -> Result<(), Refusal> {
@@ -31,15 +39,23 @@ fn context_of(value: &DataType) -> Context {
 }
 
 fn adds(element: &'static str) -> SetOp {
-    SetOp { adds: vec![Bytes::from_static(element.as_bytes())], removes: vec![] }
+    SetOp {
+        adds: vec![Bytes::from_static(element.as_bytes())],
+        removes: vec![],
+    }
 }
 
 fn removes(element: &'static str) -> SetOp {
-    SetOp { adds: vec![], removes: vec![Bytes::from_static(element.as_bytes())] }
+    SetOp {
+        adds: vec![],
+        removes: vec![Bytes::from_static(element.as_bytes())],
+    }
 }
 
 fn elements(value: &DataType) -> Vec<Bytes> {
-    let State::Set(set) = value.state() else { panic!("a set") };
+    let State::Set(set) = value.state() else {
+        panic!("a set")
+    };
     set.elements().cloned().collect()
 }
 
@@ -48,15 +64,26 @@ fn name(text: &'static str) -> Bytes {
 }
 
 fn update(text: &'static str, op: FieldOp) -> Op {
-    Op::Map(MapOp { removes: vec![], updates: vec![(name(text), op)] })
+    Op::Map(MapOp {
+        removes: vec![],
+        updates: vec![(name(text), op)],
+    })
 }
 
 fn remove(text: &'static str, kind: FieldKind) -> Op {
-    Op::Map(MapOp { removes: vec![Field { name: name(text), kind }], updates: vec![] })
+    Op::Map(MapOp {
+        removes: vec![Field {
+            name: name(text),
+            kind,
+        }],
+        updates: vec![],
+    })
 }
 
 fn fields(value: &DataType) -> &Map {
-    let State::Map(map) = value.state() else { panic!("a map") };
+    let State::Map(map) = value.state() else {
+        panic!("a map")
+    };
     map
 }
 
@@ -66,7 +93,15 @@ fn a_remove_waits_for_an_element_that_its_client_knew() {
     let mut there = DataType::new(Kind::Set);
     apply(&mut there, Op::Set(adds("milk")), dot(1, 1)).unwrap();
     let op = Op::Set(removes("milk"));
-    here.apply(&Mutation { op, context: Some(context_of(&there)) }, dot(2, 1), RequestId(9)).unwrap();
+    here.apply(
+        &Mutation {
+            op,
+            context: Some(context_of(&there)),
+        },
+        dot(2, 1),
+        RequestId(9),
+    )
+    .unwrap();
     assert_eq!(here.deferred().len(), 1);
     let both = here.merge(&there);
     assert_eq!(elements(&both), Vec::<Bytes>::new());
@@ -74,10 +109,17 @@ fn a_remove_waits_for_an_element_that_its_client_knew() {
 }
 
 fn remove_with_missing_dot(value: &mut DataType, element: u64, missing: Dot) -> Result<(), Refusal> {
-    let op = Op::Set(SetOp { adds: vec![], removes: vec![Bytes::from(format!("{element}"))] });
+    let op = Op::Set(SetOp {
+        adds: vec![],
+        removes: vec![Bytes::from(format!("{element}"))],
+    });
     let context = Some(Context([missing].into_iter().collect()));
     let counter = value.clock().counter(dot(1, 1).actor) + 1;
-    value.apply(&Mutation { op, context }, dot(1, counter), RequestId(counter.into()))
+    value.apply(
+        &Mutation { op, context },
+        dot(1, counter),
+        RequestId(counter.into()),
+    )
 }
 
 #[test]
@@ -110,14 +152,38 @@ fn a_remove_waits_only_for_the_missing_dots_of_its_context() {
             retries: Attempts::default(),
             limits: &Limits::DEFAULT,
         };
-        set.edit(&edit, &Arrivals { deleted: none, staying, replaced: none }).unwrap();
+        set.edit(
+            &edit,
+            &Arrivals {
+                deleted: none,
+                staying,
+                replaced: none,
+            },
+        )
+        .unwrap();
     };
     // Actor 8's dot belongs to a plain sibling of the set, and actor 7's has not arrived.
     let context = Some(Context([dot(1, 1), dot(8, 1), dot(7, 1)].into_iter().collect()));
-    edit_beside(&mut set, &[dot(8, 1)], &Mutation { op: Op::Set(removes("milk")), context }, dot(1, 2));
+    edit_beside(
+        &mut set,
+        &[dot(8, 1)],
+        &Mutation {
+            op: Op::Set(removes("milk")),
+            context,
+        },
+        dot(1, 2),
+    );
     assert_eq!(set.deferred().0.keys().collect::<Vec<_>>(), [&vec![dot(7, 1)]]);
     // The missing dot turns out to belong to a plain value as well. The remove then waits for nothing.
-    edit_beside(&mut set, &[dot(7, 1)], &Mutation { op: Op::Set(adds("bread")), context: None }, dot(1, 3));
+    edit_beside(
+        &mut set,
+        &[dot(7, 1)],
+        &Mutation {
+            op: Op::Set(adds("bread")),
+            context: None,
+        },
+        dot(1, 3),
+    );
     assert!(set.deferred().is_empty());
     assert_eq!(elements(&set), ["bread"]);
 }
@@ -125,15 +191,24 @@ fn a_remove_waits_only_for_the_missing_dots_of_its_context() {
 #[test]
 fn removing_a_missing_element_without_a_context_is_refused() {
     let mut set = DataType::new(Kind::Set);
-    assert_eq!(apply(&mut set, Op::Set(removes("milk")), dot(1, 1)), Err(Refusal::NoElement(name("milk"))));
+    assert_eq!(
+        apply(&mut set, Op::Set(removes("milk")), dot(1, 1)),
+        Err(Refusal::NoElement(name("milk")))
+    );
     let mut map = DataType::new(Kind::Map);
-    let field = Field { name: name("n"), kind: FieldKind::Counter };
+    let field = Field {
+        name: name("n"),
+        kind: FieldKind::Counter,
+    };
     let refused = apply(&mut map, remove("n", FieldKind::Counter), dot(1, 1));
     assert_eq!(refused, Err(Refusal::NoField(field)));
     // With a context, this is no error: the element may have been removed earlier.
     let context = Some(Context::EMPTY);
     let op = Op::Set(removes("milk"));
-    assert_eq!(set.apply(&Mutation { op, context }, dot(1, 1), RequestId(1)), Ok(()));
+    assert_eq!(
+        set.apply(&Mutation { op, context }, dot(1, 1), RequestId(1)),
+        Ok(())
+    );
 }
 
 #[test]
@@ -145,8 +220,13 @@ fn a_concurrent_change_to_a_removed_field_survives() {
     apply(&mut here, remove("cart", FieldKind::Set), dot(1, 2)).unwrap();
     assert!(fields(&here).0.is_empty());
     let both = here.merge(&there);
-    let entry = &fields(&both).0[&Field { name: name("cart"), kind: FieldKind::Set }];
-    let FieldValue::Set(cart) = &entry.value else { panic!("a set") };
+    let entry = &fields(&both).0[&Field {
+        name: name("cart"),
+        kind: FieldKind::Set,
+    }];
+    let FieldValue::Set(cart) = &entry.value else {
+        panic!("a set")
+    };
     assert_eq!(cart.elements().collect::<Vec<_>>(), ["bread"]);
 }
 
@@ -176,7 +256,10 @@ fn an_operation_can_increment_a_counter_twice_and_its_retries_do_not_count() {
     let nested = |by| (name("m"), FieldOp::Map(twice(by)));
     let mut op = twice([1, 2]);
     op.updates.extend([nested([5, -7]), nested([10, 20])]);
-    let mutation = Mutation { op: Op::Map(op), context: None };
+    let mutation = Mutation {
+        op: Op::Map(op),
+        context: None,
+    };
     let value_of = |map: &Map| {
         let counters = map.0.values().filter_map(|entry| match &entry.value {
             FieldValue::Counter(counter) => Some(counter.value()),
@@ -201,7 +284,10 @@ fn an_operation_can_increment_a_counter_twice_and_its_retries_do_not_count() {
     there.apply(&mutation, dot(1, 1), RequestId(1)).unwrap();
     let mut both = here.merge(&there);
     assert_eq!(values(&both), (3, 28));
-    let more = Mutation { op: Op::Map(twice([100, 100])), context: None };
+    let more = Mutation {
+        op: Op::Map(twice([100, 100])),
+        context: None,
+    };
     both.apply(&more, dot(2, 3), RequestId(2)).unwrap();
     assert_eq!(values(&both), (203, 28));
 }
@@ -238,7 +324,12 @@ fn all_copies_show_the_same_one_of_concurrent_assignments_until_the_next_one() {
     let mut both = here.merge(&there);
     assert_eq!(value(&both), "two");
     assert_eq!(value(&there.merge(&here)), "two");
-    apply(&mut both, update("r", FieldOp::Register(name("three"))), dot(1, 2)).unwrap();
+    apply(
+        &mut both,
+        update("r", FieldOp::Register(name("three"))),
+        dot(1, 2),
+    )
+    .unwrap();
     assert_eq!(value(&both.merge(&there).merge(&here)), "three");
 }
 
@@ -246,12 +337,18 @@ fn all_copies_show_the_same_one_of_concurrent_assignments_until_the_next_one() {
 fn the_depth_of_nested_maps_is_limited() {
     let mut op = FieldOp::Counter(1);
     for _ in 1..DEPTH_MAX {
-        op = FieldOp::Map(MapOp { removes: vec![], updates: vec![(name("m"), op)] });
+        op = FieldOp::Map(MapOp {
+            removes: vec![],
+            updates: vec![(name("m"), op)],
+        });
     }
     let mut map = DataType::new(Kind::Map);
     assert_eq!(apply(&mut map, update("m", op.clone()), dot(1, 1)), Ok(()));
     assert_eq!(fields(&map).depth(), DEPTH_MAX);
-    let deeper = FieldOp::Map(MapOp { removes: vec![], updates: vec![(name("m"), op)] });
+    let deeper = FieldOp::Map(MapOp {
+        removes: vec![],
+        updates: vec![(name("m"), op)],
+    });
     let refused = apply(&mut map, update("m", deeper), dot(1, 2));
     assert_eq!(refused, Err(Refusal::TooDeep { max: DEPTH_MAX }));
 }
@@ -261,9 +358,18 @@ fn count_request(counter: &mut Counter, node: u64, count: u64, request: u128) {
 }
 
 fn count_within(limits: &Limits, counter: &mut Counter, dot: Dot, request: u128) {
-    let mutation = &Mutation { op: Op::Counter(1), context: None };
+    let mutation = &Mutation {
+        op: Op::Counter(1),
+        context: None,
+    };
     counter.increment(
-        &Edit { mutation, dot, request: RequestId(request), retries: Attempts::default(), limits },
+        &Edit {
+            mutation,
+            dot,
+            request: RequestId(request),
+            retries: Attempts::default(),
+            limits,
+        },
         1,
     );
 }
@@ -273,19 +379,27 @@ fn a_counter_remembers_an_anonymous_request_only_beside_earlier_releases() {
     for (kept_names, remembered) in [(None, 0), (Some(crate::model::limits::KeptIds::Anonymous), 1)] {
         let mut counter = Counter::default();
         count_within(
-            &Limits { kept_names, ..Limits::DEFAULT },
+            &Limits {
+                kept_names,
+                ..Limits::DEFAULT
+            },
             &mut counter,
             dot(1, 1),
             RequestId::anonymous(7).0,
         );
-        assert_eq!((counter.value(), counter.0[&dot(1, 1).actor].recent.len()), (1, remembered));
+        assert_eq!(
+            (counter.value(), counter.0[&dot(1, 1).actor].recent.len()),
+            (1, remembered)
+        );
     }
 }
 
 #[test]
 fn a_counter_keeps_its_oldest_and_latest_requests_until_it_may_forget() {
     let keeping = Limits {
-        kept_names: Some(crate::model::limits::KeptIds::UpTo(super::counter::KEPT_REQUESTS_MAX)),
+        kept_names: Some(crate::model::limits::KeptIds::UpTo(
+            super::counter::KEPT_REQUESTS_MAX,
+        )),
         ..Limits::DEFAULT
     };
     let last = 2 * KEPT_REQUESTS_MAX as u64;
@@ -309,8 +423,12 @@ fn a_counter_remembers_a_limited_number_of_requests_and_those_that_must_be_subtr
     count_request(&mut elsewhere, 2, 1, 1);
     counter.0.append(&mut elsewhere.0);
     let first = counter.0[&dot(1, 1).actor].recent[0].request;
-    let remembers_first =
-        |counter: &Counter| counter.0[&dot(1, 1).actor].recent.iter().any(|recent| recent.request == first);
+    let remembers_first = |counter: &Counter| {
+        counter.0[&dot(1, 1).actor]
+            .recent
+            .iter()
+            .any(|recent| recent.request == first)
+    };
     assert_eq!(counter.value(), 1);
     for n in 2..=REQUESTS_MAX as u64 + 10 {
         count_request(&mut counter, 1, n, n.into());
@@ -331,12 +449,22 @@ fn a_counter_remembers_a_limited_number_of_requests_and_those_that_must_be_subtr
 fn a_node_remembers_a_limited_number_of_requests_across_restarts() {
     let max = REQUESTS_MAX as u64;
     let count = |value: &mut DataType, node, boot, counter, request: u64| {
-        let actor = Actor { boot, ..dot(node, 1).actor };
-        let mutation = Mutation { op: Op::Counter(1), context: None };
-        value.apply(&mutation, Dot { actor, counter }, RequestId(request.into())).unwrap();
+        let actor = Actor {
+            boot,
+            ..dot(node, 1).actor
+        };
+        let mutation = Mutation {
+            op: Op::Counter(1),
+            context: None,
+        };
+        value
+            .apply(&mutation, Dot { actor, counter }, RequestId(request.into()))
+            .unwrap();
     };
     let counts = |value: &DataType| {
-        let State::Counter(counter) = value.state() else { panic!("a counter") };
+        let State::Counter(counter) = value.state() else {
+            panic!("a counter")
+        };
         let remembered = counter.0.values().map(|count| count.recent.len()).sum::<usize>();
         (counter.value(), remembered)
     };
@@ -363,8 +491,10 @@ fn an_assignment_wins_over_a_value_that_its_client_had_read_but_its_coordinator_
     let mut here = DataType::new(Kind::Map);
     let mut there = DataType::new(Kind::Map);
     apply(&mut there, update("r", FieldOp::Register(name("old"))), dot(2, 1)).unwrap();
-    let assign =
-        Mutation { op: update("r", FieldOp::Register(name("new"))), context: Some(context_of(&there)) };
+    let assign = Mutation {
+        op: update("r", FieldOp::Register(name("new"))),
+        context: Some(context_of(&there)),
+    };
     here.apply(&assign, dot(1, 1), RequestId(9)).unwrap();
     for both in [here.merge(&there), there.merge(&here)] {
         let FieldValue::Register(register) = &fields(&both).0.values().next().unwrap().value else {

@@ -31,9 +31,15 @@ pub struct Capabilities {
 }
 
 impl Capabilities {
-    pub const ALL: Self =
-        Self { features: (1 << FEATURE_FIELDS.len()) - 1, accepts_offers: true, reads_homes: true };
-    pub const WITHOUT_FEATURES: Self = Self { features: 0, ..Self::ALL };
+    pub const ALL: Self = Self {
+        features: (1 << FEATURE_FIELDS.len()) - 1,
+        accepts_offers: true,
+        reads_homes: true,
+    };
+    pub const WITHOUT_FEATURES: Self = Self {
+        features: 0,
+        ..Self::ALL
+    };
 
     pub fn has(self, feature: Feature) -> bool {
         self.features & bit(feature) != 0
@@ -49,15 +55,25 @@ impl Contact {
     pub(crate) fn announcing(&self, capabilities: Capabilities) -> Self {
         let mut fields = Vec::from_iter(Some(self.address.as_str()).filter(|address| !address.is_empty()));
         fields.extend(
-            FEATURE_FIELDS.iter().filter(|(feature, _)| capabilities.has(*feature)).map(|(_, field)| *field),
+            FEATURE_FIELDS
+                .iter()
+                .filter(|(feature, _)| capabilities.has(*feature))
+                .map(|(_, field)| *field),
         );
         fields.extend(capabilities.accepts_offers.then_some(OFFERS_FIELD));
         fields.extend(capabilities.reads_homes.then_some(RING_FIELD));
-        Self { name: self.name.clone(), address: fields.join(",") }
+        Self {
+            name: self.name.clone(),
+            address: fields.join(","),
+        }
     }
 
     pub(crate) fn capabilities(&self) -> Capabilities {
-        let mut capabilities = Capabilities { features: 0, accepts_offers: false, reads_homes: false };
+        let mut capabilities = Capabilities {
+            features: 0,
+            accepts_offers: false,
+            reads_homes: false,
+        };
         for field in self.address.split(',') {
             if let Some((feature, _)) = FEATURE_FIELDS.iter().find(|(_, known)| *known == field) {
                 capabilities.features |= bit(*feature);
@@ -75,7 +91,10 @@ mod tests {
 
     #[test]
     fn capabilities_have_their_released_form() {
-        let contact = Contact { name: "n1".into(), address: "host:1".into() };
+        let contact = Contact {
+            name: "n1".into(),
+            address: "host:1".into(),
+        };
         assert_eq!(
             contact.announcing(Capabilities::WITHOUT_FEATURES).address,
             "host:1,forward=offer,ring=homes"

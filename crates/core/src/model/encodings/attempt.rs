@@ -29,12 +29,24 @@ pub struct Attempt {
 
 impl Attempt {
     fn to_dot(self) -> Dot {
-        let actor = Actor { node: NodeId(0), store: StoreId(0), boot: self.serial, sequence: self.request.0 };
-        Dot { actor, counter: self.number }
+        let actor = Actor {
+            node: NodeId(0),
+            store: StoreId(0),
+            boot: self.serial,
+            sequence: self.request.0,
+        };
+        Dot {
+            actor,
+            counter: self.number,
+        }
     }
 
     fn from_dot(dot: &Dot) -> Self {
-        Self { request: RequestHash(dot.actor.sequence), number: dot.counter, serial: dot.actor.boot }
+        Self {
+            request: RequestHash(dot.actor.sequence),
+            number: dot.counter,
+            serial: dot.actor.boot,
+        }
     }
 }
 
@@ -71,8 +83,19 @@ impl VersionVector {
 
     /// Returns this vector without the attempt of `request` that has no serial yet.
     pub(crate) fn without_new_attempt(&self, request: RequestHash) -> Self {
-        let actor = Attempt { request, number: 0, serial: 0 }.to_dot().actor;
-        let others: Self = self.entries().iter().copied().filter(|dot| dot.actor != actor).collect();
+        let actor = Attempt {
+            request,
+            number: 0,
+            serial: 0,
+        }
+        .to_dot()
+        .actor;
+        let others: Self = self
+            .entries()
+            .iter()
+            .copied()
+            .filter(|dot| dot.actor != actor)
+            .collect();
         others.with_latest(self.latest())
     }
 }

@@ -49,7 +49,10 @@ impl Write {
 
     /// Only for data type operations, which do not otherwise use the time in their context.
     pub(crate) fn with_expiry_cutoff(&self, cutoff: ExpiryCutoff) -> Self {
-        Self { context: encode(&self.context, cutoff.0.max(TIME_MIN)), ..self.clone() }
+        Self {
+            context: encode(&self.context, cutoff.0.max(TIME_MIN)),
+            ..self.clone()
+        }
     }
 
     pub(crate) fn expiry_cutoff(&self) -> ExpiryCutoff {

@@ -52,13 +52,20 @@ impl Inventory {
 
         let mut listed = BTreeSet::new();
         for number in 0..partitions {
-            if bitmap.get(number as usize / 8).is_some_and(|byte| byte & (1 << (number % 8)) != 0) {
+            if bitmap
+                .get(number as usize / 8)
+                .is_some_and(|byte| byte & (1 << (number % 8)) != 0)
+            {
                 listed.insert(Partition(number));
             }
         }
 
         Some(Self {
-            copies: if bitmap.is_empty() { Copies::FirstDisk } else { Copies::Of(listed) },
+            copies: if bitmap.is_empty() {
+                Copies::FirstDisk
+            } else {
+                Copies::Of(listed)
+            },
             stores: u64::from_be_bytes(*stores),
             epoch: RingEpoch(u64::from_be_bytes(*epoch)),
         })
@@ -67,7 +74,10 @@ impl Inventory {
 
 impl Cluster {
     pub(crate) fn inventory(&self, author: Author, node: NodeId) -> Option<Inventory> {
-        Inventory::decode(self.metadata_of(&author.entry_name(node))?, self.ring.partitions())
+        Inventory::decode(
+            self.metadata_of(&author.entry_name(node))?,
+            self.ring.partitions(),
+        )
     }
 
     pub(crate) fn set_inventory(&mut self, node: NodeId, inventory: &Inventory) {
@@ -89,10 +99,22 @@ mod tests {
     #[test]
     fn an_inventory_has_its_released_form() {
         let copies = Copies::Of([Partition(0), Partition(9)].into());
-        let bytes = Inventory { copies, stores: 2, epoch: RingEpoch(3) }.encode().0;
+        let bytes = Inventory {
+            copies,
+            stores: 2,
+            epoch: RingEpoch(3),
+        }
+        .encode()
+        .0;
         assert_eq!(bytes, [0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 3, 1, 2]);
-        assert_eq!(Author::Member.entry_name(NodeId(1)), b"cluster@copies\0\0\0\0\0\0\0\x01");
-        assert_eq!(Author::Operator.entry_name(NodeId(1)), b"cluster@accepted\0\0\0\0\0\0\0\x01");
+        assert_eq!(
+            Author::Member.entry_name(NodeId(1)),
+            b"cluster@copies\0\0\0\0\0\0\0\x01"
+        );
+        assert_eq!(
+            Author::Operator.entry_name(NodeId(1)),
+            b"cluster@accepted\0\0\0\0\0\0\0\x01"
+        );
     }
 
     cartwheel_laws::laws! {

@@ -45,8 +45,13 @@ pub enum Watermark {
 }
 
 impl Watermark {
-    const ALL: [Self; 5] =
-        [Self::Reaping, Self::Stamping, Self::UnsharedReaping, Self::RestoredEpoch, Self::ValidStamps];
+    const ALL: [Self; 5] = [
+        Self::Reaping,
+        Self::Stamping,
+        Self::UnsharedReaping,
+        Self::RestoredEpoch,
+        Self::ValidStamps,
+    ];
 
     fn name(self) -> &'static [u8] {
         match self {
@@ -78,8 +83,13 @@ impl RequestedN {
 /// Returns whether the entry `name` is protocol state that does not count towards the limits of the metadata.
 pub fn is_exempt_from_limits(name: &[u8]) -> bool {
     Watermark::ALL.iter().any(|watermark| watermark.name() == name)
-        || [UNREPLICATED_BOOTS_ENTRY, IMPORTS_ENTRY, RequestedN::Staged.name(), RequestedN::Committed.name()]
-            .contains(&name)
+        || [
+            UNREPLICATED_BOOTS_ENTRY,
+            IMPORTS_ENTRY,
+            RequestedN::Staged.name(),
+            RequestedN::Committed.name(),
+        ]
+        .contains(&name)
         || [COMPETING_HOMES_PREFIX, BOOT_LOG_PREFIX, STAYS_PREFIX]
             .iter()
             .any(|prefix| name.starts_with(prefix))
@@ -95,18 +105,28 @@ fn numbered_name(prefix: [u8; 8], number: u64) -> [u8; 16] {
 /// The name is a hash, so that gets can look it up without allocating. A collision only makes them wait for
 /// more replies.
 fn competing_homes_name(bucket_type: &[u8], bucket: &[u8]) -> [u8; 16] {
-    numbered_name(COMPETING_HOMES_PREFIX, xxh3_64_with_seed(bucket, xxh3_64(bucket_type)))
+    numbered_name(
+        COMPETING_HOMES_PREFIX,
+        xxh3_64_with_seed(bucket, xxh3_64(bucket_type)),
+    )
 }
 
 fn id_entry(id: &Register<ClusterId>) -> Register<Option<MetadataValue>> {
-    Register { count: id.count, by: id.by, value: Some(MetadataValue(id.value.0.to_be_bytes().into())) }
+    Register {
+        count: id.count,
+        by: id.by,
+        value: Some(MetadataValue(id.value.0.to_be_bytes().into())),
+    }
 }
 
 impl Cluster {
     /// Returns whether both states have the same metadata, apart from protocol state.
     pub(crate) fn has_same_driver_metadata(&self, other: &Self) -> bool {
         let is_of_driver = |(name, _): &(&Vec<u8>, _)| *name != ID_ENTRY && !is_exempt_from_limits(name);
-        self.metadata.iter().filter(is_of_driver).eq(other.metadata.iter().filter(is_of_driver))
+        self.metadata
+            .iter()
+            .filter(is_of_driver)
+            .eq(other.metadata.iter().filter(is_of_driver))
     }
 
     /// Returns 0 if it was never raised.
@@ -123,13 +143,17 @@ impl Cluster {
     }
 
     fn raise_count(&mut self, name: &[u8], count: u64) {
-        self.metadata.entry(name.into()).or_default().merge(&Register { count, ..Register::default() });
+        self.metadata.entry(name.into()).or_default().merge(&Register {
+            count,
+            ..Register::default()
+        });
     }
 
     /// Returns whether a bucket was created twice, with different values of `n_val`. An empty `bucket` means
     /// the bucket type.
     pub(crate) fn had_competing_homes(&self, bucket_type: &[u8], bucket: &[u8]) -> bool {
-        self.metadata.contains_key(&competing_homes_name(bucket_type, bucket)[..])
+        self.metadata
+            .contains_key(&competing_homes_name(bucket_type, bucket)[..])
     }
 
     pub(crate) fn set_competing_homes(&mut self, bucket_type: &[u8], bucket: &[u8]) {
@@ -142,7 +166,10 @@ impl Cluster {
 
     pub(crate) fn set_requested_n(&mut self, which: RequestedN, by: NodeId, n: Option<u8>) {
         if self.requested_n(which) != n {
-            self.metadata.entry(which.name().into()).or_default().set(by, n.map(|n| MetadataValue(vec![n])));
+            self.metadata
+                .entry(which.name().into())
+                .or_default()
+                .set(by, n.map(|n| MetadataValue(vec![n])));
         }
     }
 
@@ -152,7 +179,10 @@ impl Cluster {
     }
 
     pub(crate) fn set_stays(&mut self, node: NodeId, stays: bool) {
-        let entry = self.metadata.entry(numbered_name(STAYS_PREFIX, node.0).into()).or_default();
+        let entry = self
+            .metadata
+            .entry(numbered_name(STAYS_PREFIX, node.0).into())
+            .or_default();
         entry.set(ANY_NODE, stays.then(|| MetadataValue(Vec::new())));
     }
 
@@ -160,15 +190,29 @@ impl Cluster {
     pub(crate) fn id_register(&self) -> Option<Register<ClusterId>> {
         let Register { count, by, value } = self.metadata.get(ID_ENTRY)?;
         let bytes = value.as_ref()?.0.as_slice().try_into().ok()?;
-        Some(Register { count: *count, by: *by, value: ClusterId(u64::from_be_bytes(bytes)) })
+        Some(Register {
+            count: *count,
+            by: *by,
+            value: ClusterId(u64::from_be_bytes(bytes)),
+        })
     }
 
     pub(crate) fn merge_id_register(&mut self, id: &Register<ClusterId>) {
-        self.metadata.entry(ID_ENTRY.into()).or_default().merge(&id_entry(id));
+        self.metadata
+            .entry(ID_ENTRY.into())
+            .or_default()
+            .merge(&id_entry(id));
     }
 
     pub(crate) fn overwrite_id(&mut self, count: u64, id: ClusterId) {
-        self.metadata.insert(ID_ENTRY.into(), id_entry(&Register { count, by: ANY_NODE, value: id }));
+        self.metadata.insert(
+            ID_ENTRY.into(),
+            id_entry(&Register {
+                count,
+                by: ANY_NODE,
+                value: id,
+            }),
+        );
     }
 
     pub(crate) fn boot_log(&self, store: StoreId) -> BootLog {
@@ -181,31 +225,50 @@ impl Cluster {
             let [number, life, fence] = words.map(u64::from_be_bytes);
             LoggedBoot { number, life, fence }
         };
-        BootLog(Register { count: entry.count, by: entry.by, value: boots.iter().map(decode).collect() })
+        BootLog(Register {
+            count: entry.count,
+            by: entry.by,
+            value: boots.iter().map(decode).collect(),
+        })
     }
 
     pub(crate) fn set_boot_log(&mut self, store: StoreId, BootLog(log): &BootLog) {
-        let words = log.value.iter().flat_map(|boot| [boot.number, boot.life, boot.fence]);
+        let words = log
+            .value
+            .iter()
+            .flat_map(|boot| [boot.number, boot.life, boot.fence]);
         let value = Some(MetadataValue(words.flat_map(u64::to_be_bytes).collect()));
         self.metadata.insert(
             numbered_name(BOOT_LOG_PREFIX, store.0).into(),
-            Register { count: log.count, by: log.by, value },
+            Register {
+                count: log.count,
+                by: log.by,
+                value,
+            },
         );
     }
 
     /// Removes and returns the notes of the node that saved this state. Unlike the other entries, they belong
     /// only on that node's disk.
     pub(crate) fn take_rescue_notes(self: &mut Arc<Self>) -> RescueNotes {
-        let boots = self.take_entry(UNREPLICATED_BOOTS_ENTRY).map(|entry| UnreplicatedBoots {
-            first: entry.count,
-            were_heard: entry.value.is_some(),
-            are_shared: entry.by == SHARED,
-        });
+        let boots = self
+            .take_entry(UNREPLICATED_BOOTS_ENTRY)
+            .map(|entry| UnreplicatedBoots {
+                first: entry.count,
+                were_heard: entry.value.is_some(),
+                are_shared: entry.by == SHARED,
+            });
         let imports = self.take_entry(IMPORTS_ENTRY).and_then(|entry| {
             let buckets = u128::from_be_bytes(entry.value?.0.try_into().ok()?);
-            Some(Imports { last_boot: entry.count, buckets })
+            Some(Imports {
+                last_boot: entry.count,
+                buckets,
+            })
         });
-        RescueNotes { boots, imports: imports.unwrap_or_default() }
+        RescueNotes {
+            boots,
+            imports: imports.unwrap_or_default(),
+        }
     }
 
     fn take_entry(self: &mut Arc<Self>, name: &[u8]) -> Option<Register<Option<MetadataValue>>> {
@@ -220,15 +283,31 @@ impl Cluster {
         self.take_rescue_notes();
         if notes.imports != Imports::default() {
             let value = Some(MetadataValue(notes.imports.buckets.to_be_bytes().into()));
-            let entry = Register { count: notes.imports.last_boot, by: ANY_NODE, value };
-            Arc::make_mut(&mut self).metadata.insert(IMPORTS_ENTRY.into(), entry);
-        }
-        if let Some(UnreplicatedBoots { first, were_heard, are_shared }) = notes.boots {
-            let value = were_heard.then(|| MetadataValue(Vec::new()));
-            let by = if are_shared { SHARED } else { ANY_NODE };
+            let entry = Register {
+                count: notes.imports.last_boot,
+                by: ANY_NODE,
+                value,
+            };
             Arc::make_mut(&mut self)
                 .metadata
-                .insert(UNREPLICATED_BOOTS_ENTRY.into(), Register { count: first, value, by });
+                .insert(IMPORTS_ENTRY.into(), entry);
+        }
+        if let Some(UnreplicatedBoots {
+            first,
+            were_heard,
+            are_shared,
+        }) = notes.boots
+        {
+            let value = were_heard.then(|| MetadataValue(Vec::new()));
+            let by = if are_shared { SHARED } else { ANY_NODE };
+            Arc::make_mut(&mut self).metadata.insert(
+                UNREPLICATED_BOOTS_ENTRY.into(),
+                Register {
+                    count: first,
+                    value,
+                    by,
+                },
+            );
         }
         self
     }

@@ -32,10 +32,16 @@ pub fn split_dot_and_stamp(joined: Option<Dot>) -> (Option<Dot>, Option<Stamp>) 
 /// The `state` of a current stamp follows from the siblings, so that field holds the position of the last dot
 /// in their context instead. A dot that is not in the context could not be continued anyway.
 pub fn join_in_record(record: &Record) -> Option<Dot> {
-    let Some(mut stamp) = record.current_stamp() else { return record.last_dot };
+    let Some(mut stamp) = record.current_stamp() else {
+        return record.last_dot;
+    };
     if stamp.since.is_some() {
         let context = record.siblings.context();
-        let position = context.0.entries().iter().position(|dot| Some(*dot) == record.last_dot);
+        let position = context
+            .0
+            .entries()
+            .iter()
+            .position(|dot| Some(*dot) == record.last_dot);
         stamp.state = position.map_or(u64::MAX, |position| position as u64);
     }
     Some(to_dot(stamp))
@@ -47,7 +53,13 @@ pub fn split_in_record(joined: Option<Dot>, siblings: &Siblings) -> (Option<Dot>
         (_, Some(stamp)) if stamp.since.is_some() => {
             let position = usize::try_from(stamp.state).unwrap_or(usize::MAX);
             let last_dot = siblings.context().0.entries().get(position).copied();
-            (last_dot, Some(Stamp { state: siblings.digest().0 as u64, ..stamp }))
+            (
+                last_dot,
+                Some(Stamp {
+                    state: siblings.digest().0 as u64,
+                    ..stamp
+                }),
+            )
         }
         other => other,
     }
@@ -55,11 +67,17 @@ pub fn split_in_record(joined: Option<Dot>, siblings: &Siblings) -> (Option<Dot>
 
 #[inline]
 fn from_dot(Dot { actor, counter }: Dot) -> Option<Stamp> {
-    let offset =
-        COUNTER.checked_sub(counter).filter(|offset| actor.node == NO_NODE && *offset <= SINCE_MAX)?;
+    let offset = COUNTER
+        .checked_sub(counter)
+        .filter(|offset| actor.node == NO_NODE && *offset <= SINCE_MAX)?;
     let since = offset.checked_sub(1).map(WallTime);
     let due = (actor.sequence > 0).then_some(WallTime(actor.sequence));
-    Some(Stamp { state: actor.store.0, fence: actor.boot, since, due })
+    Some(Stamp {
+        state: actor.store.0,
+        fence: actor.boot,
+        since,
+        due,
+    })
 }
 
 #[inline]
@@ -67,7 +85,12 @@ fn to_dot(stamp: Stamp) -> Dot {
     let sequence = stamp.due.map_or(0, |due| due.0);
     let offset = stamp.since.map_or(0, |since| since.0.min(SINCE_MAX - 1) + 1);
     Dot {
-        actor: Actor { node: NO_NODE, store: StoreId(stamp.state), boot: stamp.fence, sequence },
+        actor: Actor {
+            node: NO_NODE,
+            store: StoreId(stamp.state),
+            boot: stamp.fence,
+            sequence,
+        },
         counter: COUNTER - offset,
     }
 }
@@ -91,9 +114,19 @@ pub fn to_merge(stamp: Stamp, valid_from: u64) -> Update {
 
 /// Reverses [`to_merge`]. Returns `None` for any other update.
 pub fn from_merge(update: &Update) -> Option<Update> {
-    let Update::Merge { siblings, owed: Some(NO_NODE), .. } = update else { return None };
+    let Update::Merge {
+        siblings,
+        owed: Some(NO_NODE),
+        ..
+    } = update
+    else {
+        return None;
+    };
     let carrier = siblings.versions().first()?;
-    Some(Update::Stamp { stamp: from_dot(carrier.dot)?, valid_from: carrier.request.0 as u64 })
+    Some(Update::Stamp {
+        stamp: from_dot(carrier.dot)?,
+        valid_from: carrier.request.0 as u64,
+    })
 }
 
 #[cfg(test)]

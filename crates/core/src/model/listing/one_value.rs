@@ -16,8 +16,14 @@ pub struct OneValueBuckets {
 }
 
 impl OneValueBuckets {
-    pub const ALL: Self = Self { are_all_others: true, names: Vec::new() };
-    pub const NONE: Self = Self { are_all_others: false, names: Vec::new() };
+    pub const ALL: Self = Self {
+        are_all_others: true,
+        names: Vec::new(),
+    };
+    pub const NONE: Self = Self {
+        are_all_others: false,
+        names: Vec::new(),
+    };
 
     /// Returns a set that is valid for the buckets that `query` covers. `defaults` are the node's settings.
     pub(crate) fn of(query: &Query, cluster: &Cluster, defaults: &EffectiveProps) -> Self {
@@ -32,8 +38,16 @@ impl OneValueBuckets {
                 let differs = |bucket: &&Bucket| {
                     bucket.bucket_type == bucket_type[..] && is_one(bucket) != are_all_others
                 };
-                let names = cluster.props.keys().filter(differs).map(|bucket| bucket.name.clone()).collect();
-                Self { are_all_others, names }
+                let names = cluster
+                    .props
+                    .keys()
+                    .filter(differs)
+                    .map(|bucket| bucket.name.clone())
+                    .collect();
+                Self {
+                    are_all_others,
+                    names,
+                }
             }
         }
     }

@@ -44,7 +44,10 @@ impl Scan {
         let mut bytes: usize = 0;
         while entries.len() < self.most() && bytes < PAGE_BYTES_MAX {
             let Some((term, name)) = rest.next() else { break };
-            let entry = Entry { term, key: Bytes::copy_from_slice(name) };
+            let entry = Entry {
+                term,
+                key: Bytes::copy_from_slice(name),
+            };
             bytes += entry.bytes();
             entries.push(entry);
         }
@@ -93,10 +96,13 @@ impl Scan {
 
 /// Returns the index entries of all concurrent values of a key, without duplicates.
 pub fn index_entries(siblings: &Siblings, indexer: Indexer) -> BTreeSet<(Bytes, Bytes)> {
-    let data = siblings.versions().iter().filter_map(|version| match &version.value {
-        Value::Data(data) => Some(data),
-        // Data types and tombstones have no index entries.
-        _ => None,
-    });
+    let data = siblings
+        .versions()
+        .iter()
+        .filter_map(|version| match &version.value {
+            Value::Data(data) => Some(data),
+            // Data types and tombstones have no index entries.
+            _ => None,
+        });
     data.flat_map(indexer).collect()
 }

@@ -29,10 +29,17 @@ impl Cluster {
     #[must_use]
     pub fn restored(&self, node: NodeId) -> Self {
         let forget = |(id, member): (&NodeId, &Member)| {
-            let member = if *id == node { member.clone() } else { member.without_own_reports() };
+            let member = if *id == node {
+                member.clone()
+            } else {
+                member.without_own_reports()
+            };
             (*id, member)
         };
-        let mut restored = Self { members: self.members.iter().map(forget).collect(), ..self.clone() };
+        let mut restored = Self {
+            members: self.members.iter().map(forget).collect(),
+            ..self.clone()
+        };
         restored.record_restore();
 
         // A backup has the node's data, whichever other stores the cluster comes to know.
@@ -48,8 +55,14 @@ impl Cluster {
         if self.members.contains_key(&node) {
             self.members.update(node, |member| {
                 let name = core::mem::take(&mut member.contact.value.name);
-                let value = Contact { name, address: String::new() };
-                member.contact = Register { value, ..Register::default() };
+                let value = Contact {
+                    name,
+                    address: String::new(),
+                };
+                member.contact = Register {
+                    value,
+                    ..Register::default()
+                };
             });
         }
     }
@@ -69,9 +82,16 @@ impl Member {
         Self {
             status: self.status,
             // Reset the count, so that a new report from the member always replaces this one.
-            contact: Register { value: self.contact.value.clone(), ..Register::default() },
+            contact: Register {
+                value: self.contact.value.clone(),
+                ..Register::default()
+            },
             share: self.share.clone(),
-            boots: self.boots.keys().map(|store| (*store, LastBoot::default())).collect(),
+            boots: self
+                .boots
+                .keys()
+                .map(|store| (*store, LastBoot::default()))
+                .collect(),
             ..Self::default()
         }
     }
@@ -94,8 +114,13 @@ mod tests {
         let mut cluster = Cluster::founded(&NODES, Ring::new(&NODES, 8, 3).unwrap(), 3, &BTreeMap::new());
         let seen = cluster.ring.version();
         for node in NODES {
-            cluster
-                .set_contact(node, &Contact { name: alloc::format!("n{}", node.0), address: "old".into() });
+            cluster.set_contact(
+                node,
+                &Contact {
+                    name: alloc::format!("n{}", node.0),
+                    address: "old".into(),
+                },
+            );
             cluster.members.update(node, |member| {
                 member.progress.seen = seen;
                 member.boots = [(StoreId(node.0), LastBoot::new(boot, boot))].into();
@@ -110,7 +135,10 @@ mod tests {
     #[test]
     fn a_restore_forgets_the_reports_of_others_and_keeps_decisions() {
         let mut before = running_cluster(7);
-        let share = Share { weight: 3, zone: "east".into() };
+        let share = Share {
+            weight: 3,
+            zone: "east".into(),
+        };
         before.members.update(NodeId(2), |member| {
             member.status = MemberStatus::Leaving;
             member.share.set(NodeId(1), share.clone());
@@ -120,7 +148,10 @@ mod tests {
         let other = &after.members[&NodeId(2)];
         assert_eq!(other.boots, [(StoreId(2), LastBoot::default())].into());
         assert!(!other.lost.value && other.progress == Progress::default());
-        assert_eq!((other.status, &other.share.value), (MemberStatus::Leaving, &share));
+        assert_eq!(
+            (other.status, &other.share.value),
+            (MemberStatus::Leaving, &share)
+        );
         assert_eq!(other.contact.value.address, "old");
         assert_eq!(after.id(), before.id());
     }
@@ -149,7 +180,11 @@ mod tests {
         assert!(before.id().is_some() && n1.id().is_some());
         assert_ne!(n1.id(), before.id());
         assert_eq!(n1.id(), n2.id());
-        assert!(n1.members.values().all(|member| member.contact.value.address.is_empty()));
+        assert!(
+            n1.members
+                .values()
+                .all(|member| member.contact.value.address.is_empty())
+        );
         assert_eq!(n1.members[&NodeId(2)].contact.value.name, "n2");
         let mut other = before.clone();
         other.rename("trial");

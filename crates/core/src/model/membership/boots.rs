@@ -31,7 +31,9 @@ impl Imports {
 
 fn bucket_bits(key: &Key) -> u128 {
     let hash = xxh3_64_with_seed(key.bucket(), xxh3_64(key.bucket_type()));
-    hash.to_le_bytes()[..4].iter().fold(0, |bits, byte| bits | 1 << (byte % 128))
+    hash.to_le_bytes()[..4]
+        .iter()
+        .fold(0, |bits, byte| bits | 1 << (byte % 128))
 }
 
 /// The boots with unreplicated writes: `first` and all later ones.

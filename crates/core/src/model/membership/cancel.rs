@@ -34,12 +34,20 @@ impl Cluster {
         let newcomers = self.newcomers();
         if let Some(node) = dead.iter().copied().find(|node| !newcomers.contains(node)) {
             let status = self.status(node).ok_or(PlanError::UnknownNode(node))?;
-            return Err(PlanError::Status { node, status, needed: "a node that this change adds" });
+            return Err(PlanError::Status {
+                node,
+                status,
+                needed: "a node that this change adds",
+            });
         }
         for node in newcomers {
             self.set_status(
                 node,
-                if dead.contains(&node) { MemberStatus::Removed } else { MemberStatus::Leaving },
+                if dead.contains(&node) {
+                    MemberStatus::Removed
+                } else {
+                    MemberStatus::Leaving
+                },
             );
         }
         for node in departing {
@@ -86,10 +94,17 @@ mod tests {
     /// much.
     fn growing(n: u8, joins: u8) -> Cluster {
         let founders: Vec<NodeId> = (1..=n.into()).map(NodeId).collect();
-        let mut cluster =
-            Cluster::founded(&founders, Ring::new(&founders, 8, n).unwrap(), n, &BTreeMap::new());
+        let mut cluster = Cluster::founded(
+            &founders,
+            Ring::new(&founders, 8, n).unwrap(),
+            n,
+            &BTreeMap::new(),
+        );
         for node in (1..=u64::from(n + joins)).map(NodeId) {
-            cluster.set_contact(node, &Contact::default().announcing(Capabilities::WITHOUT_FEATURES));
+            cluster.set_contact(
+                node,
+                &Contact::default().announcing(Capabilities::WITHOUT_FEATURES),
+            );
             _ = cluster.stage(NodeId(1), node, Change::Join(Share::default()));
         }
         cluster.stage_n(NodeId(1), n + joins).unwrap();
@@ -143,7 +158,10 @@ mod tests {
     #[test]
     fn a_change_is_not_cancelled_after_the_copying_or_without_an_old_home() {
         let mut cluster = growing(2, 1);
-        assert!(matches!(cluster.cancel(&[NodeId(1)]), Err(PlanError::Status { .. })));
+        assert!(matches!(
+            cluster.cancel(&[NodeId(1)]),
+            Err(PlanError::Status { .. })
+        ));
         let mut without_home = cluster.clone();
         without_home.set_status(NodeId(2), MemberStatus::Removed);
         assert_eq!(without_home.cancel(&[]), Err(PlanError::Departs(NodeId(2))));

@@ -50,7 +50,17 @@ pub struct Cluster {
 /// So those are hashed only if they are not empty.
 impl Hash for Cluster {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        let Self { members, ring, staged, fence, n, founding, props, types, metadata } = self;
+        let Self {
+            members,
+            ring,
+            staged,
+            fence,
+            n,
+            founding,
+            props,
+            types,
+            metadata,
+        } = self;
         (members, ring, staged, fence, n, founding, props).hash(state);
         if !types.is_empty() {
             (u64::MAX, types).hash(state);
@@ -70,8 +80,19 @@ impl Cluster {
     pub fn founded(founders: &[NodeId], ring: Ring, n: u8, shares: &BTreeMap<NodeId, Share>) -> Self {
         let member = |node: &NodeId| {
             let share = shares.get(node).cloned().unwrap_or_default();
-            let share = Register { count: 0, by: NodeId(0), value: share };
-            (*node, Member { status: MemberStatus::Member, share, ..Member::default() })
+            let share = Register {
+                count: 0,
+                by: NodeId(0),
+                value: share,
+            };
+            (
+                *node,
+                Member {
+                    status: MemberStatus::Member,
+                    share,
+                    ..Member::default()
+                },
+            )
         };
         let members = founders.iter().map(member).collect();
         let founding = Some(ring.version().fingerprint);
@@ -80,12 +101,25 @@ impl Cluster {
         let staged = Register::default();
         let props = BTreeMap::new();
         let types = BTreeMap::new();
-        Self { members, ring, staged, fence: 0, n, founding, props, types, metadata: Metadata::new() }
+        Self {
+            members,
+            ring,
+            staged,
+            fence: 0,
+            n,
+            founding,
+            props,
+            types,
+            metadata: Metadata::new(),
+        }
     }
 
     /// Returns the state of a joining node. It contains only the initial N and the number of partitions.
     pub fn new_node(ring: &Ring, n: u8) -> Self {
-        Self { founding: None, ..Self::founded(&[], ring.with_lowest_epoch(), n, &BTreeMap::new()) }
+        Self {
+            founding: None,
+            ..Self::founded(&[], ring.with_lowest_epoch(), n, &BTreeMap::new())
+        }
     }
 
     /// Returns whether this is the state that a founding member assumes before the cluster is bootstrapped:
@@ -146,7 +180,9 @@ impl Cluster {
         let with_new_entry = self.members.changed_since(&before.members).map(|(node, ..)| node);
         let candidates = with_new_entry.chain(self.members.roster().leaving.iter().copied());
         let statuses = candidates.filter_map(|node| Some((node, self.status(node)?)));
-        statuses.filter(|(node, status)| before.status(*node) != Some(*status)).collect()
+        statuses
+            .filter(|(node, status)| before.status(*node) != Some(*status))
+            .collect()
     }
 
     /// Returns whether `node` has left or was removed. Other nodes ignore such a node forever.
@@ -184,7 +220,8 @@ impl Cluster {
     /// Returns the members that can own partitions, in ID order. Leaving members cannot.
     pub fn claimants(&self) -> impl Iterator<Item = NodeId> + '_ {
         let leaving = &self.members.roster().leaving;
-        self.active().filter(|node| !leaving.contains(node) || self.stays(*node))
+        self.active()
+            .filter(|node| !leaving.contains(node) || self.stays(*node))
     }
 
     /// Returns whether every active member has saved this `version` of the ring or a later one, and has
@@ -196,7 +233,9 @@ impl Cluster {
 
     /// Returns whether `version` is the latest version of the ring that `node` has saved.
     pub fn has_seen(&self, node: NodeId, version: RingVersion) -> bool {
-        self.members.get(&node).is_some_and(|member| member.progress.seen == version)
+        self.members
+            .get(&node)
+            .is_some_and(|member| member.progress.seen == version)
     }
 
     /// Returns the partitions that `node` still has to fetch, each with the nodes that it can fetch them
@@ -227,14 +266,20 @@ impl Cluster {
     }
 
     fn counts_up_to(&self, n: u8) -> RangeInclusive<u8> {
-        (if self.props.is_empty() && self.types.is_empty() { n } else { 1 })..=n
+        (if self.props.is_empty() && self.types.is_empty() {
+            n
+        } else {
+            1
+        })..=n
     }
 
     /// Returns the nodes that must fetch each partition before `ring` can take effect.
     pub fn fetches(&self, ring: &Ring) -> Vec<(Partition, Vec<NodeId>)> {
         let counts = self.counts_up_to(ring.n().unwrap_or(self.n));
         let partitions = (0..ring.partitions()).map(Partition);
-        partitions.map(|partition| (partition, new_homes(ring, partition, &counts))).collect()
+        partitions
+            .map(|partition| (partition, new_homes(ring, partition, &counts)))
+            .collect()
     }
 
     /// Returns the number of transfers in the current ownership change, and how many of them have finished.
@@ -314,9 +359,12 @@ impl Cluster {
         let counts = self.replica_counts();
         // Nodes fetch their partitions in order, so a missing one is found sooner from the end.
         (0..self.ring.partitions()).rev().map(Partition).all(|partition| {
-            counts.clone().flat_map(|n| self.ring.gaining_homes(partition, n)).all(|node| {
-                self.has_received(node, partition) || self.status(node).is_none_or(MemberStatus::is_gone)
-            })
+            counts
+                .clone()
+                .flat_map(|n| self.ring.gaining_homes(partition, n))
+                .all(|node| {
+                    self.has_received(node, partition) || self.status(node).is_none_or(MemberStatus::is_gone)
+                })
         })
     }
 
@@ -328,14 +376,17 @@ impl Cluster {
         if self.n == 1 || !self.ring.lists_only_owners() {
             return None;
         }
-        self.active().find(|node| !self.members[node].contact.value.capabilities().reads_homes)
+        self.active()
+            .find(|node| !self.members[node].contact.value.capabilities().reads_homes)
     }
 
     /// Returns the homes of all partitions according to the members' current shares, changing little in
     /// `before`. Both lists have the format of [`Ring::homes`].
     pub(super) fn claim_homes(&self, before: &[NodeId], flaw: Option<Flaw>) -> Vec<NodeId> {
-        let claimants: Vec<Claimant> =
-            self.claimants().map(|node| self.members[&node].share.value.claimant(node)).collect();
+        let claimants: Vec<Claimant> = self
+            .claimants()
+            .map(|node| self.members[&node].share.value.claimant(node))
+            .collect();
         let n = if claimants.len() >= usize::from(self.wanted_n()) {
             self.wanted_n()
         } else {
@@ -345,7 +396,9 @@ impl Cluster {
     }
 
     pub fn set_contact(&mut self, node: NodeId, contact: &Contact) {
-        self.members.update(node, |member| member.contact.set_if_different(node, contact.clone()));
+        self.members.update(node, |member| {
+            member.contact.set_if_different(node, contact.clone())
+        });
     }
 }
 
@@ -354,7 +407,10 @@ impl Cluster {
 /// Each number has to be checked separately. For example, a node that moves up from second home to first can
 /// lack the keys of buckets with `n_val = 1`, although it was already a home of the partition.
 fn new_homes(ring: &Ring, partition: Partition, counts: &RangeInclusive<u8>) -> Vec<NodeId> {
-    let mut nodes: Vec<NodeId> = counts.clone().flat_map(|n| ring.gaining_homes(partition, n)).collect();
+    let mut nodes: Vec<NodeId> = counts
+        .clone()
+        .flat_map(|n| ring.gaining_homes(partition, n))
+        .collect();
     nodes.sort_unstable();
     nodes.dedup();
     nodes

@@ -13,24 +13,31 @@ use crate::model::id::NodeId;
 /// Returns `name` without its generation number.
 pub fn base_name(name: &str) -> &str {
     let is_generation = |(_, number): &(&str, &str)| number.parse::<u32>().is_ok_and(|number| number > 1);
-    name.rsplit_once('~').filter(is_generation).map_or(name, |(base, _)| base)
+    name.rsplit_once('~')
+        .filter(is_generation)
+        .map_or(name, |(base, _)| base)
 }
 
 /// Returns the member that an operator means by `name`: its latest known generation, unless `name` has a
 /// number itself.
 pub fn member_name(name: &str, is_known: impl Fn(&str) -> bool) -> String {
-    let latest =
-        generations(name).take_while(|candidate| name == base_name(name) && is_known(candidate)).last();
+    let latest = generations(name)
+        .take_while(|candidate| name == base_name(name) && is_known(candidate))
+        .last();
     latest.unwrap_or_else(|| name.into())
 }
 
 /// Returns the first generation of `name` that is not gone.
 pub fn next_name(name: &str, is_gone: impl Fn(&str) -> bool) -> String {
-    generations(base_name(name)).find(|name| !is_gone(name)).expect("the members are finite")
+    generations(base_name(name))
+        .find(|name| !is_gone(name))
+        .expect("the members are finite")
 }
 
 fn generations(base: &str) -> impl Iterator<Item = String> {
-    [base.into()].into_iter().chain((2..).map(move |number: u32| format!("{base}~{number}")))
+    [base.into()]
+        .into_iter()
+        .chain((2..).map(move |number: u32| format!("{base}~{number}")))
 }
 
 impl Cluster {
@@ -60,7 +67,11 @@ pub enum Callee {
 impl Callee {
     /// Returns `None` if the node named `own` must reject the call.
     pub fn of(called: &str, own: &str) -> Option<Self> {
-        let callee = if called == own { Self::Intended } else { Self::OtherGeneration };
+        let callee = if called == own {
+            Self::Intended
+        } else {
+            Self::OtherGeneration
+        };
         (base_name(called) == base_name(own)).then_some(callee)
     }
 }
@@ -106,6 +117,9 @@ mod tests {
 
     #[test]
     fn only_a_number_above_one_names_a_generation() {
-        assert_eq!(["n4~2", "n4~", "n4~1", "a~b"].map(base_name), ["n4", "n4~", "n4~1", "a~b"]);
+        assert_eq!(
+            ["n4~2", "n4~", "n4~1", "a~b"].map(base_name),
+            ["n4", "n4~", "n4~1", "a~b"]
+        );
     }
 }

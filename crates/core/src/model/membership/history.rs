@@ -11,7 +11,8 @@ use crate::model::ring::RingEpoch;
 impl Cluster {
     /// Returns the highest [fence](Self::fence) under which a tombstone has been reaped.
     pub(crate) fn reaping_fence(&self) -> u64 {
-        self.watermark(Watermark::Reaping).max(self.watermark(Watermark::UnsharedReaping))
+        self.watermark(Watermark::Reaping)
+            .max(self.watermark(Watermark::UnsharedReaping))
     }
 
     /// Returns whether [`record_reaping`](Self::record_reaping) would change nothing.
@@ -24,7 +25,11 @@ impl Cluster {
     }
 
     fn reaping_watermark(&self) -> Watermark {
-        if self.are_fences_shared() { Watermark::Reaping } else { Watermark::UnsharedReaping }
+        if self.are_fences_shared() {
+            Watermark::Reaping
+        } else {
+            Watermark::UnsharedReaping
+        }
     }
 
     /// A sole member may be running on a snapshot from before the others joined. If it claimed that all had
@@ -35,7 +40,8 @@ impl Cluster {
 
     /// Returns a fence that every member has saved, so that a disk with a lower one is stale.
     pub(crate) fn fence_saved_by_all(&self) -> u64 {
-        self.watermark(Watermark::Reaping).max(self.watermark(Watermark::Stamping))
+        self.watermark(Watermark::Reaping)
+            .max(self.watermark(Watermark::Stamping))
     }
 
     pub(crate) fn record_stamping(&mut self, fence: u64) {
@@ -88,10 +94,16 @@ impl Cluster {
             one.count == 1
                 && other.is_some_and(|other| other.count == 1 && other.value.n_val != one.value.n_val)
         };
-        let buckets = other.props.iter().filter(|(bucket, theirs)| competes(theirs, self.props.get(bucket)));
+        let buckets = other
+            .props
+            .iter()
+            .filter(|(bucket, theirs)| competes(theirs, self.props.get(bucket)));
         let buckets = buckets.map(|(bucket, _)| (&bucket.bucket_type[..], &bucket.name[..]));
         let own_type = |name: &[u8]| self.types.get(name).map(|own| &own.props);
-        let types = other.types.iter().filter(|(name, theirs)| competes(&theirs.props, own_type(name)));
+        let types = other
+            .types
+            .iter()
+            .filter(|(name, theirs)| competes(&theirs.props, own_type(name)));
         let types = types.map(|(name, _)| (&name[..], &[][..]));
         for (bucket_type, bucket) in buckets.chain(types).collect::<Vec<_>>() {
             self.set_competing_homes(bucket_type, bucket);

@@ -28,7 +28,9 @@ const SETTLED_COUNT: u64 = 2;
 impl Cluster {
     /// Returns the cluster's ID once it is settled. From then on, it does not change.
     pub fn id(&self) -> Option<ClusterId> {
-        self.id_register().filter(|id| id.count >= SETTLED_COUNT).map(|id| id.value)
+        self.id_register()
+            .filter(|id| id.count >= SETTLED_COUNT)
+            .map(|id| id.value)
     }
 
     /// Proposes an ID derived from `store`, unless `founder` has already reported that it has saved a ring.
@@ -37,7 +39,11 @@ impl Cluster {
         let seen = self.members.get(&founder).map(|own| own.progress.seen);
         if seen == Some(RingVersion::default()) && self.id().is_none() {
             let value = ClusterId(xxh3_64(&store.0.to_le_bytes()));
-            self.merge_id_register(&Register { count: PROPOSED_COUNT, by: founder, value });
+            self.merge_id_register(&Register {
+                count: PROPOSED_COUNT,
+                by: founder,
+                value,
+            });
         }
     }
 

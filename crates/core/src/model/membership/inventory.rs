@@ -36,7 +36,9 @@ impl Cluster {
     pub fn lost_partitions(&self) -> Vec<Partition> {
         let holders = self.complete_homes();
         let partitions = (0..self.ring.partitions()).map(Partition);
-        partitions.filter(|partition| !holders.contains_key(partition)).collect()
+        partitions
+            .filter(|partition| !holders.contains_key(partition))
+            .collect()
     }
 
     /// Returns the changes to the metadata after which the present copies of all lost partitions count as
@@ -45,13 +47,19 @@ impl Cluster {
     pub fn acceptance_of_loss(&self) -> Option<Vec<(Vec<u8>, Option<MetadataValue>)>> {
         let mut accepted = BTreeMap::new();
         for partition in self.lost_partitions() {
-            let homes = self.ring.write_home_sets(partition, self.homes_per_key()).flatten();
+            let homes = self
+                .ring
+                .write_home_sets(partition, self.homes_per_key())
+                .flatten();
             let living: Vec<NodeId> = homes.copied().filter(|home| self.is_active(*home)).collect();
             if living.is_empty() {
                 return None;
             }
             for home in living {
-                accepted.entry(home).or_insert_with(|| self.accepted_copies(home)).insert(partition);
+                accepted
+                    .entry(home)
+                    .or_insert_with(|| self.accepted_copies(home))
+                    .insert(partition);
             }
         }
 
@@ -115,21 +123,27 @@ impl Cluster {
     /// Returns the copies on the latest store of `node` that an operator has accepted, and `node` has yet to list.
     pub(crate) fn accepted_copies(&self, node: NodeId) -> BTreeSet<Partition> {
         match self.inventory(Author::Operator, node) {
-            Some(Inventory { copies: Copies::Of(accepted), stores, .. })
-                if stores == self.store_count(node) =>
-            {
-                accepted
-            }
+            Some(Inventory {
+                copies: Copies::Of(accepted),
+                stores,
+                ..
+            }) if stores == self.store_count(node) => accepted,
             _ => BTreeSet::new(),
         }
     }
 
     pub(crate) fn new_inventory(&self, node: NodeId, copies: Copies) -> Inventory {
-        Inventory { copies, stores: self.store_count(node), epoch: self.ring.epoch() }
+        Inventory {
+            copies,
+            stores: self.store_count(node),
+            epoch: self.ring.epoch(),
+        }
     }
 
     /// Returns the number of stores that `node` is known to have run on.
     pub(crate) fn store_count(&self, node: NodeId) -> u64 {
-        self.members.get(&node).map_or(0, |member| member.boots.len() as u64)
+        self.members
+            .get(&node)
+            .map_or(0, |member| member.boots.len() as u64)
     }
 }

@@ -45,7 +45,11 @@ impl Arbitrary for Step {
             12 => Self::Cancel { at },
             11 => Self::Upgrade { at },
             10 => Self::SetReplicas { at },
-            0..=2 => Self::Commit { at, node: other, change: u8::arbitrary(g) },
+            0..=2 => Self::Commit {
+                at,
+                node: other,
+                change: u8::arbitrary(g),
+            },
             3..=6 => Self::Gossip { from: at, to: other },
             _ => Self::CatchUp { at },
         }
@@ -94,7 +98,10 @@ impl World {
                     0 | 1 => Change::Join(Share::default()),
                     2 => Change::Leave,
                     3 => Change::Remove,
-                    _ => Change::Replace { with: node_id(change % NODES as u8), departure: Departure::Dead },
+                    _ => Change::Replace {
+                        with: node_id(change % NODES as u8),
+                        departure: Departure::Dead,
+                    },
                 };
                 let cluster = &mut self.0[usize::from(at)];
                 // An impossible change is rejected, and affects at most the list of staged changes.
@@ -106,8 +113,14 @@ impl World {
             }
             Step::Cancel { at } => _ = self.0[usize::from(at)].cancel(&[]),
             Step::SetReplicas { at } => {
-                let bucket = Bucket { bucket_type: Key::DEFAULT_TYPE.to_vec(), name: b"b".to_vec() };
-                let props = Props { n_val: Some(1), ..Props::default() };
+                let bucket = Bucket {
+                    bucket_type: Key::DEFAULT_TYPE.to_vec(),
+                    name: b"b".to_vec(),
+                };
+                let props = Props {
+                    n_val: Some(1),
+                    ..Props::default()
+                };
                 self.0[usize::from(at)]
                     .set_props(node_id(at), bucket, props)
                     .expect("the settings are valid");
@@ -128,7 +141,9 @@ impl World {
     fn commit(&mut self, at: u8, changes: &[(u8, Change)]) {
         let cluster = &mut self.0[usize::from(at)];
         for (node, change) in changes {
-            cluster.stage(node_id(at), node_id(*node), change.clone()).unwrap();
+            cluster
+                .stage(node_id(at), node_id(*node), change.clone())
+                .unwrap();
         }
         cluster.commit(node_id(at), None, None).unwrap();
     }
@@ -174,7 +189,9 @@ fn gets_find_puts(reader: &Cluster, writer: &Cluster, partition: Partition) -> b
     (1..=N).all(|n| {
         let read = reader.ring.partition_placement(partition, n).list;
         let written = writer.ring.partition_placement(partition, n);
-        let mut sets = [Some(&written.list), written.joint.as_ref()].into_iter().flatten();
+        let mut sets = [Some(&written.list), written.joint.as_ref()]
+            .into_iter()
+            .flatten();
         sets.any(|set| set.homes().iter().all(|home| read.homes().contains(home)))
     })
 }
@@ -334,7 +351,10 @@ fn a_home_that_moves_up_fetches_where_keys_may_have_fewer_homes() {
     let cluster = &world.0[0];
     assert_eq!(fetching(cluster), [NodeId(2)]);
     let (partition, from) = &cluster.missing_partitions(NodeId(2))[0];
-    assert_eq!((*partition, from.as_slice()), (Partition(0), &[NodeId(1), NodeId(2)][..]));
+    assert_eq!(
+        (*partition, from.as_slice()),
+        (Partition(0), &[NodeId(1), NodeId(2)][..])
+    );
 }
 
 /// Once a member is gone, every node can plan the same change. If nodes on two releases choose different
@@ -386,21 +406,31 @@ fn a_node_that_joins_while_a_leaving_member_is_removed_gets_partitions() {
 #[test]
 fn members_do_not_change_until_all_are_upgraded() {
     let mut world = World::of_earlier_release();
-    (0..NODES as u8).filter(|at| *at != 1).for_each(|at| world.step(&Step::Upgrade { at }));
+    (0..NODES as u8)
+        .filter(|at| *at != 1)
+        .for_each(|at| world.step(&Step::Upgrade { at }));
     world.gossip();
     let cluster = &mut world.0[0];
     let join = |cluster: &mut Cluster| cluster.stage(node_id(0), node_id(3), Change::Join(Share::default()));
     join(cluster).unwrap();
     assert_eq!(cluster.plan(), Err(PlanError::OldRelease(node_id(1))));
     let mut with_dead_member = cluster.clone();
-    with_dead_member.stage(node_id(0), node_id(2), Change::Remove).unwrap();
+    with_dead_member
+        .stage(node_id(0), node_id(2), Change::Remove)
+        .unwrap();
     let plan = with_dead_member.commit(node_id(0), None, None).unwrap();
-    assert_eq!((plan.changes.len(), &with_dead_member.ring), (2, &cluster.ring), "only the members change");
+    assert_eq!(
+        (plan.changes.len(), &with_dead_member.ring),
+        (2, &cluster.ring),
+        "only the members change"
+    );
     world.step(&Step::Upgrade { at: 1 });
     world.gossip();
     let cluster = &mut world.0[0];
     assert!(cluster.commit(node_id(0), None, None).is_ok() && !cluster.ring.lists_only_owners());
-    cluster.members.update(node_id(4), |node| node.contact.set(node_id(4), Contact::default()));
+    cluster.members.update(node_id(4), |node| {
+        node.contact.set(node_id(4), Contact::default())
+    });
     let old = cluster.stage(node_id(0), node_id(4), Change::Join(Share::default()));
     assert_eq!(old, Err(PlanError::OldRelease(node_id(4))));
 }
@@ -409,11 +439,18 @@ fn members_do_not_change_until_all_are_upgraded() {
 #[test]
 fn a_commit_fails_if_the_plan_has_changed() {
     let cluster = &mut World::new().0[0];
-    cluster.stage(node_id(0), node_id(3), Change::Join(Share::default())).unwrap();
+    cluster
+        .stage(node_id(0), node_id(3), Change::Join(Share::default()))
+        .unwrap();
     let shown = cluster.plan().unwrap();
-    cluster.stage(node_id(0), node_id(4), Change::Join(Share::default())).unwrap();
+    cluster
+        .stage(node_id(0), node_id(4), Change::Join(Share::default()))
+        .unwrap();
     let staged = cluster.clone();
-    assert_eq!(cluster.commit(node_id(0), Some(&shown), None), Err(PlanError::Changed));
+    assert_eq!(
+        cluster.commit(node_id(0), Some(&shown), None),
+        Err(PlanError::Changed)
+    );
     assert_eq!(*cluster, staged, "nothing was changed");
     let shown = cluster.plan().unwrap();
     assert_eq!(cluster.commit(node_id(0), Some(&shown), None), Ok(shown));
@@ -427,7 +464,12 @@ fn a_member_whose_leave_was_cancelled_stays_until_it_is_to_leave_again() {
         world.step(&Step::Gossip { from: 0, to: 1 });
         world.0[1].cancel(&[]).unwrap();
         assert!(world.gossip());
-        assert!(world.0.iter().all(|cluster| cluster.status(node_id(2)) == Some(MemberStatus::Member)));
+        assert!(
+            world
+                .0
+                .iter()
+                .all(|cluster| cluster.status(node_id(2)) == Some(MemberStatus::Member))
+        );
         assert_eq!(world.0[0].ring.members(), [1, 2, 3].map(NodeId));
     }
     world.commit(0, &[(2, Change::Leave)]);
@@ -441,11 +483,17 @@ fn no_member_stays_in_a_cluster_with_a_release_that_would_let_it_leave() {
     world.commit(0, &[(2, Change::Leave)]);
     let cluster = &mut world.0[0];
     let mut mixed = cluster.clone();
-    mixed.set_contact(node_id(1), &Contact::default().announcing(Capabilities::WITHOUT_FEATURES));
+    mixed.set_contact(
+        node_id(1),
+        &Contact::default().announcing(Capabilities::WITHOUT_FEATURES),
+    );
     assert_eq!(mixed.cancel(&[]), Err(PlanError::Departs(node_id(2))));
 
     cluster.cancel(&[]).unwrap();
-    cluster.set_contact(node_id(3), &Contact::default().announcing(Capabilities::WITHOUT_FEATURES));
+    cluster.set_contact(
+        node_id(3),
+        &Contact::default().announcing(Capabilities::WITHOUT_FEATURES),
+    );
     let joined = cluster.stage(node_id(0), node_id(3), Change::Join(Share::default()));
     assert_eq!(joined, Err(PlanError::OldRelease(node_id(3))));
 }

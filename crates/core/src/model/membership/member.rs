@@ -118,14 +118,25 @@ impl PartialOrd for Share {
 
 impl Share {
     pub fn claimant(&self, node: NodeId) -> Claimant {
-        let zone = if self.zone.is_empty() { 0 } else { xxhash_rust::xxh3::xxh3_64(self.zone.as_bytes()) };
-        Claimant { node, weight: self.weight, zone }
+        let zone = if self.zone.is_empty() {
+            0
+        } else {
+            xxhash_rust::xxh3::xxh3_64(self.zone.as_bytes())
+        };
+        Claimant {
+            node,
+            weight: self.weight,
+            zone,
+        }
     }
 }
 
 impl Default for Share {
     fn default() -> Self {
-        Self { weight: 1, zone: String::new() }
+        Self {
+            weight: 1,
+            zone: String::new(),
+        }
     }
 }
 
@@ -164,7 +175,10 @@ pub struct LastBoot {
 
 impl LastBoot {
     pub fn new(number: u64, life: u64) -> Self {
-        Self { number, lives: [life].into() }
+        Self {
+            number,
+            lives: [life].into(),
+        }
     }
 
     /// Returns whether `own` is one of the boots in this entry.

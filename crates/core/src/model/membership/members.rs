@@ -69,7 +69,11 @@ impl Members {
 
     #[inline]
     pub fn get(&self, node: &NodeId) -> Option<&Member> {
-        self.roster.statuses.position(*node).ok().map(|index| self.entries[index].member.as_ref())
+        self.roster
+            .statuses
+            .position(*node)
+            .ok()
+            .map(|index| self.entries[index].member.as_ref())
     }
 
     pub fn contains_key(&self, node: &NodeId) -> bool {
@@ -126,7 +130,9 @@ impl Members {
         if has_new_status || !added.is_empty() {
             added.extend(self.roster.statuses.nodes());
             added.sort();
-            let statuses = added.into_iter().zip(entries.iter().map(|entry| entry.member.status));
+            let statuses = added
+                .into_iter()
+                .zip(entries.iter().map(|entry| entry.member.status));
             self.roster = Arc::new(Roster::new(statuses.collect()));
         }
     }
@@ -155,7 +161,11 @@ impl Members {
             return;
         }
         if self_has_more || self.len() + added > other.len() {
-            self.put(changes.into_iter().map(|(node, entry)| (node, entry.into_owned())));
+            self.put(
+                changes
+                    .into_iter()
+                    .map(|(node, entry)| (node, entry.into_owned())),
+            );
         } else {
             *self = other.clone();
         }
@@ -167,8 +177,13 @@ impl Members {
         &'a self,
         before: &'a Self,
     ) -> impl Iterator<Item = (NodeId, Option<&'a Member>, &'a Member)> {
-        self.differences(before)
-            .map(|(node, known, now)| (node, known.map(|known| known.member.as_ref()), now.member.as_ref()))
+        self.differences(before).map(|(node, known, now)| {
+            (
+                node,
+                known.map(|known| known.member.as_ref()),
+                now.member.as_ref(),
+            )
+        })
     }
 
     /// Returns the entries that `other` lacks, each preceded by the one that `other` has for the same node.
@@ -176,14 +191,25 @@ impl Members {
         &'a self,
         other: &'b Self,
     ) -> impl Iterator<Item = (NodeId, Option<&'b Entry>, &'a Entry)> {
-        let entries = if Arc::ptr_eq(&self.entries, &other.entries) { &[] } else { &self.entries[..] };
-        entries.iter().enumerate().filter(|(index, own)| other.entries.get(*index) != Some(own)).filter_map(
-            |(index, own)| {
+        let entries = if Arc::ptr_eq(&self.entries, &other.entries) {
+            &[]
+        } else {
+            &self.entries[..]
+        };
+        entries
+            .iter()
+            .enumerate()
+            .filter(|(index, own)| other.entries.get(*index) != Some(own))
+            .filter_map(|(index, own)| {
                 let (node, _) = self.roster.statuses.entries()[index];
-                let theirs = other.roster.statuses.position(node).ok().map(|index| &other.entries[index]);
+                let theirs = other
+                    .roster
+                    .statuses
+                    .position(node)
+                    .ok()
+                    .map(|index| &other.entries[index]);
                 (theirs != Some(own)).then_some((node, theirs, own))
-            },
-        )
+            })
     }
 }
 
@@ -251,20 +277,31 @@ mod tests {
             members.update(NodeId(u64::from(node % 8)), |member| {
                 member.status = status_of(*code);
                 let boot = LastBoot::new(u64::from(code / 4 % 3), u64::from(code / 16 % 3));
-                member.boots.entry(StoreId(u64::from(code / 64))).or_default().merge(&boot);
+                member
+                    .boots
+                    .entry(StoreId(u64::from(code / 64)))
+                    .or_default()
+                    .merge(&boot);
             });
         }
         members
     }
 
     fn status_of(number: u8) -> MemberStatus {
-        [MemberStatus::Joining, MemberStatus::Member, MemberStatus::Leaving, MemberStatus::Removed]
-            [usize::from(number % 4)]
+        [
+            MemberStatus::Joining,
+            MemberStatus::Member,
+            MemberStatus::Leaving,
+            MemberStatus::Removed,
+        ][usize::from(number % 4)]
     }
 
     /// Rebuilds the table from its entries, so that the sum and the roster are recomputed.
     fn rebuild(members: &Members) -> Members {
-        members.iter().map(|(node, member)| (*node, member.clone())).collect()
+        members
+            .iter()
+            .map(|(node, member)| (*node, member.clone()))
+            .collect()
     }
 
     fn merge(a: &Members, b: &Members) -> Members {

@@ -49,7 +49,11 @@ pub enum MetadataError {
 impl Cluster {
     /// Returns `None` if there is no such entry or it was removed.
     pub fn metadata_of(&self, name: &[u8]) -> Option<&[u8]> {
-        self.metadata.get(name)?.value.as_ref().map(|value| value.0.as_slice())
+        self.metadata
+            .get(name)?
+            .value
+            .as_ref()
+            .map(|value| value.0.as_slice())
     }
 
     /// Applies all of these changes, or none. The value `None` removes an entry.
@@ -61,7 +65,10 @@ impl Cluster {
         let mut after = self.metadata.clone();
         for (name, value) in changes {
             if name.len() > METADATA_NAME_BYTES_MAX {
-                return Err(MetadataError::Name { bytes: name.len(), limit: METADATA_NAME_BYTES_MAX });
+                return Err(MetadataError::Name {
+                    bytes: name.len(),
+                    limit: METADATA_NAME_BYTES_MAX,
+                });
             }
             // Removing an entry that does not exist changes nothing, so the cluster does not have to remember
             // it.
@@ -72,11 +79,16 @@ impl Cluster {
         // After a network partition, the limits may be exceeded. Accept changes that do not make that worse.
         let count = after.keys().filter(|name| !is_exempt_from_limits(name)).count();
         if count > METADATA_ENTRIES_MAX && after.len() > self.metadata.len() {
-            return Err(MetadataError::TooMany { limit: METADATA_ENTRIES_MAX });
+            return Err(MetadataError::TooMany {
+                limit: METADATA_ENTRIES_MAX,
+            });
         }
         let bytes = total_bytes(&after);
         if bytes > METADATA_BYTES_MAX && bytes > total_bytes(&self.metadata) {
-            return Err(MetadataError::TooLong { bytes, limit: METADATA_BYTES_MAX });
+            return Err(MetadataError::TooLong {
+                bytes,
+                limit: METADATA_BYTES_MAX,
+            });
         }
         self.metadata = after;
         Ok(())

@@ -35,7 +35,14 @@ impl Change {
     /// Returns whether this change declares a member dead. It cannot wait for an ownership change in
     /// progress, because that may be waiting for the dead member.
     pub fn is_forced(&self) -> bool {
-        matches!(self, Self::Remove | Self::Replace { departure: Departure::Dead, .. })
+        matches!(
+            self,
+            Self::Remove
+                | Self::Replace {
+                    departure: Departure::Dead,
+                    ..
+                }
+        )
     }
 
     fn adds_member(&self) -> bool {
@@ -67,7 +74,11 @@ pub enum PlanError {
     /// No node with this ID has announced itself.
     UnknownNode(NodeId),
     /// The status of the node does not allow this change.
-    Status { node: NodeId, status: MemberStatus, needed: &'static str },
+    Status {
+        node: NodeId,
+        status: MemberStatus,
+        needed: &'static str,
+    },
     /// The weight is zero.
     Weight,
     /// Too few members would remain to keep N copies.
@@ -171,7 +182,11 @@ impl Cluster {
         let reads_homes = self.n == 1 || contact.capabilities().reads_homes;
         let knows_members =
             !self.has_staying_member() || contact.capabilities().has(Feature::CancelledLeaves);
-        if reads_homes && knows_members { Ok(()) } else { Err(PlanError::OldRelease(node)) }
+        if reads_homes && knows_members {
+            Ok(())
+        } else {
+            Err(PlanError::OldRelease(node))
+        }
     }
 
     fn check_status(
@@ -200,7 +215,9 @@ impl Cluster {
         let obstacle = if self.ring.phase().is_some() && !is_restart {
             Some(PlanError::Moving)
         } else {
-            self.with_changes(&changes)?.member_with_old_release().map(PlanError::OldRelease)
+            self.with_changes(&changes)?
+                .member_with_old_release()
+                .map(PlanError::OldRelease)
         };
         if let Some(obstacle) = &obstacle {
             if !changes.values().any(Change::is_forced) {
@@ -228,13 +245,18 @@ impl Cluster {
         let mut homes = base.homes_of_all(self.homes_per_key());
         for (node, change) in &changes {
             if let Change::Replace { with, .. } = change {
-                homes.iter_mut().filter(|home| *home == node).for_each(|home| *home = *with);
+                homes
+                    .iter_mut()
+                    .filter(|home| *home == node)
+                    .for_each(|home| *home = *with);
             }
         }
         // A node that replaces another one takes over exactly its partitions.
         if changes.is_empty()
             || raised.is_some()
-            || !changes.values().all(|change| matches!(change, Change::Replace { .. }))
+            || !changes
+                .values()
+                .all(|change| matches!(change, Change::Replace { .. }))
         {
             homes = changed.claim_homes(&homes, flaw);
         }
@@ -262,7 +284,10 @@ impl Cluster {
 
     /// Returns the ring change that the members start automatically when the current one has finished.
     fn next_ring_change(&self) -> Ring {
-        let settled = Self { ring: self.ring.base(), ..self.clone() };
+        let settled = Self {
+            ring: self.ring.base(),
+            ..self.clone()
+        };
         let homes = settled.ring.homes_of_all(settled.homes_per_key());
         settled.ring.moving_to(settled.claim_homes(&homes, None))
     }
@@ -270,7 +295,11 @@ impl Cluster {
     /// Returns how many members must remain. A change that is waiting for a dead member must be able to
     /// finish without it, even if N then stays lower than operators want.
     fn n_to_keep(&self, is_forced: bool) -> u8 {
-        if is_forced { self.homes_per_get() } else { self.wanted_n() }
+        if is_forced {
+            self.homes_per_get()
+        } else {
+            self.wanted_n()
+        }
     }
 
     fn with_changes(&self, changes: &BTreeMap<NodeId, Change>) -> Result<Self, PlanError> {
@@ -305,7 +334,8 @@ impl Cluster {
 
     fn set_share(&mut self, node: NodeId, share: Share) {
         // Do not record which node commits, so that the same commit writes the same state on every node.
-        self.members.update(node, |member| member.share.set(NodeId(0), share));
+        self.members
+            .update(node, |member| member.share.set(NodeId(0), share));
     }
 
     /// Changes the status of `node`, but never back to an earlier one.
@@ -313,17 +343,27 @@ impl Cluster {
         if status == MemberStatus::Leaving {
             self.end_stay(node);
         }
-        self.members.update(node, |member| member.status = member.status.max(status));
+        self.members
+            .update(node, |member| member.status = member.status.max(status));
     }
 }
 
 fn check_share(share: &Share) -> Result<(), PlanError> {
-    if share.weight == 0 { Err(PlanError::Weight) } else { Ok(()) }
+    if share.weight == 0 {
+        Err(PlanError::Weight)
+    } else {
+        Ok(())
+    }
 }
 
 impl Plan {
     fn new(changes: BTreeMap<NodeId, Change>, ring: Ring) -> Self {
-        Self { changes, before: ring.owners().to_vec(), after: ring.base_owners().to_vec(), ring }
+        Self {
+            changes,
+            before: ring.owners().to_vec(),
+            after: ring.base_owners().to_vec(),
+            ring,
+        }
     }
 
     /// Returns the N before and after the commit, if it changes.
@@ -367,7 +407,10 @@ impl fmt::Display for PlanError {
             }
             Self::OldRelease(node) => write!(f, "{node} {}", Self::OLD_RELEASE),
             Self::Changed => {
-                write!(f, "the staged changes differ from the plan that was shown; review the plan again")
+                write!(
+                    f,
+                    "the staged changes differ from the plan that was shown; review the plan again"
+                )
             }
             Self::Props(error) => error.fmt(f),
             Self::NotKept => {
@@ -380,7 +423,10 @@ impl fmt::Display for PlanError {
             Self::Type(error) => error.fmt(f),
             Self::Metadata(error) => error.fmt(f),
             Self::N { asked, now, n_max } => {
-                write!(f, "n = {asked}: must be greater than the current {now}, and at most {n_max}")
+                write!(
+                    f,
+                    "n = {asked}: must be greater than the current {now}, and at most {n_max}"
+                )
             }
             Self::NotCopying => write!(f, "no change is copying data, so there is nothing to cancel"),
             Self::Departs(node) => write!(f, "{node} {}", Self::DEPARTS),

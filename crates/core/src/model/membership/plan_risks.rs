@@ -24,7 +24,14 @@ impl Cluster {
         let is_removal = plan.changes.values().any(Change::is_forced);
         let mut awaited = self.participants(plan);
         awaited.retain(|node| unreachable.contains(node) && !is_removal);
-        PlanRisks { last_copies: if is_raising { self.abandoned_partitions(plan) } else { 0 }, awaited }
+        PlanRisks {
+            last_copies: if is_raising {
+                self.abandoned_partitions(plan)
+            } else {
+                0
+            },
+            awaited,
+        }
     }
 
     /// Returns the risks of a cancellation. A joining node may have copies of acknowledged writes, so only an
@@ -32,7 +39,10 @@ impl Cluster {
     pub fn risks_of_cancel(&self, dead: &[NodeId], unreachable: &[NodeId]) -> PlanRisks {
         let mut awaited = self.newcomers();
         awaited.retain(|node| unreachable.contains(node) && !dead.contains(node));
-        PlanRisks { last_copies: 0, awaited }
+        PlanRisks {
+            last_copies: 0,
+            awaited,
+        }
     }
 
     /// Returns the nodes for which each step of `plan` waits.
@@ -42,7 +52,10 @@ impl Cluster {
             Change::Replace { with, .. } => Some(*with),
             _ => None,
         });
-        self.active().chain(newcomers).filter(|node| !plan.declares_dead(*node)).collect()
+        self.active()
+            .chain(newcomers)
+            .filter(|node| !plan.declares_dead(*node))
+            .collect()
     }
 
     /// Counts the partitions whose homes `plan` all declares dead. New homes that are still fetching their
@@ -53,7 +66,10 @@ impl Cluster {
         let is_abandoned = |homes: &&[NodeId]| {
             homes.iter().any(is_dead) && homes.iter().all(|node| is_dead(node) || self.is_gone(*node))
         };
-        (0..self.ring.partitions()).map(homes).filter(is_abandoned).count()
+        (0..self.ring.partitions())
+            .map(homes)
+            .filter(is_abandoned)
+            .count()
     }
 }
 
@@ -76,9 +92,16 @@ mod tests {
     fn staged() -> Cluster {
         let mut cluster = Cluster::founded(&[FOUNDER], Ring::new(&[FOUNDER], 8, 1).unwrap(), 1, &[].into());
         (0..4).for_each(|node| {
-            cluster.set_contact(NodeId(node), &Contact::default().announcing(Capabilities::WITHOUT_FEATURES));
+            cluster.set_contact(
+                NodeId(node),
+                &Contact::default().announcing(Capabilities::WITHOUT_FEATURES),
+            );
         });
-        (1..3).for_each(|node| cluster.stage(FOUNDER, NodeId(node), Change::Join(Share::default())).unwrap());
+        (1..3).for_each(|node| {
+            cluster
+                .stage(FOUNDER, NodeId(node), Change::Join(Share::default()))
+                .unwrap()
+        });
         cluster.stage_n(FOUNDER, 3).unwrap();
         cluster
     }
@@ -90,7 +113,10 @@ mod tests {
     }
 
     fn nodes(bits: u8) -> Vec<NodeId> {
-        (0..4).filter(|node| (bits >> node) & 1 == 1).map(NodeId).collect()
+        (0..4)
+            .filter(|node| (bits >> node) & 1 == 1)
+            .map(NodeId)
+            .collect()
     }
 
     fn ends_without(mut cluster: Cluster, silent: &[NodeId]) -> bool {

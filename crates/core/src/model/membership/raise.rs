@@ -24,7 +24,8 @@ impl Cluster {
 
     /// Returns the N that the next commit sets, if it is higher than the current one.
     pub fn staged_n(&self) -> Option<u8> {
-        self.requested_n(RequestedN::Staged).filter(|n| *n > self.wanted_n())
+        self.requested_n(RequestedN::Staged)
+            .filter(|n| *n > self.wanted_n())
     }
 
     /// Returns the N that the cluster will have when all committed changes have finished.
@@ -36,7 +37,11 @@ impl Cluster {
     pub fn stage_n(&mut self, by: NodeId, n: u8) -> Result<(), PlanError> {
         let n_max = PREFERENCE_LIST_MAX.min(HOMES_MAX / self.ring.partitions() as usize) as u8;
         if !(self.wanted_n().saturating_add(1)..=n_max).contains(&n) {
-            return Err(PlanError::N { asked: n, now: self.wanted_n(), n_max });
+            return Err(PlanError::N {
+                asked: n,
+                now: self.wanted_n(),
+                n_max,
+            });
         }
         self.set_requested_n(RequestedN::Staged, by, Some(n));
         Ok(())

@@ -23,7 +23,11 @@ impl<T: Clone + Ord> Register<T> {
     /// cluster writes that often, but a faulty peer may claim to have. From then on, only the writer and the
     /// value decide which write wins.
     pub fn set(&mut self, by: NodeId, value: T) {
-        *self = Self { count: self.count.saturating_add(1), by, value };
+        *self = Self {
+            count: self.count.saturating_add(1),
+            by,
+            value,
+        };
     }
 
     pub(crate) fn set_if_different(&mut self, by: NodeId, value: T) {
@@ -59,12 +63,20 @@ mod tests {
     use super::*;
 
     fn register((count, by, value): (u8, u8, u8)) -> Register<u8> {
-        Register { count: (count % 3).into(), by: NodeId((by % 3).into()), value }
+        Register {
+            count: (count % 3).into(),
+            by: NodeId((by % 3).into()),
+            value,
+        }
     }
 
     #[test]
     fn the_count_does_not_start_again_at_zero() {
-        let last = Register { count: u64::MAX, by: NodeId(1), value: 1 };
+        let last = Register {
+            count: u64::MAX,
+            by: NodeId(1),
+            value: 1,
+        };
         let mut after = last.clone();
         after.set(NodeId(2), 0);
         assert!(after > last, "{after:?}");

@@ -32,11 +32,25 @@ pub struct MemberCondition {
 #[non_exhaustive]
 pub enum StopObstacle<'a> {
     RingChange,
-    Silent { member: &'a str, why: &'a str },
-    HeldBack { member: &'a str, why: &'a str },
-    Fetching { member: &'a str },
-    Hints { member: &'a str, home: &'a str, keys: u64 },
-    Handoff { member: &'a str },
+    Silent {
+        member: &'a str,
+        why: &'a str,
+    },
+    HeldBack {
+        member: &'a str,
+        why: &'a str,
+    },
+    Fetching {
+        member: &'a str,
+    },
+    Hints {
+        member: &'a str,
+        home: &'a str,
+        keys: u64,
+    },
+    Handoff {
+        member: &'a str,
+    },
 }
 
 impl StopCheck {
@@ -51,15 +65,22 @@ impl StopCheck {
             found.extend(match condition {
                 _ if member == stopping => None,
                 Err(why) => Some(StopObstacle::Silent { member, why }),
-                Ok(MemberCondition { held_back: Some(why), .. }) => {
-                    Some(StopObstacle::HeldBack { member, why })
-                }
+                Ok(MemberCondition {
+                    held_back: Some(why), ..
+                }) => Some(StopObstacle::HeldBack { member, why }),
                 Ok(condition) => condition.is_fetching.then_some(StopObstacle::Fetching { member }),
             });
             let Ok(condition) = condition else { continue };
-            let hints = condition.hints.iter().filter(|(home, keys)| *home != stopping && **keys > 0);
+            let hints = condition
+                .hints
+                .iter()
+                .filter(|(home, keys)| *home != stopping && **keys > 0);
             found.extend(hints.map(|(home, &keys)| StopObstacle::Hints { member, home, keys }));
-            found.extend(condition.has_open_handoff.then_some(StopObstacle::Handoff { member }));
+            found.extend(
+                condition
+                    .has_open_handoff
+                    .then_some(StopObstacle::Handoff { member }),
+            );
         }
         found
     }
@@ -77,7 +98,11 @@ impl fmt::Display for StopObstacle<'_> {
             Self::Silent { member, why } => write!(f, "{member} does not answer: {why}"),
             Self::HeldBack { member, why } => write!(f, "{member} takes no requests: {why}"),
             Self::Fetching { member } => write!(f, "{member} is still fetching its data"),
-            Self::Hints { member, home, keys: 1 } => write!(f, "{member} has 1 hint for {home}"),
+            Self::Hints {
+                member,
+                home,
+                keys: 1,
+            } => write!(f, "{member} has 1 hint for {home}"),
             Self::Hints { member, home, keys } => write!(f, "{member} has {keys} hints for {home}"),
             Self::Handoff { member } => write!(f, "{member} may still have records for other homes"),
         }
@@ -95,12 +120,21 @@ mod tests {
     }
 
     fn healthy() -> StopCheck {
-        let members = NAMES.map(|name| (name.into(), Ok(MemberCondition::default()))).into();
-        StopCheck { is_ring_changing: false, homes_min: 3, members }
+        let members = NAMES
+            .map(|name| (name.into(), Ok(MemberCondition::default())))
+            .into();
+        StopCheck {
+            is_ring_changing: false,
+            homes_min: 3,
+            members,
+        }
     }
 
     fn may_stop(check: &StopCheck) -> Vec<&str> {
-        NAMES.into_iter().filter(|name| check.obstacles(name).is_empty()).collect()
+        NAMES
+            .into_iter()
+            .filter(|name| check.obstacles(name).is_empty())
+            .collect()
     }
 
     cartwheel_laws::laws! {

@@ -67,21 +67,34 @@ impl StoreMarks {
     /// boot that has written nothing, and proves less than the mark of the earlier boot. Neither replaces the
     /// earlier mark.
     pub fn note(&mut self, node: NodeId, mark: StoreMark) {
-        let known = self.0.entry(node).or_insert(NodeMarks { last: mark, highest: Vec::new() });
+        let known = self.0.entry(node).or_insert(NodeMarks {
+            last: mark,
+            highest: Vec::new(),
+        });
         known.last = mark;
-        match known.highest.iter_mut().rfind(|highest| highest.store == mark.store) {
+        match known
+            .highest
+            .iter_mut()
+            .rfind(|highest| highest.store == mark.store)
+        {
             Some(highest) if mark.commits <= highest.commits => {}
             Some(highest) if mark.boot == highest.boot => *highest = mark,
             _ => {
                 known.highest.push(mark);
-                known.highest.drain(..known.highest.len().saturating_sub(Self::KEPT_MAX));
+                known
+                    .highest
+                    .drain(..known.highest.len().saturating_sub(Self::KEPT_MAX));
             }
         }
     }
 
     /// Records which boot a known store is in, so that [`of`](Self::of) chooses among all earlier ones.
     pub fn note_boot(&mut self, node: NodeId, mark: StoreMark) {
-        if let Some(known) = self.0.get_mut(&node).filter(|known| known.last.store == mark.store) {
+        if let Some(known) = self
+            .0
+            .get_mut(&node)
+            .filter(|known| known.last.store == mark.store)
+        {
             known.last = mark;
         }
     }
@@ -99,7 +112,10 @@ impl StoreMarks {
     pub fn of(&self, node: NodeId) -> Option<StoreMark> {
         let NodeMarks { last, highest } = self.0.get(&node)?;
         let of_store = || highest.iter().rev().filter(|mark| mark.store == last.store);
-        of_store().find(|mark| mark.boot < last.boot).or_else(|| of_store().next()).copied()
+        of_store()
+            .find(|mark| mark.boot < last.boot)
+            .or_else(|| of_store().next())
+            .copied()
     }
 }
 
@@ -144,7 +160,10 @@ struct CompetingBoot {
 
 impl CompetingBoot {
     fn new(now: Instant) -> Self {
-        Self { first_attempt_at: now, waiting_since: now }
+        Self {
+            first_attempt_at: now,
+            waiting_since: now,
+        }
     }
 }
 
@@ -161,7 +180,11 @@ impl PeerAdmission {
     /// boot. If that one does not answer, a later attempt is admitted.
     pub fn admit(&mut self, now: Instant, node: NodeId, boot: BootId) -> Result<(), BootConflict> {
         let Some(accepted) = self.0.get_mut(&node).filter(|accepted| accepted.boot != boot) else {
-            self.0.entry(node).or_insert(AcceptedBoot { boot, last_heard_at: now, rival: None });
+            self.0.entry(node).or_insert(AcceptedBoot {
+                boot,
+                last_heard_at: now,
+                rival: None,
+            });
             return Ok(());
         };
         let rival = accepted.rival.get_or_insert(CompetingBoot::new(now));
@@ -170,11 +193,18 @@ impl PeerAdmission {
         } else if accepted.last_heard_at > rival.waiting_since {
             rival.waiting_since = now;
         } else if now.since(rival.waiting_since) >= Self::SILENCE_MAX {
-            *accepted = AcceptedBoot { boot, last_heard_at: now, rival: None };
+            *accepted = AcceptedBoot {
+                boot,
+                last_heard_at: now,
+                rival: None,
+            };
             return Ok(());
         }
         let is_proven = accepted.last_heard_at.since(rival.first_attempt_at) >= Self::SILENCE_MAX;
-        Err(BootConflict { by: accepted.boot, is_proven })
+        Err(BootConflict {
+            by: accepted.boot,
+            is_proven,
+        })
     }
 
     pub fn heard(&mut self, now: Instant, node: NodeId, boot: BootId) {
@@ -232,15 +262,25 @@ mod tests {
     use super::*;
 
     const N1: NodeId = NodeId(1);
-    const ORIGINAL: BootId = BootId { store: StoreId(7), life: 1 };
-    const COPY: BootId = BootId { store: StoreId(7), life: 2 };
+    const ORIGINAL: BootId = BootId {
+        store: StoreId(7),
+        life: 1,
+    };
+    const COPY: BootId = BootId {
+        store: StoreId(7),
+        life: 2,
+    };
 
     fn at(ms: u64) -> Instant {
         Instant(ms * 1_000_000)
     }
 
     fn mark(boot: u64, commits: u64) -> StoreMark {
-        StoreMark { store: StoreId(7), boot, commits }
+        StoreMark {
+            store: StoreId(7),
+            boot,
+            commits,
+        }
     }
 
     #[test]
@@ -250,25 +290,42 @@ mod tests {
         // These marks come from another copy of the disk, which ran later or is running now.
         assert!(!mark(4, 100).lacks(&mark(4, 99)));
         assert!(!mark(5, 100).lacks(&mark(4, 99)));
-        let other = StoreMark { store: StoreId(8), ..mark(3, 100) };
+        let other = StoreMark {
+            store: StoreId(8),
+            ..mark(3, 100)
+        };
         assert!(!other.lacks(&mark(4, 99)));
     }
 
     #[test]
     fn a_stale_copy_is_detected_whatever_the_node_has_reported_since() {
-        let renewed = StoreMark { store: StoreId(8), boot: 1, commits: 0 };
-        for since in
-            [vec![], vec![mark(4, 100)], vec![mark(4, 100), mark(5, 100)], vec![mark(4, 101)], vec![renewed]]
-        {
+        let renewed = StoreMark {
+            store: StoreId(8),
+            boot: 1,
+            commits: 0,
+        };
+        for since in [
+            vec![],
+            vec![mark(4, 100)],
+            vec![mark(4, 100), mark(5, 100)],
+            vec![mark(4, 101)],
+            vec![renewed],
+        ] {
             let mut marks = StoreMarks::default();
             marks.note(N1, mark(3, 100));
             for mark in &since {
                 marks.note(N1, *mark);
-                assert!(!marks.of(N1).is_some_and(|known| known.lacks(mark)), "{mark:?} is not a stale copy");
+                assert!(
+                    !marks.of(N1).is_some_and(|known| known.lacks(mark)),
+                    "{mark:?} is not a stale copy"
+                );
             }
             let stale_copy = mark(4, 50);
             marks.note(N1, stale_copy);
-            assert!(marks.of(N1).is_some_and(|known| known.lacks(&stale_copy)), "after {since:?}");
+            assert!(
+                marks.of(N1).is_some_and(|known| known.lacks(&stale_copy)),
+                "after {since:?}"
+            );
         }
     }
 
@@ -277,9 +334,16 @@ mod tests {
         let mut callers = PeerAdmission::default();
         assert_eq!(callers.admit(at(0), N1, ORIGINAL), Ok(()));
         for second in 1..60 {
-            let refused =
-                callers.admit(at(second * 1_000), N1, COPY).expect_err("the original is still connected");
-            assert_eq!(refused, BootConflict { by: ORIGINAL, is_proven: second > 4 });
+            let refused = callers
+                .admit(at(second * 1_000), N1, COPY)
+                .expect_err("the original is still connected");
+            assert_eq!(
+                refused,
+                BootConflict {
+                    by: ORIGINAL,
+                    is_proven: second > 4
+                }
+            );
             callers.heard(at(second * 1_000 + 10), N1, ORIGINAL);
             assert_eq!(callers.admit(at(second * 1_000 + 20), N1, ORIGINAL), Ok(()));
         }
@@ -293,7 +357,10 @@ mod tests {
         for now in (100..2_000).step_by(100) {
             assert_eq!(
                 callers.admit(at(now), N1, COPY),
-                Err(BootConflict { by: ORIGINAL, is_proven: false })
+                Err(BootConflict {
+                    by: ORIGINAL,
+                    is_proven: false
+                })
             );
             callers.heard(at(now + 10), N1, ORIGINAL);
         }
@@ -310,7 +377,13 @@ mod tests {
         // When a machine loses power, its connection stays open.
         callers.heard(at(900), N1, COPY);
         let refused = callers.admit(at(1_000), N1, ORIGINAL);
-        assert_eq!(refused, Err(BootConflict { by: COPY, is_proven: false }));
+        assert_eq!(
+            refused,
+            Err(BootConflict {
+                by: COPY,
+                is_proven: false
+            })
+        );
         assert!(callers.admit(at(3_900), N1, ORIGINAL).is_err());
         assert_eq!(callers.admit(at(4_000), N1, ORIGINAL), Ok(()));
         callers.ended(N1, COPY);

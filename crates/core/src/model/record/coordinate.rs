@@ -39,11 +39,16 @@ impl Record {
             }
         };
         let dot = version.dot;
-        assert!(dot.counter > self.siblings.counter(dot.actor), "a write gets a dot that its record knows");
+        assert!(
+            dot.counter > self.siblings.counter(dot.actor),
+            "a write gets a dot that its record knows"
+        );
         self.last_dot = Some(dot);
         self.stamp = None;
-        let state =
-            self.siblings.with(version, settings.policy).without_values_behind_tombstone(settings.policy);
+        let state = self
+            .siblings
+            .with(version, settings.policy)
+            .without_values_behind_tombstone(settings.policy);
         let before = core::mem::replace(&mut self.siblings, state);
         // A version that wins by timestamp absorbs the causal histories of the losers, so it is pruned again.
         // An older winner is not, because other homes may still have the versions that it replaced.
@@ -56,7 +61,10 @@ impl Record {
             && let past = pruned(&winner.past, &actors(&before), settings.past_entries_max)
             && let past = with_newest_retries(past, settings.past_entries_max, settings.limits)
         {
-            self.siblings = Siblings::from_versions(alloc::vec![Version { past, ..winner.clone() }]);
+            self.siblings = Siblings::from_versions(alloc::vec![Version {
+                past,
+                ..winner.clone()
+            }]);
         }
         Ok(dot)
     }
@@ -69,7 +77,11 @@ impl Record {
     ) -> Result<Version, UpdateError> {
         let past = self.past_of(write, settings);
         let is_free = |lane: Actor| {
-            let mut in_lane = self.siblings.versions().iter().filter(|version| version.dot.actor == lane);
+            let mut in_lane = self
+                .siblings
+                .versions()
+                .iter()
+                .filter(|version| version.dot.actor == lane);
             in_lane.all(|version| past.contains(version.dot) || !blocks_lane(version, write))
         };
         Ok(Version {
@@ -90,7 +102,10 @@ impl Record {
     ) -> Result<Version, UpdateError> {
         let held = MergedValue::of(&self.siblings, mutation.op.kind());
         let is_free = |lane: Actor| held.staying().iter().all(|dot| dot.actor != lane);
-        let context = mutation.context.as_ref().map_or(&write.context.0, |context| &context.0);
+        let context = mutation
+            .context
+            .as_ref()
+            .map_or(&write.context.0, |context| &context.0);
         let dot = self.next_dot(CHANGE_LANE..CHANGE_LANE + 1, is_free, context, settings)?;
         let dot = mutation.op.timed(dot, write.written_at);
 
@@ -102,11 +117,24 @@ impl Record {
         let past = with_newest_retries(past, settings.past_entries_max, settings.limits);
 
         // A delete may be all that this record has seen of a retry.
-        let attempts = past.attempt_entries().iter().chain(held.deleted().attempt_entries());
+        let attempts = past
+            .attempt_entries()
+            .iter()
+            .chain(held.deleted().attempt_entries());
         let attempts: VersionVector = attempts.copied().collect();
         let retries = attempts.attempts();
-        let edit = Edit { mutation, dot, request: write.request, retries, limits: settings.limits };
-        let is_applied = self.siblings.versions().iter().any(|version| write.has_created(version));
+        let edit = Edit {
+            mutation,
+            dot,
+            request: write.request,
+            retries,
+            limits: settings.limits,
+        };
+        let is_applied = self
+            .siblings
+            .versions()
+            .iter()
+            .any(|version| write.has_created(version));
         let value = if is_applied {
             held.unchanged(edit)
         } else {
@@ -144,7 +172,9 @@ impl Record {
         if settings.policy == Policy::KeepSiblings {
             self.assert_replaces_only_read_values(&seen, &write.context.0);
         }
-        let seen = seen.with_latest(WallTime::default()).with_newest_attempt(write.request, &self.siblings);
+        let seen = seen
+            .with_latest(WallTime::default())
+            .with_newest_attempt(write.request, &self.siblings);
         let seen = with_newest_retries(seen, settings.past_entries_max, settings.limits);
         if seen.entries().len() <= settings.past_entries_max
             || write.value == Value::Tombstone.into()
@@ -157,7 +187,10 @@ impl Record {
 
     fn assert_replaces_only_read_values(&self, past: &VersionVector, context: &VersionVector) {
         let versions = self.siblings.versions();
-        for Version { dot, .. } in versions.iter().filter(|version| version.value != Value::Tombstone) {
+        for Version { dot, .. } in versions
+            .iter()
+            .filter(|version| version.value != Value::Tombstone)
+        {
             let was_replaced = || versions.iter().any(|other| other.past.contains(*dot));
             assert!(
                 context.contains(*dot) || !past.contains(*dot) || was_replaced(),
@@ -188,7 +221,10 @@ impl Record {
             }
             // The expired content of a data type may still be renewed.
             !actor.is_change_lane()
-                && (is_stamped || !staying.iter().any(|dot| dot.actor == actor && dot.counter <= counter))
+                && (is_stamped
+                    || !staying
+                        .iter()
+                        .any(|dot| dot.actor == actor && dot.counter <= counter))
         })
     }
 
@@ -225,8 +261,10 @@ impl Record {
     ) -> Result<Dot, UpdateError> {
         let highest_known = |actor| self.siblings.counter(actor).max(context.counter(actor));
         if let Some(last) = self.last_dot
-            && let Some(actor) =
-                lanes.clone().map(|lane| last.actor.in_lane(lane)).find(|&actor| is_free(actor))
+            && let Some(actor) = lanes
+                .clone()
+                .map(|lane| last.actor.in_lane(lane))
+                .find(|&actor| is_free(actor))
             && actor.store == settings.mint.store
             && actor.boot >= settings.continuous_since
             && highest_known(actor) <= last.counter
@@ -235,7 +273,12 @@ impl Record {
             return Ok(next);
         }
         let actor = settings.mint.in_lane(lanes.start);
-        Dot { actor, counter: highest_known(actor) }.next().ok_or(UpdateError::Spent)
+        Dot {
+            actor,
+            counter: highest_known(actor),
+        }
+        .next()
+        .ok_or(UpdateError::Spent)
     }
 }
 
@@ -244,7 +287,10 @@ pub(super) fn actors(state: &Siblings) -> Vec<Actor> {
 }
 
 fn has_data_type(state: &Siblings) -> bool {
-    state.versions().iter().any(|version| matches!(version.value, Value::DataType(_)))
+    state
+        .versions()
+        .iter()
+        .any(|version| matches!(version.value, Value::DataType(_)))
 }
 
 /// Returns whether `write` must avoid the lane of `version`. Expired values must not pile up behind a live
@@ -256,7 +302,9 @@ fn blocks_lane(version: &Version, write: &Write) -> bool {
 
 /// Returns whether `other` is a data type with content that `version` may have seen.
 fn knows_content_of(version: &Version, other: &Version) -> bool {
-    let Value::DataType(value) = &other.value else { return false };
+    let Value::DataType(value) = &other.value else {
+        return false;
+    };
     let mut dots = version.past.entries().iter().chain([&version.dot]);
     dots.any(|dot| dot.actor.is_change_lane() || value.clock().counter(dot.actor) > 0)
 }

@@ -25,7 +25,12 @@ enum Step {
     Read { client: usize, at: usize },
     /// The client writes to store `at` with the context of its last read. The clock of the receiving node
     /// reads `clock`.
-    Put { client: usize, at: usize, clock: u8, is_forwarded: bool },
+    Put {
+        client: usize,
+        at: usize,
+        clock: u8,
+        is_forwarded: bool,
+    },
     /// A forwarded write is coordinated once more, by store `at`.
     RepeatForwarded { write: usize, at: usize },
     /// Store `to` receives the state of store `from`.
@@ -40,7 +45,12 @@ impl Arbitrary for Step {
         let [client, at] = [0; 2].map(|_: usize| usize::arbitrary(g) % STORES);
         match kind {
             0 | 1 => Self::Read { client, at },
-            2..=4 => Self::Put { client, at, clock: clock + 2, is_forwarded: bool::arbitrary(g) },
+            2..=4 => Self::Put {
+                client,
+                at,
+                clock: clock + 2,
+                is_forwarded: bool::arbitrary(g),
+            },
             5 => Self::RepeatForwarded { write, at },
             _ => Self::Merge { from: client, to: at },
         }
@@ -68,8 +78,14 @@ impl World {
     /// Returns whether the property held after each step.
     fn run(policy: Policy, steps: &[Step]) -> bool {
         let (records, clients) = Default::default();
-        let mut world =
-            Self { policy, records, clients, forwarded: Vec::new(), known: BTreeMap::new(), mints: 0 };
+        let mut world = Self {
+            policy,
+            records,
+            clients,
+            forwarded: Vec::new(),
+            known: BTreeMap::new(),
+            mints: 0,
+        };
         steps.iter().all(|step| world.step(step))
     }
 
@@ -79,10 +95,18 @@ impl World {
                 let answer = Answer::new(&self.records[at].siblings, self.policy, None, Vec::new());
                 let known = requests(&answer.siblings)
                     .flat_map(|read| self.known[&read].iter().copied().chain([read]));
-                self.clients[client] = LastRead { known: known.collect(), context: answer.context() };
+                self.clients[client] = LastRead {
+                    known: known.collect(),
+                    context: answer.context(),
+                };
                 true
             }
-            Step::Put { client, at, clock, is_forwarded } => {
+            Step::Put {
+                client,
+                at,
+                clock,
+                is_forwarded,
+            } => {
                 let LastRead { context, known } = self.clients[client].clone();
                 let request = RequestId(self.known.len() as u128);
                 self.known.insert(request, known);
@@ -106,19 +130,35 @@ impl World {
             }
             Step::RepeatForwarded { write, at } => {
                 let count = self.forwarded.len().max(1);
-                self.forwarded.get(write % count).cloned().is_none_or(|write| self.coordinate(at, &write))
+                self.forwarded
+                    .get(write % count)
+                    .cloned()
+                    .is_none_or(|write| self.coordinate(at, &write))
             }
             Step::Merge { from, to } => {
                 let siblings = self.records[from].siblings.clone();
                 let received = requests(&siblings).collect();
-                self.apply(to, received, &Update::Merge { siblings, owed: None, policy: self.policy })
+                self.apply(
+                    to,
+                    received,
+                    &Update::Merge {
+                        siblings,
+                        owed: None,
+                        policy: self.policy,
+                    },
+                )
             }
         }
     }
 
     fn coordinate(&mut self, at: usize, write: &Write) -> bool {
         self.mints += 1;
-        let mint = Actor { node: NodeId(at as u64), store: StoreId(1), boot: 1, sequence: self.mints };
+        let mint = Actor {
+            node: NodeId(at as u64),
+            store: StoreId(1),
+            boot: 1,
+            sequence: self.mints,
+        };
         let update = Update::Coordinate {
             made: None,
             mint,
@@ -136,10 +176,14 @@ impl World {
     /// been seen by the client of another write that the store had or `received`.
     fn apply(&mut self, at: usize, mut received: BTreeSet<RequestId>, update: &Update) -> bool {
         received.extend(requests(&self.records[at].siblings));
-        let (record, change) = update.apply(Some(&self.records[at])).expect("the update is valid");
+        let (record, change) = update
+            .apply(Some(&self.records[at]))
+            .expect("the update is valid");
         self.records[at] = record.expect("nothing is deleted here");
         let shown: Vec<RequestId> = requests(&change.siblings.visible(self.policy)).collect();
-        received.iter().all(|write| shown.iter().all(|shown| !self.known[write].contains(shown)))
+        received
+            .iter()
+            .all(|write| shown.iter().all(|shown| !self.known[write].contains(shown)))
     }
 }
 
@@ -163,9 +207,20 @@ cartwheel_laws::laws! {
 fn a_write_that_was_not_forwarded_replaces_all_versions_whatever_the_clock() {
     let (records, clients) = Default::default();
     let policy = Policy::OneValue;
-    let mut world =
-        World { policy, records, clients, forwarded: Vec::new(), known: BTreeMap::new(), mints: 0 };
-    let put = |clock, is_forwarded| Step::Put { client: 0, at: 0, clock, is_forwarded };
+    let mut world = World {
+        policy,
+        records,
+        clients,
+        forwarded: Vec::new(),
+        known: BTreeMap::new(),
+        mints: 0,
+    };
+    let put = |clock, is_forwarded| Step::Put {
+        client: 0,
+        at: 0,
+        clock,
+        is_forwarded,
+    };
     world.step(&put(9, false));
     world.step(&put(5, false));
     let held = |world: &World| requests(&world.records[0].siblings).collect::<Vec<_>>();
@@ -176,7 +231,11 @@ fn a_write_that_was_not_forwarded_replaces_all_versions_whatever_the_clock() {
         "it is later than what it replaced"
     );
     world.step(&put(7, true));
-    assert_eq!(held(&world), [RequestId(1), RequestId(2)], "a forwarded write may be outdated");
+    assert_eq!(
+        held(&world),
+        [RequestId(1), RequestId(2)],
+        "a forwarded write may be outdated"
+    );
     let shown = world.records[0].siblings.visible(policy);
     assert!(requests(&shown).eq([RequestId(1)]));
 }

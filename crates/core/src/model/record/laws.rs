@@ -100,7 +100,10 @@ impl World {
     }
 
     fn run_pruning(steps: &[Step], past_entries_max: u32) -> Self {
-        let mut world = Self { past_entries_max, ..Self::default() };
+        let mut world = Self {
+            past_entries_max,
+            ..Self::default()
+        };
         for (index, store) in world.stores.iter_mut().enumerate() {
             store.id = index as u64;
         }
@@ -111,7 +114,11 @@ impl World {
     }
 
     fn state(&self, at: u8) -> Siblings {
-        self.stores[usize::from(at)].record.as_ref().map(|record| record.siblings.clone()).unwrap_or_default()
+        self.stores[usize::from(at)]
+            .record
+            .as_ref()
+            .map(|record| record.siblings.clone())
+            .unwrap_or_default()
     }
 
     fn step(&mut self, step: &Step) {
@@ -122,8 +129,11 @@ impl World {
                 self.known_by_reader[usize::from(at)] = self.known_writes(&self.state(at));
             }
             Step::Merge { from, to } => {
-                let update =
-                    Update::Merge { siblings: self.state(from), owed: None, policy: Policy::KeepSiblings };
+                let update = Update::Merge {
+                    siblings: self.state(from),
+                    owed: None,
+                    policy: Policy::KeepSiblings,
+                };
                 self.apply(to, &update);
             }
             Step::Sync { at } => {
@@ -148,7 +158,10 @@ impl World {
             }
             Step::WipeDisk { at } => {
                 let id = self.stores[usize::from(at)].id + 16;
-                self.stores[usize::from(at)] = Store { id, ..Store::default() };
+                self.stores[usize::from(at)] = Store {
+                    id,
+                    ..Store::default()
+                };
             }
         }
     }
@@ -179,10 +192,14 @@ impl World {
             policy: Policy::KeepSiblings,
             flaw: None,
         };
-        self.known_by_client.insert(request, self.known_by_reader[usize::from(context)].clone());
+        self.known_by_client
+            .insert(request, self.known_by_reader[usize::from(context)].clone());
         let dot = self.apply(at, &update).expect("a coordinated write has a dot");
         assert_eq!(self.issued.insert(dot, request), None, "{dot:?} names two writes");
-        assert!(self.state(at).by_request(request).is_some(), "a new write is stored");
+        assert!(
+            self.state(at).by_request(request).is_some(),
+            "a new write is stored"
+        );
     }
 
     fn apply(&mut self, at: u8, update: &Update) -> Option<Dot> {
@@ -203,7 +220,11 @@ impl World {
     }
 
     fn contained_writes(&self, vector: &VersionVector) -> BTreeSet<RequestId> {
-        self.issued.iter().filter(|(dot, _)| vector.contains(**dot)).map(|(_, &request)| request).collect()
+        self.issued
+            .iter()
+            .filter(|(dot, _)| vector.contains(**dot))
+            .map(|(_, &request)| request)
+            .collect()
     }
 }
 

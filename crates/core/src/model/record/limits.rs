@@ -39,15 +39,30 @@ pub(super) fn check_growth(
 }
 
 fn check_data_type(kind: Kind, before: &Siblings, after: &Siblings, max: u64) -> Result<(), Refusal> {
-    let sizes = after.versions().iter().filter_map(|version| match &version.value {
-        Value::DataType(value) if value.kind() == kind => Some(value.size_bytes()),
-        _ => None,
-    });
+    let sizes = after
+        .versions()
+        .iter()
+        .filter_map(|version| match &version.value {
+            Value::DataType(value) if value.kind() == kind => Some(value.size_bytes()),
+            _ => None,
+        });
     let bytes = sizes.max().unwrap_or(0);
-    let bytes_before = || MergedValue::of(before, kind).value.map_or(0, |value| value.size_bytes());
-    if bytes > max && bytes > bytes_before() { Err(Refusal::TooLarge { bytes, max }) } else { Ok(()) }
+    let bytes_before = || {
+        MergedValue::of(before, kind)
+            .value
+            .map_or(0, |value| value.size_bytes())
+    };
+    if bytes > max && bytes > bytes_before() {
+        Err(Refusal::TooLarge { bytes, max })
+    } else {
+        Ok(())
+    }
 }
 
 fn past_entries(state: &Siblings) -> usize {
-    state.versions().iter().map(|version| version.past.entries().len()).sum()
+    state
+        .versions()
+        .iter()
+        .map(|version| version.past.entries().len())
+        .sum()
 }

@@ -23,15 +23,25 @@ impl Record {
         if flaw == Some(Flaw::PruneNewestActor) {
             let past = pruned_by_counter(&write.context.0, &actors(&self.siblings), past_entries_max);
             let context = Context(past.with_latest(write.context.0.latest()));
-            return Cow::Owned(Write { context, ..write.clone() });
+            return Cow::Owned(Write {
+                context,
+                ..write.clone()
+            });
         }
         if flaw == Some(Flaw::AssignmentIgnoresContext)
             && let WriteContent::Changed(mutation) = &write.value
             && matches!(&mutation.op, Op::Map(op) if op.only_assigns())
         {
-            let value = WriteContent::Changed(Arc::new(Mutation { op: mutation.op.clone(), context: None }));
+            let value = WriteContent::Changed(Arc::new(Mutation {
+                op: mutation.op.clone(),
+                context: None,
+            }));
             // The timestamp also derives from the context, and would order the assignments correctly.
-            return Cow::Owned(Write { value, written_at: WallTime(0), ..write.clone() });
+            return Cow::Owned(Write {
+                value,
+                written_at: WallTime(0),
+                ..write.clone()
+            });
         }
         if flaw == Some(Flaw::WinnerForgetsLosers)
             && policy == Policy::LastWriteWins
@@ -62,12 +72,21 @@ impl Record {
         let mut write = write.clone();
         if !write.context.0.covers(&self.siblings.context().0) {
             let first_stored = |actor| {
-                let stored = self.siblings.versions().iter().filter(|version| version.dot.actor == actor);
-                stored.map(|version| version.dot.counter).min().unwrap_or(u64::MAX)
+                let stored = self
+                    .siblings
+                    .versions()
+                    .iter()
+                    .filter(|version| version.dot.actor == actor);
+                stored
+                    .map(|version| version.dot.counter)
+                    .min()
+                    .unwrap_or(u64::MAX)
             };
             let known = write.context.0.entries().iter();
-            let before =
-                known.map(|dot| Dot { counter: dot.counter.min(first_stored(dot.actor) - 1), ..*dot });
+            let before = known.map(|dot| Dot {
+                counter: dot.counter.min(first_stored(dot.actor) - 1),
+                ..*dot
+            });
             write.context = Context(before.filter(|dot| dot.counter > 0).collect());
         }
         write
@@ -76,6 +95,10 @@ impl Record {
 
 impl MapOp {
     pub(crate) fn only_assigns(&self) -> bool {
-        self.removes.is_empty() && self.updates.iter().all(|(_, op)| matches!(op, FieldOp::Register(_)))
+        self.removes.is_empty()
+            && self
+                .updates
+                .iter()
+                .all(|(_, op)| matches!(op, FieldOp::Register(_)))
     }
 }

@@ -35,15 +35,22 @@ impl Store {
         let coordinate = Update::Coordinate {
             write: Arc::new(write),
             made: None,
-            mint: Actor { node: NodeId(self.node), store: StoreId(1), boot: 1, sequence: self.writes },
+            mint: Actor {
+                node: NodeId(self.node),
+                store: StoreId(1),
+                boot: 1,
+                sequence: self.writes,
+            },
             continuous_since: 1,
             past_entries_max: 1_000,
             owed: None,
             policy: Policy::KeepSiblings,
             flaw: None,
         };
-        let within =
-            Update::CoordinateWithin { siblings_bytes_max: LIMIT, coordinate: Box::new(coordinate.clone()) };
+        let within = Update::CoordinateWithin {
+            siblings_bytes_max: LIMIT,
+            coordinate: Box::new(coordinate.clone()),
+        };
         (coordinate, within)
     }
 
@@ -52,8 +59,9 @@ impl Store {
     fn put(&mut self, context: Context, bytes: u8) -> bool {
         let before = self.record.siblings.value_bytes();
         let (coordinate, within) = self.update(context, bytes);
-        let without_limit =
-            coordinate.apply(Some(&self.record)).expect("only the limit on siblings can refuse the write");
+        let without_limit = coordinate
+            .apply(Some(&self.record))
+            .expect("only the limit on siblings can refuse the write");
         match within.apply(Some(&self.record)) {
             Ok(accepted) => {
                 assert_eq!(accepted, without_limit);
@@ -75,7 +83,12 @@ impl Store {
         let siblings = siblings.clone();
         let owed = None;
         let policy = Policy::KeepSiblings;
-        let merged = Update::Merge { siblings, owed, policy }.apply(Some(&self.record));
+        let merged = Update::Merge {
+            siblings,
+            owed,
+            policy,
+        }
+        .apply(Some(&self.record));
         self.record = merged.expect("a merge is never refused").0.expect("a record");
     }
 }
@@ -109,7 +122,16 @@ cartwheel_laws::laws! {
 
 #[test]
 fn a_coordinator_limits_the_number_of_siblings_but_merges_all_of_another_one() {
-    let mut stores = [Store { node: 1, ..Store::default() }, Store { node: 2, ..Store::default() }];
+    let mut stores = [
+        Store {
+            node: 1,
+            ..Store::default()
+        },
+        Store {
+            node: 2,
+            ..Store::default()
+        },
+    ];
     for store in &mut stores {
         assert!((0..SIBLINGS_MAX).all(|_| store.put(Context::EMPTY, 0)));
         assert!(!store.put(Context::EMPTY, 0));

@@ -25,7 +25,12 @@ pub struct Stamp {
 impl Stamp {
     pub fn new(state: Digest, fence: u64, now: WallTime, retention: Duration) -> Self {
         let due = WallTime(now.0.saturating_add(retention.as_micros() as u64));
-        Self { state: state.0 as u64, fence, since: Some(now), due: Some(due) }
+        Self {
+            state: state.0 as u64,
+            fence,
+            since: Some(now),
+            due: Some(due),
+        }
     }
 
     /// Returns this stamp with the retention period of `new`, as of the time of `new`. If its start is
@@ -35,7 +40,11 @@ impl Stamp {
         let Some(new_due) = new.due else { return self };
         let since = self.since.unwrap_or(now);
         let due = WallTime(since.0.saturating_add(new_due.0.saturating_sub(now.0)));
-        Self { since: Some(since), due: Some(due).filter(|due| *due > now), ..self }
+        Self {
+            since: Some(since),
+            due: Some(due).filter(|due| *due > now),
+            ..self
+        }
     }
 }
 
@@ -105,7 +114,15 @@ mod tests {
     use crate::model::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector};
 
     fn tombstone(counter: u64) -> Siblings {
-        let dot = Dot { actor: Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 1 }, counter };
+        let dot = Dot {
+            actor: Actor {
+                node: NodeId(1),
+                store: StoreId(1),
+                boot: 1,
+                sequence: 1,
+            },
+            counter,
+        };
         let past = VersionVector::EMPTY;
         let request = RequestId(1);
         let written_at = WallTime(1);
@@ -124,19 +141,33 @@ mod tests {
     }
 
     fn stamp(fence: u64, now: u64, retention_us: u64) -> Update {
-        let stamp =
-            Stamp::new(tombstone(1).digest(), fence, WallTime(now), Duration::from_micros(retention_us));
+        let stamp = Stamp::new(
+            tombstone(1).digest(),
+            fence,
+            WallTime(now),
+            Duration::from_micros(retention_us),
+        );
         Update::Stamp { stamp, valid_from: 1 }
     }
 
     fn stamped(fence: u8, since: u64) -> Record {
         let siblings = tombstone(1);
-        let record = Record { last_dot: Some(siblings.versions()[0].dot), siblings, ..Record::default() };
+        let record = Record {
+            last_dot: Some(siblings.versions()[0].dot),
+            siblings,
+            ..Record::default()
+        };
         after(&record, &stamp(fence.into(), since, 100))
     }
 
     fn woken(record: &Record) -> Record {
-        after(record, &Update::Expire { now: WallTime(1), policy: Policy::KeepSiblings })
+        after(
+            record,
+            &Update::Expire {
+                now: WallTime(1),
+                policy: Policy::KeepSiblings,
+            },
+        )
     }
 
     cartwheel_laws::laws! {
@@ -168,15 +199,25 @@ mod tests {
         let mut record = stamped(7, 5);
         record.stamp = record.stamp.map(|stamp| Stamp { since: None, ..stamp });
         assert!(record.is_due(WallTime(0), WallTime(0)));
-        assert_eq!(after(&woken(&record), &stamp(8, 900, 10)).waits_since(), Some(WallTime(900)));
+        assert_eq!(
+            after(&woken(&record), &stamp(8, 900, 10)).waits_since(),
+            Some(WallTime(900))
+        );
     }
 
     #[test]
     fn a_stamp_belongs_to_one_state() {
-        let merge = Update::Merge { siblings: tombstone(2), owed: None, policy: Policy::KeepSiblings };
+        let merge = Update::Merge {
+            siblings: tombstone(2),
+            owed: None,
+            policy: Policy::KeepSiblings,
+        };
         let changed = after(&stamped(7, 5), &merge);
         assert!(!changed.is_stamped() && changed.is_reapable());
         let late = stamp(7, 5, 9);
-        assert_eq!([late.apply(Some(&changed)), late.apply(None)], [const { Err(UpdateError::MovedOn) }; 2]);
+        assert_eq!(
+            [late.apply(Some(&changed)), late.apply(None)],
+            [const { Err(UpdateError::MovedOn) }; 2]
+        );
     }
 }

@@ -10,20 +10,46 @@ use crate::model::version::{Actor, Expiry, Policy};
 const HOME: NodeId = NodeId(7);
 
 fn actor(sequence: u64) -> Actor {
-    Actor { node: NodeId(1), store: StoreId(1), boot: 4, sequence }
+    Actor {
+        node: NodeId(1),
+        store: StoreId(1),
+        boot: 4,
+        sequence,
+    }
 }
 
 #[test]
 fn a_rebuilt_record_contains_only_the_state_of_the_other_homes() {
-    let elsewhere = put(1, Context::default(), 1).apply(None).unwrap().0.unwrap().siblings;
-    let rebuild =
-        |siblings: &Siblings| Update::Salvage { siblings: siblings.clone(), policy: Policy::KeepSiblings };
+    let elsewhere = put(1, Context::default(), 1)
+        .apply(None)
+        .unwrap()
+        .0
+        .unwrap()
+        .siblings;
+    let rebuild = |siblings: &Siblings| Update::Salvage {
+        siblings: siblings.clone(),
+        policy: Policy::KeepSiblings,
+    };
     let rebuilt = rebuild(&elsewhere).apply(None).unwrap().0.unwrap();
-    assert_eq!((&rebuilt.siblings, rebuilt.last_dot, rebuilt.hints.len()), (&elsewhere, None, 0));
-    assert_eq!(rebuild(&Siblings::default()).apply(None).unwrap().0, None, "no record exists");
+    assert_eq!(
+        (&rebuilt.siblings, rebuilt.last_dot, rebuilt.hints.len()),
+        (&elsewhere, None, 0)
+    );
+    assert_eq!(
+        rebuild(&Siblings::default()).apply(None).unwrap().0,
+        None,
+        "no record exists"
+    );
     // The record was already rebuilt, and has been written since. A second rebuild does not lose that write.
-    let written = put(2, Context::default(), 2).apply(Some(&rebuilt)).unwrap().0.unwrap();
-    assert_eq!(rebuild(&elsewhere).apply(Some(&written)).unwrap().0, Some(written));
+    let written = put(2, Context::default(), 2)
+        .apply(Some(&rebuilt))
+        .unwrap()
+        .0
+        .unwrap();
+    assert_eq!(
+        rebuild(&elsewhere).apply(Some(&written)).unwrap().0,
+        Some(written)
+    );
 }
 
 fn put(request: u128, context: Context, mint: u64) -> Update {
@@ -61,18 +87,34 @@ fn apply_update(update: &Update, stored: Option<&Record>) -> (Record, Change) {
 fn a_record_continues_the_count_of_its_actor() {
     let (first, _) = apply_update(&put(1, Context::EMPTY, 1), None);
     let (_, change) = apply_update(&put(2, first.siblings.context(), 2), Some(&first));
-    assert_eq!(change.dot, Some(Dot { actor: actor(1), counter: 2 }));
+    assert_eq!(
+        change.dot,
+        Some(Dot {
+            actor: actor(1),
+            counter: 2
+        })
+    );
     assert_eq!(change.siblings.versions().len(), 1);
 }
 
 #[test]
 fn a_record_that_was_created_by_a_merge_starts_a_new_actor() {
     let (first, _) = apply_update(&put(1, Context::EMPTY, 1), None);
-    let merge = Update::Merge { siblings: first.siblings, owed: None, policy: Policy::KeepSiblings };
+    let merge = Update::Merge {
+        siblings: first.siblings,
+        owed: None,
+        policy: Policy::KeepSiblings,
+    };
     let (copy, _) = apply_update(&merge, None);
     assert_eq!(copy.last_dot, None);
     let (_, change) = apply_update(&put(2, Context::EMPTY, 2), Some(&copy));
-    assert_eq!(change.dot, Some(Dot { actor: actor(2), counter: 1 }));
+    assert_eq!(
+        change.dot,
+        Some(Dot {
+            actor: actor(2),
+            counter: 1
+        })
+    );
 }
 
 #[test]
@@ -88,7 +130,14 @@ fn an_actor_from_before_an_unclean_stop_does_not_continue() {
 #[test]
 fn an_actor_does_not_continue_if_the_client_knows_a_later_dot_of_it() {
     let (record, _) = apply_update(&put(1, Context::EMPTY, 1), None);
-    let ahead = Context([Dot { actor: actor(1), counter: 5 }].into_iter().collect());
+    let ahead = Context(
+        [Dot {
+            actor: actor(1),
+            counter: 5,
+        }]
+        .into_iter()
+        .collect(),
+    );
     let (_, change) = apply_update(&put(2, ahead, 2), Some(&record));
     assert_eq!(change.dot.unwrap().actor, actor(2));
 }
@@ -97,14 +146,40 @@ fn an_actor_does_not_continue_if_the_client_knows_a_later_dot_of_it() {
 /// back, and accepts more writes to the key.
 #[test]
 fn a_forged_context_cannot_make_a_counter_overflow() {
-    let claim = |mint, counter| Context([Dot { actor: actor(mint), counter }].into_iter().collect());
+    let claim = |mint, counter| {
+        Context(
+            [Dot {
+                actor: actor(mint),
+                counter,
+            }]
+            .into_iter()
+            .collect(),
+        )
+    };
     for ahead in [u64::MAX, u64::MAX - 1, Dot::COUNTER_MAX + 1, Dot::COUNTER_MAX] {
-        assert_eq!(put(1, claim(1, ahead), 1).apply(None), Err(UpdateError::Spent), "{ahead}");
+        assert_eq!(
+            put(1, claim(1, ahead), 1).apply(None),
+            Err(UpdateError::Spent),
+            "{ahead}"
+        );
     }
     let (last, change) = apply_update(&put(1, claim(1, Dot::COUNTER_MAX - 1), 1), None);
-    assert_eq!(change.dot, Some(Dot { actor: actor(1), counter: Dot::COUNTER_MAX }));
+    assert_eq!(
+        change.dot,
+        Some(Dot {
+            actor: actor(1),
+            counter: Dot::COUNTER_MAX
+        })
+    );
     let (_, change) = apply_update(&put(2, last.siblings.context(), 2), Some(&last));
-    assert_eq!(change.dot, Some(Dot { actor: actor(2), counter: 1 }), "the record's actor has no dots left");
+    assert_eq!(
+        change.dot,
+        Some(Dot {
+            actor: actor(2),
+            counter: 1
+        }),
+        "the record's actor has no dots left"
+    );
 }
 
 #[test]
@@ -123,25 +198,42 @@ fn a_repeated_request_that_was_superseded_gets_a_second_dot_only_if_the_record_w
     let (again, change) = apply_update(&put_with_earlier_dot(1, Context::EMPTY, 3, made), Some(&second));
     assert_eq!((again, change.dot), (second, made));
     let (_, change) = apply_update(&put_with_earlier_dot(1, Context::EMPTY, 3, made), None);
-    assert_eq!(change.dot.unwrap().actor, actor(3), "it must be written, or it would be lost");
+    assert_eq!(
+        change.dot.unwrap().actor,
+        actor(3),
+        "it must be written, or it would be lost"
+    );
 }
 
 #[test]
 fn a_hint_is_deleted_only_if_the_current_state_was_delivered() {
     let add_hint = |record: &Record| apply_update(&Update::Owe { home: HOME }, Some(record)).0;
-    let delete_hint = |delivered, settled| Update::Settle { home: HOME, delivered, settled };
+    let delete_hint = |delivered, settled| Update::Settle {
+        home: HOME,
+        delivered,
+        settled,
+    };
     let (record, _) = apply_update(&put(1, Context::EMPTY, 1), None);
     let record = add_hint(&record);
     assert_eq!(record.hints, vec![HOME]);
     let delivered = record.siblings.digest();
 
     let (changed, _) = apply_update(&put(2, Context::EMPTY, 2), Some(&record));
-    let (kept, _) = apply_update(&delete_hint(delivered, LastHintAction::DropRecord), Some(&changed));
+    let (kept, _) = apply_update(
+        &delete_hint(delivered, LastHintAction::DropRecord),
+        Some(&changed),
+    );
     assert_eq!(kept.hints, vec![HOME], "the home lacks the second write");
 
     let (settled, _) = apply_update(&delete_hint(delivered, LastHintAction::KeepRecord), Some(&record));
     assert_eq!(settled.hints, vec![]);
-    assert_eq!(delete_hint(delivered, LastHintAction::DropRecord).apply(Some(&record)).unwrap().0, None);
+    assert_eq!(
+        delete_hint(delivered, LastHintAction::DropRecord)
+            .apply(Some(&record))
+            .unwrap()
+            .0,
+        None
+    );
 }
 
 #[test]
@@ -149,9 +241,15 @@ fn a_record_is_dropped_only_if_the_homes_have_its_state_and_it_has_no_hints() {
     let (record, _) = apply_update(&put(1, Context::EMPTY, 1), None);
     let held = record.siblings.digest();
     let (with_hint, _) = apply_update(&Update::Owe { home: HOME }, Some(&record));
-    assert_eq!(Update::Drop { held }.apply(Some(&with_hint)), Err(UpdateError::MovedOn));
+    assert_eq!(
+        Update::Drop { held }.apply(Some(&with_hint)),
+        Err(UpdateError::MovedOn)
+    );
     let (changed, _) = apply_update(&put(2, Context::EMPTY, 2), Some(&record));
-    assert_eq!(Update::Drop { held }.apply(Some(&changed)), Err(UpdateError::MovedOn));
+    assert_eq!(
+        Update::Drop { held }.apply(Some(&changed)),
+        Err(UpdateError::MovedOn)
+    );
     assert_eq!(Update::Drop { held }.apply(Some(&record)).unwrap().0, None);
 }
 
@@ -159,7 +257,10 @@ fn a_record_is_dropped_only_if_the_homes_have_its_state_and_it_has_no_hints() {
 fn a_hint_follows_the_key_to_its_new_homes() {
     let (record, _) = apply_update(&put(1, Context::EMPTY, 1), None);
     let (with_hint, _) = apply_update(&Update::Owe { home: HOME }, Some(&record));
-    let redirect = |to: &[u64]| Update::Redirect { home: HOME, to: to.iter().copied().map(NodeId).collect() };
+    let redirect = |to: &[u64]| Update::Redirect {
+        home: HOME,
+        to: to.iter().copied().map(NodeId).collect(),
+    };
     let (redirected, _) = apply_update(&redirect(&[9, 8]), Some(&with_hint));
     assert_eq!(redirected.hints, vec![NodeId(8), NodeId(9)]);
     assert_eq!(apply_update(&redirect(&[]), Some(&with_hint)).0.hints, vec![]);
@@ -170,9 +271,16 @@ fn a_hint_follows_the_key_to_its_new_homes() {
     let (redirected, change) = apply_update(&redirect(&[9, 8]), Some(&both));
     assert_eq!(redirected.hints, vec![NodeId(8), NodeId(9)]);
     assert_eq!(change.newly_owed, [NodeId(9)]);
-    assert_eq!(redirect(&[9]).apply(Some(&redirected)), Err(UpdateError::NotFound));
+    assert_eq!(
+        redirect(&[9]).apply(Some(&redirected)),
+        Err(UpdateError::NotFound)
+    );
     let delivered = redirected.siblings.digest();
-    let deletion = Update::Settle { home: HOME, delivered, settled: LastHintAction::KeepRecord };
+    let deletion = Update::Settle {
+        home: HOME,
+        delivered,
+        settled: LastHintAction::KeepRecord,
+    };
     assert_eq!(deletion.apply(Some(&redirected)), Err(UpdateError::NotFound));
 }
 
@@ -188,7 +296,11 @@ fn a_pruned_past_can_cause_one_false_sibling() {
     let mut siblings = Siblings::default();
     let mut first = Siblings::default();
     for turn in 1..=12 {
-        let merge = Update::Merge { siblings: siblings.clone(), owed: None, policy: Policy::KeepSiblings };
+        let merge = Update::Merge {
+            siblings: siblings.clone(),
+            owed: None,
+            policy: Policy::KeepSiblings,
+        };
         let (copy, _) = apply_update(&merge, None);
         let write = Write {
             request: RequestId(turn),
@@ -212,7 +324,10 @@ fn a_pruned_past_can_cause_one_false_sibling() {
         };
         siblings = apply_update(&put, Some(&copy)).1.siblings;
         assert_eq!(siblings.versions().len(), 1);
-        assert_eq!(siblings.versions()[0].past.entries().len() as u128, (turn - 1).min(10));
+        assert_eq!(
+            siblings.versions()[0].past.entries().len() as u128,
+            (turn - 1).min(10)
+        );
         if turn == 1 {
             first = siblings.clone();
         }
@@ -233,7 +348,10 @@ fn check_that_elements_stay_deleted_after(last: Value) {
     let mut next = 0;
     let mut coordinate = |record: &Record, value: WriteContent, context: Context| {
         next += 1;
-        let copy = Record { last_dot: None, ..record.clone() };
+        let copy = Record {
+            last_dot: None,
+            ..record.clone()
+        };
         let write = Write {
             request: RequestId(next),
             context,
@@ -244,7 +362,10 @@ fn check_that_elements_stay_deleted_after(last: Value) {
         let put = Update::Coordinate {
             write: Arc::new(write),
             made: None,
-            mint: Actor { node: NodeId(next as u64), ..actor(1) },
+            mint: Actor {
+                node: NodeId(next as u64),
+                ..actor(1)
+            },
             continuous_since: 3,
             past_entries_max: 10,
             owed: None,
@@ -254,7 +375,10 @@ fn check_that_elements_stay_deleted_after(last: Value) {
         apply_update(&put, Some(&copy)).0
     };
     for n in 1..=12u8 {
-        let op = Op::Set(SetOp { adds: vec![Bytes::copy_from_slice(&[n])], removes: vec![] });
+        let op = Op::Set(SetOp {
+            adds: vec![Bytes::copy_from_slice(&[n])],
+            removes: vec![],
+        });
         let change = WriteContent::Changed(Arc::new(Mutation { op, context: None }));
         record = coordinate(&record, change, Context::EMPTY);
         if n == 1 {
@@ -262,13 +386,21 @@ fn check_that_elements_stay_deleted_after(last: Value) {
         }
     }
     record = coordinate(&record, last.into(), record.siblings.context());
-    assert_eq!(record.siblings.merge(&first, Policy::KeepSiblings), record.siblings);
+    assert_eq!(
+        record.siblings.merge(&first, Policy::KeepSiblings),
+        record.siblings
+    );
     // A new data type under the same key does not restore the old elements either.
-    let op = Op::Set(SetOp { adds: vec![Bytes::from_static(b"new")], removes: vec![] });
+    let op = Op::Set(SetOp {
+        adds: vec![Bytes::from_static(b"new")],
+        removes: vec![],
+    });
     let change = WriteContent::Changed(Arc::new(Mutation { op, context: None }));
     record = coordinate(&record, change, Context::EMPTY);
     let merged = record.siblings.merge(&first, Policy::KeepSiblings);
-    let Some(State::Set(set)) = MergedValue::of(&merged, Kind::Set).value.map(|value| value.state().clone())
+    let Some(State::Set(set)) = MergedValue::of(&merged, Kind::Set)
+        .value
+        .map(|value| value.state().clone())
     else {
         panic!("a set")
     };
@@ -304,7 +436,14 @@ fn pasts_stay_short_under_last_write_wins() {
         };
         let (record, Change { siblings, .. }) = put.apply(coordinator.as_ref()).unwrap();
         coordinator = record;
-        replica = Update::Merge { siblings, owed, policy }.apply(replica.as_ref()).unwrap().0;
+        replica = Update::Merge {
+            siblings,
+            owed,
+            policy,
+        }
+        .apply(replica.as_ref())
+        .unwrap()
+        .0;
     }
     for record in [coordinator, replica] {
         assert_eq!(record.unwrap().siblings.versions()[0].past.entries().len(), 100);

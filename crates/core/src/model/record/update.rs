@@ -40,7 +40,11 @@ pub enum Update {
     },
     /// Merges a state from another node into the record. Adds a hint for the home `owed`, if this node is its
     /// fallback.
-    Merge { siblings: Siblings, owed: Option<NodeId>, policy: Policy },
+    Merge {
+        siblings: Siblings,
+        owed: Option<NodeId>,
+        policy: Policy,
+    },
     /// Adds a hint for `home` to an existing record.
     Owe { home: NodeId },
     /// Replaces the hint for `home`, which is no longer a home of the key, with hints for the homes in `to`.
@@ -53,7 +57,11 @@ pub enum Update {
     Drop { held: Digest },
     /// Deletes the hint for `home`, which has durably stored the state `delivered`. The hint stays if the
     /// state of the record has changed since.
-    Settle { home: NodeId, delivered: Digest, settled: LastHintAction },
+    Settle {
+        home: NodeId,
+        delivered: Digest,
+        settled: LastHintAction,
+    },
     /// Rebuilds a damaged record from the merged state of the other homes. If that is empty, no record is
     /// created.
     ///
@@ -63,7 +71,10 @@ pub enum Update {
     /// Applies an [`Update::Coordinate`], unless the siblings would grow, and exceed `siblings_bytes_max` or
     /// [`SIBLINGS_MAX`](crate::model::version::SIBLINGS_MAX). For a data type operation, `siblings_bytes_max` limits
     /// the size of the resulting value instead.
-    CoordinateWithin { siblings_bytes_max: u64, coordinate: Box<Update> },
+    CoordinateWithin {
+        siblings_bytes_max: u64,
+        coordinate: Box<Update>,
+    },
     /// Replaces the values of an existing record that have expired at `now` with tombstones. Also makes
     /// retained tombstones reapable again.
     Expire { now: WallTime, policy: Policy },
@@ -90,17 +101,38 @@ impl Hash for Update {
                 policy,
                 flaw,
             } => {
-                (0_isize, write, made, mint, continuous_since, past_entries_max, owed, policy, flaw)
+                (
+                    0_isize,
+                    write,
+                    made,
+                    mint,
+                    continuous_since,
+                    past_entries_max,
+                    owed,
+                    policy,
+                    flaw,
+                )
                     .hash(state);
             }
-            Self::Merge { siblings, owed, policy } => (1_isize, siblings, owed, policy).hash(state),
+            Self::Merge {
+                siblings,
+                owed,
+                policy,
+            } => (1_isize, siblings, owed, policy).hash(state),
             Self::Owe { home } => (2_isize, home).hash(state),
             Self::Redirect { home, to } => (3_isize, home, to).hash(state),
             Self::Confirm => 4_isize.hash(state),
             Self::Drop { held } => (5_isize, held).hash(state),
-            Self::Settle { home, delivered, settled } => (6_isize, home, delivered, settled).hash(state),
+            Self::Settle {
+                home,
+                delivered,
+                settled,
+            } => (6_isize, home, delivered, settled).hash(state),
             Self::Salvage { siblings, policy } => (7_isize, siblings, policy).hash(state),
-            Self::CoordinateWithin { siblings_bytes_max, coordinate } => {
+            Self::CoordinateWithin {
+                siblings_bytes_max,
+                coordinate,
+            } => {
                 (8_isize, siblings_bytes_max, coordinate).hash(state);
             }
             Self::Expire { now, policy } => (9_isize, now, policy).hash(state),
@@ -135,7 +167,12 @@ pub struct Change {
 /// Hashes like the released form, because the digests of traces depend on it.
 impl Hash for Change {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        let Self { siblings, dot, stamp, newly_owed } = self;
+        let Self {
+            siblings,
+            dot,
+            stamp,
+            newly_owed,
+        } = self;
         (siblings, join_dot_and_stamp(*dot, *stamp), newly_owed).hash(state);
     }
 }
@@ -240,8 +277,15 @@ impl Update {
                 dot = Some(known.map_or_else(|| record.coordinate(write, settings), Ok)?);
                 homes_added = record.add_hints(*hint_home);
             }
-            Self::Stamp { stamp: new, valid_from } => stamp = Some(record.set_stamp(*new, *valid_from)?),
-            Self::Merge { siblings, owed: hint_home, policy } => {
+            Self::Stamp {
+                stamp: new,
+                valid_from,
+            } => stamp = Some(record.set_stamp(*new, *valid_from)?),
+            Self::Merge {
+                siblings,
+                owed: hint_home,
+                policy,
+            } => {
                 record.merge(siblings, *policy);
                 homes_added = record.add_hints(*hint_home);
             }
@@ -257,7 +301,11 @@ impl Update {
                 }
                 is_kept = false;
             }
-            Self::Settle { home, delivered, settled: after_last_hint } if record.has_hint(*home) => {
+            Self::Settle {
+                home,
+                delivered,
+                settled: after_last_hint,
+            } if record.has_hint(*home) => {
                 record.delete_hint(*home, *delivered);
                 is_kept = !record.hints.is_empty() || *after_last_hint == LastHintAction::KeepRecord;
             }
@@ -274,13 +322,27 @@ impl Update {
                 is_kept = record != Record::default();
             }
             Self::KeepingNames(change, kept) => {
-                return change.apply_within(stored, &Limits { kept_names: Some(*kept), ..*limits });
+                return change.apply_within(
+                    stored,
+                    &Limits {
+                        kept_names: Some(*kept),
+                        ..*limits
+                    },
+                );
             }
-            Self::CoordinateWithin { siblings_bytes_max, coordinate } => {
+            Self::CoordinateWithin {
+                siblings_bytes_max,
+                coordinate,
+            } => {
                 return coordinate.apply_up_to(*siblings_bytes_max, stored, limits);
             }
         }
-        let change = Change { siblings: record.siblings.clone(), dot, stamp, newly_owed: homes_added };
+        let change = Change {
+            siblings: record.siblings.clone(),
+            dot,
+            stamp,
+            newly_owed: homes_added,
+        };
         self.assert_keeps_hints(stored, is_kept.then_some(&record));
         Ok((is_kept.then_some(record), change))
     }
@@ -288,7 +350,10 @@ impl Update {
     /// Asserts that this update has stored its hints, and has removed only what others are known to have.
     fn assert_keeps_hints(&self, before: Option<&Record>, after: Option<&Record>) {
         let has_hint = |home: &NodeId| after.is_some_and(|record| record.hints.contains(home));
-        assert!(self.hinted_homes().iter().all(has_hint), "an update omits its hint");
+        assert!(
+            self.hinted_homes().iter().all(has_hint),
+            "an update omits its hint"
+        );
         let Some(before) = before else { return };
         let (released, is_held_elsewhere) = match self {
             Self::Settle { home, delivered, .. } if before.siblings.digest() == *delivered => {
@@ -299,7 +364,10 @@ impl Update {
             _ => (None, false),
         };
         assert!(
-            before.hints.iter().all(|home| has_hint(home) || released == Some(home)),
+            before
+                .hints
+                .iter()
+                .all(|home| has_hint(home) || released == Some(home)),
             "an update deletes an undelivered hint"
         );
         assert!(

@@ -63,17 +63,35 @@ pub(crate) fn claim_with(
     assert!(!claimants.is_empty(), "partitions need a home");
     assert!(partitions.is_power_of_two(), "{partitions} partitions");
     let partitions = partitions as usize;
-    assert!(before.len().is_multiple_of(partitions), "the table of homes does not fit the ring");
+    assert!(
+        before.len().is_multiple_of(partitions),
+        "the table of homes does not fit the ring"
+    );
     let mut claimants = claimants.to_vec();
     claimants.sort_unstable_by_key(|claimant| claimant.node);
-    assert!(claimants.windows(2).all(|pair| pair[0].node != pair[1].node), "a claimant is listed twice");
-    let index = |node: &NodeId| claimants.binary_search_by_key(node, |claimant| claimant.node).ok();
+    assert!(
+        claimants.windows(2).all(|pair| pair[0].node != pair[1].node),
+        "a claimant is listed twice"
+    );
+    let index = |node: &NodeId| {
+        claimants
+            .binary_search_by_key(node, |claimant| claimant.node)
+            .ok()
+    };
     let present: Vec<Option<usize>> = before.iter().map(index).collect();
     let homes_before = (before.len() / partitions).max(1);
     let mut present = present.chunks(homes_before);
-    let before: Vec<&[Option<usize>]> = (0..partitions).map(|_| present.next().unwrap_or_default()).collect();
-    let n = usize::from(n.max(1)).min(PREFERENCE_LIST_MAX).min(claimants.len()).min(HOMES_MAX / partitions);
-    let mut assignment = Assignment { flaw, ..Assignment::new(&claimants, partitions, n) };
+    let before: Vec<&[Option<usize>]> = (0..partitions)
+        .map(|_| present.next().unwrap_or_default())
+        .collect();
+    let n = usize::from(n.max(1))
+        .min(PREFERENCE_LIST_MAX)
+        .min(claimants.len())
+        .min(HOMES_MAX / partitions);
+    let mut assignment = Assignment {
+        flaw,
+        ..Assignment::new(&claimants, partitions, n)
+    };
     let is_complete = assignment.keep_and_fill(&before);
     // Shares are rounded, so a claimant may be entitled to one more partition than before. That is not worth
     // a move.
@@ -81,7 +99,12 @@ pub(crate) fn claim_with(
         assignment.level();
     }
     assignment.order_homes(&before);
-    assignment.homes.into_iter().flatten().map(|home| claimants[home].node).collect()
+    assignment
+        .homes
+        .into_iter()
+        .flatten()
+        .map(|home| claimants[home].node)
+        .collect()
 }
 
 /// The homes of all partitions while they are being chosen. Nodes are represented by their index in `nodes`.
@@ -107,7 +130,15 @@ impl<'a> Assignment<'a> {
         let zones_min = zones.len().min(n);
         let shares = shares(nodes, &zones, partitions, n);
         let missing = shares.clone();
-        Self { nodes, n, zones_min, homes: alloc::vec![Vec::new(); partitions], shares, missing, flaw: None }
+        Self {
+            nodes,
+            n,
+            zones_min,
+            homes: alloc::vec![Vec::new(); partitions],
+            shares,
+            missing,
+            flaw: None,
+        }
     }
 
     /// Returns whether `node` can become a home of `partition` in place of `leaving`. It must not be one
@@ -150,9 +181,15 @@ impl<'a> Assignment<'a> {
             let candidates = (0..self.nodes.len()).filter(|&node| self.can_join(partition, None, node));
             let need = |&node: &usize| {
                 let missing = self.missing[node];
-                (missing.signum(), missing * 1024 / self.shares[node].max(1), Reverse(node))
+                (
+                    missing.signum(),
+                    missing * 1024 / self.shares[node].max(1),
+                    Reverse(node),
+                )
             };
-            let node = candidates.max_by_key(need).expect("there are at least n nodes, and enough zones");
+            let node = candidates
+                .max_by_key(need)
+                .expect("there are at least n nodes, and enough zones");
             self.homes[partition].insert(slot, node);
             self.missing[node] -= 1;
         }
@@ -220,8 +257,12 @@ impl<'a> Assignment<'a> {
     fn balance_first_homes(&mut self, before: &[&[Option<usize>]]) {
         let n = self.n as i64;
         // `wanted` is N times the number of partitions of which each node should still become the first home.
-        let mut wanted: Vec<i64> =
-            self.shares.iter().zip(&self.missing).map(|(share, missing)| share - missing).collect();
+        let mut wanted: Vec<i64> = self
+            .shares
+            .iter()
+            .zip(&self.missing)
+            .map(|(share, missing)| share - missing)
+            .collect();
         self.homes.iter().for_each(|homes| wanted[homes[0]] -= n);
         let mut has_changed = true;
         while core::mem::take(&mut has_changed) {
@@ -249,8 +290,10 @@ impl<'a> Assignment<'a> {
 /// other zones. If there are at most N zones, each of them must store every partition. Whatever a node or
 /// zone cannot take goes to the others.
 fn shares(nodes: &[Claimant], zones: &[u64], partitions: usize, n: usize) -> Vec<i64> {
-    let zone_of: Vec<usize> =
-        nodes.iter().map(|node| zones.partition_point(|&zone| zone < node.zone)).collect();
+    let zone_of: Vec<usize> = nodes
+        .iter()
+        .map(|node| zones.partition_point(|&zone| zone < node.zone))
+        .collect();
     let zone_max = partitions * (n - zones.len().min(n) + 1);
     let zone_min = if zones.len() <= n { partitions } else { 0 };
     let mut shares = alloc::vec![0; nodes.len()];

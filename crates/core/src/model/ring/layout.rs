@@ -32,7 +32,12 @@ impl Layout {
         let homes_each = homes.len() / partitions;
         let owners = homes.iter().step_by(homes_each).copied().collect();
         let preference_lists = preference::distinct_homes(&homes, homes_each);
-        Self { homes, owners, homes_each: u8::try_from(homes_each).unwrap_or(u8::MAX), preference_lists }
+        Self {
+            homes,
+            owners,
+            homes_each: u8::try_from(homes_each).unwrap_or(u8::MAX),
+            preference_lists,
+        }
     }
 
     pub fn homes(&self) -> &[NodeId] {

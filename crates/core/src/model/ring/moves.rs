@@ -48,8 +48,10 @@ impl Moves {
             counts.entry(to).or_default().1 += 1;
             moves.extend((from != to).then_some(Move { partition, from, to }));
         }
-        let shares =
-            counts.into_iter().map(|(node, (before, after))| Shares { node, before, after }).collect();
+        let shares = counts
+            .into_iter()
+            .map(|(node, (before, after))| Shares { node, before, after })
+            .collect();
         Self { moves, shares }
     }
 }
@@ -71,8 +73,11 @@ mod tests {
             to: NodeId(to),
         };
         assert_eq!(plan.moves, [moved(1, 2, 3), moved(3, 2, 1)]);
-        let shares: Vec<(u64, u32, u32)> =
-            plan.shares.iter().map(|share| (share.node.0, share.before, share.after)).collect();
+        let shares: Vec<(u64, u32, u32)> = plan
+            .shares
+            .iter()
+            .map(|share| (share.node.0, share.before, share.after))
+            .collect();
         assert_eq!(shares, [(1, 2, 3), (2, 2, 0), (3, 0, 1)]);
     }
 

@@ -28,8 +28,10 @@ impl PreferenceList {
     /// Adds the nodes of `other` that are not in this list, as the last fallbacks.
     pub(super) fn with_fallbacks_of(self, other: &Self) -> Self {
         let missing = other.nodes.iter().filter(|node| !self.nodes.contains(node));
-        let added: Vec<NodeId> =
-            missing.copied().take(PREFERENCE_LIST_MAX.saturating_sub(self.nodes.len())).collect();
+        let added: Vec<NodeId> = missing
+            .copied()
+            .take(PREFERENCE_LIST_MAX.saturating_sub(self.nodes.len()))
+            .collect();
         self.with_fallbacks(&added)
     }
 
@@ -38,7 +40,10 @@ impl PreferenceList {
         if added.is_empty() {
             return self;
         }
-        Self { nodes: self.nodes.iter().chain(added).copied().collect(), homes: self.homes }
+        Self {
+            nodes: self.nodes.iter().chain(added).copied().collect(),
+            homes: self.homes,
+        }
     }
 
     /// Returns the N homes of the key, or all nodes if there are fewer than N.

@@ -27,7 +27,11 @@ impl Token {
     pub fn partition(self, partitions: u32) -> Partition {
         assert!(partitions.is_power_of_two());
         let bits = partitions.trailing_zeros();
-        Partition(if bits == 0 { 0 } else { u32::try_from(self.0 >> (64 - bits)).unwrap_or(0) })
+        Partition(if bits == 0 {
+            0
+        } else {
+            u32::try_from(self.0 >> (64 - bits)).unwrap_or(0)
+        })
     }
 }
 
@@ -55,7 +59,10 @@ mod tests {
     #[test]
     fn the_hash_never_changes() {
         assert_eq!(xxhash_rust::xxh3::xxh3_64(b"abc"), 0x78af_5f94_892f_3950);
-        assert_eq!(Token::of(b"default", b"carts", b"alice"), Token(0x78f0_c2fd_f9d1_b2d8));
+        assert_eq!(
+            Token::of(b"default", b"carts", b"alice"),
+            Token(0x78f0_c2fd_f9d1_b2d8)
+        );
     }
 
     #[test]

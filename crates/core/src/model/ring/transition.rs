@@ -101,15 +101,27 @@ impl Ring {
         members.extend(next.iter().flat_map(|(_, layout)| layout.homes()));
         members.sort_unstable();
         members.dedup();
-        let version = RingVersion { epoch, fingerprint: fingerprint(&now, next.as_ref()) };
-        Self(Arc::new(Table { version, members, now, next, founding_n }))
+        let version = RingVersion {
+            epoch,
+            fingerprint: fingerprint(&now, next.as_ref()),
+        };
+        Self(Arc::new(Table {
+            version,
+            members,
+            now,
+            next,
+            founding_n,
+        }))
     }
 
     /// Returns a settled ring with the same owners and an epoch lower than any other. A joining node uses it
     /// until it learns the current ring. All releases can read it.
     pub(crate) fn with_lowest_epoch(&self) -> Self {
         let owners = self.owners().to_vec();
-        Self::settled(RingEpoch(0), Arc::new(Layout::new(owners, self.0.now.owners().len())))
+        Self::settled(
+            RingEpoch(0),
+            Arc::new(Layout::new(owners, self.0.now.owners().len())),
+        )
     }
 
     /// Creates a ring as older releases do, listing only the owner of each partition. The remaining homes are
@@ -188,7 +200,12 @@ impl Ring {
         let homes_max = HOMES_MAX / self.owners().len();
         let mut all = Vec::new();
         for partition in (0..self.partitions()).map(Partition) {
-            all.extend(self.list_in(&self.0.now, partition, n.max(1)).homes().iter().take(homes_max));
+            all.extend(
+                self.list_in(&self.0.now, partition, n.max(1))
+                    .homes()
+                    .iter()
+                    .take(homes_max),
+            );
         }
         all
     }
@@ -229,8 +246,14 @@ impl Ring {
     /// against it. The two can safely coexist, because the puts of both reach both sets. No member gets any
     /// further, since this node never acknowledges that step.
     pub(crate) fn reversed(&self) -> Self {
-        let Some((Phase::Copying, next)) = &self.0.next else { return self.clone() };
-        self.then(self.epoch().next().next(), next, Some((Phase::Switching, Arc::clone(&self.0.now))))
+        let Some((Phase::Copying, next)) = &self.0.next else {
+            return self.clone();
+        };
+        self.then(
+            self.epoch().next().next(),
+            next,
+            Some((Phase::Switching, Arc::clone(&self.0.now))),
+        )
     }
 
     pub fn placement(&self, token: Token, n: u8) -> Placement {
@@ -239,14 +262,22 @@ impl Ring {
 
     pub fn partition_placement(&self, partition: Partition, n: u8) -> Placement {
         let now = self.list_in(&self.0.now, partition, n);
-        let Some((phase, next)) = &self.0.next else { return Placement { list: now, joint: None } };
+        let Some((phase, next)) = &self.0.next else {
+            return Placement {
+                list: now,
+                joint: None,
+            };
+        };
         let next = self.list_in(next, partition, n);
         let (list, joint) = match phase {
             Phase::Copying => (now, next),
             Phase::Switching => (next, now),
         };
         let moves = list.homes() != joint.homes();
-        Placement { list: list.with_fallbacks_of(&joint), joint: moves.then_some(joint) }
+        Placement {
+            list: list.with_fallbacks_of(&joint),
+            joint: moves.then_some(joint),
+        }
     }
 
     /// Returns the new homes that must fetch `partition`, and the old homes that have its data. The first
@@ -255,7 +286,10 @@ impl Ring {
         if self.phase() != Some(Phase::Copying) {
             return (Vec::new(), Vec::new());
         }
-        (self.gaining_homes(partition, n).collect(), self.homes_in(&self.0.now, partition, n).to_vec())
+        (
+            self.gaining_homes(partition, n).collect(),
+            self.homes_in(&self.0.now, partition, n).to_vec(),
+        )
     }
 
     /// Returns the new homes that must fetch `partition`.
@@ -327,7 +361,11 @@ mod tests {
     #[test]
     fn a_joining_member_is_a_fallback_before_it_is_a_home() {
         let (ring, copying) = moving();
-        let fallbacks = |ring: &Ring| ring.partition_preference_list(Partition(0), 3).fallbacks().to_vec();
+        let fallbacks = |ring: &Ring| {
+            ring.partition_preference_list(Partition(0), 3)
+                .fallbacks()
+                .to_vec()
+        };
         assert_eq!(fallbacks(&ring), []);
         assert_eq!(fallbacks(&copying), [NodeId(4)]);
         assert_eq!(fallbacks(&copying.advanced()), [NodeId(3)]);
@@ -338,20 +376,30 @@ mod tests {
     #[test]
     fn reads_in_each_state_see_the_writes_of_its_neighbours() {
         let (ring, copying) = moving();
-        let states = [ring, copying.clone(), copying.advanced(), copying.advanced().advanced()];
+        let states = [
+            ring,
+            copying.clone(),
+            copying.advanced(),
+            copying.advanced().advanced(),
+        ];
         for partition in (0..8).map(Partition) {
             let reads = |ring: &Ring| ring.partition_preference_list(partition, 3).homes().to_vec();
             let writes = |ring: &Ring| {
                 let Placement { list, joint } = ring.partition_placement(partition, 3);
-                let sets: Vec<Vec<NodeId>> =
-                    [Some(list), joint].iter().flatten().map(|list| list.homes().to_vec()).collect();
+                let sets: Vec<Vec<NodeId>> = [Some(list), joint]
+                    .iter()
+                    .flatten()
+                    .map(|list| list.homes().to_vec())
+                    .collect();
                 sets
             };
             for pair in states.windows(2) {
                 for (reader, writer) in [(&pair[0], &pair[1]), (&pair[1], &pair[0])] {
                     let read = reads(reader);
                     assert!(
-                        writes(writer).iter().any(|set| set.iter().all(|home| read.contains(home))),
+                        writes(writer)
+                            .iter()
+                            .any(|set| set.iter().all(|home| read.contains(home))),
                         "{partition:?}: {reader:?} reads what {writer:?} does not write"
                     );
                 }
@@ -378,6 +426,9 @@ mod tests {
         );
         assert_eq!(again.as_ref(), Ok(&copying));
         assert!(copying.version() > ring.version());
-        assert_ne!(copying.version().fingerprint, copying.advanced().version().fingerprint);
+        assert_ne!(
+            copying.version().fingerprint,
+            copying.advanced().version().fingerprint
+        );
     }
 }

@@ -46,14 +46,21 @@ impl Context {
     /// Splits the context that a driver has passed with a data type operation into the client's context and
     /// the attempt entry. If there is only the entry, the client sent no context.
     pub(crate) fn split_attempt(passed: Option<Self>, request: RequestId) -> (Option<Self>, Option<Self>) {
-        let Some(context) = &passed else { return (None, None) };
+        let Some(context) = &passed else {
+            return (None, None);
+        };
         let is_new = |attempt: &Attempt| {
             attempt.request == RequestHash::of(request) && attempt.serial == 0 && attempt.number > 0
         };
-        let Some(attempt) = context.0.attempts().iter().find(is_new) else { return (passed, None) };
+        let Some(attempt) = context.0.attempts().iter().find(is_new) else {
+            return (passed, None);
+        };
         let mut only_attempt = Self::EMPTY;
         only_attempt.0.insert_attempt(attempt);
-        (Some(context.without_attempt(request)).filter(|rest| !rest.0.is_empty()), Some(only_attempt))
+        (
+            Some(context.without_attempt(request)).filter(|rest| !rest.0.is_empty()),
+            Some(only_attempt),
+        )
     }
 
     /// Undoes [`Self::with_attempt`].
@@ -67,7 +74,10 @@ impl VersionVector {
     /// Returns the number of the latest attempt of `request` in this vector. The first attempt has the
     /// number 0.
     pub fn attempt_of(&self, request: RequestId) -> u64 {
-        let attempts = self.attempts().iter().filter(|attempt| attempt.request == RequestHash::of(request));
+        let attempts = self
+            .attempts()
+            .iter()
+            .filter(|attempt| attempt.request == RequestHash::of(request));
         attempts.map(|attempt| attempt.number).max().unwrap_or(0)
     }
 
@@ -77,12 +87,24 @@ impl VersionVector {
         if number == 0 {
             return self;
         }
-        let histories = stored.versions().iter().map(|version| &version.past).chain([&self]);
+        let histories = stored
+            .versions()
+            .iter()
+            .map(|version| &version.past)
+            .chain([&self]);
         let newest = histories.filter_map(|history| history.attempts().iter().next_back());
-        let serial = newest.map(|attempt| attempt.serial).max().unwrap_or(0).saturating_add(1);
+        let serial = newest
+            .map(|attempt| attempt.serial)
+            .max()
+            .unwrap_or(0)
+            .saturating_add(1);
         let request = RequestHash::of(request);
         let mut history = self.without_new_attempt(request);
-        history.insert_attempt(Attempt { request, number, serial });
+        history.insert_attempt(Attempt {
+            request,
+            number,
+            serial,
+        });
         history
     }
 }
@@ -96,11 +118,19 @@ impl Version {
         if self.past.attempt_of(other.request) <= other.past.attempt_of(other.request) {
             return false;
         }
-        let Value::DataType(value) = &other.value else { return !other.dot.actor.is_change_lane() };
+        let Value::DataType(value) = &other.value else {
+            return !other.dot.actor.is_change_lane();
+        };
         let own: VersionVector = [other.dot].into_iter().collect();
-        let merged = value.clock().actor_entries().iter().filter(|dot| !own.contains_version_of(**dot));
+        let merged = value
+            .clock()
+            .actor_entries()
+            .iter()
+            .filter(|dot| !own.contains_version_of(**dot));
         other.dot.actor.is_change_lane()
-            && merged.chain(other.past.actor_entries()).all(|dot| self.past.contains_version_of(*dot))
+            && merged
+                .chain(other.past.actor_entries())
+                .all(|dot| self.past.contains_version_of(*dot))
     }
 }
 
@@ -108,8 +138,10 @@ impl Siblings {
     /// Returns both states without the earlier attempts of retried requests, or `None` if neither changes.
     pub(super) fn without_earlier_attempts<'a>(&'a self, other: &'a Self) -> Option<[Self; 2]> {
         let all = || self.versions().iter().chain(other.versions());
-        let mut entries: Vec<RequestHash> =
-            all().flat_map(|version| version.past.attempts().iter()).map(|attempt| attempt.request).collect();
+        let mut entries: Vec<RequestHash> = all()
+            .flat_map(|version| version.past.attempts().iter())
+            .map(|attempt| attempt.request)
+            .collect();
         if entries.is_empty() {
             return None;
         }
@@ -122,7 +154,10 @@ impl Siblings {
                 return Some(old.clone());
             }
             let knows_all = |successor: &Version| {
-                old.past.actor_entries().iter().all(|&dot| successor.past.contains(dot))
+                old.past
+                    .actor_entries()
+                    .iter()
+                    .all(|&dot| successor.past.contains(dot))
             };
             // Without a timestamp, the tombstone never wins in a bucket that shows one value.
             let ended = || Version {

@@ -33,7 +33,11 @@ impl Context {
         // A gap of one microsecond is reserved: see `compat::context_time`.
         let after_context = self.0.latest().0.saturating_add(2);
         let limited = after_context.min(now.0.saturating_add(AHEAD_MAX_US));
-        if self.0.latest() == WallTime(0) { now } else { now.max(WallTime(limited)) }
+        if self.0.latest() == WallTime(0) {
+            now
+        } else {
+            now.max(WallTime(limited))
+        }
     }
 }
 

@@ -23,7 +23,10 @@ impl Actor {
     pub(crate) const BOOT_BITS: u32 = 32;
 
     pub(crate) fn before_renaming(self) -> Self {
-        Self { boot: self.boot % (1 << Self::BOOT_BITS), ..self }
+        Self {
+            boot: self.boot % (1 << Self::BOOT_BITS),
+            ..self
+        }
     }
 }
 
@@ -35,7 +38,11 @@ impl fmt::Display for Actor {
 
 impl fmt::Debug for Actor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{:x}.{}.{}", self.node, self.store.0, self.boot, self.sequence)
+        write!(
+            f,
+            "{}.{:x}.{}.{}",
+            self.node, self.store.0, self.boot, self.sequence
+        )
     }
 }
 
@@ -57,13 +64,25 @@ impl Dot {
     pub const COUNTER_MAX: u64 = u64::MAX / 2;
 
     pub(crate) fn next(self) -> Option<Self> {
-        (self.counter < Self::COUNTER_MAX).then(|| Self { counter: self.counter + 1, ..self })
+        (self.counter < Self::COUNTER_MAX).then(|| Self {
+            counter: self.counter + 1,
+            ..self
+        })
     }
 
     /// Returns the bytes that are hashed for the digests of states: five little-endian words.
     #[inline]
     pub(crate) fn to_bytes(self) -> [u8; 40] {
-        let Self { actor: Actor { node, store, boot, sequence }, counter } = self;
+        let Self {
+            actor:
+                Actor {
+                    node,
+                    store,
+                    boot,
+                    sequence,
+                },
+            counter,
+        } = self;
         let mut bytes = [0; 40];
         for (index, word) in [node.0, store.0, boot, sequence, counter].into_iter().enumerate() {
             bytes[8 * index..8 * index + 8].copy_from_slice(&word.to_le_bytes());

@@ -28,7 +28,11 @@ impl Expiry {
     /// Returns the expiry of a write that arrives at `now`, and has `ttl` seconds to live. A `ttl` of 0 means
     /// no expiry.
     pub fn after(now: WallTime, ttl: u32) -> Self {
-        if ttl == 0 { Self::NEVER } else { Self(WallTime(now.0.saturating_add(u64::from(ttl) * 1_000_000))) }
+        if ttl == 0 {
+            Self::NEVER
+        } else {
+            Self(WallTime(now.0.saturating_add(u64::from(ttl) * 1_000_000)))
+        }
     }
 
     /// Returns the time of the expiry, or `None` for [`Self::NEVER`].
@@ -76,22 +80,35 @@ impl Siblings {
         }
         let state = self.map(|version| {
             if self.expiry_of(version).is_due(now) {
-                Version { value: Value::Tombstone, ..version.clone() }
+                Version {
+                    value: Value::Tombstone,
+                    ..version.clone()
+                }
             } else {
                 version.clone()
             }
         });
         let data_types = |state: &Self| {
-            state.versions().iter().filter(|version| matches!(version.value, Value::DataType(_))).count()
+            state
+                .versions()
+                .iter()
+                .filter(|version| matches!(version.value, Value::DataType(_)))
+                .count()
         };
-        assert!([0, data_types(self)].contains(&data_types(&state)), "a part of a data type expires");
+        assert!(
+            [0, data_types(self)].contains(&data_types(&state)),
+            "a part of a data type expires"
+        );
         state
     }
 
     /// Returns the time at which the first of the values expires.
     pub fn next_expiry(&self) -> Expiry {
         let values = self.versions().iter().filter(|version| !version.has_expired());
-        values.map(|version| self.expiry_of(version)).min().unwrap_or_default()
+        values
+            .map(|version| self.expiry_of(version))
+            .min()
+            .unwrap_or_default()
     }
 
     /// Returns when `version` expires. Clients see concurrent versions of a data type as one value, so they
@@ -101,13 +118,20 @@ impl Siblings {
         if version.expiry == Expiry::NEVER || !is_data_type(&version) {
             return version.expiry;
         }
-        self.versions().iter().filter(is_data_type).map(|version| version.expiry).max().unwrap_or_default()
+        self.versions()
+            .iter()
+            .filter(is_data_type)
+            .map(|version| version.expiry)
+            .max()
+            .unwrap_or_default()
     }
 
     /// Returns whether any version has an expiry, whether or not it has been reached.
     #[inline]
     pub(super) fn has_expiry(&self) -> bool {
-        self.versions().iter().any(|version| version.expiry != Expiry::NEVER)
+        self.versions()
+            .iter()
+            .any(|version| version.expiry != Expiry::NEVER)
     }
 
     /// Returns this state, updated with the expiries in `other`. A copy lacks its expiry if it has passed

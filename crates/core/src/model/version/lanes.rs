@@ -36,7 +36,10 @@ pub fn first_lane(actor: Actor) -> Actor {
 
 impl Actor {
     pub(crate) fn in_lane(self, lane: u64) -> Self {
-        Self { sequence: self.sequence & !(LANE_MASK << LANE_SHIFT) | lane << LANE_SHIFT, ..self }
+        Self {
+            sequence: self.sequence & !(LANE_MASK << LANE_SHIFT) | lane << LANE_SHIFT,
+            ..self
+        }
     }
 
     pub(crate) fn is_change_lane(self) -> bool {
@@ -45,7 +48,10 @@ impl Actor {
 
     /// Returns the generation of this lane that starts at `counter`.
     pub(crate) fn generation(self, counter: u64) -> Self {
-        Self { sequence: IS_GENERATION | counter << GENERATION_SHIFT | self.sequence & ORIGIN_MASK, ..self }
+        Self {
+            sequence: IS_GENERATION | counter << GENERATION_SHIFT | self.sequence & ORIGIN_MASK,
+            ..self
+        }
     }
 
     pub(crate) fn is_generation_of(self, lane: Self) -> bool {
@@ -67,7 +73,10 @@ impl VersionVector {
         if !generation.is_generation() {
             return 0;
         }
-        let lanes = self.entries().iter().filter(|dot| generation.is_generation_of(dot.actor));
+        let lanes = self
+            .entries()
+            .iter()
+            .filter(|dot| generation.is_generation_of(dot.actor));
         lanes.map(|dot| dot.counter).max().unwrap_or(0)
     }
 
@@ -82,7 +91,11 @@ impl VersionVector {
         if !self.entries().iter().any(is_implied) {
             return self;
         }
-        self.entries().iter().copied().filter(|dot| !is_implied(dot)).collect()
+        self.entries()
+            .iter()
+            .copied()
+            .filter(|dot| !is_implied(dot))
+            .collect()
     }
 
     /// Adds those generations in `clock` that the lanes of this vector imply.
@@ -103,7 +116,12 @@ mod tests {
     use crate::model::id::StoreId;
 
     fn actor(sequence: u64) -> Actor {
-        Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: sequence >> 16 }
+        Actor {
+            node: NodeId(1),
+            store: StoreId(1),
+            boot: 1,
+            sequence: sequence >> 16,
+        }
     }
 
     cartwheel_laws::laws! {

@@ -10,7 +10,9 @@ pub(crate) fn pruned_by_counter(
     parents: &[Actor],
     entries_max: usize,
 ) -> VersionVector {
-    pruned_by_rank(past, entries_max, |age, dot| (!parents.contains(&dot.actor)).then_some(age.min(1)))
+    pruned_by_rank(past, entries_max, |age, dot| {
+        (!parents.contains(&dot.actor)).then_some(age.min(1))
+    })
 }
 
 impl Siblings {

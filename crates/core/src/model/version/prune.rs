@@ -34,15 +34,28 @@ const UNPRUNED_CAPACITY: usize = 256;
 /// - [Attempt entries](super::attempts), which do not count towards the limit.
 pub(crate) fn pruned(past: &VersionVector, parents: &[Actor], entries_max: usize) -> VersionVector {
     let rank = |age, dot: &Dot| (age > 0 && !parents.contains(&dot.actor)).then_some(age);
-    let actors = past.actor_entries().iter().copied().collect::<VersionVector>().without_generations();
+    let actors = past
+        .actor_entries()
+        .iter()
+        .copied()
+        .collect::<VersionVector>()
+        .without_generations();
     let actors = pruned_by_rank(&actors, entries_max, rank);
-    past.attempt_entries().iter().chain(actors.entries()).copied().collect()
+    past.attempt_entries()
+        .iter()
+        .chain(actors.entries())
+        .copied()
+        .collect()
 }
 
 /// Removes the oldest attempt entries of `past`. They are larger than actor entries, so they get only half of
 /// the remaining capacity.
 pub(crate) fn with_newest_retries(past: VersionVector, entries_max: usize, limits: &Limits) -> VersionVector {
-    let capacity = if entries_max >= u32::MAX as usize { UNPRUNED_CAPACITY } else { entries_max };
+    let capacity = if entries_max >= u32::MAX as usize {
+        UNPRUNED_CAPACITY
+    } else {
+        entries_max
+    };
     let free = capacity.saturating_sub(past.actor_entries().len());
     let room = (free / 2).max(RETRIES_MIN).min(limits.retries_max);
     match past.attempt_entries().len().saturating_sub(room) {
@@ -70,7 +83,9 @@ pub(super) fn pruned_by_rank(
         let ages: BTreeMap<Actor, usize> = actors.into_iter().rev().zip(0..).collect();
         dots.iter().map(move |dot| (ages[&first_lane(dot.actor)], dot))
     });
-    let mut order: Vec<_> = aged.map(|(age, dot)| (Reverse(rank(age, dot)), dot.counter, *dot)).collect();
+    let mut order: Vec<_> = aged
+        .map(|(age, dot)| (Reverse(rank(age, dot)), dot.counter, *dot))
+        .collect();
     order.sort_unstable();
     let removable = order.iter().filter(|(Reverse(rank), ..)| rank.is_some()).count();
     order.drain(..(entries.len() - entries_max).min(removable));
@@ -89,7 +104,15 @@ mod tests {
     use crate::model::id::{NodeId, StoreId};
 
     fn dot(node: u64, sequence: u64, counter: u64) -> Dot {
-        Dot { actor: Actor { node: NodeId(node), store: StoreId(1), boot: 1, sequence }, counter }
+        Dot {
+            actor: Actor {
+                node: NodeId(node),
+                store: StoreId(1),
+                boot: 1,
+                sequence,
+            },
+            counter,
+        }
     }
 
     #[test]
@@ -105,9 +128,19 @@ mod tests {
 
     #[test]
     fn keeps_the_newest_actors_although_they_have_counted_least() {
-        let past: VersionVector =
-            [dot(1, 1, 9), dot(1, 2, 9), dot(1, 3, 1), dot(1, 4, 1), dot(2, 1, 9)].into_iter().collect();
-        assert_eq!(pruned(&past, &[], 3).entries(), [dot(1, 3, 1), dot(1, 4, 1), dot(2, 1, 9)]);
+        let past: VersionVector = [
+            dot(1, 1, 9),
+            dot(1, 2, 9),
+            dot(1, 3, 1),
+            dot(1, 4, 1),
+            dot(2, 1, 9),
+        ]
+        .into_iter()
+        .collect();
+        assert_eq!(
+            pruned(&past, &[], 3).entries(),
+            [dot(1, 3, 1), dot(1, 4, 1), dot(2, 1, 9)]
+        );
     }
 
     /// The reference implementation: for each entry, counts the later actors of the same node.

@@ -134,7 +134,10 @@ impl Siblings {
     pub fn from_versions(mut versions: Vec<Version>) -> Self {
         versions.sort_by_key(|version| version.dot);
         versions.dedup_by_key(|version| version.dot);
-        let keep: Vec<bool> = versions.iter().map(|version| !is_superseded(version.dot, &versions)).collect();
+        let keep: Vec<bool> = versions
+            .iter()
+            .map(|version| !is_superseded(version.dot, &versions))
+            .collect();
         let mut keep = keep.into_iter();
         versions.retain(|_| keep.next().unwrap_or(false));
         Self(Arc::from(versions))
@@ -153,7 +156,9 @@ impl Siblings {
     /// Returns whether the key has a value: at least one version that is not a tombstone.
     #[inline]
     pub fn is_found(&self) -> bool {
-        self.0.iter().any(|version| !matches!(version.value, Value::Tombstone))
+        self.0
+            .iter()
+            .any(|version| !matches!(version.value, Value::Tombstone))
     }
 
     /// Returns the context with which a write replaces all these versions.
@@ -178,7 +183,9 @@ impl Siblings {
         if self.has_expiry() {
             let mut bytes = CanonicalBytes::with_capacity(256);
             self.0.len().hash(&mut bytes);
-            self.0.iter().for_each(|version| (version.dot, version.expiry_state()).hash(&mut bytes));
+            self.0
+                .iter()
+                .for_each(|version| (version.dot, version.expiry_state()).hash(&mut bytes));
             return Digest(xxh3_128(bytes.as_slice()));
         }
         if let [version] = self.versions() {
@@ -186,18 +193,28 @@ impl Siblings {
         }
         // A few dots fit on the stack.
         if let Some(dots) = [[0; 40]; 6].get_mut(..self.0.len()) {
-            dots.iter_mut().zip(self.versions()).for_each(|(dot, version)| *dot = version.dot.to_bytes());
+            dots.iter_mut()
+                .zip(self.versions())
+                .for_each(|(dot, version)| *dot = version.dot.to_bytes());
             return Digest(xxh3_128(dots.as_flattened()));
         }
-        let dots: Vec<[u8; 40]> = self.versions().iter().map(|version| version.dot.to_bytes()).collect();
+        let dots: Vec<[u8; 40]> = self
+            .versions()
+            .iter()
+            .map(|version| version.dot.to_bytes())
+            .collect();
         Digest(xxh3_128(dots.as_flattened()))
     }
 
     /// Returns whether both states have the same versions. This is faster than comparing their
     /// [digests](Self::digest).
     pub fn is_same_set(&self, other: &Self) -> bool {
-        let [own, theirs] =
-            [self, other].map(|state| state.0.iter().map(|version| (version.dot, version.expiry_state())));
+        let [own, theirs] = [self, other].map(|state| {
+            state
+                .0
+                .iter()
+                .map(|version| (version.dot, version.expiry_state()))
+        });
         Arc::ptr_eq(&self.0, &other.0) || own.eq(theirs)
     }
 
@@ -234,7 +251,10 @@ impl Siblings {
 
     /// Returns the number of versions that are not tombstones.
     pub(crate) fn value_count(&self) -> usize {
-        self.0.iter().filter(|version| !matches!(version.value, Value::Tombstone)).count()
+        self.0
+            .iter()
+            .filter(|version| !matches!(version.value, Value::Tombstone))
+            .count()
     }
 
     /// Returns whether the number of versions exceeds both `max` and `before`, the earlier number.
@@ -248,7 +268,11 @@ impl Siblings {
     /// were pruned.
     pub fn counter(&self, actor: Actor) -> u64 {
         let highest = |version: &Version| {
-            let own = if version.dot.actor == actor { version.dot.counter } else { 0 };
+            let own = if version.dot.actor == actor {
+                version.dot.counter
+            } else {
+                0
+            };
             let merged = match &version.value {
                 Value::DataType(value) => value.clock().counter(actor),
                 Value::Data(_) | Value::Tombstone => 0,
@@ -303,7 +327,9 @@ impl Siblings {
             return ours.merge(&theirs, policy);
         }
         if self.has_expiry() || other.has_expiry() {
-            return self.with_expiries_of(other).merge_by(&other.with_expiries_of(self), policy);
+            return self
+                .with_expiries_of(other)
+                .merge_by(&other.with_expiries_of(self), policy);
         }
         self.merge_by(other, policy)
     }
@@ -311,9 +337,9 @@ impl Siblings {
     fn merge_by(&self, other: &Self, policy: Policy) -> Self {
         match policy {
             Policy::KeepSiblings => self.merge_causally(other),
-            Policy::OneValue => {
-                self.merge_causally(other).with_pasts_of(self.0.iter().chain(other.versions()))
-            }
+            Policy::OneValue => self
+                .merge_causally(other)
+                .with_pasts_of(self.0.iter().chain(other.versions())),
             Policy::LastWriteWins => self.merge_last_write_wins(other),
             Policy::LastWriteWinsFirstOfEquals if self.latest_time() == other.latest_time() => self.clone(),
             Policy::LastWriteWinsFirstOfEquals => self.merge_last_write_wins(other),
@@ -351,7 +377,10 @@ impl Siblings {
     /// attempts that ours has not encountered.
     fn with_pasts_of_copies(mut versions: Vec<Version>, other: &Self) -> Self {
         for ours in &mut versions {
-            other.by_dot(ours.dot).into_iter().for_each(|theirs| ours.past.join(&theirs.past));
+            other
+                .by_dot(ours.dot)
+                .into_iter()
+                .for_each(|theirs| ours.past.join(&theirs.past));
         }
         Self(Arc::from(versions))
     }
@@ -361,7 +390,9 @@ impl Siblings {
     fn with_pasts_of<'a>(mut self, versions: impl Iterator<Item = &'a Version>) -> Self {
         for replaced in versions.filter(|version| version.past.entries().len() < LONG_PAST_ENTRIES) {
             let is_successor = |version: &Version| version.past.contains(replaced.dot);
-            let Some(index) = self.0.iter().position(is_successor) else { continue };
+            let Some(index) = self.0.iter().position(is_successor) else {
+                continue;
+            };
             let has_survivor = self.0.iter().any(|version| replaced.past.contains(version.dot));
             if !has_survivor && !self.0[index].past.covers(&replaced.past) {
                 let mut merged = self.0.to_vec();
@@ -395,7 +426,10 @@ impl Siblings {
     /// Keeps only the latest of `versions`, and adds the others to its causal history. So they do not
     /// reappear from a node that was down, even if the bucket keeps siblings by then.
     fn replaced_by_latest<'a>(versions: &(impl Iterator<Item = &'a Version> + Clone)) -> Self {
-        let Some(latest) = versions.clone().max_by_key(|version| (version.written_at, version.dot)) else {
+        let Some(latest) = versions
+            .clone()
+            .max_by_key(|version| (version.written_at, version.dot))
+        else {
             return Self::default();
         };
         // If the latest version has replaced one with a long history, it may have pruned that history on
@@ -410,13 +444,19 @@ impl Siblings {
         // Of its own actor, a history can only contain earlier dots.
         let before_latest = |dot: &Dot| {
             if dot.actor == latest.dot.actor {
-                Dot { counter: dot.counter.min(latest.dot.counter - 1), ..*dot }
+                Dot {
+                    counter: dot.counter.min(latest.dot.counter - 1),
+                    ..*dot
+                }
             } else {
                 *dot
             }
         };
         let mut winner = latest.clone();
-        known.map(before_latest).filter(|dot| dot.counter > 0).for_each(|dot| winner.past.insert(dot));
+        known
+            .map(before_latest)
+            .filter(|dot| dot.counter > 0)
+            .for_each(|dot| winner.past.insert(dot));
         Self(Arc::new([winner]))
     }
 
@@ -425,7 +465,9 @@ impl Siblings {
     }
 
     fn latest_of<'a>(versions: impl Iterator<Item = &'a Version>) -> Self {
-        let latest = versions.max_by_key(|version| (version.written_at, version.dot)).cloned();
+        let latest = versions
+            .max_by_key(|version| (version.written_at, version.dot))
+            .cloned();
         Self(latest.into_iter().collect())
     }
 }

@@ -28,22 +28,41 @@ impl Siblings {
         for (sequence, old) in (0..).zip(self.versions()) {
             let store = StoreId(hash as u64);
             let boot = (hash >> 64) as u64;
-            let dot = Dot { actor: Actor { store, boot, sequence, ..old.dot.actor }, counter: 1 };
+            let dot = Dot {
+                actor: Actor {
+                    store,
+                    boot,
+                    sequence,
+                    ..old.dot.actor
+                },
+                counter: 1,
+            };
             let (value, past) = match &old.value {
                 // The causal history of a plain value would remove the elements of a sibling data type.
                 Value::Data(_) if has_data_type => (old.value.clone(), VersionVector::EMPTY),
                 Value::Data(_) => (old.value.clone(), past.clone()),
                 Value::DataType(value) if !kinds.contains(&value.kind()) => {
                     kinds.push(value.kind());
-                    let Some(mut merged) = MergedValue::of(self, value.kind()).value else { continue };
+                    let Some(mut merged) = MergedValue::of(self, value.kind()).value else {
+                        continue;
+                    };
                     Arc::make_mut(&mut merged).rewrite(dot);
                     // The tombstone stays as a sibling, as it does after a data type operation.
-                    (Value::DataType(merged), self.context().0.with_latest(WallTime::default()))
+                    (
+                        Value::DataType(merged),
+                        self.context().0.with_latest(WallTime::default()),
+                    )
                 }
                 Value::DataType(_) | Value::Tombstone => continue,
             };
             let written_at = deleted.write_time(old.written_at);
-            versions.push(Version { dot, past, written_at, value, ..old.clone() });
+            versions.push(Version {
+                dot,
+                past,
+                written_at,
+                value,
+                ..old.clone()
+            });
         }
         Self::from_versions(versions)
     }

@@ -21,7 +21,10 @@ pub struct VersionVector {
 
 impl VersionVector {
     /// The empty set.
-    pub const EMPTY: Self = Self { dots: Vec::new(), latest: WallTime(0) };
+    pub const EMPTY: Self = Self {
+        dots: Vec::new(),
+        latest: WallTime(0),
+    };
 
     /// Returns whether the set contains `dot`.
     #[inline]
@@ -34,9 +37,15 @@ impl VersionVector {
     pub fn counter(&self, actor: Actor) -> u64 {
         // Most vectors are short, and testing two actors for equality is much cheaper than ordering them.
         if self.dots.len() <= 16 {
-            return self.dots.iter().find(|dot| dot.actor == actor).map_or(0, |dot| dot.counter);
+            return self
+                .dots
+                .iter()
+                .find(|dot| dot.actor == actor)
+                .map_or(0, |dot| dot.counter);
         }
-        self.dots.binary_search_by_key(&actor, |dot| dot.actor).map_or(0, |index| self.dots[index].counter)
+        self.dots
+            .binary_search_by_key(&actor, |dot| dot.actor)
+            .map_or(0, |index| self.dots[index].counter)
     }
 
     /// Adds `dot` and every earlier dot of its actor.
@@ -65,7 +74,8 @@ impl VersionVector {
     pub fn join(&mut self, other: &Self) {
         if self.dots.is_empty() {
             // One more dot usually follows.
-            self.dots.reserve(other.dots.len() + usize::from(!other.is_empty()));
+            self.dots
+                .reserve(other.dots.len() + usize::from(!other.is_empty()));
             self.dots.extend_from_slice(&other.dots);
         } else {
             other.dots.iter().for_each(|dot| self.insert(*dot));

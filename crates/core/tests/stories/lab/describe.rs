@@ -25,9 +25,18 @@ pub fn event(node: u64, event: &Event) -> Option<String> {
 
 /// Describes the ring's epoch and phase, and the nodes whose status is not `Member`.
 pub fn cluster(cluster: &Cluster) -> String {
-    let phase = cluster.ring.phase().map(|phase| format!(" {phase:?}")).unwrap_or_default();
-    let others = cluster.members.iter().filter(|(_, member)| member.status != MemberStatus::Member);
-    let others: String = others.map(|(node, member)| format!(", {node} {}", member.status)).collect();
+    let phase = cluster
+        .ring
+        .phase()
+        .map(|phase| format!(" {phase:?}"))
+        .unwrap_or_default();
+    let others = cluster
+        .members
+        .iter()
+        .filter(|(_, member)| member.status != MemberStatus::Member);
+    let others: String = others
+        .map(|(node, member)| format!(", {node} {}", member.status))
+        .collect();
     format!("in epoch {}{phase}{others}", cluster.ring.epoch().0)
 }
 
@@ -93,5 +102,8 @@ pub fn message(from: u64, to: u64, message: &Message, lost: bool) -> Option<Stri
         }
         Message::Reap(ReapMessage::Drop { keys }) => format!("drop {} tombstone(s)", keys.len()),
     };
-    Some(format!("n{from} > n{to}: {said}{}", if lost { " (lost)" } else { "" }))
+    Some(format!(
+        "n{from} > n{to}: {said}{}",
+        if lost { " (lost)" } else { "" }
+    ))
 }

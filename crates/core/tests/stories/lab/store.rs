@@ -21,12 +21,22 @@ impl TestCluster {
         let error = StorageError::Failed;
         let completion = match op {
             StorageOp::Apply { .. } if self.hung.contains(&node) => return,
-            StorageOp::Apply { .. } if failed => StorageCompletion::Applied { ticket, result: Err(error) },
-            StorageOp::Read { .. } if failed => StorageCompletion::Read { ticket, result: Err(error) },
-            StorageOp::Scan { .. } if failed => StorageCompletion::Found { ticket, result: Err(error) },
-            StorageOp::SaveCluster { .. } if failed => {
-                StorageCompletion::Saved { ticket, result: Err(error) }
-            }
+            StorageOp::Apply { .. } if failed => StorageCompletion::Applied {
+                ticket,
+                result: Err(error),
+            },
+            StorageOp::Read { .. } if failed => StorageCompletion::Read {
+                ticket,
+                result: Err(error),
+            },
+            StorageOp::Scan { .. } if failed => StorageCompletion::Found {
+                ticket,
+                result: Err(error),
+            },
+            StorageOp::SaveCluster { .. } if failed => StorageCompletion::Saved {
+                ticket,
+                result: Err(error),
+            },
             op => {
                 if let StorageOp::SaveCluster { cluster } = &op {
                     self.clusters.insert(node, cluster.clone());
@@ -34,12 +44,21 @@ impl TestCluster {
                 execute(disk, PARTITIONS, StorageRequest { ticket, op })
             }
         };
-        let is_update = matches!(completion, StorageCompletion::Applied { result: Ok(Ok(_)), .. });
+        let is_update = matches!(
+            completion,
+            StorageCompletion::Applied {
+                result: Ok(Ok(_)),
+                ..
+            }
+        );
         self.handle(node, Input::Storage(completion));
         match self.unsynced.get_mut(&node) {
             Some(held) if is_update => held.push(ticket),
             None if is_update => {
-                self.handle(node, Input::Storage(StorageCompletion::Synced { through: ticket }));
+                self.handle(
+                    node,
+                    Input::Storage(StorageCompletion::Synced { through: ticket }),
+                );
             }
             _ => {}
         }
@@ -54,42 +73,84 @@ pub fn execute(
 ) -> StorageCompletion {
     match op {
         StorageOp::Read { key } => {
-            let held = disk.get(&key).map(|record| record.siblings.clone()).unwrap_or_default();
-            StorageCompletion::Read { ticket, result: Ok(held) }
+            let held = disk
+                .get(&key)
+                .map(|record| record.siblings.clone())
+                .unwrap_or_default();
+            StorageCompletion::Read {
+                ticket,
+                result: Ok(held),
+            }
         }
         StorageOp::ScanHints { home, after, limit } => {
-            let hints = page(disk, after.as_ref(), limit, |_, record| record.hints.contains(&home)).records;
-            StorageCompletion::Hints { ticket, result: Ok(hints) }
+            let hints = page(disk, after.as_ref(), limit, |_, record| {
+                record.hints.contains(&home)
+            })
+            .records;
+            StorageCompletion::Hints {
+                ticket,
+                result: Ok(hints),
+            }
         }
         StorageOp::TreeHashes { partition, nodes } => {
             let tree = tree(disk, partitions, partition);
             let hashes = nodes.iter().map(|node| tree.hash(*node)).collect();
-            StorageCompletion::TreeHashes { ticket, result: Ok(hashes) }
+            StorageCompletion::TreeHashes {
+                ticket,
+                result: Ok(hashes),
+            }
         }
         StorageOp::LeafKeys { partition, leaves } => StorageCompletion::LeafKeys {
             ticket,
             result: Ok(leaf_keys(disk, partitions, partition, &leaves)),
         },
-        StorageOp::ScanPartition { partition, after, limit } => {
+        StorageOp::ScanPartition {
+            partition,
+            after,
+            limit,
+        } => {
             let fits = |key: &Key, record: &Record| {
                 key.token().partition(partitions) == partition && record.hints.is_empty()
             };
-            StorageCompletion::Page { ticket, result: Ok(page(disk, after.as_ref(), limit, fits)) }
+            StorageCompletion::Page {
+                ticket,
+                result: Ok(page(disk, after.as_ref(), limit, fits)),
+            }
         }
         StorageOp::ScanTombstones { after, limit } => {
             let fits = |_: &Key, record: &Record| record.is_reapable();
-            StorageCompletion::Page { ticket, result: Ok(page(disk, after.as_ref(), limit, fits)) }
+            StorageCompletion::Page {
+                ticket,
+                result: Ok(page(disk, after.as_ref(), limit, fits)),
+            }
         }
-        StorageOp::ScanExpired { now, stamped_by, limit } => {
+        StorageOp::ScanExpired {
+            now,
+            stamped_by,
+            limit,
+        } => {
             let fits = |_: &Key, record: &Record| record.is_due(now, stamped_by);
-            StorageCompletion::Page { ticket, result: Ok(page(disk, None, limit, fits)) }
+            StorageCompletion::Page {
+                ticket,
+                result: Ok(page(disk, None, limit, fits)),
+            }
         }
-        StorageOp::Scan { scan } => {
-            StorageCompletion::Found { ticket, result: Ok(scan_disk(disk, partitions, &scan)) }
-        }
-        StorageOp::Occupied => StorageCompletion::Occupied { ticket, result: Ok(occupied(disk, partitions)) },
-        StorageOp::Names { keys } => StorageCompletion::Names { ticket, result: Ok(names(disk, &keys)) },
-        StorageOp::SaveCluster { .. } => StorageCompletion::Saved { ticket, result: Ok(()) },
+        StorageOp::Scan { scan } => StorageCompletion::Found {
+            ticket,
+            result: Ok(scan_disk(disk, partitions, &scan)),
+        },
+        StorageOp::Occupied => StorageCompletion::Occupied {
+            ticket,
+            result: Ok(occupied(disk, partitions)),
+        },
+        StorageOp::Names { keys } => StorageCompletion::Names {
+            ticket,
+            result: Ok(names(disk, &keys)),
+        },
+        StorageOp::SaveCluster { .. } => StorageCompletion::Saved {
+            ticket,
+            result: Ok(()),
+        },
         StorageOp::Apply { key, update } => {
             let applied = update.apply(disk.get(&key)).map(|(record, change)| {
                 match record {
@@ -98,7 +159,10 @@ pub fn execute(
                 };
                 change
             });
-            StorageCompletion::Applied { ticket, result: Ok(applied) }
+            StorageCompletion::Applied {
+                ticket,
+                result: Ok(applied),
+            }
         }
     }
 }
@@ -131,7 +195,10 @@ fn scan_disk(disk: &BTreeMap<Key, Record>, partitions: u32, scan: &Scan) -> Entr
 
 fn tree(disk: &BTreeMap<Key, Record>, partitions: u32, partition: Partition) -> MerkleTree {
     let mut tree = MerkleTree::default();
-    for (key, record) in disk.iter().filter(|(key, _)| key.token().partition(partitions) == partition) {
+    for (key, record) in disk
+        .iter()
+        .filter(|(key, _)| key.token().partition(partitions) == partition)
+    {
         tree.replace(key, &Siblings::default(), &record.siblings, partitions);
     }
     tree
@@ -154,7 +221,8 @@ fn leaf_keys(
         key.token().partition(partitions) == partition && leaves.contains(&Leaf::of(key.token(), partitions))
     };
     let held = disk.iter().filter(|(key, _)| within(key));
-    held.map(|(key, record)| (key.clone(), record.siblings.digest())).collect()
+    held.map(|(key, record)| (key.clone(), record.siblings.digest()))
+        .collect()
 }
 
 fn page(
@@ -163,12 +231,19 @@ fn page(
     limit: u32,
     fits: impl Fn(&Key, &Record) -> bool,
 ) -> Page {
-    let later =
-        disk.iter().filter(|(key, record)| after.is_none_or(|after| *key > after) && fits(key, record));
-    let mut records: Vec<(Key, Siblings)> =
-        later.map(|(key, record)| (key.clone(), record.siblings.clone())).take(limit as usize + 1).collect();
+    let later = disk
+        .iter()
+        .filter(|(key, record)| after.is_none_or(|after| *key > after) && fits(key, record));
+    let mut records: Vec<(Key, Siblings)> = later
+        .map(|(key, record)| (key.clone(), record.siblings.clone()))
+        .take(limit as usize + 1)
+        .collect();
     let more = records.len() > limit as usize;
     records.truncate(limit as usize);
-    let next = if more { records.last().map(|(key, _)| key.clone()) } else { None };
+    let next = if more {
+        records.last().map(|(key, _)| key.clone())
+    } else {
+        None
+    };
     Page { records, next }
 }

@@ -75,8 +75,15 @@ impl Client {
 
     /// Returns the context of the put or delete that follows `earlier` attempts.
     pub fn context(&self, earlier: u32) -> Context {
-        let context = self.read.as_ref().map_or(Context::EMPTY, |read| read.context.clone());
-        if self.story.has_numbered_attempts { context.with_attempt(self.id, earlier) } else { context }
+        let context = self
+            .read
+            .as_ref()
+            .map_or(Context::EMPTY, |read| read.context.clone());
+        if self.story.has_numbered_attempts {
+            context.with_attempt(self.id, earlier)
+        } else {
+            context
+        }
     }
 
     pub fn begin_attempt(&mut self, call: CallId, now: Instant) -> ClientOp {
@@ -84,25 +91,50 @@ impl Client {
         self.is_not_applied = false;
         self.wakes_at = Some(now + ATTEMPT_TIMEOUT);
         let put = |value, ttl| {
-            let options = WriteOptions { ttl, ..WriteOptions::default() };
-            ClientOp::Put { context: self.context(self.attempts_run), value, options }
+            let options = WriteOptions {
+                ttl,
+                ..WriteOptions::default()
+            };
+            ClientOp::Put {
+                context: self.context(self.attempts_run),
+                value,
+                options,
+            }
         };
         let context = Some(self.context(self.attempts_run)).filter(|context| *context != Context::EMPTY);
-        let update = |op| ClientOp::Update { op, context, options: WriteOptions::default() };
-        match if self.is_reading() { Action::Get } else { self.action } {
+        let update = |op| ClientOp::Update {
+            op,
+            context,
+            options: WriteOptions::default(),
+        };
+        match if self.is_reading() {
+            Action::Get
+        } else {
+            self.action
+        } {
             Action::Get => ClientOp::Get(ReadOptions::default()),
             Action::Put(name) | Action::Replace(name) => put(Value::Data(name.into()), None),
             Action::PutFor(name, seconds) => put(Value::Data(name.into()), Some(seconds)),
             Action::Delete => put(Value::Tombstone, None),
             Action::Increment(name) => update(Op::Counter(name.parse().unwrap())),
-            Action::Add(name) => update(Op::Set(SetOp { adds: vec![name.into()], removes: vec![] })),
-            Action::Remove(name) => update(Op::Set(SetOp { adds: vec![], removes: vec![name.into()] })),
+            Action::Add(name) => update(Op::Set(SetOp {
+                adds: vec![name.into()],
+                removes: vec![],
+            })),
+            Action::Remove(name) => update(Op::Set(SetOp {
+                adds: vec![],
+                removes: vec![name.into()],
+            })),
         }
     }
 
     pub fn on_answer(&mut self, answer: &Answer, now: Instant) {
         let has_more = if self.is_reading() {
-            self.read = Some(Read { names: names(&answer.siblings), context: answer.context(), at: now });
+            self.read = Some(Read {
+                names: names(&answer.siblings),
+                context: answer.context(),
+                at: now,
+            });
             match self.action {
                 Action::Get => false,
                 Action::Replace(_) => true,

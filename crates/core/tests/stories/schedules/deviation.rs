@@ -43,16 +43,28 @@ impl Placement {
             Step::Clock { has_expiry: true } => (&[ClockAhead, ClockBehind], &[ClockAhead, ClockBehind]),
             Step::Clock { has_expiry: false } => (&[ClockAhead, ClockBehind], &[]),
             Step::Request(_) => (&[Paused, Killed, Restarted, PowerLost, CutOff], &[]),
-            Step::Store(StorageRequest { op: StorageOp::Apply { update, .. }, .. }) => (
+            Step::Store(StorageRequest {
+                op: StorageOp::Apply { update, .. },
+                ..
+            }) => (
                 &[DiskHangs, Paused, Killed, Restarted, PowerLost, CutOff],
-                if update.write().is_some() { &[DiskHangs, Paused, CutOff] } else { &[Killed] },
+                if update.write().is_some() {
+                    &[DiskHangs, Paused, CutOff]
+                } else {
+                    &[Killed]
+                },
             ),
-            Step::Sync => (&[DiskHangs, Paused, Killed, Restarted, PowerLost, CutOff], &[PowerLost]),
+            Step::Sync => (
+                &[DiskHangs, Paused, Killed, Restarted, PowerLost, CutOff],
+                &[PowerLost],
+            ),
             Step::Send {
                 message: message @ (Message::Replica(_) | Message::Forward(_) | Message::Reap(_)),
                 ..
             } => (
-                &[Dropped, Overtaken, Held, Paused, Killed, Restarted, PowerLost, CutOff],
+                &[
+                    Dropped, Overtaken, Held, Paused, Killed, Restarted, PowerLost, CutOff,
+                ],
                 match message {
                     Message::Replica(ReplicaMessage::Write { .. }) => &[Dropped, Overtaken, Held, Killed],
                     Message::Replica(ReplicaMessage::ReadReply { .. }) => &[Overtaken],

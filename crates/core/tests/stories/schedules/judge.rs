@@ -47,7 +47,10 @@ pub fn check_run(world: &World, faults: usize) -> Option<(Verdict, String)> {
     let nodes = world.setting.story.nodes as usize;
     let (actors, last) = world.clients.split_at(world.clients.len() - nodes);
     let mut found = Vec::new();
-    let shown: Vec<_> = last.iter().map(|reader| reader.read.as_ref().map(|read| &read.names)).collect();
+    let shown: Vec<_> = last
+        .iter()
+        .map(|reader| reader.read.as_ref().map(|read| &read.names))
+        .collect();
     if !world.has_settled || shown.iter().any(|names| names.is_none() || *names != shown[0]) {
         found.push((
             Verdict::Broken(Guarantee::Converged),
@@ -55,8 +58,14 @@ pub fn check_run(world: &World, faults: usize) -> Option<(Verdict, String)> {
         ));
     }
     let must_succeed = faults <= 1 && world.setting.story.has_numbered_attempts;
-    if let Some(failed) = actors.iter().find(|client| must_succeed && client.succeeded_at.is_none()) {
-        found.push((Verdict::Broken(Guarantee::Available), format!("`{}` fails", failed.action)));
+    if let Some(failed) = actors
+        .iter()
+        .find(|client| must_succeed && client.succeeded_at.is_none())
+    {
+        found.push((
+            Verdict::Broken(Guarantee::Available),
+            format!("`{}` fails", failed.action),
+        ));
     }
     for (index, reader) in world.clients.iter().enumerate().rev() {
         let Some(read) = &reader.read else { continue };
@@ -66,11 +75,19 @@ pub fn check_run(world: &World, faults: usize) -> Option<(Verdict, String)> {
         let is_before =
             |client: &Client| is_fresh && client.succeeded_at.is_some_and(|at| at < reader.began_at);
         for writer in actors {
-            let Some(name) = writer.action.written() else { continue };
-            let remover = actors.iter().find(|client| client.removes(name) && is_before(client));
+            let Some(name) = writer.action.written() else {
+                continue;
+            };
+            let remover = actors
+                .iter()
+                .find(|client| client.removes(name) && is_before(client));
             let (verdict, what) = match (read.count(name), remover) {
                 (0, _) if is_before(writer) && !may_be_missing(actors, writer, read) => (
-                    Verdict::Broken(if is_last { Guarantee::Kept } else { Guarantee::AllShown }),
+                    Verdict::Broken(if is_last {
+                        Guarantee::Kept
+                    } else {
+                        Guarantee::AllShown
+                    }),
                     "is missing",
                 ),
                 (0, _) => continue,
@@ -85,14 +102,21 @@ pub fn check_run(world: &World, faults: usize) -> Option<(Verdict, String)> {
                 }
                 (1, Some(remover)) => {
                     let exempt = exemption(world, writer, remover).map(Verdict::Exempt);
-                    (exempt.unwrap_or(Verdict::Broken(Guarantee::StaysDeleted)), "has returned")
+                    (
+                        exempt.unwrap_or(Verdict::Broken(Guarantee::StaysDeleted)),
+                        "has returned",
+                    )
                 }
                 (1, None) => continue,
             };
             let when = if is_last { "in the end, " } else { "" };
             found.push((
                 verdict,
-                format!("{when}n{} shows [{}]: {name} {what}", reader.node, read.names.join(", ")),
+                format!(
+                    "{when}n{} shows [{}]: {name} {what}",
+                    reader.node,
+                    read.names.join(", ")
+                ),
             ));
         }
     }
@@ -106,31 +130,46 @@ fn has_expired(writer: &Client, written_at: Instant, now: Instant) -> bool {
 /// Returns whether the value of `writer` may have expired, or was removed by a write that was not itself
 /// lost.
 fn may_be_missing(actors: &[Client], writer: &Client, read: &Read) -> bool {
-    let Some(name) = writer.action.written() else { return true };
+    let Some(name) = writer.action.written() else {
+        return true;
+    };
     let stands = |remover: &Client| {
         remover.action.written().is_some_and(|own| read.count(own) > 0)
             || may_be_missing(actors, remover, read)
     };
     has_expired(writer, writer.began_at, read.at)
-        || actors.iter().any(|client| client.removes(name) && client.began_at <= read.at && stands(client))
+        || actors
+            .iter()
+            .any(|client| client.removes(name) && client.began_at <= read.at && stands(client))
 }
 
 /// An exemption requires evidence from the stores: the client's retry produced a second dot, which the
 /// remover had not read.
 fn exemption(world: &World, writer: &Client, remover: &Client) -> Option<Exemption> {
     let context = &remover.read.as_ref()?.context.0;
-    let executions: Vec<_> =
-        world.executions.iter().filter(|(_, write)| write.request == writer.id).collect();
+    let executions: Vec<_> = world
+        .executions
+        .iter()
+        .filter(|(_, write)| write.request == writer.id)
+        .collect();
     if executions.len() > writer.attempts_run as usize {
         return None;
     }
     if world.setting.story.datatype.is_some() {
-        let read = executions.iter().filter(|(dot, _)| context.contains(*dot)).count();
-        return (1..executions.len()).contains(&read).then_some(Exemption::RepeatedChange);
+        let read = executions
+            .iter()
+            .filter(|(dot, _)| context.contains(*dot))
+            .count();
+        return (1..executions.len())
+            .contains(&read)
+            .then_some(Exemption::RepeatedChange);
     }
     let attempt =
         |write: &Write| (0..writer.attempts_run).find(|earlier| writer.context(*earlier) == write.context);
     let read = executions.iter().filter(|(dot, _)| context.contains(*dot));
     let last_read = read.filter_map(|(_, write)| attempt(write)).max()?;
-    executions.iter().any(|(_, write)| attempt(write) > Some(last_read)).then_some(Exemption::LaterAttempt)
+    executions
+        .iter()
+        .any(|(_, write)| attempt(write) > Some(last_read))
+        .then_some(Exemption::LaterAttempt)
 }

@@ -36,7 +36,10 @@ pub struct Machine {
 impl Machine {
     pub fn clock(&self, now: Instant) -> Now {
         let wall = (now.0 / 1_000).saturating_add_signed(20_000 * DAY_US + self.clock_offset_us);
-        Now { monotonic: now, wall: WallTime(wall) }
+        Now {
+            monotonic: now,
+            wall: WallTime(wall),
+        }
     }
 
     pub fn is_running(&self) -> bool {
@@ -58,7 +61,9 @@ impl Machine {
     /// Cancels the update unless the disk has started it. Returns `true` if it was cancelled.
     pub fn cancel(&mut self, ticket: Ticket) -> bool {
         let is_meant = |step: &mut Step| matches!(step, Step::Store(request) if request.ticket == ticket);
-        self.hang.as_mut().is_some_and(|steps| steps.extract_if(1.., is_meant).count() > 0)
+        self.hang
+            .as_mut()
+            .is_some_and(|steps| steps.extract_if(1.., is_meant).count() > 0)
     }
 }
 
@@ -92,7 +97,11 @@ impl Disk {
             self.cluster = Some(Arc::clone(cluster));
         }
         let completion = store::execute(&mut self.records, PARTITIONS, request);
-        if let StorageCompletion::Applied { ticket, result: Ok(Ok(_)) } = completion {
+        if let StorageCompletion::Applied {
+            ticket,
+            result: Ok(Ok(_)),
+        } = completion
+        {
             self.unsynced = Some(ticket);
         }
         completion

@@ -26,7 +26,10 @@ pub enum Action {
 
 impl Action {
     pub fn reads_first(self) -> bool {
-        matches!(self, Self::Get | Self::Replace(_) | Self::Delete | Self::Remove(_))
+        matches!(
+            self,
+            Self::Get | Self::Replace(_) | Self::Delete | Self::Remove(_)
+        )
     }
 
     pub fn written(self) -> Option<&'static str> {
@@ -80,14 +83,26 @@ pub struct Story {
 
 impl Story {
     pub const fn new(name: &'static str, nodes: u64, lines: &'static [Line]) -> Self {
-        Self { name, nodes, datatype: None, lines, has_numbered_attempts: true, flaw: None }
+        Self {
+            name,
+            nodes,
+            datatype: None,
+            lines,
+            has_numbered_attempts: true,
+            flaw: None,
+        }
     }
 
     pub const fn of(self, datatype: Datatype) -> Self {
-        Self { datatype: Some(datatype), ..self }
+        Self {
+            datatype: Some(datatype),
+            ..self
+        }
     }
 
     pub fn has_expiry(&self) -> bool {
-        self.lines.iter().any(|line| matches!(line, Line::Then(_, Action::PutFor(..))))
+        self.lines
+            .iter()
+            .any(|line| matches!(line, Line::Then(_, Action::PutFor(..))))
     }
 }

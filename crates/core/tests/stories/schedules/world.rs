@@ -44,12 +44,28 @@ impl Setting {
         let ring = Ring::from_homes(RingEpoch::FIRST, PARTITIONS, homes, None).unwrap();
         let mut keys = (0..=u8::MAX).map(|name| Key::typed(BUCKET_TYPE, b"carts", &[name]));
         let key = keys.find(|key| ring.partition(key.token()).0 == 0).unwrap();
-        let empty = Self { story, ring, key, disks: vec![Disk::default(); story.nodes as usize] };
+        let empty = Self {
+            story,
+            ring,
+            key,
+            disks: vec![Disk::default(); story.nodes as usize],
+        };
         let mut world = World::new(&empty, Placement::MainSteps, &[]);
         world.start_all();
-        let props = Props { datatype: story.datatype, ..Props::default() };
-        let create = AdminOp::CreateType { name: BUCKET_TYPE.into(), props };
-        for op in [create, AdminOp::ActivateType { name: BUCKET_TYPE.into() }] {
+        let props = Props {
+            datatype: story.datatype,
+            ..Props::default()
+        };
+        let create = AdminOp::CreateType {
+            name: BUCKET_TYPE.into(),
+            props,
+        };
+        for op in [
+            create,
+            AdminOp::ActivateType {
+                name: BUCKET_TYPE.into(),
+            },
+        ] {
             world.handle(1, Input::Admin(AdminRequest { call: CallId(0), op }));
             world.pass(Duration::from_secs(10));
         }
@@ -86,7 +102,10 @@ pub struct World<'a> {
 
 impl<'a> World<'a> {
     pub fn new(setting: &'a Setting, placement: Placement, schedule: &'a [(u32, Deviation)]) -> Self {
-        let machine = |disk: &Disk| Machine { disk: disk.clone(), ..Machine::default() };
+        let machine = |disk: &Disk| Machine {
+            disk: disk.clone(),
+            ..Machine::default()
+        };
         Self {
             setting,
             placement,
@@ -137,7 +156,8 @@ impl<'a> World<'a> {
         self.may_deviate = !matches!(line, Line::Given(..));
         if matches!(line, Line::Then(..) | Line::Wait(_)) {
             let has_expiry = self.setting.story.has_expiry();
-            self.steps.extend(self.nodes().map(|node| (node, Step::Clock { has_expiry })));
+            self.steps
+                .extend(self.nodes().map(|node| (node, Step::Clock { has_expiry })));
         }
         match line {
             Line::Given(node, action)
@@ -145,7 +165,8 @@ impl<'a> World<'a> {
             | Line::Together(node, action)
             | Line::Meanwhile(node, action) => {
                 let id = RequestId(self.clients.len() as u128 + 1);
-                self.clients.push(Client::new(self.setting.story, id, node, action, self.now));
+                self.clients
+                    .push(Client::new(self.setting.story, id, node, action, self.now));
                 self.wake_client(self.clients.len() - 1);
             }
             Line::Wait(time) => {
@@ -172,8 +193,14 @@ impl<'a> World<'a> {
     /// Returns whether all nodes are serving, the homes agree, and nothing is left that could bring them
     /// another version.
     fn is_settled(&self) -> bool {
-        let digest =
-            |machine: &Machine| machine.disk.records.values().next().map(|record| record.siblings.digest());
+        let digest = |machine: &Machine| {
+            machine
+                .disk
+                .records
+                .values()
+                .next()
+                .map(|record| record.siblings.digest())
+        };
         let is_idle = |machine: &Machine| {
             let status = machine.node.as_ref().map(|node| node.status());
             status.is_some_and(|status| status.serves() && status.requests_running() == 0)
@@ -199,7 +226,10 @@ impl<'a> World<'a> {
     fn next_time(&self) -> Option<Instant> {
         let nodes = self.machines.iter().filter_map(Machine::next_timeout);
         let clients = self.clients.iter().filter_map(|client| client.wakes_at);
-        nodes.chain(clients).chain(self.overtaken.front().map(|(at, ..)| *at)).min()
+        nodes
+            .chain(clients)
+            .chain(self.overtaken.front().map(|(at, ..)| *at))
+            .min()
     }
 
     fn run_until(&mut self, is_done: impl Fn(&Self) -> bool) {
@@ -224,7 +254,9 @@ impl<'a> World<'a> {
     }
 
     fn advance_time(&mut self) {
-        let now = self.now.max(self.next_time().expect("a node or a client waits for something"));
+        let now = self
+            .now
+            .max(self.next_time().expect("a node or a client waits for something"));
         self.now = now;
         while let Some((_, node, step)) = self.overtaken.pop_front_if(|(at, ..)| *at <= now) {
             self.steps.push_back((node, step));

@@ -34,20 +34,33 @@ fn write_head(codec: &Codec, request: &Request, out: &mut BytesMut) -> std::fmt:
         Request::Get { key } | Request::Head { key } => {
             write!(out, "/buckets/{bucket}/keys/{}?timeout={timeout}", text(key))?;
         }
-        Request::Put { key, wants_context, .. } => {
+        Request::Put {
+            key, wants_context, ..
+        } => {
             // The API cannot return the context without the body.
             let returned = if *wants_context { "&returnbody=true" } else { "" };
-            write!(out, "/buckets/{bucket}/keys/{}?timeout={timeout}{returned}", text(key))?;
+            write!(
+                out,
+                "/buckets/{bucket}/keys/{}?timeout={timeout}{returned}",
+                text(key)
+            )?;
         }
         Request::Scan { from, count } => {
             let from = text(from);
             let to = String::from_utf8_lossy(KEYS_END);
-            write!(out, "/buckets/{bucket}/index/$key/{from}/{to}?max_results={count}&timeout={timeout}")?;
+            write!(
+                out,
+                "/buckets/{bucket}/index/$key/{from}/{to}?max_results={count}&timeout={timeout}"
+            )?;
         }
     }
     write!(out, " HTTP/1.1\r\nHost: {}\r\n", codec.host)?;
     if let Request::Put { value, context, .. } = request {
-        write!(out, "Content-Type: application/octet-stream\r\nContent-Length: {}\r\n", value.len())?;
+        write!(
+            out,
+            "Content-Type: application/octet-stream\r\nContent-Length: {}\r\n",
+            value.len()
+        )?;
         if let Some(context) = context {
             write!(out, "X-Riak-Vclock: {}\r\n", text(context))?;
         }
@@ -58,10 +71,17 @@ fn write_head(codec: &Codec, request: &Request, out: &mut BytesMut) -> std::fmt:
 pub fn decode(request: &Request, incoming: &mut BytesMut) -> Result<Option<Response>, String> {
     let mut fields = [httparse::EMPTY_HEADER; FIELDS_MAX];
     let mut head = httparse::Response::new(&mut fields);
-    let parsed = head.parse(incoming).map_err(|error| format!("invalid HTTP: {error}"))?;
-    let httparse::Status::Complete(head_bytes) = parsed else { return Ok(None) };
+    let parsed = head
+        .parse(incoming)
+        .map_err(|error| format!("invalid HTTP: {error}"))?;
+    let httparse::Status::Complete(head_bytes) = parsed else {
+        return Ok(None);
+    };
     let field = |name: &str| {
-        head.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name)).map(|header| header.value)
+        head.headers
+            .iter()
+            .find(|header| header.name.eq_ignore_ascii_case(name))
+            .map(|header| header.value)
     };
     let status = head.code.unwrap_or(0);
     let rest = &incoming[head_bytes..];
@@ -71,17 +91,24 @@ pub fn decode(request: &Request, incoming: &mut BytesMut) -> Result<Option<Respo
         chunks_end(rest)?
     } else {
         let length = field("content-length").ok_or("response has no Content-Length")?;
-        let length = std::str::from_utf8(length).ok().and_then(|text| text.parse().ok());
+        let length = std::str::from_utf8(length)
+            .ok()
+            .and_then(|text| text.parse().ok());
         Some(
             length
                 .filter(|bytes| *bytes <= RESPONSE_BYTES_MAX)
                 .ok_or("response has an invalid Content-Length")?,
         )
     };
-    let Some(body) = body_bytes.and_then(|bytes| rest.get(..bytes)) else { return Ok(None) };
+    let Some(body) = body_bytes.and_then(|bytes| rest.get(..bytes)) else {
+        return Ok(None);
+    };
     let context = field("x-riak-vclock").map(Bytes::copy_from_slice);
     let response = match status {
-        200 | 204 | 300 => Response::Done { context, has_siblings: status == 300 },
+        200 | 204 | 300 => Response::Done {
+            context,
+            has_siblings: status == 300,
+        },
         404 if !matches!(request, Request::Ping) => Response::Missing,
         _ => Response::Refused(reason(status, body)),
     };
@@ -94,8 +121,12 @@ fn chunks_end(body: &[u8]) -> Result<Option<usize>, String> {
     let mut offset = 0;
     loop {
         let size = httparse::parse_chunk_size(&body[offset..]).map_err(|_| "invalid chunk size")?;
-        let httparse::Status::Complete((head, size)) = size else { return Ok(None) };
-        let size = usize::try_from(size).ok().filter(|size| *size <= RESPONSE_BYTES_MAX);
+        let httparse::Status::Complete((head, size)) = size else {
+            return Ok(None);
+        };
+        let size = usize::try_from(size)
+            .ok()
+            .filter(|size| *size <= RESPONSE_BYTES_MAX);
         let size = size.ok_or("chunk is too long")?;
         offset += head + size + b"\r\n".len();
         if offset > body.len() {
@@ -109,20 +140,28 @@ fn chunks_end(body: &[u8]) -> Result<Option<usize>, String> {
 
 fn reason(status: u16, body: &[u8]) -> String {
     let body = String::from_utf8_lossy(&body[..body.len().min(REASON_BYTES_MAX)]).into_owned();
-    format!("{status} {}", body.lines().next().unwrap_or("")).trim_end().to_owned()
+    format!("{status} {}", body.lines().next().unwrap_or(""))
+        .trim_end()
+        .to_owned()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const GET: Request = Request::Get { key: Bytes::from_static(b"k") };
+    const GET: Request = Request::Get {
+        key: Bytes::from_static(b"k"),
+    };
 
     fn decode_text(request: &Request, response: &str) -> Result<Option<Response>, String> {
         let mut incoming = BytesMut::from(response);
         let decoded = decode(request, &mut incoming);
         if matches!(decoded, Ok(Some(_))) {
-            assert_eq!(incoming, b"HTTP/1.1 next"[..], "the bytes of the next response stay in the buffer");
+            assert_eq!(
+                incoming,
+                b"HTTP/1.1 next"[..],
+                "the bytes of the next response stay in the buffer"
+            );
         }
         decoded
     }
@@ -134,15 +173,29 @@ mod tests {
         let context = Some(Bytes::from_static(b"abc"));
         assert_eq!(
             decode_text(&GET, found),
-            Ok(Some(Response::Done { context: context.clone(), has_siblings: true }))
+            Ok(Some(Response::Done {
+                context: context.clone(),
+                has_siblings: true
+            }))
         );
         let missing = "HTTP/1.1 404 Not Found\r\nContent-Length: 10\r\n\r\nnot found\nHTTP/1.1 next";
         assert_eq!(decode_text(&GET, missing), Ok(Some(Response::Missing)));
         let busy = "HTTP/1.1 503 Busy\r\nContent-Length: 15\r\n\r\noverload\nagain\nHTTP/1.1 next";
-        assert_eq!(decode_text(&GET, busy), Ok(Some(Response::Refused("503 overload".to_owned()))));
-        let head = Request::Head { key: Bytes::from_static(b"k") };
+        assert_eq!(
+            decode_text(&GET, busy),
+            Ok(Some(Response::Refused("503 overload".to_owned())))
+        );
+        let head = Request::Head {
+            key: Bytes::from_static(b"k"),
+        };
         let no_body = "HTTP/1.1 200 OK\r\nX-Riak-Vclock: abc\r\nContent-Length: 3\r\n\r\nHTTP/1.1 next";
-        assert_eq!(decode_text(&head, no_body), Ok(Some(Response::Done { context, has_siblings: false })));
+        assert_eq!(
+            decode_text(&head, no_body),
+            Ok(Some(Response::Done {
+                context,
+                has_siblings: false
+            }))
+        );
     }
 
     #[test]
@@ -151,7 +204,10 @@ mod tests {
         for end in 0..chunked.len() {
             assert_eq!(decode_text(&GET, &chunked[..end]), Ok(None), "{end}");
         }
-        assert_eq!(decode_text(&GET, &format!("{chunked}HTTP/1.1 next")), Ok(Some(Response::DONE)));
+        assert_eq!(
+            decode_text(&GET, &format!("{chunked}HTTP/1.1 next")),
+            Ok(Some(Response::DONE))
+        );
     }
 
     #[test]

@@ -11,21 +11,43 @@ use crate::records::KEYS_END;
 
 pub fn encode(codec: &Codec, request: &Request, out: &mut BytesMut) {
     let bucket = Bytes::copy_from_slice(codec.bucket.as_bytes());
-    let bucket_type = codec.bucket_type.as_ref().map(|name| Bytes::copy_from_slice(name.as_bytes()));
+    let bucket_type = codec
+        .bucket_type
+        .as_ref()
+        .map(|name| Bytes::copy_from_slice(name.as_bytes()));
     let timeout = Some(codec.timeout_ms());
     match request.clone() {
         Request::Ping => frame::put_bare(out, code::PING_REQ),
         Request::Get { key } | Request::Head { key } => {
             let head = matches!(request, Request::Head { .. }).then_some(true);
-            frame::put(out, &RpbGetReq { bucket, key, bucket_type, timeout, head, ..Default::default() });
+            frame::put(
+                out,
+                &RpbGetReq {
+                    bucket,
+                    key,
+                    bucket_type,
+                    timeout,
+                    head,
+                    ..Default::default()
+                },
+            );
         }
-        Request::Put { key, value, context, wants_context } => {
+        Request::Put {
+            key,
+            value,
+            context,
+            wants_context,
+        } => {
             let content_type = Some(Bytes::from_static(b"application/octet-stream"));
             let put = RpbPutReq {
                 bucket,
                 key: Some(key),
                 vclock: context,
-                content: RpbContent { value, content_type, ..Default::default() },
+                content: RpbContent {
+                    value,
+                    content_type,
+                    ..Default::default()
+                },
                 return_head: wants_context.then_some(true),
                 timeout,
                 bucket_type,
@@ -52,7 +74,9 @@ pub fn encode(codec: &Codec, request: &Request, out: &mut BytesMut) {
 
 pub fn decode(request: &Request, incoming: &mut BytesMut) -> Result<Option<Response>, String> {
     let taken = frame::take(incoming, RESPONSE_BYTES_MAX).map_err(|error| error.to_string())?;
-    let Some(Frame { code, body }) = taken else { return Ok(None) };
+    let Some(Frame { code, body }) = taken else {
+        return Ok(None);
+    };
     let unreadable = |error: prost::DecodeError| format!("malformed response: {error}");
     let response = match (request, code) {
         (_, code::ERROR_RESP) => {
@@ -64,12 +88,18 @@ pub fn decode(request: &Request, incoming: &mut BytesMut) -> Result<Option<Respo
             let found = RpbGetResp::decode(body).map_err(unreadable)?;
             match found.content.len() {
                 0 => Response::Missing,
-                versions => Response::Done { context: found.vclock, has_siblings: versions > 1 },
+                versions => Response::Done {
+                    context: found.vclock,
+                    has_siblings: versions > 1,
+                },
             }
         }
         (Request::Put { .. }, code::PUT_RESP) => {
             let put = RpbPutResp::decode(body).map_err(unreadable)?;
-            Response::Done { context: put.vclock, has_siblings: put.content.len() > 1 }
+            Response::Done {
+                context: put.vclock,
+                has_siblings: put.content.len() > 1,
+            }
         }
         (_, code) => return Err(format!("unexpected response code {code}")),
     };
@@ -91,7 +121,9 @@ mod tests {
 
     #[test]
     fn decodes_each_kind_of_response() {
-        let get = Request::Get { key: Bytes::from_static(b"k") };
+        let get = Request::Get {
+            key: Bytes::from_static(b"k"),
+        };
         let missing = decode_frames(&get, |out| frame::put(out, &RpbGetResp::default()));
         assert_eq!(missing, Ok(Some(Response::Missing)));
         let vclock = Some(Bytes::from_static(b"seen"));
@@ -101,8 +133,17 @@ mod tests {
             ..RpbGetResp::default()
         };
         let siblings = decode_frames(&get, |out| frame::put(out, &found));
-        assert_eq!(siblings, Ok(Some(Response::Done { context: vclock, has_siblings: true })));
-        let refusal = RpbErrorResp { errmsg: Bytes::from_static(b"overload"), ..Default::default() };
+        assert_eq!(
+            siblings,
+            Ok(Some(Response::Done {
+                context: vclock,
+                has_siblings: true
+            }))
+        );
+        let refusal = RpbErrorResp {
+            errmsg: Bytes::from_static(b"overload"),
+            ..Default::default()
+        };
         let refused = decode_frames(&get, |out| frame::put(out, &refusal));
         assert_eq!(refused, Ok(Some(Response::Refused("overload".to_owned()))));
         let other = decode_frames(&get, |out| frame::put_bare(out, code::PING_RESP));

@@ -69,7 +69,12 @@ impl Cluster {
         for (index, node) in founders.iter().enumerate() {
             let config = config(*node, &founders, &ring);
             let boot = boot(*node);
-            cluster.nodes.push(Node::start(config.into(), boot, cluster.now(), &mut cluster.outbox));
+            cluster.nodes.push(Node::start(
+                config.into(),
+                boot,
+                cluster.now(),
+                &mut cluster.outbox,
+            ));
             cluster.process_outputs(index, &no_delays);
         }
         for _ in 0..100 {
@@ -77,7 +82,10 @@ impl Cluster {
             (0..founders.len()).for_each(|node| cluster.schedule(0, node, Input::Timeout));
             while cluster.next_answer(&no_delays).is_some() {}
         }
-        assert!(cluster.nodes.iter().all(|node| node.status().serves()), "the nodes have started");
+        assert!(
+            cluster.nodes.iter().all(|node| node.status().serves()),
+            "the nodes have started"
+        );
         // Write the key once, because a get that finds nothing would also ask the writer.
         cluster.trial(&no_delays);
         cluster
@@ -90,10 +98,21 @@ impl Cluster {
         let writer = usize::from(n);
         let reader = usize::from(n) + 1;
         let began_ns = self.now_ns;
-        let options = WriteOptions { w: Quorum::Count(w + 1), ..WriteOptions::default() };
+        let options = WriteOptions {
+            w: Quorum::Count(w + 1),
+            ..WriteOptions::default()
+        };
         let context = self.context.clone();
         let value = Value::Data(Bytes::from_static(b"value"));
-        self.request(0, writer, ClientOp::Put { context, value, options });
+        self.request(
+            0,
+            writer,
+            ClientOp::Put {
+                context,
+                value,
+                options,
+            },
+        );
         let (_, written) = self.next_answer(delays).expect("the put completes");
         let acknowledged_ns = self.now_ns;
         let write_ns = self.now_ns - began_ns;
@@ -102,26 +121,49 @@ impl Cluster {
 
         let mut times = vec![0];
         times.extend(
-            delays.iter().map(|delay| delay.write.saturating_sub(write_ns + delay.read)).filter(|ns| *ns > 0),
+            delays
+                .iter()
+                .map(|delay| delay.write.saturating_sub(write_ns + delay.read))
+                .filter(|ns| *ns > 0),
         );
         for after_ns in &times {
-            let options = ReadOptions { r: Quorum::Count(r), n: Some(n), ..ReadOptions::default() };
+            let options = ReadOptions {
+                r: Quorum::Count(r),
+                n: Some(n),
+                ..ReadOptions::default()
+            };
             self.request(*after_ns, reader, ClientOp::Get(options));
         }
-        let mut outcome = Outcome { write_ns, read_ns: 0, visible_ns: u64::MAX };
+        let mut outcome = Outcome {
+            write_ns,
+            read_ns: 0,
+            visible_ns: u64::MAX,
+        };
         while let Some((call, read)) = self.next_answer(delays) {
             let after_ns = times[(call.0 - first_get) as usize];
             outcome.read_ns = self.now_ns - acknowledged_ns - after_ns;
-            if read.siblings.versions().iter().any(|version| Some(version.dot) == written.dot) {
+            if read
+                .siblings
+                .versions()
+                .iter()
+                .any(|version| Some(version.dot) == written.dot)
+            {
                 outcome.visible_ns = outcome.visible_ns.min(after_ns);
             }
         }
-        assert_ne!(outcome.visible_ns, u64::MAX, "the last read sees the write on all replicas");
+        assert_ne!(
+            outcome.visible_ns,
+            u64::MAX,
+            "the last read sees the write on all replicas"
+        );
         outcome
     }
 
     fn now(&self) -> Now {
-        Now { monotonic: Instant(self.now_ns), wall: WallTime(self.now_ns / 1_000) }
+        Now {
+            monotonic: Instant(self.now_ns),
+            wall: WallTime(self.now_ns / 1_000),
+        }
     }
 
     fn request(&mut self, after_ns: u64, node: usize, op: ClientOp) {
@@ -129,11 +171,22 @@ impl Cluster {
         let call = CallId(self.calls);
         let request = RequestId(self.calls.into());
         let key = self.key.clone();
-        self.schedule(after_ns, node, Input::Client(ClientRequest { call, request, key, op, timeout: None }));
+        self.schedule(
+            after_ns,
+            node,
+            Input::Client(ClientRequest {
+                call,
+                request,
+                key,
+                op,
+                timeout: None,
+            }),
+        );
     }
 
     fn schedule(&mut self, after_ns: u64, node: usize, input: Input) {
-        self.queue.push(Reverse((self.now_ns + after_ns, self.inputs.len())));
+        self.queue
+            .push(Reverse((self.now_ns + after_ns, self.inputs.len())));
         self.inputs.push(Some((node, input)));
     }
 
@@ -164,13 +217,19 @@ impl Cluster {
                     Output::Send { to, message } => {
                         let from = NodeId(node as u64 + 1);
                         let to = to.0 as usize - 1;
-                        self.schedule(delay(delays, node, to, &message), to, Input::Peer { from, message });
+                        self.schedule(
+                            delay(delays, node, to, &message),
+                            to,
+                            Input::Peer { from, message },
+                        );
                     }
                     Output::Storage(request) => self.execute(node, request),
                     _ => {}
                 }
             }
-            let Some(completion) = self.completions.pop_front() else { break };
+            let Some(completion) = self.completions.pop_front() else {
+                break;
+            };
             let now = self.now();
             self.nodes[node].handle(now, Input::Storage(completion), &mut outbox);
         }
@@ -183,17 +242,28 @@ impl Cluster {
         let record = &mut self.records[node];
         match op {
             StorageOp::Read { .. } => {
-                let result = Ok(record.as_ref().map(|record| record.siblings.clone()).unwrap_or_default());
-                self.completions.push_back(StorageCompletion::Read { ticket, result });
+                let result = Ok(record
+                    .as_ref()
+                    .map(|record| record.siblings.clone())
+                    .unwrap_or_default());
+                self.completions
+                    .push_back(StorageCompletion::Read { ticket, result });
             }
             StorageOp::Apply { update, .. } => {
                 let (after, change) = update.apply(record.as_ref()).expect("no update is refused");
                 *record = after;
-                self.completions.push_back(StorageCompletion::Applied { ticket, result: Ok(Ok(change)) });
-                self.completions.push_back(StorageCompletion::Synced { through: ticket });
+                self.completions.push_back(StorageCompletion::Applied {
+                    ticket,
+                    result: Ok(Ok(change)),
+                });
+                self.completions
+                    .push_back(StorageCompletion::Synced { through: ticket });
             }
             StorageOp::SaveCluster { .. } => {
-                self.completions.push_back(StorageCompletion::Saved { ticket, result: Ok(()) });
+                self.completions.push_back(StorageCompletion::Saved {
+                    ticket,
+                    result: Ok(()),
+                });
             }
             _ => {}
         }
@@ -201,8 +271,12 @@ impl Cluster {
 }
 
 fn delay(delays: &[Delays], from: usize, to: usize, message: &Message) -> u64 {
-    let Message::Replica(message) = message else { return 0 };
-    let Some(delays) = delays.get(from.min(to)) else { return 0 };
+    let Message::Replica(message) = message else {
+        return 0;
+    };
+    let Some(delays) = delays.get(from.min(to)) else {
+        return 0;
+    };
     match message {
         ReplicaMessage::Write { .. } | ReplicaMessage::Confirm { .. } => delays.write,
         ReplicaMessage::WriteReply { .. } | ReplicaMessage::Held { .. } => delays.ack,
@@ -221,7 +295,11 @@ fn config(node: NodeId, founders: &[NodeId], ring: &Ring) -> Config {
         digest_reply_bytes_min: None,
         background_latency_target: None,
         request_memory_max: 1,
-        healing: RepairMechanisms { anti_entropy: false, read_repair: false, hints: false },
+        healing: RepairMechanisms {
+            anti_entropy: false,
+            read_repair: false,
+            hints: false,
+        },
         ..Config::new(node, ring.clone())
     }
 }
@@ -229,5 +307,12 @@ fn config(node: NodeId, founders: &[NodeId], ring: &Ring) -> Config {
 fn boot(node: NodeId) -> Boot {
     let store = StoreId(node.0);
     let seed = [node.0 as u8; 32];
-    Boot { store, number: 1, continuous_since: 1, owed: Vec::new(), cluster: None, seed }
+    Boot {
+        store,
+        number: 1,
+        continuous_since: 1,
+        owed: Vec::new(),
+        cluster: None,
+        seed,
+    }
 }

@@ -65,8 +65,20 @@ const PROBABILITIES: [(Latencies, &[(f64, &str)]); 6] = [
     (Latencies::Published(LnkdDisk), &[(0.0, "0.439"), (10.0, "0.925")]),
     (Latencies::Published(Ymmr), &[(0.0, "0.893")]),
     (Latencies::Published(Wan), &[(0.0, "0.33")]),
-    (Latencies::Exponential { write: 4.0, others: 1.0 }, &[(0.0, "0.94"), (1.0, "0.999")]),
-    (Latencies::Exponential { write: 0.1, others: 1.0 }, &[(0.0, "0.41"), (65.0, "0.999")]),
+    (
+        Latencies::Exponential {
+            write: 4.0,
+            others: 1.0,
+        },
+        &[(0.0, "0.94"), (1.0, "0.999")],
+    ),
+    (
+        Latencies::Exponential {
+            write: 0.1,
+            others: 1.0,
+        },
+        &[(0.0, "0.41"), (65.0, "0.999")],
+    ),
 ];
 
 /// Returns the relative tolerances for read latency, write latency, and true t-visibility.
@@ -82,7 +94,10 @@ fn tolerances(set: PublishedLatencies, r: u8, w: u8) -> [f64; 3] {
 /// Parses a printed number. Returns it with its rounding error, half a unit in the last place.
 fn printed(text: &str) -> (f64, f64) {
     let decimals = text.split_once('.').map_or(0, |(_, decimals)| decimals.len());
-    (text.parse().expect("the tables hold numbers"), 0.5 * libm::pow(10.0, -(decimals as f64)))
+    (
+        text.parse().expect("the tables hold numbers"),
+        0.5 * libm::pow(10.0, -(decimals as f64)),
+    )
 }
 
 pub fn compare_all(trials: usize, lab: Lab<'_>) -> Result<Comparison, String> {
@@ -90,18 +105,38 @@ pub fn compare_all(trials: usize, lab: Lab<'_>) -> Result<Comparison, String> {
     let mut visibility = Vec::new();
     let mut probabilities = Vec::new();
     let mut curves = Vec::new();
-    let table = TABLE_4
-        .iter()
-        .flat_map(|(set, rows)| QUORUMS.into_iter().zip(rows).map(|(quorum, row)| (*set, quorum, row)));
-    let mut models: Vec<_> =
-        table.map(|(set, quorum, row)| (Latencies::Published(set), quorum, Some((set, row)))).collect();
-    models.extend(PROBABILITIES[TABLE_4.len()..].iter().map(|(latencies, _)| (*latencies, (1, 1), None)));
+    let table = TABLE_4.iter().flat_map(|(set, rows)| {
+        QUORUMS
+            .into_iter()
+            .zip(rows)
+            .map(|(quorum, row)| (*set, quorum, row))
+    });
+    let mut models: Vec<_> = table
+        .map(|(set, quorum, row)| (Latencies::Published(set), quorum, Some((set, row))))
+        .collect();
+    models.extend(
+        PROBABILITIES[TABLE_4.len()..]
+            .iter()
+            .map(|(latencies, _)| (*latencies, (1, 1), None)),
+    );
     for (index, &(of, (r, w), table)) in models.iter().enumerate() {
-        let model = Model { n: 3, r, w, latencies: of };
+        let model = Model {
+            n: 3,
+            r,
+            w,
+            latencies: of,
+        };
         model.check(trials)?;
         let step = format!("pbs {} of {}: {}", index + 1, models.len(), model.name());
-        let experiment =
-            Experiment::run(model, trials, &step, Lab { seed: lab.draws(&[index]).bits(), ..lab });
+        let experiment = Experiment::run(
+            model,
+            trials,
+            &step,
+            Lab {
+                seed: lab.draws(&[index]).bits(),
+                ..lab
+            },
+        );
         if let Some((set, [read, write, visible])) = table {
             let [of_read, of_write, of_time] = tolerances(set, r, w);
             let [read_error, write_error, time_error] = experiment.core.p999_errors_ms();
@@ -120,8 +155,10 @@ pub fn compare_all(trials: usize, lab: Lab<'_>) -> Result<Comparison, String> {
             visibility.extend(experiment.visibility(printed(visible).0, of_time, time_error));
         }
         if (r, w) == (1, 1) {
-            let points =
-                PROBABILITIES.iter().filter(|(other, _)| *other == of).flat_map(|(_, points)| *points);
+            let points = PROBABILITIES
+                .iter()
+                .filter(|(other, _)| *other == of)
+                .flat_map(|(_, points)| *points);
             probabilities
                 .extend(points.map(|(ms, published)| probability(experiment.consistency(*ms), published)));
             curves.extend(
@@ -131,7 +168,10 @@ pub fn compare_all(trials: usize, lab: Lab<'_>) -> Result<Comparison, String> {
     }
     for rows in [&mut latencies, &mut visibility, &mut probabilities] {
         let why = "the tolerance assumes a million trials, and this run has fewer";
-        *rows = rows.drain(..).map(|row| row.explained(trials < super::TRIALS, why)).collect();
+        *rows = rows
+            .drain(..)
+            .map(|row| row.explained(trials < super::TRIALS, why))
+            .collect();
     }
     let rounding =
         "The tolerances are fixed fractions for a million trials, plus half of the last printed digit.";
@@ -139,7 +179,11 @@ pub fn compare_all(trials: usize, lab: Lab<'_>) -> Result<Comparison, String> {
         name: "pbs",
         source: format!("{SOURCE}, table 4 and section 5"),
         sections: vec![
-            Section { key: "latencies", heading: "latency in ms, 99.9th percentile, N = 3", rows: latencies },
+            Section {
+                key: "latencies",
+                heading: "latency in ms, 99.9th percentile, N = 3",
+                rows: latencies,
+            },
             Section {
                 key: "visibility",
                 heading: "time in ms until 99.9 % of the reads are consistent",
@@ -160,7 +204,12 @@ pub fn compare_all(trials: usize, lab: Lab<'_>) -> Result<Comparison, String> {
 fn latency(row: Row, published: &str, tolerance: f64, error: f64) -> Row {
     let (published, rounding) = printed(published);
     let difference = (row.ours - published).abs() - rounding;
-    by_chance(row.published(Some(published)).within(published * tolerance + rounding), difference, error)
+    by_chance(
+        row.published(Some(published))
+            .within(published * tolerance + rounding),
+        difference,
+        error,
+    )
 }
 
 /// Attributes a difference to sampling error if it is small enough. Both numbers are estimates, so their

@@ -41,16 +41,26 @@ struct Network {
 
 impl Network {
     fn new(Model { n, latencies, .. }: Model) -> Self {
-        let between_sites =
-            if let Latencies::Published(set) = latencies { set.between_sites() } else { None };
-        Self { wars: latencies.wars(), between_sites, delays: vec![Delays::default(); n.into()] }
+        let between_sites = if let Latencies::Published(set) = latencies {
+            set.between_sites()
+        } else {
+            None
+        };
+        Self {
+            wars: latencies.wars(),
+            between_sites,
+            delays: vec![Delays::default(); n.into()],
+        }
     }
 
     /// Samples the delays for one trial. In a WAN, the writer and the reader are each at the site of a random
     /// replica.
     fn sample(&mut self, draws: &mut Draws) -> &[Delays] {
         let sites = [(); 2].map(|()| draws.index(self.delays.len()));
-        let distance = self.between_sites.as_ref().map_or(0, |distance| distance.sample(draws));
+        let distance = self
+            .between_sites
+            .as_ref()
+            .map_or(0, |distance| distance.sample(draws));
         for (replica, delays) in self.delays.iter_mut().enumerate() {
             let [write, ack, read, response] = self.wars.each_ref().map(|latency| latency.sample(draws));
             let [from_writer, from_reader] = sites.map(|site| if site == replica { 0 } else { distance });
@@ -72,9 +82,15 @@ fn by_formula(Model { r, w, .. }: Model, delays: &mut [Delays]) -> Outcome {
     let (_, last, _) =
         delays.select_nth_unstable_by_key(usize::from(r) - 1, |delay| delay.read + delay.response);
     let read_ns = last.read + last.response;
-    let visible_ns =
-        delays[..r.into()].iter().map(|delay| delay.write.saturating_sub(write_ns + delay.read)).min();
-    Outcome { write_ns, read_ns, visible_ns: visible_ns.unwrap_or(0) }
+    let visible_ns = delays[..r.into()]
+        .iter()
+        .map(|delay| delay.write.saturating_sub(write_ns + delay.read))
+        .min();
+    Outcome {
+        write_ns,
+        read_ns,
+        visible_ns: visible_ns.unwrap_or(0),
+    }
 }
 
 impl Trials {
@@ -83,7 +99,9 @@ impl Trials {
             let mut network = Network::new(model);
             let mut cluster = Cluster::new(model);
             let mut draws = lab.draws(&[0, part]);
-            (0..count).map(|_| cluster.trial(network.sample(&mut draws))).collect()
+            (0..count)
+                .map(|_| cluster.trial(network.sample(&mut draws)))
+                .collect()
         })
     }
 
@@ -162,7 +180,10 @@ impl Trials {
             not_yet *= 1.0 - at_most_50;
             1.0 - not_yet >= share
         };
-        (0..).map(|step| f64::from(step) * grid_ms).find(has_crossed).unwrap_or(f64::NAN)
+        (0..)
+            .map(|step| f64::from(step) * grid_ms)
+            .find(has_crossed)
+            .unwrap_or(f64::NAN)
     }
 }
 
@@ -178,9 +199,25 @@ mod tests {
 
     #[test]
     fn each_trial_of_the_core_has_the_outcome_of_the_formula() {
-        let quorums = [(1, 1, 1), (3, 1, 1), (3, 2, 1), (3, 1, 3), (5, 2, 2), (10, 1, 1), (31, 3, 2)];
-        for ((n, r, w), set) in quorums.into_iter().zip(PublishedLatencies::ALL.into_iter().cycle()) {
-            let model = Model { n, r, w, latencies: Latencies::Published(set) };
+        let quorums = [
+            (1, 1, 1),
+            (3, 1, 1),
+            (3, 2, 1),
+            (3, 1, 3),
+            (5, 2, 2),
+            (10, 1, 1),
+            (31, 3, 2),
+        ];
+        for ((n, r, w), set) in quorums
+            .into_iter()
+            .zip(PublishedLatencies::ALL.into_iter().cycle())
+        {
+            let model = Model {
+                n,
+                r,
+                w,
+                latencies: Latencies::Published(set),
+            };
             let mut network = Network::new(model);
             let mut cluster = Cluster::new(model);
             let mut draws = Draws::from(7);
@@ -197,8 +234,15 @@ mod tests {
         // beyond the percentile.
         let exponential = |rank| (-1e8 * libm::log(1.0 - f64::from(rank) / 1e6)) as u64;
         let sorted: Vec<u64> = (0..1_000_000).map(exponential).collect();
-        let trials = Trials { write_ns: sorted.clone(), read_ns: vec![5; 1000], visible_ns: sorted };
+        let trials = Trials {
+            write_ns: sorted.clone(),
+            read_ns: vec![5; 1000],
+            visible_ns: sorted,
+        };
         let [read, write, _] = trials.p999_errors_ms();
-        assert!(read == 0.0 && (write - 100.0 / 1000f64.sqrt()).abs() < 0.05, "{read}, {write}");
+        assert!(
+            read == 0.0 && (write - 100.0 / 1000f64.sqrt()).abs() < 0.05,
+            "{read}, {write}"
+        );
     }
 }

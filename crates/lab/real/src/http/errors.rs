@@ -18,7 +18,11 @@ pub fn parse(key: &Key, response: &Response<Bytes>) -> ClientError {
     let [first, second] = [(); 2].map(|()| numbers.next().unwrap_or(0));
     let [got, needed] = [first, second].map(|number| u8::try_from(number).unwrap_or(0));
     match ErrorCode::of_response(response) {
-        ErrorCode::TooManySiblings => ClientError::SiblingsTooLarge { key: key.clone(), bytes: 0, limit: 0 },
+        ErrorCode::TooManySiblings => ClientError::SiblingsTooLarge {
+            key: key.clone(),
+            bytes: 0,
+            limit: 0,
+        },
         ErrorCode::Overloaded => ClientError::Overloaded { limit: first },
         ErrorCode::NotServing => ClientError::NotAMember,
         ErrorCode::StorageFailed | ErrorCode::Starting => ClientError::StorageFailed,
@@ -44,8 +48,16 @@ mod tests {
     fn an_error_of_a_node_keeps_its_kind_and_its_numbers() {
         for error in [
             ClientError::Timeout { needed: 3, got: 2 },
-            ClientError::QuorumUnmet { quorum: QuorumKind::Pw, needed: 2, got: 1 },
-            ClientError::QuorumUnmet { quorum: QuorumKind::R, needed: 2, got: 0 },
+            ClientError::QuorumUnmet {
+                quorum: QuorumKind::Pw,
+                needed: 2,
+                got: 1,
+            },
+            ClientError::QuorumUnmet {
+                quorum: QuorumKind::R,
+                needed: 2,
+                got: 0,
+            },
             ClientError::Overloaded { limit: 0 },
             ClientError::Overloaded { limit: 10_000 },
             ClientError::NotAMember,
@@ -53,7 +65,9 @@ mod tests {
         ] {
             assert_eq!(parsed(&cartwheel_riak::http::failed(&error)), error);
         }
-        let other = Response::builder().status(503).body("text from another release".into());
+        let other = Response::builder()
+            .status(503)
+            .body("text from another release".into());
         assert_eq!(parsed(&other.expect("a response")), UNKNOWN);
     }
 }

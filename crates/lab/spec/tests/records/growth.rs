@@ -23,7 +23,9 @@ pub fn check_empty_key(
     let context_max = ENTRY_BYTES * (ACTORS_PER_START * starts + retries_max);
     let context_bytes = encode_context(&record.siblings.context()).len();
     if context_bytes > context_max {
-        return Err(format!("after {starts} starts, the context has {context_bytes} bytes"));
+        return Err(format!(
+            "after {starts} starts, the context has {context_bytes} bytes"
+        ));
     }
     let tombstones = Record {
         siblings: record.siblings.expired(cartwheel_core::time::WallTime(u64::MAX)),
@@ -35,7 +37,9 @@ pub fn check_empty_key(
         let dots: Vec<String> = versions
             .map(|version| format!("{} after {} actors", version.dot, version.past.entries().len()))
             .collect();
-        return Err(format!("after {starts} starts, the record has {record_bytes} bytes: {dots:?}"));
+        return Err(format!(
+            "after {starts} starts, the record has {record_bytes} bytes: {dots:?}"
+        ));
     }
     Ok(())
 }

@@ -79,7 +79,9 @@ fn check_all(seeds: Range<u64>, generate: fn(u64) -> (Setup, Vec<Step>)) {
 
 fn seeds_or(default: Range<u64>) -> Range<u64> {
     std::env::var("CARTWHEEL_HISTORIES").map_or(default, |text| {
-        let (from, to) = text.split_once("..").expect("CARTWHEEL_HISTORIES must be FROM..TO");
+        let (from, to) = text
+            .split_once("..")
+            .expect("CARTWHEEL_HISTORIES must be FROM..TO");
         from.parse().unwrap()..to.parse().unwrap()
     })
 }
@@ -92,8 +94,18 @@ fn short_histories_follow_the_specification() {
 /// Only about one short history in 30,000 hits this case.
 #[test]
 fn a_retry_at_a_node_that_has_missed_an_expiry_does_not_bring_the_replaced_value_back() {
-    let setup = Setup { subject: steps::SUBJECTS[0], names_max: 256, retries_max: 32 };
-    let put = |context, ttl| Step::Write { client: 1, at: 0, what: What::Usual(0), context, ttl };
+    let setup = Setup {
+        subject: steps::SUBJECTS[0],
+        names_max: 256,
+        retries_max: 32,
+    };
+    let put = |context, ttl| Step::Write {
+        client: 1,
+        at: 0,
+        what: What::Usual(0),
+        context,
+        ttl,
+    };
     let steps = [
         put(Source::None, None),
         Step::Sync { from: 0, to: 2 },
@@ -132,16 +144,31 @@ fn a_counter_remembers_a_retry_that_it_knows_only_from_a_delete() {
 #[test]
 fn expired_values_do_not_pile_up_beside_content_that_stays() {
     const TTL: u64 = 20;
-    let write = |what, ttl| Step::Write { client: 0, at: 0, what, context: Source::None, ttl };
+    let write = |what, ttl| Step::Write {
+        client: 0,
+        at: 0,
+        what,
+        context: Source::None,
+        ttl,
+    };
     for subject in steps::SUBJECTS {
         for long_ttl in [None, Some(100 * TTL)] {
-            let mut world = World::new(Setup { subject, names_max: 256, retries_max: 32 });
+            let mut world = World::new(Setup {
+                subject,
+                names_max: 256,
+                retries_max: 32,
+            });
             world.play(&write(What::Usual(0), long_ttl)).unwrap();
             for _ in 0..2 * TTL {
                 world.play(&write(What::Put, Some(TTL))).unwrap();
                 world.play(&Step::Sweep { at: 0 }).unwrap();
             }
-            let expired = world.state(0).versions().iter().filter(|version| version.has_expired()).count();
+            let expired = world
+                .state(0)
+                .versions()
+                .iter()
+                .filter(|version| version.has_expired())
+                .count();
             assert!(expired <= 1, "{expired} tombstones beside {subject:?}");
         }
     }
@@ -149,7 +176,9 @@ fn expired_values_do_not_pile_up_beside_content_that_stays() {
 
 #[test]
 fn histories_of_3_000_steps_follow_the_specification_and_do_not_grow() {
-    check_all(0..steps::SUBJECTS.len() as u64, |seed| steps::long_history(seed, 3_000));
+    check_all(0..steps::SUBJECTS.len() as u64, |seed| {
+        steps::long_history(seed, 3_000)
+    });
 }
 
 #[test]

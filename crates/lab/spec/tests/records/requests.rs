@@ -13,22 +13,41 @@ pub fn change(kind: Kind, choice: u8, unique: u64) -> (Action, Op) {
     let element = ELEMENTS[usize::from(choice) % ELEMENTS.len()];
     let choice = usize::from(choice) / ELEMENTS.len();
     // Scrambled, so that different subsets of a few amounts have different sums.
-    let amount =
-        (unique.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29).wrapping_mul(unique) >> 24) as i64;
+    let amount = (unique
+        .wrapping_mul(0x9e37_79b9_7f4a_7c15)
+        .rotate_left(29)
+        .wrapping_mul(unique)
+        >> 24) as i64;
     let set = |removes: bool| {
         if removes {
-            (Change::Remove(element.into()), SetOp { adds: Vec::new(), removes: vec![element.into()] })
+            (
+                Change::Remove(element.into()),
+                SetOp {
+                    adds: Vec::new(),
+                    removes: vec![element.into()],
+                },
+            )
         } else {
-            (Change::Add(element.into()), SetOp { adds: vec![element.into()], removes: Vec::new() })
+            (
+                Change::Add(element.into()),
+                SetOp {
+                    adds: vec![element.into()],
+                    removes: Vec::new(),
+                },
+            )
         }
     };
     let whole = |change, op| (Action::Change(Vec::new(), change), op);
     match kind {
         Kind::Counter => whole(Change::Count(amount), Op::Counter(amount)),
         Kind::GSet => whole(Change::Grow(element.into()), Op::GSet(vec![element.into()])),
-        Kind::Hll => {
-            whole(Change::Grow(element.into()), Op::Hll { precision: PRECISION, adds: vec![element.into()] })
-        }
+        Kind::Hll => whole(
+            Change::Grow(element.into()),
+            Op::Hll {
+                precision: PRECISION,
+                adds: vec![element.into()],
+            },
+        ),
         Kind::Set => {
             let (change, op) = set(choice % 3 == 1);
             whole(change, Op::Set(op))
@@ -37,9 +56,21 @@ pub fn change(kind: Kind, choice: u8, unique: u64) -> (Action, Op) {
             let text = unique.to_string();
             let (name, change, op) = match choice % 10 {
                 0 | 1 => ("count", Change::Count(amount), FieldOp::Counter(amount)),
-                2..=4 => ("name", Change::Assign(text.clone()), FieldOp::Register(text.into())),
-                5 => ("flag", Change::Add(FLAG_IS_ON.into()), FieldOp::Flag(FlagOp::Enable)),
-                6 => ("flag", Change::Remove(FLAG_IS_ON.into()), FieldOp::Flag(FlagOp::Disable)),
+                2..=4 => (
+                    "name",
+                    Change::Assign(text.clone()),
+                    FieldOp::Register(text.into()),
+                ),
+                5 => (
+                    "flag",
+                    Change::Add(FLAG_IS_ON.into()),
+                    FieldOp::Flag(FlagOp::Enable),
+                ),
+                6 => (
+                    "flag",
+                    Change::Remove(FLAG_IS_ON.into()),
+                    FieldOp::Flag(FlagOp::Disable),
+                ),
                 other => {
                     let (change, op) = set(other == 9);
                     ("set", change, FieldOp::Set(op))
@@ -53,16 +84,29 @@ pub fn change(kind: Kind, choice: u8, unique: u64) -> (Action, Op) {
 /// `variant` can move the change into an inner map, or turn it into the removal of its field or of that map.
 fn map_change(name: &'static str, change: Change, op: FieldOp, variant: usize) -> (Action, Op) {
     const INNER: &str = "inner";
-    let update = |name: &'static str, op| MapOp { removes: Vec::new(), updates: vec![(name.into(), op)] };
+    let update = |name: &'static str, op| MapOp {
+        removes: Vec::new(),
+        updates: vec![(name.into(), op)],
+    };
     let remove = |name: &'static str, kind| MapOp {
-        removes: vec![Field { name: name.into(), kind }],
+        removes: vec![Field {
+            name: name.into(),
+            kind,
+        }],
         updates: Vec::new(),
     };
     let (path, change, op) = match variant {
         3 => (vec![name], Change::RemoveField, remove(name, op.kind())),
-        4 | 5 => (vec![INNER, name], change, update(INNER, FieldOp::Map(update(name, op)))),
+        4 | 5 => (
+            vec![INNER, name],
+            change,
+            update(INNER, FieldOp::Map(update(name, op))),
+        ),
         6 => (vec![INNER], Change::RemoveField, remove(INNER, FieldKind::Map)),
         _ => (vec![name], change, update(name, op)),
     };
-    (Action::Change(path.into_iter().map(String::from).collect(), change), Op::Map(op))
+    (
+        Action::Change(path.into_iter().map(String::from).collect(), change),
+        Op::Map(op),
+    )
 }

@@ -12,7 +12,9 @@ fn write(history: &mut History, action: Action, after: &[Id], adapt: impl FnOnce
 }
 
 fn change(history: &mut History, change: Change, after: &[Id], expires: Option<u64>) -> Id {
-    write(history, Action::Change(Vec::new(), change), after, |write| write.expires = expires)
+    write(history, Action::Change(Vec::new(), change), after, |write| {
+        write.expires = expires
+    })
 }
 
 fn allows(history: &History, elements: &[&str], sum: i128) -> bool {
@@ -24,7 +26,9 @@ fn allows(history: &History, elements: &[&str], sum: i128) -> bool {
 }
 
 fn allows_values(history: &History, names: &[u128]) -> bool {
-    history.check(&Reading::of_values(names.iter().copied()), &(NOW..=NOW)).is_empty()
+    history
+        .check(&Reading::of_values(names.iter().copied()), &(NOW..=NOW))
+        .is_empty()
 }
 
 #[test]
@@ -73,10 +77,15 @@ fn a_data_type_outlives_its_last_change_only_if_that_may_not_have_taken_effect()
     for is_certain in [false, true] {
         let history = &mut History::default();
         let first = change(history, Change::Count(1), &[], None);
-        write(history, Action::Change(Vec::new(), Change::Count(10)), &[first], |write| {
-            write.expires = Some(NOW / 2);
-            write.is_certain = is_certain;
-        });
+        write(
+            history,
+            Action::Change(Vec::new(), Change::Count(10)),
+            &[first],
+            |write| {
+                write.expires = Some(NOW / 2);
+                write.is_certain = is_certain;
+            },
+        );
         assert_eq!(allows(history, &[], 1), !is_certain);
         assert!(allows(history, &[], 0) && !allows(history, &[], 11));
     }
@@ -112,10 +121,15 @@ fn an_increment_counts_twice_only_if_its_name_may_be_forgotten() {
         let history = &mut History::default();
         history.names_remembered = 2;
         change(history, Change::Count(1), &[], None);
-        let retry = write(history, Action::Change(Vec::new(), Change::Count(1)), &[], |write| {
-            write.name = 0;
-            write.attempt = attempt;
-        });
+        let retry = write(
+            history,
+            Action::Change(Vec::new(), Change::Count(1)),
+            &[],
+            |write| {
+                write.name = 0;
+                write.attempt = attempt;
+            },
+        );
         for _ in 0..others {
             change(history, Change::Count(0), &[retry], None);
         }
@@ -135,7 +149,12 @@ fn a_removed_retry_takes_its_first_attempt_along_unless_another_change_has_built
             write.attempt = attempt;
         });
         change(history, Change::Remove("milk".into()), &[retry], None);
-        change(history, Change::Add("tea".into()), &[if is_built_on { first } else { retry }], None);
+        change(
+            history,
+            Change::Add("tea".into()),
+            &[if is_built_on { first } else { retry }],
+            None,
+        );
         assert_eq!(allows(history, &["milk", "tea"], 0), may_return);
     }
 }

@@ -117,7 +117,12 @@ struct Dice {
 impl Dice {
     fn new(seed: u64) -> Self {
         let weights = [2, 8, 3, 1, 3, 4, 2, 1, 1, 1, 1];
-        Self { rng: ChaCha8Rng::seed_from_u64(seed), weights, ttl_quarters: 1, last_client: 0 }
+        Self {
+            rng: ChaCha8Rng::seed_from_u64(seed),
+            weights,
+            ttl_quarters: 1,
+            last_client: 0,
+        }
     }
 
     fn below(&mut self, bound: usize) -> usize {
@@ -129,7 +134,11 @@ impl Dice {
     }
 
     fn setup(&mut self, subject: Subject) -> Setup {
-        Setup { subject, names_max: self.pick(&[2, 4, 256]), retries_max: self.pick(&[2, 32, 32]) }
+        Setup {
+            subject,
+            names_max: self.pick(&[2, 4, 256]),
+            retries_max: self.pick(&[2, 32, 32]),
+        }
     }
 
     fn step(&mut self) -> Step {
@@ -137,9 +146,18 @@ impl Dice {
             self.last_client = self.below(CLIENTS);
         }
         let client = self.last_client;
-        let at = if self.below(10) == 0 { FALLBACK } else { self.below(HOMES) };
-        let context =
-            self.pick(&[Source::None, Source::None, Source::LastRead, Source::NewRead, Source::NewRead]);
+        let at = if self.below(10) == 0 {
+            FALLBACK
+        } else {
+            self.below(HOMES)
+        };
+        let context = self.pick(&[
+            Source::None,
+            Source::None,
+            Source::LastRead,
+            Source::NewRead,
+            Source::NewRead,
+        ]);
         let ttl = (self.below(4) < self.ttl_quarters as usize).then(|| self.pick(&[1, 2, 4, 8, 30]));
         let mut roll = self.rng.next_u64() % self.weights.iter().sum::<u64>();
         let kind = self.weights.iter().position(|&weight| {
@@ -149,11 +167,32 @@ impl Dice {
         });
         match kind {
             Some(0) => Step::Read { client, at },
-            Some(1) => Step::Write { client, at, what: What::Usual(self.below(256) as u8), context, ttl },
-            Some(2) => Step::Write { client, at, what: What::Delete, context, ttl: None },
-            Some(3) => Step::Write { client, at, what: What::Put, context, ttl },
+            Some(1) => Step::Write {
+                client,
+                at,
+                what: What::Usual(self.below(256) as u8),
+                context,
+                ttl,
+            },
+            Some(2) => Step::Write {
+                client,
+                at,
+                what: What::Delete,
+                context,
+                ttl: None,
+            },
+            Some(3) => Step::Write {
+                client,
+                at,
+                what: What::Put,
+                context,
+                ttl,
+            },
             Some(4) => Step::Retry { client, at },
-            Some(5) => Step::Sync { from: self.below(HOMES + 1), to: at },
+            Some(5) => Step::Sync {
+                from: self.below(HOMES + 1),
+                to: at,
+            },
             Some(6) => Step::Sweep { at },
             Some(7) => Step::Stamp { at },
             Some(8) => Step::Restart { at },
@@ -182,7 +221,13 @@ pub fn long_history(seed: u64, length: usize) -> (Setup, Vec<Step>) {
     dice.weights[8..].fill(0);
     let mut steps = Vec::new();
     for fifth in 1..=5 {
-        steps.extend([Step::Away(fifth == 3), Step::HandOver, Step::Restart { at: dice.below(HOMES) }]);
+        steps.extend([
+            Step::Away(fifth == 3),
+            Step::HandOver,
+            Step::Restart {
+                at: dice.below(HOMES),
+            },
+        ]);
         while steps.len() < length * fifth / 5 {
             dice.ttl_quarters = dice.pick(&[0, 1, 4]);
             let count = dice.pick(&[2, 10, 10, 60]);

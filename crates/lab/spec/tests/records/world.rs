@@ -89,7 +89,13 @@ impl World {
         let up = |node: usize| if is_away && node == HOMES - 1 { 0 } else { node };
         match *step {
             Step::Read { client, at } => self.reads[client] = self.read(up(at)),
-            Step::Write { client, at, what, context, ttl } => {
+            Step::Write {
+                client,
+                at,
+                what,
+                context,
+                ttl,
+            } => {
                 let read = match context {
                     Source::None => None,
                     Source::LastRead => Some(self.reads[client].clone()),
@@ -98,7 +104,9 @@ impl World {
                 self.requests[client] = Some(self.write(up(at), what, read, ttl));
             }
             Step::Retry { client, at } => {
-                let Some(request) = &mut self.requests[client] else { return Ok(()) };
+                let Some(request) = &mut self.requests[client] else {
+                    return Ok(());
+                };
                 request.retries += 1;
                 let request = request.clone();
                 self.execute(up(at), &request, if client > 0 { request.retries } else { 0 });
@@ -112,7 +120,10 @@ impl World {
             }
             Step::HandOver => {
                 (0..HOMES).for_each(|home| self.sync(FALLBACK, up(home)));
-                self.nodes[FALLBACK] = Node { boot: self.nodes[FALLBACK].boot, ..Node::default() };
+                self.nodes[FALLBACK] = Node {
+                    boot: self.nodes[FALLBACK].boot,
+                    ..Node::default()
+                };
                 self.starts += 1;
             }
             Step::Reap => self.reap(),
@@ -138,12 +149,19 @@ impl World {
     }
 
     pub fn state(&self, node: usize) -> Siblings {
-        self.nodes[node].record.as_ref().map(|record| record.siblings.clone()).unwrap_or_default()
+        self.nodes[node]
+            .record
+            .as_ref()
+            .map(|record| record.siblings.clone())
+            .unwrap_or_default()
     }
 
     fn read(&self, at: usize) -> Read {
         let context = self.state(at).expired(WallTime(self.now)).context();
-        Read { context, seen: self.nodes[at].knows.clone() }
+        Read {
+            context,
+            seen: self.nodes[at].knows.clone(),
+        }
     }
 
     fn apply(&mut self, at: usize, update: &Update) {
@@ -158,18 +176,36 @@ impl World {
     fn sync(&mut self, from: usize, to: usize) {
         let siblings = self.state(from);
         if !siblings.is_empty() {
-            self.apply(to, &Update::Merge { siblings, owed: None, policy: self.policy() });
+            self.apply(
+                to,
+                &Update::Merge {
+                    siblings,
+                    owed: None,
+                    policy: self.policy(),
+                },
+            );
         }
         let known = self.nodes[from].knows.clone();
         self.nodes[to].knows.union_with(&known);
     }
 
     fn sweep(&mut self, at: usize) {
-        self.apply(at, &Update::Expire { now: WallTime(self.now), policy: self.policy() });
+        self.apply(
+            at,
+            &Update::Expire {
+                now: WallTime(self.now),
+                policy: self.policy(),
+            },
+        );
     }
 
     fn stamp(&mut self, at: usize) {
-        let stamp = Stamp::new(self.state(at).digest(), 1, WallTime(1), Duration::from_secs(604_800));
+        let stamp = Stamp::new(
+            self.state(at).digest(),
+            1,
+            WallTime(1),
+            Duration::from_secs(604_800),
+        );
         self.apply(at, &Update::Stamp { stamp, valid_from: 1 });
     }
 
@@ -184,7 +220,14 @@ impl World {
             }
             (What::Usual(_) | What::Put, _) => (Action::Put, Value::Data(name.to_string().into()).into()),
         };
-        let request = Request { name, action, content, read, ttl, retries: 0 };
+        let request = Request {
+            name,
+            action,
+            content,
+            read,
+            ttl,
+            retries: 0,
+        };
         self.execute(at, &request, 0);
         request
     }
@@ -192,7 +235,12 @@ impl World {
     fn execute(&mut self, at: usize, request: &Request, attempt: u32) {
         let id = RequestId(request.name);
         let is_change = matches!(request.action, Action::Change(..));
-        let context = request.read.clone().filter(|_| !is_change).unwrap_or_default().context;
+        let context = request
+            .read
+            .clone()
+            .filter(|_| !is_change)
+            .unwrap_or_default()
+            .context;
         let expires = request.ttl.map(|ttl| self.now + ttl * TICK);
         let write = Write {
             request: id,
@@ -208,7 +256,12 @@ impl World {
         let update = Update::Coordinate {
             write: Arc::new(write),
             made: None,
-            mint: Actor { node: NodeId(number), store: StoreId(number), boot, sequence: self.now / TICK },
+            mint: Actor {
+                node: NodeId(number),
+                store: StoreId(number),
+                boot,
+                sequence: self.now / TICK,
+            },
             continuous_since: boot,
             past_entries_max: 256,
             owed: None,
@@ -253,7 +306,9 @@ impl World {
     }
 
     fn sync_all(&mut self) {
-        let up: Vec<usize> = (1..=FALLBACK).filter(|&node| !self.is_away || node != HOMES - 1).collect();
+        let up: Vec<usize> = (1..=FALLBACK)
+            .filter(|&node| !self.is_away || node != HOMES - 1)
+            .collect();
         up.iter().for_each(|&node| self.sync(node, 0));
         up.iter().for_each(|&node| self.sync(0, node));
     }
@@ -261,13 +316,26 @@ impl World {
     fn empty(&mut self, by: Ending) -> Result<(), Failure> {
         self.sync_all();
         let at = (self.now / TICK % 2) as usize;
-        let has_plain_value = self.history.writes().iter().any(|write| write.action == Action::Put);
+        let has_plain_value = self
+            .history
+            .writes()
+            .iter()
+            .any(|write| write.action == Action::Put);
         let read = Some(self.read(at));
         // A data type update does not supersede sibling tombstones.
         let is_change =
             matches!((by, self.setup.subject), (Ending::Expiry, Subject::DataType(_))) && !has_plain_value;
-        let deletes = self.history.writes().iter().filter(|write| write.action == Action::Delete).count();
-        self.unread_deletes = if is_change { self.unread_deletes + deletes } else { 0 };
+        let deletes = self
+            .history
+            .writes()
+            .iter()
+            .filter(|write| write.action == Action::Delete)
+            .count();
+        self.unread_deletes = if is_change {
+            self.unread_deletes + deletes
+        } else {
+            0
+        };
         match by {
             // A data type update does not supersede a plain sibling either.
             Ending::Expiry if has_plain_value => self.write(at, What::Put, read, Some(1)),
@@ -286,19 +354,29 @@ impl World {
 
     fn check(&self) -> Result<(), Failure> {
         let merge = |all: Siblings, node| all.merge(&self.state(node), self.policy());
-        let all = (0..=FALLBACK).fold(Siblings::default(), merge).expired(WallTime(self.now));
+        let all = (0..=FALLBACK)
+            .fold(Siblings::default(), merge)
+            .expired(WallTime(self.now));
         let subject = self.setup.subject;
-        if let Some(mismatch) =
-            self.history.check(&reading::of(&all.visible(self.policy())), &(self.now..=self.now)).first()
+        if let Some(mismatch) = self
+            .history
+            .check(&reading::of(&all.visible(self.policy())), &(self.now..=self.now))
+            .first()
         {
             let kind = format!("{:?} in {subject:?} {:?}", mismatch.wrong, mismatch.path);
-            return Err(Failure { kind, text: format!("the key {}: {:?}", mismatch.text, mismatch.writes) });
+            return Err(Failure {
+                kind,
+                text: format!("the key {}: {:?}", mismatch.text, mismatch.writes),
+            });
         }
         if !self.history.writes().is_empty() {
             return Ok(());
         }
         let record = self.nodes[0].record.clone().unwrap_or_default();
-        let failure = |text| Failure { kind: format!("Growth in {subject:?}"), text };
+        let failure = |text| Failure {
+            kind: format!("Growth in {subject:?}"),
+            text,
+        };
         growth::check_empty_key(&record, self.starts, self.unread_deletes, self.setup.retries_max)
             .map_err(failure)
     }

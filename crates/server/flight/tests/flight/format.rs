@@ -38,18 +38,30 @@ impl Arbitrary for AnyRecordedInput {
 const FIRST: u64 = 7;
 
 fn since() -> Now {
-    Now { monotonic: Instant(1_000), wall: WallTime(1_700_000_000_000_000) }
+    Now {
+        monotonic: Instant(1_000),
+        wall: WallTime(1_700_000_000_000_000),
+    }
 }
 
 /// Encodes a segment with two inputs per frame.
 fn segment(inputs: &[AnyRecordedInput]) -> Vec<u8> {
     let origin = origin(0, StoreId(3), 9, Values::Whole);
-    let head = Head { origin, place: 0, first: FIRST, since: since(), birth: None };
+    let head = Head {
+        origin,
+        place: 0,
+        first: FIRST,
+        since: since(),
+        birth: None,
+    };
     let mut file = [MAGIC.as_slice(), &frame(&head.encode())].concat();
     let mut values = WrittenValues::default();
     for (pair, first) in inputs.chunks(2).zip((FIRST..).step_by(2)) {
         let mut entries = Entries::new(first);
-        for AnyRecordedInput(RecordedInput { now, input, digest, .. }) in pair {
+        for AnyRecordedInput(RecordedInput {
+            now, input, digest, ..
+        }) in pair
+        {
             entries.add(*now, input.as_ref().expect("an input"), None);
             digest.iter().for_each(|digest| entries.add_digest(*digest));
         }
@@ -77,7 +89,9 @@ fn read(file: &[u8]) -> Result<ReadResult, String> {
 }
 
 fn number_inputs(inputs: &[AnyRecordedInput]) -> Vec<(u64, RecordedInput)> {
-    (FIRST..).zip(inputs.iter().map(|input| input.0.clone())).collect()
+    (FIRST..)
+        .zip(inputs.iter().map(|input| input.0.clone()))
+        .collect()
 }
 
 #[test]
@@ -107,7 +121,9 @@ fn every_prefix_of_a_file_reads_as_a_prefix_of_the_inputs() {
             Err(error) => cut < file.len() && error.lines().count() == 1 && best == 0,
         })
     }
-    cartwheel_laws::checker().tests(30).quickcheck(holds as fn(Vec<AnyRecordedInput>) -> bool);
+    cartwheel_laws::checker()
+        .tests(30)
+        .quickcheck(holds as fn(Vec<AnyRecordedInput>) -> bool);
 }
 
 #[test]
@@ -125,7 +141,9 @@ fn a_changed_byte_is_detected_and_damages_only_its_frame() {
             Err(error) => error.lines().count() == 1,
         }
     }
-    cartwheel_laws::checker().tests(300).quickcheck(holds as fn(Vec<AnyRecordedInput>, usize, u8) -> bool);
+    cartwheel_laws::checker()
+        .tests(300)
+        .quickcheck(holds as fn(Vec<AnyRecordedInput>, usize, u8) -> bool);
 }
 
 #[test]
@@ -149,7 +167,15 @@ fn a_damaged_frame_is_reported_in_one_line_and_the_others_are_read() {
 /// Returns the completion of a storage read that found `value`.
 fn read_input(value: &Bytes) -> AnyRecordedInput {
     let version = Version {
-        dot: Dot { actor: Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 0 }, counter: 1 },
+        dot: Dot {
+            actor: Actor {
+                node: NodeId(1),
+                store: StoreId(1),
+                boot: 1,
+                sequence: 0,
+            },
+            counter: 1,
+        },
         past: VersionVector::default(),
         request: RequestId(1),
         written_at: WallTime(1),
@@ -157,7 +183,10 @@ fn read_input(value: &Bytes) -> AnyRecordedInput {
         expiry: Expiry::NEVER,
     };
     let result = Ok(Siblings::from_versions(vec![version]));
-    let input = Input::Storage(StorageCompletion::Read { ticket: Ticket(1), result });
+    let input = Input::Storage(StorageCompletion::Read {
+        ticket: Ticket(1),
+        result,
+    });
     AnyRecordedInput(RecordedInput {
         now: since(),
         input: Some(input),
@@ -169,13 +198,21 @@ fn read_input(value: &Bytes) -> AnyRecordedInput {
 #[test]
 fn a_segment_contains_each_large_value_once() {
     // LZ4 cannot compress these values, because none of their parts repeats.
-    let value =
-        |seed: u64| (0..512).flat_map(|n| xxh3_64_with_seed(&[], seed * 512 + n).to_le_bytes()).collect();
+    let value = |seed: u64| {
+        (0..512)
+            .flat_map(|n| xxh3_64_with_seed(&[], seed * 512 + n).to_le_bytes())
+            .collect()
+    };
     let values: Vec<Bytes> = (0..4).map(value).collect();
     let inputs: Vec<AnyRecordedInput> = (0..100).map(|n| read_input(&values[n % 4])).collect();
     let once = segment(&inputs[..4]);
     let file = segment(&inputs);
-    assert!(file.len() < 2 * once.len(), "{} and {} bytes", file.len(), once.len());
+    assert!(
+        file.len() < 2 * once.len(),
+        "{} and {} bytes",
+        file.len(),
+        once.len()
+    );
     assert_eq!(read(&file), Ok((number_inputs(&inputs), Vec::new())));
 
     // The second frame contains the last two values. If it is damaged, the later frames contain only their
@@ -184,7 +221,13 @@ fn a_segment_contains_each_large_value_once() {
     damaged[once.len() - 1] ^= 1;
     let (some, lost) = read(&damaged).expect("the header is intact");
     let expected: Vec<AnyRecordedInput> = (0..100)
-        .map(|n| if n % 4 < 2 { read_input(&values[n % 4]) } else { read_input(&redact(&values[n % 4])) })
+        .map(|n| {
+            if n % 4 < 2 {
+                read_input(&values[n % 4])
+            } else {
+                read_input(&redact(&values[n % 4]))
+            }
+        })
         .collect();
     let mut expected = number_inputs(&expected);
     expected.drain(2..4);
@@ -208,8 +251,19 @@ fn other_files_are_reported_as_no_recording() {
 fn the_start_of_a_boot_is_read_as_it_was_written() {
     fn holds(config: AnyConfig, boot: AnyBoot, digest: u32) -> bool {
         let origin = origin(0, boot.0.store, boot.0.number, Values::Hashes);
-        let birth = cartwheel_flight::BootStart { config: config.0, boot: boot.0, now: since(), digest };
-        let head = Head { origin, place: 3, first: FIRST, since: since(), birth: Some(birth) };
+        let birth = cartwheel_flight::BootStart {
+            config: config.0,
+            boot: boot.0,
+            now: since(),
+            digest,
+        };
+        let head = Head {
+            origin,
+            place: 3,
+            first: FIRST,
+            since: since(),
+            birth: Some(birth),
+        };
         let read = Head::decode(head.encode().into()).expect("the encoded header decodes");
         format!("{read:?}") == format!("{head:?}")
     }

@@ -31,7 +31,10 @@ fn check_all_boots(values: Values) {
         let mut executed = 0;
         for boot in boots(&run) {
             let outcome = execute_again(&boot);
-            assert!(outcome.is_equal() && outcome.notes.is_empty(), "swarm seed {seed}: {outcome:?}");
+            assert!(
+                outcome.is_equal() && outcome.notes.is_empty(),
+                "swarm seed {seed}: {outcome:?}"
+            );
             executed += outcome.executed;
             boots_seen += 1;
         }
@@ -56,27 +59,48 @@ fn every_boot_re_executes_with_equal_outputs_if_only_hashes_are_recorded() {
 #[ignore = "second tier: slow"]
 fn boots_with_large_data_types_re_execute() {
     for (seed, values) in [(0, Values::Whole), (1, Values::Whole), (2, Values::Hashes)] {
-        let run =
-            record_simulation(&swarm::large_data_types(seed), seed, values, UNLIMITED, &mut |_, _| None);
+        let run = record_simulation(
+            &swarm::large_data_types(seed),
+            seed,
+            values,
+            UNLIMITED,
+            &mut |_, _| None,
+        );
         let outcomes: Vec<Outcome> = boots(&run).iter().map(execute_again).collect();
         assert!(
-            outcomes.iter().all(|outcome| outcome.is_equal() && outcome.notes.is_empty()),
+            outcomes
+                .iter()
+                .all(|outcome| outcome.is_equal() && outcome.notes.is_empty()),
             "seed {seed}: {outcomes:?}"
         );
-        assert_eq!(outcomes.iter().map(|outcome| outcome.executed).sum::<u64>(), run.inputs);
+        assert_eq!(
+            outcomes.iter().map(|outcome| outcome.executed).sum::<u64>(),
+            run.inputs
+        );
     }
 }
 
 #[test]
 fn each_segment_has_the_bases_of_its_deltas() {
-    let limits = Limits { bytes_max: 256 << 10, free_min: 0 };
-    let run = record_simulation(&swarm::large_data_types(0), 0, Values::Whole, limits, &mut |_, _| None);
+    let limits = Limits {
+        bytes_max: 256 << 10,
+        free_min: 0,
+    };
+    let run = record_simulation(
+        &swarm::large_data_types(0),
+        0,
+        Values::Whole,
+        limits,
+        &mut |_, _| None,
+    );
     let mut large_values = 0;
     for entry in std::fs::read_dir(run.dir.path().join("n1/flight")).expect("listed") {
         let segment = Segment::open(&entry.expect("listed").path()).expect("a segment");
         let is_later = segment.head.place > 0;
         for item in segment {
-            let Item::Input(_, recorded) = item else { panic!("{item:?}") };
+            let Item::Input(_, recorded) = item else {
+                panic!("{item:?}")
+            };
             if let Some(Input::Peer { message, .. }) = &recorded.input {
                 large_values += usize::from(is_later && cartwheel_wire::DeltaWriter::uses_delta(message));
             }
@@ -89,14 +113,23 @@ fn each_segment_has_the_bases_of_its_deltas() {
 #[ignore = "second tier: slow"]
 fn a_recording_of_hashes_contains_no_values() {
     let mut written = Vec::new();
-    let run = record_simulation(&swarm::scenario(2), 2, Values::Hashes, UNLIMITED, &mut |_, input| {
-        if let Input::Client(request) = input
-            && let ClientOp::Put { value: Value::Data(data), .. } = &request.op
-        {
-            written.push(data.clone());
-        }
-        None
-    });
+    let run = record_simulation(
+        &swarm::scenario(2),
+        2,
+        Values::Hashes,
+        UNLIMITED,
+        &mut |_, input| {
+            if let Input::Client(request) = input
+                && let ClientOp::Put {
+                    value: Value::Data(data),
+                    ..
+                } = &request.op
+            {
+                written.push(data.clone());
+            }
+            None
+        },
+    );
     assert!(written.len() > 20, "{}", written.len());
     let mut seen = 0;
     let mut check = |siblings: &Siblings| {
@@ -113,8 +146,10 @@ fn a_recording_of_hashes_contains_no_values() {
     };
     for boot in boots(&run) {
         re_execute(&boot, None, &mut |moment| {
-            if let Some(Input::Storage(StorageCompletion::Applied { result: Ok(Ok(change)), .. })) =
-                moment.input.and_then(Input::traced).as_deref()
+            if let Some(Input::Storage(StorageCompletion::Applied {
+                result: Ok(Ok(change)),
+                ..
+            })) = moment.input.and_then(Input::traced).as_deref()
             {
                 check(&change.siblings);
             }
@@ -136,18 +171,28 @@ fn a_changed_input_is_found_and_named() {
     // One put is recorded as a get.
     let mut changed = None;
     let mut count = 0;
-    let run = record_simulation(&swarm::scenario(3), 3, Values::Whole, UNLIMITED, &mut |_, input| {
-        let Input::Client(request) = input else { return None };
-        let ClientOp::Put { .. } = request.op else { return None };
-        count += 1;
-        if count != 10 {
-            return None;
-        }
-        let mut request = request.clone();
-        request.op = ClientOp::Get(ReadOptions::default());
-        changed = Some(request.call);
-        Some(Input::Client(request))
-    });
+    let run = record_simulation(
+        &swarm::scenario(3),
+        3,
+        Values::Whole,
+        UNLIMITED,
+        &mut |_, input| {
+            let Input::Client(request) = input else {
+                return None;
+            };
+            let ClientOp::Put { .. } = request.op else {
+                return None;
+            };
+            count += 1;
+            if count != 10 {
+                return None;
+            }
+            let mut request = request.clone();
+            request.op = ClientOp::Get(ReadOptions::default());
+            changed = Some(request.call);
+            Some(Input::Client(request))
+        },
+    );
     let changed = changed.expect("ten puts");
     let mut equal = 0;
     let mut named = Vec::new();
@@ -155,7 +200,10 @@ fn a_changed_input_is_found_and_named() {
         // Find the number of the changed input by reading the recording.
         let mut index = None;
         let mut number = 0;
-        let reading = BootRecording { birth: None, ..boot.clone() };
+        let reading = BootRecording {
+            birth: None,
+            ..boot.clone()
+        };
         re_execute(&reading, None, &mut |moment| {
             if matches!(moment.input.and_then(Input::traced).as_deref(), Some(Input::Client(request)) if request.call == changed)
             {
@@ -165,14 +213,24 @@ fn a_changed_input_is_found_and_named() {
             ControlFlow::Continue(())
         });
         let outcome = execute_again(&boot);
-        assert_eq!(outcome.read, number, "the inputs after a difference are read too: {:?}", outcome.notes);
-        assert_eq!(outcome.difference.as_ref().map(|difference| difference.index), index.map(Some));
+        assert_eq!(
+            outcome.read, number,
+            "the inputs after a difference are read too: {:?}",
+            outcome.notes
+        );
+        assert_eq!(
+            outcome.difference.as_ref().map(|difference| difference.index),
+            index.map(Some)
+        );
         match outcome.difference {
             Some(difference) => named.push(difference.input),
             None => equal += 1,
         }
     }
-    assert!(equal > 0 && named.len() == 1 && named[0].contains("Get"), "{named:?}");
+    assert!(
+        equal > 0 && named.len() == 1 && named[0].contains("Get"),
+        "{named:?}"
+    );
 }
 
 #[test]
@@ -182,10 +240,16 @@ fn changed_settings_cause_a_difference() {
     let mut boot = boots(&run).swap_remove(0);
     let equal = execute_again(&boot);
     assert!(equal.is_equal() && equal.read > 100, "{equal:?}");
-    let birth = boot.birth.as_mut().expect("the boot is recorded from its beginning");
+    let birth = boot
+        .birth
+        .as_mut()
+        .expect("the boot is recorded from its beginning");
     birth.config.gossip_interval *= 2;
     let outcome = execute_again(&boot);
-    let difference = outcome.difference.as_ref().expect("another gossip interval changes the outputs");
+    let difference = outcome
+        .difference
+        .as_ref()
+        .expect("another gossip interval changes the outputs");
     assert!(!outcome.is_equal() && difference.outputs.len() < 100);
     assert_eq!(outcome.read, equal.read, "the rest is read");
 }
@@ -195,14 +259,23 @@ fn changed_settings_cause_a_difference() {
 fn the_inputs_after_a_difference_are_executed() {
     let run = record_simulation(&swarm::scenario(4), 4, Values::Whole, UNLIMITED, &mut |_, _| None);
     let mut boot = boots(&run).swap_remove(0);
-    boot.birth.as_mut().expect("the boot is recorded from its beginning").digest ^= 1;
+    boot.birth
+        .as_mut()
+        .expect("the boot is recorded from its beginning")
+        .digest ^= 1;
     let mut outputs = 0;
     let (outcome, node) = re_execute(&boot, None, &mut |step| {
         outputs += step.outputs.len();
         ControlFlow::Continue(())
     });
-    assert_eq!(outcome.difference.as_ref().map(|difference| difference.index), Some(None));
-    assert!(outcome.read > 100 && outcome.executed == outcome.read && outputs > 100, "{outcome:?}");
+    assert_eq!(
+        outcome.difference.as_ref().map(|difference| difference.index),
+        Some(None)
+    );
+    assert!(
+        outcome.read > 100 && outcome.executed == outcome.read && outputs > 100,
+        "{outcome:?}"
+    );
     assert!(node.is_some() && !outcome.is_equal());
 }
 
@@ -210,14 +283,32 @@ fn the_inputs_after_a_difference_are_executed() {
 #[test]
 #[ignore = "second tier: slow"]
 fn the_inputs_after_a_panic_are_read() {
-    let unexpected = StorageCompletion::Saved { ticket: Ticket(u64::MAX), result: Ok(()) };
-    let run = record_simulation(&swarm::scenario(1), 1, Values::Whole, UNLIMITED, &mut |number, _| {
-        (number == 200).then(|| Input::Storage(unexpected.clone()))
-    });
+    let unexpected = StorageCompletion::Saved {
+        ticket: Ticket(u64::MAX),
+        result: Ok(()),
+    };
+    let run = record_simulation(
+        &swarm::scenario(1),
+        1,
+        Values::Whole,
+        UNLIMITED,
+        &mut |number, _| (number == 200).then(|| Input::Storage(unexpected.clone())),
+    );
     let outcomes: Vec<Outcome> = boots(&run).iter().map(execute_again).collect();
-    let panicked: Vec<&Outcome> = outcomes.iter().filter(|outcome| outcome.panicked.is_some()).collect();
-    let [outcome] = panicked[..] else { panic!("{panicked:?}") };
+    let panicked: Vec<&Outcome> = outcomes
+        .iter()
+        .filter(|outcome| outcome.panicked.is_some())
+        .collect();
+    let [outcome] = panicked[..] else {
+        panic!("{panicked:?}")
+    };
     assert_eq!(outcome.panicked, Some(outcome.executed));
-    assert!(outcome.executed + 1 < outcome.read && !outcome.is_cut_short, "{outcome:?}");
-    assert_eq!(outcomes.iter().map(|outcome| outcome.read).sum::<u64>(), run.inputs);
+    assert!(
+        outcome.executed + 1 < outcome.read && !outcome.is_cut_short,
+        "{outcome:?}"
+    );
+    assert_eq!(
+        outcomes.iter().map(|outcome| outcome.read).sum::<u64>(),
+        run.inputs
+    );
 }

@@ -12,8 +12,10 @@ use cartwheel_sim::internal::swarm;
 use crate::simulated::{UNLIMITED, record_simulation};
 
 fn files(dir: &Path) -> Vec<PathBuf> {
-    let mut files: Vec<PathBuf> =
-        fs::read_dir(dir).expect("a directory").map(|entry| entry.expect("an entry").path()).collect();
+    let mut files: Vec<PathBuf> = fs::read_dir(dir)
+        .expect("a directory")
+        .map(|entry| entry.expect("an entry").path())
+        .collect();
     files.sort_unstable();
     files
 }
@@ -42,7 +44,10 @@ fn the_oldest_segments_are_deleted_and_the_others_can_still_be_read() {
         &scenario,
         seed,
         Values::Whole,
-        Limits { bytes_max: ROOM, free_min: 0 },
+        Limits {
+            bytes_max: ROOM,
+            free_min: 0,
+        },
         &mut |_, _| None,
     );
     let mut cut = 0;
@@ -50,7 +55,10 @@ fn the_oldest_segments_are_deleted_and_the_others_can_still_be_read() {
     let mut read = 0;
     for node in files(run.dir.path()) {
         let dir = node.join("flight");
-        let bytes: u64 = files(&dir).iter().map(|file| fs::metadata(file).expect("a file").len()).sum();
+        let bytes: u64 = files(&dir)
+            .iter()
+            .map(|file| fs::metadata(file).expect("a file").len())
+            .sum();
         assert!(bytes <= ROOM, "{}: {bytes} bytes", dir.display());
         for (first, outcome) in outcomes(&dir) {
             read += outcome.read;
@@ -59,12 +67,19 @@ fn the_oldest_segments_are_deleted_and_the_others_can_still_be_read() {
             } else {
                 cut += 1;
                 assert_eq!((outcome.executed, outcome.difference), (0, None));
-                assert!(outcome.notes[0].contains("its beginning was deleted"), "{:?}", outcome.notes);
+                assert!(
+                    outcome.notes[0].contains("its beginning was deleted"),
+                    "{:?}",
+                    outcome.notes
+                );
             }
         }
     }
     assert!(read > 100 && read < run.inputs, "{read} of {}", run.inputs);
-    assert!(cut > 0 && whole > 0, "{cut} boots are truncated, and {whole} are complete");
+    assert!(
+        cut > 0 && whole > 0,
+        "{cut} boots are truncated, and {whole} are complete"
+    );
 }
 
 #[test]
@@ -78,21 +93,30 @@ fn inputs_after_a_missing_segment_are_read_but_not_executed() {
         &scenario,
         4,
         Values::Whole,
-        Limits { bytes_max: 1 << 20, free_min: 0 },
+        Limits {
+            bytes_max: 1 << 20,
+            free_min: 0,
+        },
         &mut |_, _| None,
     );
     let dir = run.dir.path().join("n1/flight");
     let segments = files(&dir);
     let place = |file: &PathBuf| Segment::open(file).expect("a segment").head.place;
     let is_middle = |pair: &&[PathBuf]| place(&pair[0]) > 0 && place(&pair[1]) == place(&pair[0]) + 1;
-    let middle = &segments.windows(2).find(is_middle).expect("a boot of several segments")[0];
+    let middle = &segments
+        .windows(2)
+        .find(is_middle)
+        .expect("a boot of several segments")[0];
     let before: u64 = outcomes(&dir).iter().map(|(_, outcome)| outcome.read).sum();
     fs::remove_file(middle).expect("removed");
     let after = outcomes(&dir);
     let notes: Vec<&String> = after.iter().flat_map(|(_, outcome)| &outcome.notes).collect();
     let [note] = notes[..] else { panic!("{notes:?}") };
     assert!(note.contains("are missing"), "{note}");
-    let incomplete = after.iter().find(|(_, outcome)| !outcome.notes.is_empty()).map(|(_, outcome)| outcome);
+    let incomplete = after
+        .iter()
+        .find(|(_, outcome)| !outcome.notes.is_empty())
+        .map(|(_, outcome)| outcome);
     let incomplete = incomplete.expect("the boot is marked as incomplete");
     assert!(
         incomplete.difference.is_none() && 0 < incomplete.executed && incomplete.executed < incomplete.read,
@@ -111,7 +135,9 @@ fn segments_are_numbered_across_restarts() {
             .iter()
             .map(|file| file.file_name().unwrap().display().to_string())
             .collect();
-        let expected: Vec<String> = (0..names.len()).map(|number| format!("{number:06}.rec")).collect();
+        let expected: Vec<String> = (0..names.len())
+            .map(|number| format!("{number:06}.rec"))
+            .collect();
         assert_eq!(names, expected);
     }
 }
@@ -119,23 +145,39 @@ fn segments_are_numbered_across_restarts() {
 #[test]
 #[ignore = "second tier: slow"]
 fn a_recorder_leaves_the_reserved_disk_space_to_the_store() {
-    let several = Limits { bytes_max: 1 << 20, free_min: 0 };
+    let several = Limits {
+        bytes_max: 1 << 20,
+        free_min: 0,
+    };
     let run = record_simulation(&swarm::scenario(4), 4, Values::Whole, several, &mut |_, _| None);
     let dir = run.dir.path().join("n1/flight");
     assert!(files(&dir).len() > 2);
     let found = find(std::slice::from_ref(&dir)).expect("a recording");
     let boot = &found.boots[0];
     let origin = boot.origin.clone();
-    let birth = boot.birth.clone().expect("the boot is recorded from its beginning");
+    let birth = boot
+        .birth
+        .clone()
+        .expect("the boot is recorded from its beginning");
     let begin = |limits| Recorder::begin(&dir, limits, origin.clone(), birth.clone(), (&[], None));
     let mut recorder = begin(several).expect("a recorder");
     recorder.keep_free(u64::MAX);
     recorder.record_input(birth.now, &Input::Timeout, None);
     drop(recorder);
-    assert_eq!(files(&dir).len(), 1, "the recorder has deleted its older segments");
-    let greedy = Limits { bytes_max: 1 << 40, free_min: u64::MAX };
+    assert_eq!(
+        files(&dir).len(),
+        1,
+        "the recorder has deleted its older segments"
+    );
+    let greedy = Limits {
+        bytes_max: 1 << 40,
+        free_min: u64::MAX,
+    };
     let refused = begin(greedy).expect_err("the disk has less free space than the reserve");
-    assert!(refused.to_string().contains("bytes are left on the disk"), "{refused}");
+    assert!(
+        refused.to_string().contains("bytes are left on the disk"),
+        "{refused}"
+    );
 }
 
 #[test]
@@ -146,8 +188,14 @@ fn boots_keep_their_order_if_the_clock_was_set_back() {
     let boot = &found.boots[0];
     let dir = tempfile::tempdir().expect("a directory");
     for (number, wall) in [(1, 9_000), (2, 1_000), (3, 5_000)] {
-        let origin = Origin { boot: number, ..boot.origin.clone() };
-        let mut birth = boot.birth.clone().expect("the boot is recorded from its beginning");
+        let origin = Origin {
+            boot: number,
+            ..boot.origin.clone()
+        };
+        let mut birth = boot
+            .birth
+            .clone()
+            .expect("the boot is recorded from its beginning");
         birth.now.wall = WallTime(wall);
         drop(Recorder::begin(dir.path(), UNLIMITED, origin, birth, (&[], None)).expect("a recorder"));
     }

@@ -10,7 +10,10 @@ use cartwheel_flight::{BootStart, Limits, Origin, RecordOutcome, Recorder, Value
 use cartwheel_sim::internal::{NodeStep, Observers, Scenario, StepCause};
 use tempfile::TempDir;
 
-pub const UNLIMITED: Limits = Limits { bytes_max: 1 << 40, free_min: 0 };
+pub const UNLIMITED: Limits = Limits {
+    bytes_max: 1 << 40,
+    free_min: 0,
+};
 
 pub fn origin(node: u32, store: StoreId, boot: u64, values: Values) -> Origin {
     Origin {
@@ -42,14 +45,31 @@ pub fn record_simulation(
     let dir = tempfile::tempdir().expect("a directory");
     let mut recorders: BTreeMap<u32, Recorder> = BTreeMap::new();
     let mut inputs = 0;
-    let mut record = |NodeStep { node, now, cause, outputs, next, .. }: NodeStep<'_>| match cause {
+    let mut record = |NodeStep {
+                          node,
+                          now,
+                          cause,
+                          outputs,
+                          next,
+                          ..
+                      }: NodeStep<'_>| match cause {
         StepCause::Start(config, boot) => {
             // Dropping the recorder of the previous boot writes its remaining inputs.
             recorders.remove(&node);
             let origin = origin(node, boot.store, boot.number, values);
-            let birth = BootStart { config: config.clone(), boot: boot.clone(), now, digest: 0 };
-            let recorder =
-                Recorder::begin(&node_directory(&dir, node), limits, origin, birth, (outputs, next));
+            let birth = BootStart {
+                config: config.clone(),
+                boot: boot.clone(),
+                now,
+                digest: 0,
+            };
+            let recorder = Recorder::begin(
+                &node_directory(&dir, node),
+                limits,
+                origin,
+                birth,
+                (outputs, next),
+            );
             recorders.insert(node, recorder.expect("a recorder"));
         }
         StepCause::Input(input) => {

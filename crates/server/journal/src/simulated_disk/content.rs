@@ -14,7 +14,9 @@ pub(super) struct Content {
 
 impl Content {
     pub fn len(&self) -> usize {
-        self.pages.last().map_or(0, |last| (self.pages.len() - 1) * PAGE_BYTES + last.len())
+        self.pages
+            .last()
+            .map_or(0, |last| (self.pages.len() - 1) * PAGE_BYTES + last.len())
     }
 
     /// Writes `bytes` at offset `at`, filling any gap with zeros.

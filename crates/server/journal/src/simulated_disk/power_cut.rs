@@ -74,11 +74,22 @@ impl PowerCut {
             Self::Torn(sectors) => with_last_write(changes, |bytes| bytes.truncate(sectors * SECTOR)),
             Self::StartZeroed(sectors) => with_last_write(changes, |bytes| zero(bytes, 0, sectors * SECTOR)),
             Self::SizesOnly => changes.iter().map(with_zeros).collect(),
-            Self::NamesOnly => changes.iter().filter(|change| !is_write(change)).cloned().collect(),
-            Self::ContentsOnly => changes.iter().filter(|change| is_write(change)).cloned().collect(),
+            Self::NamesOnly => changes
+                .iter()
+                .filter(|change| !is_write(change))
+                .cloned()
+                .collect(),
+            Self::ContentsOnly => changes
+                .iter()
+                .filter(|change| is_write(change))
+                .cloned()
+                .collect(),
             Self::Some(seed) => {
                 let mut rng = Rng(seed);
-                changes.iter().flat_map(|change| rng.survivors_of(change)).collect()
+                changes
+                    .iter()
+                    .flat_map(|change| rng.survivors_of(change))
+                    .collect()
             }
         }
     }
@@ -90,9 +101,11 @@ fn is_write(change: &Change) -> bool {
 
 fn with_zeros(change: &Change) -> Change {
     match change {
-        Change::Write { file, at, bytes } => {
-            Change::Write { file: *file, at: *at, bytes: SparseBytes::zeros(bytes.len()) }
-        }
+        Change::Write { file, at, bytes } => Change::Write {
+            file: *file,
+            at: *at,
+            bytes: SparseBytes::zeros(bytes.len()),
+        },
         other => other.clone(),
     }
 }
@@ -136,7 +149,11 @@ impl Rng {
             (1, Change::Write { file, at, bytes }) => {
                 let sectors = (0..bytes.len()).step_by(SECTOR).filter(|_| self.next() & 1 == 1);
                 let sector = |from: usize| bytes.slice(from..bytes.len().min(from + SECTOR));
-                let write = |from| Change::Write { file: *file, at: at + from, bytes: sector(from) };
+                let write = |from| Change::Write {
+                    file: *file,
+                    at: at + from,
+                    bytes: sector(from),
+                };
                 sectors.map(write).collect()
             }
             _ => Vec::new(),

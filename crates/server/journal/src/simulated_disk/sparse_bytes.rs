@@ -18,7 +18,11 @@ static ZEROS: [u8; PAGE_BYTES] = [0; PAGE_BYTES];
 #[derive(Clone, Debug)]
 pub(super) enum SparseBytes {
     /// At most one page, with only zeros between `head` and `tail`. Needs no allocation.
-    Short { len: u16, head: [u8; HEAD_BYTES], tail: [u8; TAIL_BYTES] },
+    Short {
+        len: u16,
+        head: [u8; HEAD_BYTES],
+        tail: [u8; TAIL_BYTES],
+    },
     /// At most one page, stored in full.
     Dense(Arc<[u8]>),
     /// Several pages. All except the last one are full.
@@ -34,7 +38,11 @@ impl SparseBytes {
             && let Some((middle, tail)) = rest.split_last_chunk()
             && *middle == ZEROS[..middle.len()]
         {
-            return Self::Short { len: bytes.len() as u16, head: *head, tail: *tail };
+            return Self::Short {
+                len: bytes.len() as u16,
+                head: *head,
+                tail: *tail,
+            };
         }
         Self::Dense(bytes.into())
     }
@@ -44,12 +52,20 @@ impl SparseBytes {
         if head.len() > HEAD_BYTES || tail.len() > TAIL_BYTES {
             return Self::new(&padded::<PAGE_BYTES>(head, tail));
         }
-        Self::Short { len: PAGE_BYTES as u16, head: padded(head, &[]), tail: padded(&[], tail) }
+        Self::Short {
+            len: PAGE_BYTES as u16,
+            head: padded(head, &[]),
+            tail: padded(&[], tail),
+        }
     }
 
     pub fn zeros(len: usize) -> Self {
         match len {
-            PAGE_BYTES => Self::Short { len: len as u16, head: [0; HEAD_BYTES], tail: [0; TAIL_BYTES] },
+            PAGE_BYTES => Self::Short {
+                len: len as u16,
+                head: [0; HEAD_BYTES],
+                tail: [0; TAIL_BYTES],
+            },
             ..PAGE_BYTES => Self::new(&ZEROS[..len]),
             _ => Self::new(&alloc::vec![0; len]),
         }
@@ -109,7 +125,11 @@ mod tests {
             assert_eq!((sparse.len(), sparse.to_vec()), (bytes.len(), bytes.clone()));
             for start in 0..=bytes.len() {
                 for end in start..=bytes.len() {
-                    assert_eq!(sparse.slice(start..end).to_vec(), bytes[start..end], "{start}..{end}");
+                    assert_eq!(
+                        sparse.slice(start..end).to_vec(),
+                        bytes[start..end],
+                        "{start}..{end}"
+                    );
                 }
             }
         }
@@ -118,25 +138,46 @@ mod tests {
     #[test]
     fn slices_of_several_pages_contain_the_original_bytes() {
         let mut bytes = vec![0; 3 * PAGE_BYTES + 200];
-        for at in [0, HEAD_BYTES - 1, PAGE_BYTES - TAIL_BYTES, PAGE_BYTES + HEAD_BYTES, 3 * PAGE_BYTES + 199]
-        {
+        for at in [
+            0,
+            HEAD_BYTES - 1,
+            PAGE_BYTES - TAIL_BYTES,
+            PAGE_BYTES + HEAD_BYTES,
+            3 * PAGE_BYTES + 199,
+        ] {
             bytes[at] = 9;
         }
         let sparse = SparseBytes::new(&bytes);
-        let edges =
-            [0, 1, PAGE_BYTES - 1, PAGE_BYTES, PAGE_BYTES + 512, 2 * PAGE_BYTES, 3 * PAGE_BYTES, bytes.len()];
+        let edges = [
+            0,
+            1,
+            PAGE_BYTES - 1,
+            PAGE_BYTES,
+            PAGE_BYTES + 512,
+            2 * PAGE_BYTES,
+            3 * PAGE_BYTES,
+            bytes.len(),
+        ];
         for start in edges {
             for end in edges.into_iter().filter(|end| *end >= start) {
-                assert_eq!(sparse.slice(start..end).to_vec(), bytes[start..end], "{start}..{end}");
+                assert_eq!(
+                    sparse.slice(start..end).to_vec(),
+                    bytes[start..end],
+                    "{start}..{end}"
+                );
             }
         }
     }
 
     #[test]
     fn a_page_has_zeros_between_its_head_and_its_tail() {
-        for (head, tail) in
-            [(0, 0), (HEAD_BYTES, TAIL_BYTES), (HEAD_BYTES + 1, 1), (1, TAIL_BYTES + 1), (4_076, 20)]
-        {
+        for (head, tail) in [
+            (0, 0),
+            (HEAD_BYTES, TAIL_BYTES),
+            (HEAD_BYTES + 1, 1),
+            (1, TAIL_BYTES + 1),
+            (4_076, 20),
+        ] {
             let parts = [vec![7; head], vec![0; PAGE_BYTES - head - tail], vec![8; tail]];
             assert_eq!(SparseBytes::page(&parts[0], &parts[2]).to_vec(), parts.concat());
         }

@@ -29,7 +29,10 @@ fn create_journal() -> (Directory, Model) {
 fn read_batches(directory: &Directory, model: &Model) -> (Vec<u64>, DamageReport) {
     let mut read = Vec::new();
     let take = |sequence, payload: &[u8]| {
-        assert!(model.written[&sequence] == payload, "{sequence} is not what was written");
+        assert!(
+            model.written[&sequence] == payload,
+            "{sequence} is not what was written"
+        );
         read.push(sequence);
     };
     let (_, report) = Journal::open(directory.clone(), model.checkpoint, 1, take).expect("the journal opens");
@@ -46,7 +49,11 @@ fn missing_after(damage: impl FnOnce(&mut Directory)) -> (u64, DamageReport) {
         missing == 0 || report.is_loss() || report.torn.is_some(),
         "{missing} are missing, but no loss is reported"
     );
-    let reported: u64 = report.damaged.iter().map(|(from, through)| through - from + 1).sum();
+    let reported: u64 = report
+        .damaged
+        .iter()
+        .map(|(from, through)| through - from + 1)
+        .sum();
     assert_eq!(missing, reported + u64::from(report.torn.is_some()), "{report}");
     (missing, report)
 }
@@ -57,13 +64,18 @@ fn a_flipped_bit_damages_at_most_one_batch_and_is_reported() {
     for name in directory.list().expect("listed") {
         let size = directory.read(&name, 0..u64::MAX).expect("read").len();
         // These offsets cover both segment headers, both headers of each frame, payloads, and unused bytes.
-        let places = (0..size).filter(|at| at % 512 < 36 || at % 512 >= 490).step_by(29);
+        let places = (0..size)
+            .filter(|at| at % 512 < 36 || at % 512 >= 490)
+            .step_by(29);
         for at in places {
             let mut directory = directory.clone();
             directory.damage(&name, |bytes| bytes[at] ^= 1 << (at % 8));
             let (read, report) = read_batches(&directory, &model);
             let missing = BATCHES - read.len() as u64;
-            assert!(missing <= 1, "{missing} are missing after a bit flip at {at} of {name}");
+            assert!(
+                missing <= 1,
+                "{missing} are missing after a bit flip at {at} of {name}"
+            );
             assert_eq!(
                 missing == 1,
                 report.is_loss() || report.torn.is_some(),
@@ -102,7 +114,10 @@ fn a_page_of_zeros_is_reported() {
         assert!(missing <= 1);
         damaged += report.damaged.len();
     }
-    assert!(damaged > 30, "the segment has two headers, many batches and a seal");
+    assert!(
+        damaged > 30,
+        "the segment has two headers, many batches and a seal"
+    );
 }
 
 #[test]
@@ -172,8 +187,15 @@ fn damage_batch(directory: &mut Directory, sequence: u64, rng: &mut Rng) {
     let payload = payload_of(sequence);
     for name in directory.list().expect("listed") {
         directory.damage(&name, |bytes| {
-            for page in bytes.chunks_exact_mut(PAGE).filter(|page| page[20..].starts_with(&payload)) {
-                if rng.below(2) == 0 { page[20] ^= 1 } else { page.fill(0) }
+            for page in bytes
+                .chunks_exact_mut(PAGE)
+                .filter(|page| page[20..].starts_with(&payload))
+            {
+                if rng.below(2) == 0 {
+                    page[20] ^= 1
+                } else {
+                    page.fill(0)
+                }
             }
         });
     }
@@ -211,7 +233,11 @@ fn replay_and_report_stay_exact_under_repeated_damage() {
             );
             let reported = report.damaged.iter().flat_map(|(from, through)| *from..=*through);
             assert_eq!(BTreeSet::from_iter(reported), unhandled, "seed {seed}");
-            assert_eq!((report.lost_segments, report.torn), (Vec::new(), None), "seed {seed}");
+            assert_eq!(
+                (report.lost_segments, report.torn),
+                (Vec::new(), None),
+                "seed {seed}"
+            );
             journal = opened;
             if rng.below(4) > 0 {
                 journal.acknowledge_losses().expect("there is enough space");

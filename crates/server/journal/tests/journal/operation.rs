@@ -17,8 +17,10 @@ fn write_synced(journal: &mut Journal<Directory>, batch: &[u8]) -> Result<u64, F
 
 fn read_batches(directory: Directory) -> Vec<(u64, Vec<u8>)> {
     let mut read = Vec::new();
-    Journal::open(directory, 0, 1, |sequence, payload| read.push((sequence, payload.to_vec())))
-        .expect("read");
+    Journal::open(directory, 0, 1, |sequence, payload| {
+        read.push((sequence, payload.to_vec()))
+    })
+    .expect("read");
     read
 }
 
@@ -36,7 +38,10 @@ fn after_a_failed_sync_the_batch_is_durable_in_a_new_file() {
     );
     assert_eq!(write_synced(&mut journal, b"bread"), Ok(2));
     let after = journal.files().after_power_cut(PowerCut::Nothing);
-    assert_eq!(read_batches(after), [(1, b"milk".to_vec()), (2, b"bread".to_vec())]);
+    assert_eq!(
+        read_batches(after),
+        [(1, b"milk".to_vec()), (2, b"bread".to_vec())]
+    );
 }
 
 #[test]
@@ -47,7 +52,10 @@ fn a_full_disk_refuses_only_batches_that_do_not_fit() {
     assert_eq!(write_synced(&mut journal, b"milk"), Ok(1));
     assert_eq!(write_synced(&mut journal, &[7; 50_000]), Err(FileError::NoRoom));
     assert_eq!(write_synced(&mut journal, b"bread"), Ok(2), "a smaller one fits");
-    assert_eq!(read_batches(journal.files().clone()), [(1, b"milk".to_vec()), (2, b"bread".to_vec())]);
+    assert_eq!(
+        read_batches(journal.files().clone()),
+        [(1, b"milk".to_vec()), (2, b"bread".to_vec())]
+    );
 }
 
 #[test]

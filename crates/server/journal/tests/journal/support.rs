@@ -81,13 +81,17 @@ impl Model {
             );
         }
         for (sequence, payload) in &read {
-            assert!(self.written.get(sequence) == Some(payload), "{sequence} is not what was written");
+            assert!(
+                self.written.get(sequence) == Some(payload),
+                "{sequence} is not what was written"
+            );
         }
         let last = read.last_key_value().map_or(0, |(last, _)| *last);
         assert!(last <= self.synced + 1, "only one batch can be in flight");
         assert_eq!(
             journal.last_sequence(),
-            last.max(self.checkpoint).max(journal.last_sequence().min(self.synced))
+            last.max(self.checkpoint)
+                .max(journal.last_sequence().min(self.synced))
         );
         (journal, found)
     }

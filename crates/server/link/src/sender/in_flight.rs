@@ -34,7 +34,13 @@ struct Frame {
 
 impl InFlight {
     pub fn new(chunk_bytes_min: u64) -> Self {
-        Self { chunk_bytes_min, frames: VecDeque::new(), acknowledged: 0, acknowledged_bytes: 0, rate: 0 }
+        Self {
+            chunk_bytes_min,
+            frames: VecDeque::new(),
+            acknowledged: 0,
+            acknowledged_bytes: 0,
+            rate: 0,
+        }
     }
 
     /// Returns the size of the next chunk.
@@ -44,7 +50,11 @@ impl InFlight {
 
     /// Records a frame that the receiver will acknowledge. A probe has no bytes.
     pub fn on_sent(&mut self, now: Instant, bytes: u64) {
-        self.frames.push_back(Frame { sent_at: now, bytes, acknowledged_before: self.acknowledged_bytes });
+        self.frames.push_back(Frame {
+            sent_at: now,
+            bytes,
+            acknowledged_before: self.acknowledged_bytes,
+        });
     }
 
     pub fn oldest_unacknowledged(&self) -> Option<Instant> {
@@ -53,11 +63,17 @@ impl InFlight {
 
     /// Records that `count` frames have arrived so far, and returns the longest of the new round trips.
     pub fn on_ack(&mut self, now: Instant, count: u64) -> Result<Duration, LinkError> {
-        let new = count.checked_sub(self.acknowledged).and_then(|new| usize::try_from(new).ok());
+        let new = count
+            .checked_sub(self.acknowledged)
+            .and_then(|new| usize::try_from(new).ok());
         let Some(new) = new.filter(|new| (1..=self.frames.len()).contains(new)) else {
             return Err(LinkError::Protocol("it acknowledges frames that were not sent"));
         };
-        let Frame { sent_at, acknowledged_before, .. } = self.frames[0];
+        let Frame {
+            sent_at,
+            acknowledged_before,
+            ..
+        } = self.frames[0];
         let round_trip = now.since(sent_at);
         self.acknowledged = count;
         self.acknowledged_bytes += self.frames.drain(..new).map(|frame| frame.bytes).sum::<u64>();

@@ -90,10 +90,24 @@ impl Queue {
             _ => self.values.add_bytes(bytes),
         };
         // The size of a delta is not known yet: it depends on which bases the receiver has when it is sent.
-        let expected_bytes = if DeltaWriter::may_use_delta(&message) { 0 } else { bytes };
+        let expected_bytes = if DeltaWriter::may_use_delta(&message) {
+            0
+        } else {
+            bytes
+        };
         let lane = Lane::new(priority, is_delta, expected_bytes, self.limits.small_bytes_max);
         self.len += 1;
-        self.append(lane, Entry { id, message, priority, charge, transfer: None, was_interrupted: false });
+        self.append(
+            lane,
+            Entry {
+                id,
+                message,
+                priority,
+                charge,
+                transfer: None,
+                was_interrupted: false,
+            },
+        );
         while let Some((lane, cause)) = self.next_victim() {
             let entries = &mut self.lanes[lane.index()];
             let index = usize::from(entries[0].transfer.is_some());
@@ -112,7 +126,9 @@ impl Queue {
 
     /// Removes the first message of `lane` after it was sent.
     pub fn finish_first(&mut self, lane: Lane) -> MessageId {
-        let entry = self.lanes[lane.index()].pop_front().expect("the lane has a message");
+        let entry = self.lanes[lane.index()]
+            .pop_front()
+            .expect("the lane has a message");
         self.release(&entry);
         entry.id
     }
@@ -160,29 +176,55 @@ impl Queue {
         }
         let has_values = |entry: &Entry| value_bytes(&entry.message) > 0;
         let (lane, _) = Lane::all()
-            .filter_map(|lane| Some((lane, self.lane(lane).iter().find(|entry| entry.transfer.is_none())?)))
+            .filter_map(|lane| {
+                Some((
+                    lane,
+                    self.lane(lane).iter().find(|entry| entry.transfer.is_none())?,
+                ))
+            })
             .max_by_key(|(lane, entry)| {
                 // Otherwise, a few large values would evict the messages of many small requests.
                 let size = has_too_many_bytes.then(|| (lane.class(), has_values(entry)));
                 (size, entry.priority == Priority::Background, Reverse(entry.id))
             })?;
-        Some((lane, if has_too_many_bytes { DropCause::TooManyBytes } else { DropCause::TooManyMessages }))
+        Some((
+            lane,
+            if has_too_many_bytes {
+                DropCause::TooManyBytes
+            } else {
+                DropCause::TooManyMessages
+            },
+        ))
     }
 
     /// Returns whether the byte limit is exceeded. The largest message does not count, so that a state of any
     /// size gets through.
     fn has_too_many_bytes(&self) -> bool {
-        let Some(excess) = self.values.bytes().checked_sub(self.limits.bytes_max) else { return false };
-        let waiting = self.lanes.iter().flatten().filter(|entry| entry.transfer.is_none());
+        let Some(excess) = self.values.bytes().checked_sub(self.limits.bytes_max) else {
+            return false;
+        };
+        let waiting = self
+            .lanes
+            .iter()
+            .flatten()
+            .filter(|entry| entry.transfer.is_none());
         // A partly sent message cannot be dropped, so it must not cause others to be dropped either.
-        let begun = self.lanes.iter().filter_map(VecDeque::front).filter(|entry| entry.transfer.is_some());
+        let begun = self
+            .lanes
+            .iter()
+            .filter_map(VecDeque::front)
+            .filter(|entry| entry.transfer.is_some());
         let size = |entry: &Entry| entry.charge.bytes_alone();
         excess > waiting.map(size).max().unwrap_or(0) + begun.map(size).sum::<u64>()
     }
 
     fn discard(&mut self, entry: &Entry, cause: DropCause) {
         self.release(entry);
-        self.events.push_back(Event::Dropped { id: entry.id, kind: kind_of(&entry.message), cause });
+        self.events.push_back(Event::Dropped {
+            id: entry.id,
+            kind: kind_of(&entry.message),
+            cause,
+        });
     }
 
     fn release(&mut self, entry: &Entry) {

@@ -121,7 +121,10 @@ impl Stream {
         let next_of = |priority: Priority| {
             let last = self.last_lanes[priority as usize];
             let mut lanes = Lane::all().cycle().skip(last.index() + 1).take(Lane::COUNT);
-            Some((priority, lanes.find(|lane| *lane != Lane::SMALL && has(*lane, priority))?))
+            Some((
+                priority,
+                lanes.find(|lane| *lane != Lane::SMALL && has(*lane, priority))?,
+            ))
         };
         let (priority, lane) = order.into_iter().find_map(next_of).expect("a lane has a message");
         self.last_lanes[priority as usize] = lane;
@@ -136,7 +139,10 @@ impl Stream {
                 return false;
             };
             let entry = queue.first_mut(lane).expect("the message has stayed in its lane");
-            entry.transfer = Some(Transfer { rest: bytes.freeze().chain(end), slots });
+            entry.transfer = Some(Transfer {
+                rest: bytes.freeze().chain(end),
+                slots,
+            });
         }
         let transfer = queue.first_mut(lane).and_then(|entry| entry.transfer.as_mut());
         let rest = &mut transfer.expect("the transfer has started").rest;
@@ -160,7 +166,10 @@ impl Stream {
     /// after encoding.
     fn encode_first(&mut self, queue: &mut Queue, lane: Lane, out: &mut BytesMut) -> Option<Encoded> {
         let entry = &queue.lane(lane)[0];
-        let mut deltas = self.deltas.as_mut().filter(|deltas| deltas.writes_delta(&entry.message));
+        let mut deltas = self
+            .deltas
+            .as_mut()
+            .filter(|deltas| deltas.writes_delta(&entry.message));
         let is_delta = deltas.is_some();
         let larger_lane = |bytes: u64| {
             let needed = Lane::new(entry.priority, is_delta, bytes, queue.limits.small_bytes_max);
@@ -235,7 +244,9 @@ impl Stream {
             std::mem::replace(&mut self.reported_frames, in_flight.acknowledged) < in_flight.acknowledged
         });
         if !is_first && has_progress {
-            queue.events.push_back(Event::Report(LinkMessage::InTransit { ops: own }));
+            queue
+                .events
+                .push_back(Event::Report(LinkMessage::InTransit { ops: own }));
         }
         if self.in_flight.is_some() {
             let report = Message::Link(LinkMessage::InTransit { ops: theirs });

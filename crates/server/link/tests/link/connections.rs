@@ -93,7 +93,10 @@ fn the_core_learns_of_a_long_round_trip_and_of_its_end() {
         path.sender.push(PING, Foreground);
         path.run(ms(1_000));
     }
-    assert_eq!(path.own_reports.last(), Some(&LinkMessage::RoundTrip(Duration::ZERO)));
+    assert_eq!(
+        path.own_reports.last(),
+        Some(&LinkMessage::RoundTrip(Duration::ZERO))
+    );
 }
 
 #[test]
@@ -122,11 +125,16 @@ fn frames_that_contradict_the_protocol_end_the_connection() {
         });
     };
     let huge = 500 << 20;
-    for chunks in
-        [vec![(16, 0)], vec![(1, 5), (1, 5)], vec![(1, u32::MAX)], vec![(1, huge), (2, huge), (3, huge)]]
-    {
+    for chunks in [
+        vec![(16, 0)],
+        vec![(1, 5), (1, 5)],
+        vec![(1, u32::MAX)],
+        vec![(1, huge), (2, huge), (3, huge)],
+    ] {
         let mut receiver = Receiver::default();
-        chunks.iter().for_each(|(lane, remaining)| chunk(receiver.buffer(), *lane, *remaining));
+        chunks
+            .iter()
+            .for_each(|(lane, remaining)| chunk(receiver.buffer(), *lane, *remaining));
         assert!(receiver.next_message().is_err(), "{chunks:?}");
     }
     let mut acknowledgement = BytesMut::new();

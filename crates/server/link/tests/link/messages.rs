@@ -13,19 +13,39 @@ use cartwheel_core::version::{Actor, Dot, Expiry, Siblings, Value, Version, Vers
 pub const PING: Message = Message::Liveness(LivenessMessage::Ping);
 
 fn dot(node: u64, counter: u64) -> Dot {
-    Dot { actor: Actor { node: NodeId(node), store: StoreId(node), boot: 1, sequence: 1 }, counter }
+    Dot {
+        actor: Actor {
+            node: NodeId(node),
+            store: StoreId(node),
+            boot: 1,
+            sequence: 1,
+        },
+        counter,
+    }
 }
 
 fn state(dot: Dot, value: Value) -> Siblings {
     let past = VersionVector::default();
-    let version =
-        Version { dot, past, request: RequestId(1), written_at: WallTime(1), value, expiry: Expiry::NEVER };
+    let version = Version {
+        dot,
+        past,
+        request: RequestId(1),
+        written_at: WallTime(1),
+        value,
+        expiry: Expiry::NEVER,
+    };
     Siblings::from_versions(vec![version])
 }
 
 fn write_of(op: u64, siblings: Siblings) -> Message {
     let key = Key::new(b"b", b"k");
-    Message::Replica(ReplicaMessage::Write { op: OpId(op), key, siblings, owed: None, fence: 0 })
+    Message::Replica(ReplicaMessage::Write {
+        op: OpId(op),
+        key,
+        siblings,
+        owed: None,
+        fence: 0,
+    })
 }
 
 fn data(bytes: usize) -> Siblings {
@@ -37,11 +57,17 @@ pub fn write(op: u64, bytes: usize) -> Message {
 }
 
 pub fn read(op: u64) -> Message {
-    Message::Replica(ReplicaMessage::Read { op: OpId(op), key: Key::new(b"b", b"k") })
+    Message::Replica(ReplicaMessage::Read {
+        op: OpId(op),
+        key: Key::new(b"b", b"k"),
+    })
 }
 
 pub fn read_reply(op: u64, bytes: usize) -> Message {
-    Message::Replica(ReplicaMessage::ReadReply { op: OpId(op), result: Ok(data(bytes)) })
+    Message::Replica(ReplicaMessage::ReadReply {
+        op: OpId(op),
+        result: Ok(data(bytes)),
+    })
 }
 
 /// A set that one node changes.
@@ -53,16 +79,33 @@ pub struct Set {
 
 impl Set {
     pub fn new(node: u64) -> Self {
-        Self { node, changes: 0, value: DataType::new(Kind::Set) }
+        Self {
+            node,
+            changes: 0,
+            value: DataType::new(Kind::Set),
+        }
     }
 
     /// Adds elements of 1,000 bytes, and returns the write of the new version.
     pub fn add(&mut self, numbers: Range<u64>) -> Message {
         self.changes += 1;
-        let adds = numbers.map(|number| Bytes::from(format!("{number:01000}"))).collect();
-        let mutation = Mutation { op: Op::Set(SetOp { adds, removes: Vec::new() }), context: None };
+        let adds = numbers
+            .map(|number| Bytes::from(format!("{number:01000}")))
+            .collect();
+        let mutation = Mutation {
+            op: Op::Set(SetOp {
+                adds,
+                removes: Vec::new(),
+            }),
+            context: None,
+        };
         let dot = dot(self.node, self.changes);
-        self.value.apply(&mutation, dot, RequestId(self.changes.into())).unwrap();
-        write_of(self.changes, state(dot, Value::DataType(Arc::new(self.value.clone()))))
+        self.value
+            .apply(&mutation, dot, RequestId(self.changes.into()))
+            .unwrap();
+        write_of(
+            self.changes,
+            state(dot, Value::DataType(Arc::new(self.value.clone()))),
+        )
     }
 }

@@ -88,7 +88,9 @@ impl Path {
         while self.sender.can_transmit() && self.bottleneck.len() < SOCKET_BYTES + self.bytes_per_ms {
             self.sender.transmit(self.now, &mut self.bottleneck, drop);
         }
-        let sent = self.bottleneck.split_to(self.bytes_per_ms.min(self.bottleneck.len()));
+        let sent = self
+            .bottleneck
+            .split_to(self.bytes_per_ms.min(self.bottleneck.len()));
         self.bytes_sent += sent.len();
         if !sent.is_empty() {
             self.forward.push_back((self.now + self.latency, sent));

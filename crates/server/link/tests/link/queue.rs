@@ -17,9 +17,14 @@ fn path(change: impl FnOnce(&mut Limits)) -> Path {
 #[test]
 fn a_full_queue_drops_the_oldest_background_message_or_else_the_oldest_one() {
     let mut path = path(|limits| limits.messages_max = 3);
-    for (op, priority) in
-        [(1, Foreground), (2, Background), (3, Foreground), (4, Foreground), (5, Foreground), (6, Background)]
-    {
+    for (op, priority) in [
+        (1, Foreground),
+        (2, Background),
+        (3, Foreground),
+        (4, Foreground),
+        (5, Foreground),
+        (6, Background),
+    ] {
         path.sender.push(read(op), priority);
     }
     path.run(ms(100));
@@ -30,11 +35,20 @@ fn a_full_queue_drops_the_oldest_background_message_or_else_the_oldest_one() {
 #[test]
 fn the_byte_limit_drops_large_messages_but_one_of_any_size_gets_through() {
     let mut path = path(|limits| limits.bytes_max = 100_000);
-    for message in [write(1, 100), write(2, 300_000), PING, write(3, 300_000), write(4, 100)] {
+    for message in [
+        write(1, 100),
+        write(2, 300_000),
+        PING,
+        write(3, 300_000),
+        write(4, 100),
+    ] {
         path.sender.push(message, Foreground);
     }
     path.run(ms(1_000));
-    assert_eq!(path.arrived, [write(1, 100), PING, write(4, 100), write(3, 300_000)]);
+    assert_eq!(
+        path.arrived,
+        [write(1, 100), PING, write(4, 100), write(3, 300_000)]
+    );
 }
 
 #[test]
@@ -43,7 +57,9 @@ fn the_versions_of_a_set_count_once_and_travel_once() {
     let mut set = Set::new(1);
     let mut versions = vec![set.add(0..1_000)];
     versions.extend((1_000..1_100).map(|number| set.add(number..number + 1)));
-    versions.iter().for_each(|version| _ = path.sender.push(version.clone(), Foreground));
+    versions
+        .iter()
+        .for_each(|version| _ = path.sender.push(version.clone(), Foreground));
     path.run(ms(1_000));
     assert!(path.arrived == versions, "{} arrived", path.arrived.len());
     assert!(path.bytes_sent < 1_300_000, "{}", path.bytes_sent);

@@ -80,7 +80,10 @@ fn both_cores_learn_which_requests_wait_but_only_while_bytes_move() {
     path.sender.push(read_reply(2, 5_000_000), Foreground);
     path.run(ms(1_000));
     let count = |reports: &[LinkMessage], op| {
-        reports.iter().filter(|report| **report == LinkMessage::InTransit { ops: vec![OpId(op)] }).count()
+        reports
+            .iter()
+            .filter(|report| **report == LinkMessage::InTransit { ops: vec![OpId(op)] })
+            .count()
     };
     assert!(count(&path.own_reports, 1) >= 10 && count(&path.peer_reports, 2) >= 10);
     path.bytes_per_ms = 0;

@@ -54,9 +54,21 @@ pub struct NodeBackup {
 }
 
 impl From<StoredBackup> for NodeBackup {
-    fn from(StoredBackup { name, began, bytes, is_finished }: StoredBackup) -> Self {
+    fn from(
+        StoredBackup {
+            name,
+            began,
+            bytes,
+            is_finished,
+        }: StoredBackup,
+    ) -> Self {
         let began_ms = began.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
-        Self { name, began_ms, bytes, finished: is_finished }
+        Self {
+            name,
+            began_ms,
+            bytes,
+            finished: is_finished,
+        }
     }
 }
 

@@ -44,7 +44,9 @@ impl Holding {
         let n = ring.n_of_sets().into_iter().fold(cluster.n, u8::max);
         let mut holdings: BTreeMap<NodeId, Self> = BTreeMap::new();
         for partition in (0..ring.partitions()).map(Partition) {
-            let present = cluster.ring.partition_placement(partition, cluster.homes_per_key());
+            let present = cluster
+                .ring
+                .partition_placement(partition, cluster.homes_per_key());
             for node in present.homes() {
                 let is_new =
                     cluster.ring.phase() == Some(Phase::Copying) && !present.list.homes().contains(&node);
@@ -57,7 +59,10 @@ impl Holding {
                 holding.fetching += u64::from(is_new && !has_fetched);
             }
             let placement = ring.partition_placement(partition, n);
-            let new_homes = placement.joint.as_ref().filter(|_| ring.phase() == Some(Phase::Copying));
+            let new_homes = placement
+                .joint
+                .as_ref()
+                .filter(|_| ring.phase() == Some(Phase::Copying));
             for node in placement.homes() {
                 let holding = holdings.entry(node).or_default();
                 holding.peak += 1;
@@ -116,7 +121,14 @@ pub enum Fit {
 impl SpaceReport {
     /// Returns a report without sizes.
     pub fn new(node: String, holding: Holding) -> Self {
-        Self { node, holding, recovering: false, disk: None, unknown: None, estimate: None }
+        Self {
+            node,
+            holding,
+            recovering: false,
+            disk: None,
+            unknown: None,
+            estimate: None,
+        }
     }
 
     /// Returns a report without sizes for each node involved in `plan`.
@@ -124,7 +136,10 @@ impl SpaceReport {
         let holdings = Holding::of_all(cluster, &plan.ring);
         let report = |node: NodeId| Self {
             recovering: cluster.members.get(&node).is_some_and(|member| member.lost.value),
-            ..Self::new(Names(cluster).of(node), holdings.get(&node).copied().unwrap_or_default())
+            ..Self::new(
+                Names(cluster).of(node),
+                holdings.get(&node).copied().unwrap_or_default(),
+            )
         };
         let mut reports: Vec<Self> = cluster.participants(plan).into_iter().map(report).collect();
         reports.sort_by(|one, other| one.node.cmp(&other.node));
@@ -134,9 +149,15 @@ impl SpaceReport {
 
     /// Records the node's disk report, or the reason it is missing.
     pub fn set_disk(&mut self, report: Result<Option<DiskReport>, impl Display>) {
-        self.disk = report.as_ref().ok().and_then(|report| DiskSpace::of(report.as_ref()?));
+        self.disk = report
+            .as_ref()
+            .ok()
+            .and_then(|report| DiskSpace::of(report.as_ref()?));
         self.unknown = match report {
-            Ok(_) => self.disk.is_none().then(|| "it runs an earlier release, or its disk hangs".to_owned()),
+            Ok(_) => self
+                .disk
+                .is_none()
+                .then(|| "it runs an earlier release, or its disk hangs".to_owned()),
             Err(error) => Some(error.to_string()),
         };
     }
@@ -145,8 +166,12 @@ impl SpaceReport {
         if self.holding.peak <= self.holding.now && !self.recovering {
             return Fit::Fits;
         }
-        let Some(disk) = self.disk else { return Fit::Unknown };
-        let Some(estimate) = self.estimate else { return Fit::Unknown };
+        let Some(disk) = self.disk else {
+            return Fit::Unknown;
+        };
+        let Some(estimate) = self.estimate else {
+            return Fit::Unknown;
+        };
         if estimate.peak_bytes > disk.capacity_bytes {
             Fit::TooLarge
         } else if estimate.peak_bytes > disk.capacity_bytes / 100 * NEARLY_FULL_PERCENT {
@@ -157,7 +182,10 @@ impl SpaceReport {
     }
 
     fn partition_bytes(&self) -> Option<u64> {
-        self.disk.filter(|_| !self.recovering)?.data_bytes.checked_div(self.holding.now)
+        self.disk
+            .filter(|_| !self.recovering)?
+            .data_bytes
+            .checked_div(self.holding.now)
     }
 
     /// Returns whether the node holds only complete partitions, none of them from a change that could still
@@ -174,9 +202,18 @@ impl SpaceReport {
         } else {
             peak.saturating_sub(now) * partition_bytes
         };
-        let peak_bytes = if self.is_at_rest() { data_bytes + growth_bytes } else { peak * partition_bytes };
+        let peak_bytes = if self.is_at_rest() {
+            data_bytes + growth_bytes
+        } else {
+            peak * partition_bytes
+        };
         let after_bytes = (after * partition_bytes).min(peak_bytes);
-        Estimate { partition_bytes, growth_bytes, peak_bytes, after_bytes }
+        Estimate {
+            partition_bytes,
+            growth_bytes,
+            peak_bytes,
+            after_bytes,
+        }
     }
 }
 

@@ -242,7 +242,11 @@ pub struct AdminError {
 
 impl AdminError {
     pub(crate) fn new(error: &str, message: impl Into<String>) -> Self {
-        Self { error: error.to_owned(), message: message.into(), why: None }
+        Self {
+            error: error.to_owned(),
+            message: message.into(),
+            why: None,
+        }
     }
 }
 
@@ -259,7 +263,9 @@ pub(crate) struct Names<'a>(pub &'a Cluster);
 impl Names<'_> {
     pub fn of(self, node: NodeId) -> String {
         let name = self.0.members.get(&node).map(|member| &member.contact.value.name);
-        name.filter(|name| !name.is_empty()).cloned().unwrap_or_else(|| node.to_string())
+        name.filter(|name| !name.is_empty())
+            .cloned()
+            .unwrap_or_else(|| node.to_string())
     }
 
     pub fn all(self, nodes: &[NodeId]) -> Vec<String> {
@@ -305,8 +311,12 @@ impl ClusterReport {
         let mut members: Vec<MemberReport> = cluster.members.keys().map(report).collect();
         members.sort_by(|a, b| a.name.cmp(&b.name));
         let (all, done) = cluster.transfers();
-        let homes =
-            |partition| names.all(ring.partition_preference_list(partition, cluster.homes_per_key()).homes());
+        let homes = |partition| {
+            names.all(
+                ring.partition_preference_list(partition, cluster.homes_per_key())
+                    .homes(),
+            )
+        };
         Self {
             cluster: cluster_name.to_owned(),
             identity: cluster.id().map(|id| id.to_string()),
@@ -332,7 +342,11 @@ impl ClusterReport {
 }
 
 pub(crate) fn lost_partitions(cluster: &Cluster) -> Vec<u32> {
-    cluster.lost_partitions().into_iter().map(|partition| partition.0).collect()
+    cluster
+        .lost_partitions()
+        .into_iter()
+        .map(|partition| partition.0)
+        .collect()
 }
 
 fn transfers(cluster: &Cluster) -> BTreeMap<NodeId, TransferReport> {
@@ -353,7 +367,12 @@ fn transfers(cluster: &Cluster) -> BTreeMap<NodeId, TransferReport> {
 
 fn lowest_n_val(cluster: &Cluster) -> Option<u8> {
     let of_types = cluster.types.values().map(|bucket_type| &bucket_type.props);
-    cluster.props.values().chain(of_types).filter_map(|props| props.value.n_val).min()
+    cluster
+        .props
+        .values()
+        .chain(of_types)
+        .filter_map(|props| props.value.n_val)
+        .min()
 }
 
 fn member(
@@ -370,7 +389,10 @@ fn member(
         name: Names(cluster).of(node),
         node_id: format!("{:016x}", node.0),
         peer: addresses.as_ref().map(|addresses| addresses.peer.to_string()),
-        http: addresses.as_ref().and_then(|addresses| addresses.http.clone()).map(String::from),
+        http: addresses
+            .as_ref()
+            .and_then(|addresses| addresses.http.clone())
+            .map(String::from),
         https: addresses.and_then(|addresses| addresses.https).map(String::from),
         status: cluster.status(node).unwrap_or(member.status).to_string(),
         weight: member.share.value.weight,
@@ -413,7 +435,14 @@ fn changes(cluster: &Cluster, changes: &BTreeMap<NodeId, Change>) -> Vec<ChangeR
 
 impl ChangeReport {
     pub fn new(node: String, change: ChangeKind) -> Self {
-        Self { node, change, weight: None, zone: None, with: None, dead: false }
+        Self {
+            node,
+            change,
+            weight: None,
+            zone: None,
+            with: None,
+            dead: false,
+        }
     }
 
     pub(crate) fn to_change(&self, cluster: &Cluster) -> Result<(NodeId, Change), AdminError> {
@@ -427,9 +456,16 @@ impl ChangeReport {
             ("dead", self.dead && !is_replace, "replace"),
         ];
         if let Some((field, _, allowed_for)) = misplaced.iter().find(|(_, is_misplaced, _)| *is_misplaced) {
-            return Err(AdminError::new("invalid", format!("{field}: only valid for {allowed_for}")));
+            return Err(AdminError::new(
+                "invalid",
+                format!("{field}: only valid for {allowed_for}"),
+            ));
         }
-        if self.zone.as_ref().is_some_and(|zone| zone.len() > cartwheel_wire::limits::NAME_BYTES_MAX) {
+        if self
+            .zone
+            .as_ref()
+            .is_some_and(|zone| zone.len() > cartwheel_wire::limits::NAME_BYTES_MAX)
+        {
             return Err(AdminError::new("invalid", "zone: the limit is 255 bytes"));
         }
         let change = match self.change {
@@ -451,8 +487,15 @@ impl ChangeReport {
                 let with = self.with.as_deref().ok_or_else(|| {
                     AdminError::new("invalid", "replace: with, the name of the new node, is required")
                 })?;
-                let departure = if self.dead { Departure::Dead } else { Departure::Alive };
-                Change::Replace { with: cluster.member_id(with), departure }
+                let departure = if self.dead {
+                    Departure::Dead
+                } else {
+                    Departure::Alive
+                };
+                Change::Replace {
+                    with: cluster.member_id(with),
+                    departure,
+                }
             }
         };
         Ok((node, change))
@@ -478,7 +521,10 @@ impl ChangeReport {
     /// Returns the name of `node` as the operator wrote it in this request.
     fn name_of(&self, node: NodeId) -> Option<&str> {
         let names = [Some(self.node.as_str()), self.with.as_deref()];
-        names.into_iter().flatten().find(|name| NodeId::from_name(name) == node)
+        names
+            .into_iter()
+            .flatten()
+            .find(|name| NodeId::from_name(name) == node)
     }
 }
 
@@ -510,7 +556,10 @@ pub(crate) fn refusal(cluster: &Cluster, error: &PlanError, requested: Option<&C
             } else {
                 "name one of them"
             };
-            format!("{name} has not contacted this cluster; known nodes are {}; {advice}", names.list())
+            format!(
+                "{name} has not contacted this cluster; known nodes are {}; {advice}",
+                names.list()
+            )
         }
         PlanError::Status { node, status, needed } => {
             let advice = if status.is_gone() && is_new(*node) {
@@ -525,7 +574,10 @@ pub(crate) fn refusal(cluster: &Cluster, error: &PlanError, requested: Option<&C
         PlanError::Departs(node) => format!("{} {}", names.of(*node), PlanError::DEPARTS),
         other => other.to_string(),
     };
-    AdminError { why: Some(Box::new(error.clone())), ..AdminError::new(kind, message) }
+    AdminError {
+        why: Some(Box::new(error.clone())),
+        ..AdminError::new(kind, message)
+    }
 }
 
 impl AdminAnswer {
@@ -543,7 +595,11 @@ impl PlanReport {
     pub(crate) fn of(cluster: &Cluster, plan: &Plan) -> Self {
         let names = Names(cluster);
         let mut fetches: BTreeMap<NodeId, usize> = BTreeMap::new();
-        for node in cluster.fetches(&plan.ring).into_iter().flat_map(|(_, nodes)| nodes) {
+        for node in cluster
+            .fetches(&plan.ring)
+            .into_iter()
+            .flat_map(|(_, nodes)| nodes)
+        {
             *fetches.entry(node).or_default() += 1;
         }
         let moves = plan.moves();
@@ -558,8 +614,11 @@ impl PlanReport {
             });
         }
         balance.sort_by(|a, b| a.node.cmp(&b.node));
-        let move_report =
-            |Partition(partition), from, to| MoveReport { partition, from: names.of(from), to: names.of(to) };
+        let move_report = |Partition(partition), from, to| MoveReport {
+            partition,
+            from: names.of(from),
+            to: names.of(to),
+        };
         Self {
             plan: fingerprint(plan),
             changes: changes(cluster, &plan.changes),
@@ -594,11 +653,19 @@ mod tests {
 
     fn cluster() -> Cluster {
         let members: Vec<NodeId> = ["n1", "n2", "n3", "n4"].map(NodeId::from_name).into();
-        let mut cluster =
-            Cluster::founded(&members, Ring::new(&members, 8, 3).expect("a ring"), 3, &BTreeMap::new());
+        let mut cluster = Cluster::founded(
+            &members,
+            Ring::new(&members, 8, 3).expect("a ring"),
+            3,
+            &BTreeMap::new(),
+        );
         for name in ["n1", "n2", "n3", "n4"] {
             let local: std::net::SocketAddr = ([127, 0, 0, 1], 1).into();
-            let addresses = Addresses { peer: local.into(), http: None, https: None };
+            let addresses = Addresses {
+                peer: local.into(),
+                http: None,
+                https: None,
+            };
             cluster.set_contact(NodeId::from_name(name), &addresses.contact(name));
         }
         cluster
@@ -606,33 +673,59 @@ mod tests {
 
     fn change(json: &str) -> Result<(NodeId, Change), AdminError> {
         let invalid = |error: serde_json::Error| AdminError::new("invalid", error.to_string());
-        serde_json::from_str::<ChangeReport>(json).map_err(invalid)?.to_change(&cluster())
+        serde_json::from_str::<ChangeReport>(json)
+            .map_err(invalid)?
+            .to_change(&cluster())
     }
 
     #[test]
     fn operator_requests_convert_to_core_changes() {
         let n2 = NodeId::from_name("n2");
         let with = NodeId::from_name("n9");
-        let share = |weight, zone: &str| Share { weight, zone: zone.to_owned() };
+        let share = |weight, zone: &str| Share {
+            weight,
+            zone: zone.to_owned(),
+        };
         for (json, expected) in [
             (r#"{"node":"n2","change":"join"}"#, Change::Join(share(1, ""))),
-            (r#"{"node":"n2","change":"join","weight":2,"zone":"east"}"#, Change::Join(share(2, "east"))),
-            (r#"{"node":"n2","change":"set","zone":"east"}"#, Change::Reshare(share(1, "east"))),
+            (
+                r#"{"node":"n2","change":"join","weight":2,"zone":"east"}"#,
+                Change::Join(share(2, "east")),
+            ),
+            (
+                r#"{"node":"n2","change":"set","zone":"east"}"#,
+                Change::Reshare(share(1, "east")),
+            ),
             (r#"{"node":"n2","change":"leave"}"#, Change::Leave),
             (r#"{"node":"n2","change":"remove"}"#, Change::Remove),
             (
                 r#"{"node":"n2","change":"replace","with":"n9","dead":true}"#,
-                Change::Replace { with, departure: Departure::Dead },
+                Change::Replace {
+                    with,
+                    departure: Departure::Dead,
+                },
             ),
         ] {
             assert_eq!(change(json), Ok((n2, expected)), "{json}");
         }
         for (json, why) in [
             (r#"{"node":"n2","change":"explode"}"#, "unknown variant `explode`"),
-            (r#"{"node":"n2","change":"leave","now":true}"#, "unknown field `now`"),
-            (r#"{"node":"n2","change":"leave","weight":2}"#, "weight: only valid for join and set"),
-            (r#"{"node":"n2","change":"set"}"#, "set: a weight or a zone is required"),
-            (r#"{"node":"n2","change":"replace"}"#, "replace: with, the name of the new node, is required"),
+            (
+                r#"{"node":"n2","change":"leave","now":true}"#,
+                "unknown field `now`",
+            ),
+            (
+                r#"{"node":"n2","change":"leave","weight":2}"#,
+                "weight: only valid for join and set",
+            ),
+            (
+                r#"{"node":"n2","change":"set"}"#,
+                "set: a weight or a zone is required",
+            ),
+            (
+                r#"{"node":"n2","change":"replace"}"#,
+                "replace: with, the name of the new node, is required",
+            ),
         ] {
             let refused = change(json).expect_err(json).message;
             assert!(refused.contains(why), "{refused:?} should say {why:?}");
@@ -644,13 +737,22 @@ mod tests {
         let error = PlanError::UnknownNode(NodeId::from_name("n9"));
         for (json, advice) in [
             (r#"{"node":"n9","change":"join"}"#, "lists a member"),
-            (r#"{"node":"n2","change":"replace","with":"n9"}"#, "lists a member"),
-            (r#"{"node":"n9","change":"replace","with":"n2"}"#, "name one of them"),
+            (
+                r#"{"node":"n2","change":"replace","with":"n9"}"#,
+                "lists a member",
+            ),
+            (
+                r#"{"node":"n9","change":"replace","with":"n2"}"#,
+                "name one of them",
+            ),
             (r#"{"node":"n9","change":"leave"}"#, "name one of them"),
         ] {
             let report: ChangeReport = serde_json::from_str(json).expect("a change");
             let message = refusal(&cluster(), &error, Some(&report)).message;
-            assert!(message.starts_with("n9 ") && message.ends_with(advice), "{json}: {message}");
+            assert!(
+                message.starts_with("n9 ") && message.ends_with(advice),
+                "{json}: {message}"
+            );
         }
     }
 
@@ -658,14 +760,21 @@ mod tests {
     fn a_staged_share_keeps_the_values_that_a_second_request_does_not_set() {
         let mut cluster = cluster();
         let n2 = NodeId::from_name("n2");
-        for json in
-            [r#"{"node":"n2","change":"set","zone":"east"}"#, r#"{"node":"n2","change":"set","weight":3}"#]
-        {
+        for json in [
+            r#"{"node":"n2","change":"set","zone":"east"}"#,
+            r#"{"node":"n2","change":"set","weight":3}"#,
+        ] {
             let report: ChangeReport = serde_json::from_str(json).expect("a change");
             let (node, change) = report.to_change(&cluster).expect("the request is valid");
             cluster.stage(n2, node, change).expect("staged");
         }
-        assert_eq!(cluster.staged.value[&n2], Change::Reshare(Share { weight: 3, zone: "east".to_owned() }));
+        assert_eq!(
+            cluster.staged.value[&n2],
+            Change::Reshare(Share {
+                weight: 3,
+                zone: "east".to_owned()
+            })
+        );
     }
 
     #[test]
@@ -676,8 +785,14 @@ mod tests {
         let leave = PlanReport::of(&cluster, &cluster.plan().expect("a plan"));
         assert_eq!(leave, PlanReport::of(&cluster, &cluster.plan().expect("a plan")));
         assert_eq!(leave.balance[1].after, 0);
-        assert!(leave.copies >= leave.moves.len(), "each new owner fetches at least what it owns");
+        assert!(
+            leave.copies >= leave.moves.len(),
+            "each new owner fetches at least what it owns"
+        );
         cluster.stage(n2, n2, Change::Remove).expect("staged");
-        assert_ne!(leave.plan, PlanReport::of(&cluster, &cluster.plan().expect("a plan")).plan);
+        assert_ne!(
+            leave.plan,
+            PlanReport::of(&cluster, &cluster.plan().expect("a plan")).plan
+        );
     }
 }

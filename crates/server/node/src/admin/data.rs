@@ -43,7 +43,9 @@ enum JsonBytes {
 impl From<UserBytes> for JsonBytes {
     fn from(UserBytes(bytes): UserBytes) -> Self {
         String::from_utf8(bytes).map_or_else(
-            |error| Self::Binary { base64: BASE64_STANDARD.encode(error.as_bytes()) },
+            |error| Self::Binary {
+                base64: BASE64_STANDARD.encode(error.as_bytes()),
+            },
             Self::Text,
         )
     }
@@ -110,7 +112,12 @@ pub struct PageRequest {
 
 impl PageRequest {
     pub fn first(bucket_type: UserBytes, bucket: Option<UserBytes>) -> Self {
-        Self { bucket_type, bucket, prefix: None, after: None }
+        Self {
+            bucket_type,
+            bucket,
+            prefix: None,
+            after: None,
+        }
     }
 }
 
@@ -192,8 +199,14 @@ pub enum KeyLineError {
 
 impl KeyLine {
     pub fn encode(key: &Key, siblings: Siblings) -> Result<Self, KeyLineError> {
-        let bytes = encode_record(&Record { siblings, ..Record::default() });
-        let bytes = bytes.map_err(|error| KeyLineError::Encode { key: key.clone(), error })?;
+        let bytes = encode_record(&Record {
+            siblings,
+            ..Record::default()
+        });
+        let bytes = bytes.map_err(|error| KeyLineError::Encode {
+            key: key.clone(),
+            error,
+        })?;
         Ok(Self {
             bucket_type: key.bucket_type().into(),
             bucket: key.bucket().into(),
@@ -210,13 +223,18 @@ impl KeyLine {
             return Err(KeyLineError::InvalidKey);
         }
         let bytes = BASE64_STANDARD.decode(&self.versions);
-        let bytes = bytes.map_err(|error| KeyLineError::Base64 { key: key.clone(), error })?;
+        let bytes = bytes.map_err(|error| KeyLineError::Base64 {
+            key: key.clone(),
+            error,
+        })?;
         if crc32c::crc32c(&bytes) != self.crc32c {
             return Err(KeyLineError::Checksum { key });
         }
         let length = bytes.len();
-        let record =
-            decode_record(bytes.into()).map_err(|error| KeyLineError::Record { key: key.clone(), error })?;
+        let record = decode_record(bytes.into()).map_err(|error| KeyLineError::Record {
+            key: key.clone(),
+            error,
+        })?;
         // The decoder skips unknown fields.
         if encode_record(&record).is_ok_and(|known| known.len() < length) {
             return Err(KeyLineError::UnknownFields { key });
@@ -225,9 +243,13 @@ impl KeyLine {
             return Err(KeyLineError::NoValue { key });
         }
         for version in record.siblings.versions() {
-            let Value::Data(data) = &version.value else { continue };
-            let content = Content::from_data(data)
-                .map_err(|error| KeyLineError::Content { key: key.clone(), error })?;
+            let Value::Data(data) = &version.value else {
+                continue;
+            };
+            let content = Content::from_data(data).map_err(|error| KeyLineError::Content {
+                key: key.clone(),
+                error,
+            })?;
             if find_too_long(&content, &key).is_some() {
                 return Err(KeyLineError::IndexTooLong { key });
             }
@@ -264,5 +286,8 @@ pub enum ImportOutcome {
 }
 
 pub(crate) fn bucket_of(request: &PageRequest) -> Option<Bucket> {
-    Some(Bucket { bucket_type: request.bucket_type.0.clone(), name: request.bucket.clone()?.0 })
+    Some(Bucket {
+        bucket_type: request.bucket_type.0.clone(),
+        name: request.bucket.clone()?.0,
+    })
 }

@@ -107,14 +107,20 @@ impl DiskReport {
             unmerged_flushes: usage.unmerged_flushes,
             merges: usage.merges,
             damaged_files,
-            scrubs: Rounds { begun: scrub.begun, ended: scrub.ended },
+            scrubs: Rounds {
+                begun: scrub.begun,
+                ended: scrub.ended,
+            },
             scrub_bytes_read: scrub.bytes_read,
             scrub_bytes: scrub.bytes,
             scrubbed_at: scrub
                 .ended_at
                 .and_then(|time| time.duration_since(UNIX_EPOCH).ok())
                 .map(|since| since.as_secs()),
-            compactions: Rounds { begun: usage.compaction_begun, ended: usage.compaction_ended },
+            compactions: Rounds {
+                begun: usage.compaction_begun,
+                ended: usage.compaction_ended,
+            },
             last_successful_compaction: Some(usage.compaction_succeeded),
             keys: counts.map(|counts| counts.keys),
             tombstones: counts.map(|counts| counts.tombstones),

@@ -33,7 +33,12 @@ impl MemberHealth {
             let summary: Summary = serde_json::from_slice(&json)?;
             summary.status.health.ok_or(InquiryError::NoHealth)
         });
-        health.map_or_else(|error| Self::Unknown { error: error.to_string() }, Self::Known)
+        health.map_or_else(
+            |error| Self::Unknown {
+                error: error.to_string(),
+            },
+            Self::Known,
+        )
     }
 }
 
@@ -55,6 +60,11 @@ mod tests {
     #[test]
     fn a_member_of_an_earlier_release_does_not_count_as_healthy() {
         let health = MemberHealth::of_summary(Ok(r#"{"status": {"serves": true}}"#.into()));
-        assert_eq!(health, MemberHealth::Unknown { error: "its release does not report health".to_owned() });
+        assert_eq!(
+            health,
+            MemberHealth::Unknown {
+                error: "its release does not report health".to_owned()
+            }
+        );
     }
 }

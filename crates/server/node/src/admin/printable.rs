@@ -12,17 +12,28 @@ pub(crate) fn printable(bytes: &[u8], chars_max: usize) -> String {
         other => other.escape_debug().to_string(),
     };
     let mut pieces = bytes.utf8_chunks().flat_map(|chunk| {
-        chunk.valid().chars().map(escape).chain(chunk.invalid().iter().map(|byte| format!("\\x{byte:02x}")))
+        chunk
+            .valid()
+            .chars()
+            .map(escape)
+            .chain(chunk.invalid().iter().map(|byte| format!("\\x{byte:02x}")))
     });
     let text: String = pieces.by_ref().take(chars_max).collect();
-    if pieces.next().is_some() { text + "…" } else { text }
+    if pieces.next().is_some() {
+        text + "…"
+    } else {
+        text
+    }
 }
 
 /// Returns `BUCKET/KEY`, or `TYPE/BUCKET/KEY`.
 pub(crate) fn printable_key(key: &Key) -> String {
     let bucket_type = Some(key.bucket_type()).filter(|name| *name != Key::DEFAULT_TYPE);
     let names = bucket_type.into_iter().chain([key.bucket(), key.key()]);
-    names.map(|name| printable(name, NAME_CHARS_MAX)).collect::<Vec<_>>().join("/")
+    names
+        .map(|name| printable(name, NAME_CHARS_MAX))
+        .collect::<Vec<_>>()
+        .join("/")
 }
 
 #[cfg(test)]

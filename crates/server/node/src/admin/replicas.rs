@@ -95,10 +95,18 @@ pub(crate) struct KeyPlace {
 
 /// Parses a key from a query string. Names are percent-encoded bytes, with `+` for a space.
 pub(crate) fn key_in(query: Option<&str>) -> Result<Key, AdminError> {
-    let invalid =
-        |why: &str| AdminError::new("invalid", format!("{why}; use ?bucket=B&key=K, and optionally &type=T"));
+    let invalid = |why: &str| {
+        AdminError::new(
+            "invalid",
+            format!("{why}; use ?bucket=B&key=K, and optionally &type=T"),
+        )
+    };
     let mut names: [Option<Vec<u8>>; 3] = Default::default();
-    for pair in query.unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
+    for pair in query
+        .unwrap_or_default()
+        .split('&')
+        .filter(|pair| !pair.is_empty())
+    {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
         let index = ["type", "bucket", "key"].iter().position(|known| *known == name);
         let index = index.ok_or_else(|| invalid(&format!("{name:?} is not a parameter")))?;
@@ -118,7 +126,9 @@ pub(crate) fn key_in(query: Option<&str>) -> Result<Key, AdminError> {
 
 impl ClientApi {
     pub async fn replicas_of(&self, key: &Key) -> Result<ObjectReport, AdminError> {
-        let place = self.send_request(|answer| NodeRequest::Place(key.clone(), answer)).await??;
+        let place = self
+            .send_request(|answer| NodeRequest::Place(key.clone(), answer))
+            .await??;
         let directory = self.send_request(NodeRequest::Directory).await?;
         let decode = |content: bytes::Bytes| {
             if content.is_empty() {
@@ -128,7 +138,10 @@ impl ClientApi {
             }
         };
         let contents = self.survey(&directory, Question::record(key)).await;
-        let records = contents.into_iter().map(|(node, content)| (node, content.and_then(decode))).collect();
+        let records = contents
+            .into_iter()
+            .map(|(node, content)| (node, content.and_then(decode)))
+            .collect();
         Ok(compare(key, &place, records, &directory))
     }
 }
@@ -143,9 +156,13 @@ fn compare(
         records.entry(*home).or_insert(Err(InquiryError::NotAMember));
     }
     let states = || records.values().flatten().map(|record| &record.siblings);
-    let merged = states().fold(Siblings::default(), |merged, state| merged.merge(state, place.policy));
-    let versions: BTreeMap<Dot, &Version> =
-        states().flat_map(Siblings::versions).map(|version| (version.dot, version)).collect();
+    let merged = states().fold(Siblings::default(), |merged, state| {
+        merged.merge(state, place.policy)
+    });
+    let versions: BTreeMap<Dot, &Version> = states()
+        .flat_map(Siblings::versions)
+        .map(|version| (version.dot, version))
+        .collect();
     let mut versions: Vec<&Version> = versions.into_values().collect();
     versions.sort_by_key(|version| version.written_at);
     let is_of_interest = |node: &&NodeId| {
@@ -159,7 +176,10 @@ fn compare(
     };
     let replicas: Vec<ReplicaReport> = place.homes.iter().chain(others).map(report).collect();
     let (homes_agree, verdict) = verdict(&replicas);
-    let versions = versions.into_iter().map(|version| VersionReport::of(version, &merged, names)).collect();
+    let versions = versions
+        .into_iter()
+        .map(|version| VersionReport::of(version, &merged, names))
+        .collect();
     ObjectReport {
         key: printable_key(key),
         partition: place.partition,
@@ -177,12 +197,21 @@ fn verdict(replicas: &[ReplicaReport]) -> (bool, String) {
     let mut sentences = Vec::new();
     if homes_agree {
         let is_empty = homes().all(|home| home.state == Empty);
-        sentences.push(if is_empty { "No home has the key." } else { "All homes agree." }.to_owned());
+        sentences.push(
+            if is_empty {
+                "No home has the key."
+            } else {
+                "All homes agree."
+            }
+            .to_owned(),
+        );
     }
     let differing = homes().filter(|home| matches!(home.state, Behind | Missing));
     let silent = replicas.iter().filter(|replica| replica.state == Unknown);
-    for (words, nodes) in [("Not up to date", differing.collect::<Vec<_>>()), ("No answer", silent.collect())]
-    {
+    for (words, nodes) in [
+        ("Not up to date", differing.collect::<Vec<_>>()),
+        ("No answer", silent.collect()),
+    ] {
         if !nodes.is_empty() {
             let nodes: Vec<&str> = nodes.iter().map(|replica| replica.node.as_str()).collect();
             sentences.push(format!("{words}: {}.", nodes.join(", ")));
@@ -202,13 +231,23 @@ impl ReplicaReport {
             Ok(_) if siblings.is_same_set(merged) => ReplicaState::Current,
             Ok(_) => ReplicaState::Behind,
         };
-        let lacks = merged.versions().iter().filter(|version| record.is_ok() && !has(siblings, version.dot));
+        let lacks = merged
+            .versions()
+            .iter()
+            .filter(|version| record.is_ok() && !has(siblings, version.dot));
         Self {
             node: names.name(node),
             is_home: false,
             state,
-            error: record.as_ref().err().map(|error| printable(error.to_string().as_bytes(), 500)),
-            versions: siblings.versions().iter().map(|version| dot_text(version.dot, names)).collect(),
+            error: record
+                .as_ref()
+                .err()
+                .map(|error| printable(error.to_string().as_bytes(), 500)),
+            versions: siblings
+                .versions()
+                .iter()
+                .map(|version| dot_text(version.dot, names))
+                .collect(),
             lacks: lacks.map(|version| dot_text(version.dot, names)).collect(),
             vector_clock: clock_text(&siblings.context().0, names),
             hints: hints.iter().map(|home| names.name(*home)).collect(),
@@ -220,9 +259,11 @@ impl VersionReport {
     fn of(version: &Version, merged: &Siblings, names: &Directory) -> Self {
         let (kind, bytes, content) = match &version.value {
             Value::Tombstone => ("tombstone".to_owned(), 0, None),
-            Value::DataType(value) => {
-                (format!("{:?}", value.kind()).to_lowercase(), value.value_bytes(), None)
-            }
+            Value::DataType(value) => (
+                format!("{:?}", value.kind()).to_lowercase(),
+                value.value_bytes(),
+                None,
+            ),
             Value::Data(data) => {
                 let content = Content::from_data(data).ok();
                 let bytes = content.as_ref().map_or(data.len(), |content| content.value.len());
@@ -240,7 +281,10 @@ impl VersionReport {
             written_at: humantime::format_rfc3339_millis(SystemTime::UNIX_EPOCH + written_at).to_string(),
             kind,
             bytes,
-            content_type: content.as_ref().and_then(|content| content.content_type.as_deref()).map(show),
+            content_type: content
+                .as_ref()
+                .and_then(|content| content.content_type.as_deref())
+                .map(show),
             preview: content.map(|content| show(&content.value)),
         }
     }
@@ -252,7 +296,11 @@ fn has(state: &Siblings, dot: Dot) -> bool {
 
 /// Formats a dot for humans, abbreviating the actor's three long numbers to a short hash.
 fn dot_text(Dot { actor, counter }: Dot, names: &Directory) -> String {
-    let hash = xxh3_64([actor.store.0, actor.boot, actor.sequence].map(u64::to_le_bytes).as_flattened());
+    let hash = xxh3_64(
+        [actor.store.0, actor.boot, actor.sequence]
+            .map(u64::to_le_bytes)
+            .as_flattened(),
+    );
     format!("{}.{:08x}:{counter}", names.name(actor.node), hash >> 32)
 }
 
@@ -266,12 +314,27 @@ mod tests {
 
     #[test]
     fn a_query_identifies_exactly_one_key() {
-        assert_eq!(key_in(Some("key=a+%ff%2B&bucket=b")), Ok(Key::new(b"b", b"a \xff+")));
-        assert_eq!(key_in(Some("type=t&bucket=b&key=..")), Ok(Key::typed(b"t", b"b", b"..")));
+        assert_eq!(
+            key_in(Some("key=a+%ff%2B&bucket=b")),
+            Ok(Key::new(b"b", b"a \xff+"))
+        );
+        assert_eq!(
+            key_in(Some("type=t&bucket=b&key=..")),
+            Ok(Key::typed(b"t", b"b", b".."))
+        );
         let long = format!("bucket=b&key={}", "k".repeat(32_000));
-        for query in ["", "bucket=b", "bucket=b&key=", "bucket=a&bucket=b&key=k", "bucket=b&key=k&r=1", &long]
-        {
-            assert_eq!(key_in(Some(query)).map_err(|refused| refused.error), Err("invalid".to_owned()));
+        for query in [
+            "",
+            "bucket=b",
+            "bucket=b&key=",
+            "bucket=a&bucket=b&key=k",
+            "bucket=b&key=k&r=1",
+            &long,
+        ] {
+            assert_eq!(
+                key_in(Some(query)).map_err(|refused| refused.error),
+                Err("invalid".to_owned())
+            );
         }
     }
 }

@@ -104,7 +104,8 @@ impl Report {
 
     pub(crate) fn lack_of_data(self) -> Option<String> {
         let is_fetching = self.recovering + self.fetches > 0;
-        self.held_back.or_else(|| is_fetching.then(|| "the node is still fetching its data".to_owned()))
+        self.held_back
+            .or_else(|| is_fetching.then(|| "the node is still fetching its data".to_owned()))
     }
 }
 
@@ -124,7 +125,11 @@ pub struct BackgroundReport {
 impl BackgroundReport {
     pub(crate) fn of(status: BackgroundStatus) -> Self {
         let foreground_p99_us = u64::try_from(status.p99.as_micros()).unwrap_or(u64::MAX);
-        Self { rate: status.rate, foreground_p99_us, accesses: status.accesses }
+        Self {
+            rate: status.rate,
+            foreground_p99_us,
+            accesses: status.accesses,
+        }
     }
 }
 
@@ -173,7 +178,10 @@ impl PeerReport {
             name: peer.name.clone(),
             queued: peer.queued(),
             dropped: dropped.values().sum(),
-            dropped_by_kind: dropped.into_iter().map(|(kind, count)| (kind.to_owned(), count)).collect(),
+            dropped_by_kind: dropped
+                .into_iter()
+                .map(|(kind, count)| (kind.to_owned(), count))
+                .collect(),
             connects: peer.connects.load(Ordering::Relaxed),
             clock: peer.clock(),
         }
@@ -213,10 +221,27 @@ impl PartitionReport {
     /// Returns a report for each partition that has records.
     pub(crate) fn all(partition_stats: &[PartitionStats]) -> Vec<Self> {
         let report = |(partition, stats): (u32, &PartitionStats)| {
-            let PartitionStats { records, tombstones, hinted, bytes, root } = *stats;
+            let PartitionStats {
+                records,
+                tombstones,
+                hinted,
+                bytes,
+                root,
+            } = *stats;
             let root = root.map(|root| format!("{:032x}", root.0));
-            Self { partition, records, tombstones, owed: hinted, bytes, root }
+            Self {
+                partition,
+                records,
+                tombstones,
+                owed: hinted,
+                bytes,
+                root,
+            }
         };
-        (0..).zip(partition_stats).filter(|(_, stats)| stats.records > 0).map(report).collect()
+        (0..)
+            .zip(partition_stats)
+            .filter(|(_, stats)| stats.records > 0)
+            .map(report)
+            .collect()
     }
 }

@@ -34,9 +34,13 @@ pub(crate) struct StatusPage {
 
 pub(crate) static PAGE: LazyLock<StatusPage> = LazyLock::new(|| {
     // Each import must be on its own line.
-    let lines = MODULES.iter().flat_map(|module| module.lines()).filter(|line| !line.starts_with("import "));
-    let script: String =
-        lines.flat_map(|line| [line.strip_prefix("export ").unwrap_or(line), "\n"]).collect();
+    let lines = MODULES
+        .iter()
+        .flat_map(|module| module.lines())
+        .filter(|line| !line.starts_with("import "));
+    let script: String = lines
+        .flat_map(|line| [line.strip_prefix("export ").unwrap_or(line), "\n"])
+        .collect();
     let [script_hash, style_hash] =
         [&script, STYLE].map(|source| STANDARD.encode(digest(&SHA256, source.as_bytes())));
     let policy = format!(
@@ -64,9 +68,16 @@ impl ClientApi {
         let directory = self.send_request(NodeRequest::Directory).await?;
         let entry = |(node, content): (_, Content)| {
             let summary = content.and_then(|json| Ok(serde_json::from_slice(&json)?));
-            (directory.name(node), summary.unwrap_or_else(|error| json!({ "error": error.to_string() })))
+            (
+                directory.name(node),
+                summary.unwrap_or_else(|error| json!({ "error": error.to_string() })),
+            )
         };
-        let nodes = self.survey(&directory, Question::summary()).await.into_iter().map(entry);
+        let nodes = self
+            .survey(&directory, Question::summary())
+            .await
+            .into_iter()
+            .map(entry);
         let nodes: serde_json::Map<String, Value> = nodes.collect();
         Ok(json!({ "cluster": self.send_request(NodeRequest::Cluster).await?, "nodes": nodes }))
     }

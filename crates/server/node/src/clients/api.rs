@@ -72,7 +72,12 @@ pub(crate) struct BodyLimits {
 
 impl BodyLimits {
     pub fn new(body_bytes_max: usize, total_bytes_max: usize, timeout: Duration) -> Self {
-        Self { body_bytes_max, timeout, memory: Arc::new(Semaphore::new(total_bytes_max)), total_bytes_max }
+        Self {
+            body_bytes_max,
+            timeout,
+            memory: Arc::new(Semaphore::new(total_bytes_max)),
+            total_bytes_max,
+        }
     }
 
     /// Reserves `bytes` more for a request that already holds `held_bytes`.
@@ -82,7 +87,9 @@ impl BodyLimits {
             return Err(NoMemory::Ever { limit });
         }
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
-        Arc::clone(&self.memory).try_acquire_many_owned(bytes).map_err(|_| NoMemory::Now { limit })
+        Arc::clone(&self.memory)
+            .try_acquire_many_owned(bytes)
+            .map_err(|_| NoMemory::Now { limit })
     }
 }
 
@@ -118,9 +125,15 @@ impl ClientApi {
     ) -> Result<T, AdminError> {
         let (answer, response) = oneshot::channel();
         let stopping = || AdminError::new("stopping", "the node is stopping");
-        self.node_requests.send(request(answer)).await.map_err(|_| stopping())?;
+        self.node_requests
+            .send(request(answer))
+            .await
+            .map_err(|_| stopping())?;
         let Ok(response) = timeout(RESPONSE_TIMEOUT, response).await else {
-            let message = format!("no answer within {} s; check the status", RESPONSE_TIMEOUT.as_secs());
+            let message = format!(
+                "no answer within {} s; check the status",
+                RESPONSE_TIMEOUT.as_secs()
+            );
             return Err(AdminError::new("timeout", message));
         };
         response.map_err(|_| stopping())
@@ -135,15 +148,27 @@ impl ClientApi {
         let disk = self.disk_report().await;
         let memory = MemoryReport::read();
         let health = Some(self.health.report());
-        Ok(Report { health, disk, memory, certificates, strangers, ..report })
+        Ok(Report {
+            health,
+            disk,
+            memory,
+            certificates,
+            strangers,
+            ..report
+        })
     }
 
     /// Applies an operator's change, and returns once it is on this node's disk.
     pub async fn change(&self, op: impl Into<OperatorOp>) -> Result<AdminAnswer, AdminError> {
         let op = op.into();
-        let warning =
-            if let OperatorOp::Core(op) = &op { crate::clients::ignored_props::warning(op) } else { None };
-        let answer = self.send_request(|answer| NodeRequest::Admin(op, answer)).await??;
+        let warning = if let OperatorOp::Core(op) = &op {
+            crate::clients::ignored_props::warning(op)
+        } else {
+            None
+        };
+        let answer = self
+            .send_request(|answer| NodeRequest::Admin(op, answer))
+            .await??;
         if let Some(warning) = warning {
             tracing::warn!("{warning}");
         }
@@ -152,7 +177,8 @@ impl ClientApi {
 
     /// Returns the effective properties, or `None` if the bucket type does not exist.
     pub async fn props_of(&self, owner: &Owner) -> Result<Option<OwnerProps>, AdminError> {
-        self.send_request(|answer| NodeRequest::Props(owner.clone(), answer)).await?
+        self.send_request(|answer| NodeRequest::Props(owner.clone(), answer))
+            .await?
     }
 }
 
@@ -174,14 +200,22 @@ impl serve::Node for ClientConnection {
         let request = step.request;
         let operation = Operation::of(&step.op);
         let value_bytes = match &step.op {
-            ClientOp::Put { value: Value::Data(bytes), .. } => Some(bytes.len()),
+            ClientOp::Put {
+                value: Value::Data(bytes),
+                ..
+            } => Some(bytes.len()),
             ClientOp::Update { op, .. } => usize::try_from(op.value_bytes()).ok(),
             _ => None,
         };
         // If the client disconnects, the HTTP server drops this future.
         let running = self.api.metrics.begin_request(operation, value_bytes);
         let (answer, response) = oneshot::channel();
-        let call = ClientCall { step, socket: self.socket.clone(), answer, received_at: running.began };
+        let call = ClientCall {
+            step,
+            socket: self.socket.clone(),
+            answer,
+            received_at: running.began,
+        };
         // If the node is stopping, a timeout tells the client that a put may or may not have happened.
         let stopping = Err(ClientError::Timeout { needed: 1, got: 0 }.into());
         let result = match self.api.client_calls.try_send(call) {
@@ -194,17 +228,24 @@ impl serve::Node for ClientConnection {
         };
         let homes = result.as_ref().map_or(0, |reply| reply.homes);
         let is_not_applied = result.as_ref().is_err_and(|failure| failure.is_not_applied);
-        let result =
-            result.map(|reply| reply.answer.shown_to_client(request)).map_err(|failure| failure.error);
+        let result = result
+            .map(|reply| reply.answer.shown_to_client(request))
+            .map_err(|failure| failure.error);
         running.finish(&result);
-        result.map(|answer| Reply { answer, homes }).map_err(|error| serve::Failure { error, is_not_applied })
+        result
+            .map(|answer| Reply { answer, homes })
+            .map_err(|error| serve::Failure {
+                error,
+                is_not_applied,
+            })
     }
 
     async fn change_props(&self, _: &Owner, op: AdminOp) -> Result<(), serve::ChangeError> {
         let result = self.api.change(op).await;
-        result
-            .map(drop)
-            .map_err(|error| serve::ChangeError { cause: error.why.clone(), fallback: error.into() })
+        result.map(drop).map_err(|error| serve::ChangeError {
+            cause: error.why.clone(),
+            fallback: error.into(),
+        })
     }
 
     async fn props(&self, owner: &Owner) -> Result<Option<OwnerProps>, Unavailable> {
@@ -241,11 +282,20 @@ mod tests {
         const REQUESTS_MAX: u32 = 3_000;
         let mut node = Node::new();
         let (client_calls, _server_task) = ClientCall::channel(REQUESTS_MAX);
-        Arc::get_mut(&mut node.api).expect("no client is connected").client_calls = client_calls;
+        Arc::get_mut(&mut node.api)
+            .expect("no client is connected")
+            .client_calls = client_calls;
         let key = Key::new(b"carts", b"alice");
         let (_stop, client) = connection(&node.api, ConnectionLimiter::new(1, 1).acquire().await);
-        let get =
-            || Step::new(new_request_id(), &key, ClientOp::Get(ReadOptions::default()), None).run(&client);
+        let get = || {
+            Step::new(
+                new_request_id(),
+                &key,
+                ClientOp::Get(ReadOptions::default()),
+                None,
+            )
+            .run(&client)
+        };
         let mut waiting = Vec::new();
         for number in 0..REQUESTS_MAX {
             let mut request = Box::pin(get());
@@ -261,16 +311,31 @@ mod tests {
 
     #[tokio::test]
     async fn an_operation_that_cannot_be_recorded_does_not_reach_the_core() {
-        let nest =
-            |inner, _| MapOp { removes: Vec::new(), updates: vec![(Bytes::new(), FieldOp::Map(inner))] };
+        let nest = |inner, _| MapOp {
+            removes: Vec::new(),
+            updates: vec![(Bytes::new(), FieldOp::Map(inner))],
+        };
         let op = Op::Map((0..DEPTH_MAX).fold(MapOp::default(), nest));
-        let update = ClientOp::Update { op, context: None, options: WriteOptions::default() };
+        let update = ClientOp::Update {
+            op,
+            context: None,
+            options: WriteOptions::default(),
+        };
         let node = Node::new();
         let (_stop, client) = connection(&node.api, ConnectionLimiter::new(1, 1).acquire().await);
-        let answer =
-            serve::update(&client, new_request_id(), &Key::new(b"carts", b"alice"), update, None, false)
-                .await;
-        assert_eq!(answer, Err(ClientError::Refused(Refusal::TooDeep { max: DEPTH_MAX }).into()));
+        let answer = serve::update(
+            &client,
+            new_request_id(),
+            &Key::new(b"carts", b"alice"),
+            update,
+            None,
+            false,
+        )
+        .await;
+        assert_eq!(
+            answer,
+            Err(ClientError::Refused(Refusal::TooDeep { max: DEPTH_MAX }).into())
+        );
     }
 
     #[test]

@@ -60,7 +60,10 @@ impl ClientConnection {
                 Ok(stream)
             }
             Ok(Err(why)) => Err(ConnectionEnd::Rejected("tls", format!("TLS: {why}"))),
-            Err(_) => Err(ConnectionEnd::Rejected("timeout", "TLS handshake timed out".to_owned())),
+            Err(_) => Err(ConnectionEnd::Rejected(
+                "timeout",
+                "TLS handshake timed out".to_owned(),
+            )),
         }
     }
 

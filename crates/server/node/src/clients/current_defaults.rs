@@ -19,7 +19,10 @@ static ALL: [Defaults; 2 * PACKED] = {
     let mut n = 0;
     while n < PACKED {
         all[n].n = n as u8;
-        all[PACKED + n] = Defaults { n: n as u8, context_format: ContextFormat::Packed };
+        all[PACKED + n] = Defaults {
+            n: n as u8,
+            context_format: ContextFormat::Packed,
+        };
         n += 1;
     }
     all
@@ -34,7 +37,10 @@ pub(crate) struct CurrentDefaults {
 
 impl CurrentDefaults {
     pub fn new(n: u8) -> Self {
-        Self { index: Arc::new(usize::from(n).into()), followed: None }
+        Self {
+            index: Arc::new(usize::from(n).into()),
+            followed: None,
+        }
     }
 
     /// Updates the defaults from the cluster state. Cheap if that state has not changed.
@@ -44,7 +50,10 @@ impl CurrentDefaults {
                 ContextFormat::Plain => 0,
                 ContextFormat::Packed => PACKED,
             };
-            self.index.store(first + usize::from(status.cluster().homes_per_key()), Ordering::Relaxed);
+            self.index.store(
+                first + usize::from(status.cluster().homes_per_key()),
+                Ordering::Relaxed,
+            );
         }
     }
 }

@@ -63,14 +63,18 @@ pub fn describe_ignored_props(props: &Props) -> Option<String> {
         Some(nearest) => format!("{name:?} (did you mean {nearest}?)"),
         None => format!("{name:?}"),
     };
-    let names: Vec<String> =
-        names.filter(|name| !SHOWN.contains(&&**name)).map(|name| describe(&name)).collect();
+    let names: Vec<String> = names
+        .filter(|name| !SHOWN.contains(&&**name))
+        .map(|name| describe(&name))
+        .collect();
     (!names.is_empty()).then(|| format!("stored, but ignored: {}", names.join(", ")))
 }
 
 fn nearest(name: &str) -> Option<&'static str> {
     let name = name.to_lowercase();
     let similarity = |known: &str| strsim::normalized_damerau_levenshtein(&name, known);
-    let nearest = EFFECTIVE.into_iter().max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
+    let nearest = EFFECTIVE
+        .into_iter()
+        .max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
     nearest.filter(|nearest| similarity(nearest) >= 0.5)
 }

@@ -44,7 +44,10 @@ impl ListingParts {
         let (sender, part_receiver) = mpsc::channel(1);
         let (id_sender, id_receiver) = oneshot::channel();
         let request = ListingCall::Begin(Box::new(listing), id_sender, sender);
-        node_requests.send(NodeRequest::List(request)).await.map_err(|_| ListingError::NotAMember)?;
+        node_requests
+            .send(NodeRequest::List(request))
+            .await
+            .map_err(|_| ListingError::NotAMember)?;
         let call = id_receiver.await.map_err(|_| ListingError::NotAMember)?;
         let is_taken = false;
         let has_ended = false;
@@ -72,7 +75,11 @@ impl ListingParts {
             // If this fails, the node is stopping, and `part_receiver` is closed.
             _ = self.node_requests.send(next).await;
         }
-        let part = self.part_receiver.recv().await.unwrap_or(Err(ListingError::NotAMember));
+        let part = self
+            .part_receiver
+            .recv()
+            .await
+            .unwrap_or(Err(ListingError::NotAMember));
         self.reauthorization.check()?;
         self.has_ended = part.as_ref().map_or(true, |part| part.is_last);
         self.is_taken = !self.has_ended;
@@ -120,7 +127,9 @@ impl Drop for ListingParts {
     fn drop(&mut self) {
         if !self.has_ended {
             // If the channel is full, the listing times out in the core instead.
-            _ = self.node_requests.try_send(NodeRequest::List(ListingCall::Cancel(self.call)));
+            _ = self
+                .node_requests
+                .try_send(NodeRequest::List(ListingCall::Cancel(self.call)));
         }
     }
 }

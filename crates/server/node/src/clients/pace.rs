@@ -20,7 +20,11 @@ pub(crate) struct Pace {
 
 impl Pace {
     pub fn new(timeout: Duration) -> Self {
-        Self { timeout, step_began: Instant::now(), step_bytes: 0 }
+        Self {
+            timeout,
+            step_began: Instant::now(),
+            step_bytes: 0,
+        }
     }
 
     pub async fn wait<T>(&self, read: impl Future<Output = T>) -> Result<T, TooSlow> {

@@ -145,7 +145,12 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("bound");
         let limiter = ConnectionLimiter::new(1, 1);
-        let port = ClientPort { protocol: Protocol::Http, listener, tls: Transport::default(), limiter };
+        let port = ClientPort {
+            protocol: Protocol::Http,
+            listener,
+            tls: Transport::default(),
+            limiter,
+        };
         let (_stop, stop) = StopSignal::channel();
         tokio::spawn(port.serve(Arc::clone(&node.api), stop));
         let send = async |path: &str| {
@@ -160,14 +165,22 @@ mod tests {
         let mut response = String::new();
         for _ in 0..2 * PROBES_MAX {
             response.clear();
-            send("/health").await.read_to_string(&mut response).await.expect("answered");
+            send("/health")
+                .await
+                .read_to_string(&mut response)
+                .await
+                .expect("answered");
             assert!(response.starts_with("HTTP/1.1 200"), "{response}");
         }
         assert!(
-            timeout(Duration::from_millis(20), waiting.read_u8()).await.is_err(),
+            timeout(Duration::from_millis(20), waiting.read_u8())
+                .await
+                .is_err(),
             "the connection must wait"
         );
-        call.answer.send(Err(ClientError::Timeout { needed: 2, got: 1 }.into())).expect("the node waits");
+        call.answer
+            .send(Err(ClientError::Timeout { needed: 2, got: 1 }.into()))
+            .expect("the node waits");
         response.clear();
         waiting.read_to_string(&mut response).await.expect("answered");
         assert!(response.starts_with("HTTP/1.1 200"), "{response}");

@@ -29,7 +29,11 @@ struct State {
 impl ClientSocket {
     pub fn new(stream: TcpStream, accepted_at: Instant) -> Self {
         runtime::limit_unsent(&stream, 128 << 10);
-        Self(Arc::new(Mutex::new(State { stream, input_at: accepted_at, is_waiting: false })))
+        Self(Arc::new(Mutex::new(State {
+            stream,
+            input_at: accepted_at,
+            is_waiting: false,
+        })))
     }
 
     pub fn view(&self) -> SocketView {
@@ -98,8 +102,12 @@ mod tests {
 
     #[tokio::test]
     async fn the_kernel_hides_little_of_the_progress_of_a_response() {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-        let stream = TcpStream::connect(listener.local_addr().expect("bound")).await.expect("connected");
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0")
+            .await
+            .expect("a free port");
+        let stream = TcpStream::connect(listener.local_addr().expect("bound"))
+            .await
+            .expect("connected");
         let socket = ClientSocket::new(stream, Instant::now());
         let unsent_bytes_max = socket2::SockRef::from(&lock(&socket.0).stream).tcp_notsent_lowat();
         assert!((1..1 << 20).contains(&unsent_bytes_max.expect("the option exists")));

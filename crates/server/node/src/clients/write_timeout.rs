@@ -34,7 +34,11 @@ pub(crate) struct WriteTimeoutStream {
 
 impl WriteTimeoutStream {
     pub fn new(stream: Stream, write_timeout: Duration) -> Self {
-        Self { stream, write_timeout, deadline: None }
+        Self {
+            stream,
+            write_timeout,
+            deadline: None,
+        }
     }
 
     pub fn into_inner(self) -> Stream {
@@ -52,9 +56,14 @@ impl WriteTimeoutStream {
             return done;
         }
         let write_timeout = self.write_timeout;
-        let deadline = self.deadline.get_or_insert_with(|| Box::pin(tokio::time::sleep(write_timeout)));
+        let deadline = self
+            .deadline
+            .get_or_insert_with(|| Box::pin(tokio::time::sleep(write_timeout)));
         ready!(deadline.as_mut().poll(cx));
-        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, WriteTimeout(write_timeout))))
+        Poll::Ready(Err(io::Error::new(
+            io::ErrorKind::TimedOut,
+            WriteTimeout(write_timeout),
+        )))
     }
 }
 
@@ -110,19 +119,29 @@ mod tests {
             let mut read = 0;
             while read < 100_000 {
                 tokio::time::sleep(TIMEOUT / 2).await;
-                read += client.read(&mut [0; 10_000]).await.expect("the stream has not ended");
+                read += client
+                    .read(&mut [0; 10_000])
+                    .await
+                    .expect("the stream has not ended");
             }
             client
         });
-        node.write_all(&[0; 100_000]).await.expect("the write succeeds while the other side reads");
+        node.write_all(&[0; 100_000])
+            .await
+            .expect("the write succeeds while the other side reads");
         let client = reader.await.expect("no panic");
         tokio::time::sleep(100 * TIMEOUT).await;
-        node.write_all(&[0; 10_000]).await.expect("idle time does not count towards the write timeout");
+        node.write_all(&[0; 10_000])
+            .await
+            .expect("idle time does not count towards the write timeout");
         let error = node
             .write_all(&[0; 10_000])
             .await
             .expect_err("the write times out if the other side does not read");
-        assert_eq!(error.to_string(), "the client has not read its response for 1000 ms");
+        assert_eq!(
+            error.to_string(),
+            "the client has not read its response for 1000 ms"
+        );
         drop(client);
     }
 }

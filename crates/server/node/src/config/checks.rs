@@ -37,18 +37,29 @@ impl ConfigFile {
         let mut names: Vec<&str> = self.members.iter().map(|member| member.name.as_str()).collect();
         names.sort_unstable();
         match names.windows(2).find(|pair| pair[0] == pair[1]) {
-            Some(pair) => Err(ConfigError::DuplicateName { name: pair[0].to_owned() }),
+            Some(pair) => Err(ConfigError::DuplicateName {
+                name: pair[0].to_owned(),
+            }),
             None => Ok(()),
         }
     }
 
     fn check_listeners(&self) -> Result<(), ConfigError> {
-        let listeners =
-            [("http", Some(self.http)), ("peer", Some(self.peer)), ("pb", self.pb), ("https", self.https)];
+        let listeners = [
+            ("http", Some(self.http)),
+            ("peer", Some(self.peer)),
+            ("pb", self.pb),
+            ("https", self.https),
+        ];
         for (index, &(key, address)) in listeners.iter().enumerate() {
             // With port 0, the operating system chooses a free port.
-            let Some(address) = address.filter(|address| address.port() != 0) else { continue };
-            if let Some(&(other, _)) = listeners[..index].iter().find(|(_, other)| *other == Some(address)) {
+            let Some(address) = address.filter(|address| address.port() != 0) else {
+                continue;
+            };
+            if let Some(&(other, _)) = listeners[..index]
+                .iter()
+                .find(|(_, other)| *other == Some(address))
+            {
                 return Err(ConfigError::ListenerConflict { key, address, other });
             }
         }
@@ -60,16 +71,20 @@ impl ConfigFile {
         let mut addresses: Vec<&Endpoint> = self.members.iter().map(|member| &member.peer).collect();
         addresses.sort_unstable();
         if let Some(pair) = addresses.windows(2).find(|pair| pair[0] == pair[1]) {
-            return Err(ConfigError::DuplicateAddress { address: pair[0].clone() });
+            return Err(ConfigError::DuplicateAddress {
+                address: pair[0].clone(),
+            });
         }
         let own = self.members.iter().find(|member| member.name == self.node);
         match (own.map(|own| &own.peer), &self.advertise) {
-            (Some(own), Some(advertise)) if advertise != own => {
-                Err(ConfigError::WrongAdvertise { advertise: advertise.clone(), listed: own.clone() })
-            }
-            (Some(own), None) if own.port() != self.peer.port() => {
-                Err(ConfigError::WrongPeerPort { peer: self.peer, listed_port: own.port() })
-            }
+            (Some(own), Some(advertise)) if advertise != own => Err(ConfigError::WrongAdvertise {
+                advertise: advertise.clone(),
+                listed: own.clone(),
+            }),
+            (Some(own), None) if own.port() != self.peer.port() => Err(ConfigError::WrongPeerPort {
+                peer: self.peer,
+                listed_port: own.port(),
+            }),
             (None, _) => self.check_new_node(),
             _ => Ok(()),
         }
@@ -78,7 +93,9 @@ impl ConfigFile {
     /// Catches two common errors: a copied file in which only the name was changed, and a misspelled name.
     fn check_new_node(&self) -> Result<(), ConfigError> {
         let own = self.advertise.clone().unwrap_or_else(|| self.peer.into());
-        let Some(member) = self.members.iter().find(|member| member.peer == own) else { return Ok(()) };
+        let Some(member) = self.members.iter().find(|member| member.peer == own) else {
+            return Ok(());
+        };
         Err(ConfigError::AddressOfMember {
             address: own,
             member: member.name.clone(),
@@ -88,7 +105,10 @@ impl ConfigFile {
 
     fn check_web_origins(&self) -> Result<(), ConfigError> {
         let check = |origin: &String| origin.parse::<WebOrigin>().map(drop);
-        self.web_origins.iter().try_for_each(check).map_err(ConfigError::WebOrigin)
+        self.web_origins
+            .iter()
+            .try_for_each(check)
+            .map_err(ConfigError::WebOrigin)
     }
 
     fn check_quorums(&self) -> Result<(), ConfigError> {
@@ -96,7 +116,11 @@ impl ConfigFile {
             if let Quorum::Count(count) = quorum
                 && !(1..=self.n).contains(&count)
             {
-                return Err(ConfigError::Quorum { key, count, n: self.n });
+                return Err(ConfigError::Quorum {
+                    key,
+                    count,
+                    n: self.n,
+                });
             }
         }
         Ok(())
@@ -118,17 +142,41 @@ impl ConfigFile {
         let count = |value: Option<u32>| value.map(u64::from);
         for (key, value, allowed) in [
             ("connections_max", count(Some(self.connections_max)), 1..=1 << 20),
-            ("header_bytes_max", count(Some(self.header_bytes_max)), HEADER_BYTES_MIN..=1 << 20),
-            ("body_bytes_max", count(Some(self.body_bytes_max)), 1..=BODY_BYTES_LIMIT),
-            ("bodies_bytes_max", count(Some(self.bodies_bytes_max)), 1..=1 << 31),
+            (
+                "header_bytes_max",
+                count(Some(self.header_bytes_max)),
+                HEADER_BYTES_MIN..=1 << 20,
+            ),
+            (
+                "body_bytes_max",
+                count(Some(self.body_bytes_max)),
+                1..=BODY_BYTES_LIMIT,
+            ),
+            (
+                "bodies_bytes_max",
+                count(Some(self.bodies_bytes_max)),
+                1..=1 << 31,
+            ),
             ("header_timeout_ms", Some(self.header_timeout_ms), TIME_MS),
             ("body_timeout_ms", Some(self.body_timeout_ms), TIME_MS),
             ("slow_request_ms", Some(self.slow_request_ms), 0..=TIME_LIMIT_MS),
             ("peer_queue_max", count(Some(self.peer_queue_max)), 1..=1 << 24),
-            ("scrub_interval_ms", Some(self.scrub_interval_ms), 0..=REAP_LIMIT_MS),
-            ("scrub_bytes_per_second", Some(self.scrub_bytes_per_second), 1 << 10..=1 << 40),
+            (
+                "scrub_interval_ms",
+                Some(self.scrub_interval_ms),
+                0..=REAP_LIMIT_MS,
+            ),
+            (
+                "scrub_bytes_per_second",
+                Some(self.scrub_bytes_per_second),
+                1 << 10..=1 << 40,
+            ),
             ("requests_max", count(self.requests_max), 1..=1 << 24),
-            ("tombstone_retention_ms", self.tombstone_retention_ms, 0..=RETENTION_LIMIT_MS),
+            (
+                "tombstone_retention_ms",
+                self.tombstone_retention_ms,
+                0..=RETENTION_LIMIT_MS,
+            ),
             ("storage_wait_max_ms", self.storage_wait_max_ms, 0..=TIME_LIMIT_MS),
             ("suspect_after", count(self.suspect_after), 1..=1 << 20),
             ("hedge_after_ms", self.hedge_after_ms, 0..=TIME_LIMIT_MS),
@@ -146,13 +194,37 @@ impl ConfigFile {
             ("handoff_batch_max", count(self.handoff_batch_max), 1..=1 << 16),
             ("hint_bytes_max", self.hint_bytes_max, 1..=u64::MAX >> 1),
             ("siblings_bytes_max", self.siblings_bytes_max, 1..=KEY_BYTES_LIMIT),
-            ("data_type_bytes_max", self.data_type_bytes_max, 1..=KEY_BYTES_LIMIT),
-            ("background_latency_target_ms", self.background_latency_target_ms, 0..=TIME_LIMIT_MS),
+            (
+                "data_type_bytes_max",
+                self.data_type_bytes_max,
+                1..=KEY_BYTES_LIMIT,
+            ),
+            (
+                "background_latency_target_ms",
+                self.background_latency_target_ms,
+                0..=TIME_LIMIT_MS,
+            ),
             ("background_window_ms", self.background_window_ms, TIME_MS),
-            ("background_rate_min", count(self.background_rate_min), 1..=RATE_LIMIT),
-            ("background_rate_max", count(self.background_rate_max), 1..=RATE_LIMIT),
-            ("background_pause_factor", count(self.background_pause_factor), 0..=100),
-            ("past_entries_max", count(self.past_entries_max), 1..=PAST_ENTRIES_LIMIT),
+            (
+                "background_rate_min",
+                count(self.background_rate_min),
+                1..=RATE_LIMIT,
+            ),
+            (
+                "background_rate_max",
+                count(self.background_rate_max),
+                1..=RATE_LIMIT,
+            ),
+            (
+                "background_pause_factor",
+                count(self.background_pause_factor),
+                0..=100,
+            ),
+            (
+                "past_entries_max",
+                count(self.past_entries_max),
+                1..=PAST_ENTRIES_LIMIT,
+            ),
         ] {
             if let Some(value) = value.filter(|value| !allowed.contains(value)) {
                 let (min, max) = allowed.into_inner();
@@ -160,7 +232,10 @@ impl ConfigFile {
             }
         }
         if self.bodies_bytes_max < self.body_bytes_max {
-            return Err(ConfigError::BodiesBytes { value: self.bodies_bytes_max, min: self.body_bytes_max });
+            return Err(ConfigError::BodiesBytes {
+                value: self.bodies_bytes_max,
+                min: self.body_bytes_max,
+            });
         }
         Ok(())
     }
@@ -198,14 +273,19 @@ impl Member {
                 max: u16::MAX.into(),
             });
         }
-        self.zone.iter().try_for_each(|zone| check_name("member.zone", zone))
+        self.zone
+            .iter()
+            .try_for_each(|zone| check_name("member.zone", zone))
     }
 }
 
 fn check_name(key: &'static str, name: &str) -> Result<(), ConfigError> {
     match name {
         "" => Err(ConfigError::EmptyName { key }),
-        _ if name.len() > NAME_BYTES_MAX => Err(ConfigError::NameTooLong { key, bytes: name.len() }),
+        _ if name.len() > NAME_BYTES_MAX => Err(ConfigError::NameTooLong {
+            key,
+            bytes: name.len(),
+        }),
         _ => Ok(()),
     }
 }

@@ -37,7 +37,10 @@ impl Endpoint {
 
     #[must_use]
     pub fn with_port(&self, port: u16) -> Self {
-        Self { host: self.host.clone(), port }
+        Self {
+            host: self.host.clone(),
+            port,
+        }
     }
 
     /// Returns the host, which may be a name that needs resolving, and the port.
@@ -52,7 +55,10 @@ impl Endpoint {
 
 impl From<SocketAddr> for Endpoint {
     fn from(address: SocketAddr) -> Self {
-        Self { host: Host::Address(address.ip()), port: address.port() }
+        Self {
+            host: Host::Address(address.ip()),
+            port: address.port(),
+        }
     }
 }
 
@@ -69,7 +75,9 @@ impl FromStr for Endpoint {
         if let Ok(address) = text.parse::<SocketAddr>() {
             return Ok(address.into());
         }
-        let invalid = || InvalidEndpoint { text: text.to_owned() };
+        let invalid = || InvalidEndpoint {
+            text: text.to_owned(),
+        };
         let (name, port) = text.rsplit_once(':').ok_or_else(invalid)?;
         let port = port.parse().ok().filter(|port| *port != 0).ok_or_else(invalid)?;
         let is_label = |label: &str| {
@@ -81,7 +89,10 @@ impl FromStr for Endpoint {
         let is_name =
             name.len() <= NAME_BYTES_MAX && name.strip_suffix('.').unwrap_or(name).split('.').all(is_label);
         if is_name && !is_address {
-            Ok(Self { host: Host::Name(name.to_owned()), port })
+            Ok(Self {
+                host: Host::Name(name.to_owned()),
+                port,
+            })
         } else {
             Err(invalid())
         }
@@ -117,10 +128,17 @@ mod tests {
 
     #[test]
     fn addresses_and_names_survive_a_round_trip() {
-        for text in
-            ["10.0.0.1:8099", "[::1]:8099", "n1:8099", "cartwheel-0.cartwheel-peers:1", "a.b.c.:65535"]
-        {
-            assert_eq!(text.parse::<Endpoint>().map(|endpoint| endpoint.to_string()), Ok(text.to_owned()));
+        for text in [
+            "10.0.0.1:8099",
+            "[::1]:8099",
+            "n1:8099",
+            "cartwheel-0.cartwheel-peers:1",
+            "a.b.c.:65535",
+        ] {
+            assert_eq!(
+                text.parse::<Endpoint>().map(|endpoint| endpoint.to_string()),
+                Ok(text.to_owned())
+            );
         }
         for text in [
             "",

@@ -23,17 +23,28 @@ pub(super) fn parse_with(
         .collect();
     variables.sort();
     // Prefer `parse`, whose errors include a line number.
-    let Some(table) = toml::from_str::<Table>(text).ok().filter(|_| !variables.is_empty()) else {
+    let Some(table) = toml::from_str::<Table>(text)
+        .ok()
+        .filter(|_| !variables.is_empty())
+    else {
         return parse(text);
     };
     // Apply all variables together, because a single one may leave a table incomplete.
     merge(&table, &variables).map_err(|why| {
         let has_same_error = |count: &usize| merge(&table, &variables[..*count]).as_ref() == Err(&why);
-        match (0..variables.len()).find(has_same_error).unwrap_or(variables.len()).checked_sub(1) {
+        match (0..variables.len())
+            .find(has_same_error)
+            .unwrap_or(variables.len())
+            .checked_sub(1)
+        {
             None => parse(text).err().unwrap_or(why),
             Some(culprit) => {
                 let (name, value) = variables[culprit].clone();
-                ConfigError::Variable { name, value, error: Box::new(why) }
+                ConfigError::Variable {
+                    name,
+                    value,
+                    error: Box::new(why),
+                }
             }
         }
     })
@@ -45,8 +56,10 @@ type Variable = (String, String);
 /// Applies `variables` to the file's table.
 fn merge(file: &Table, variables: &[Variable]) -> Result<ConfigFile, ConfigError> {
     let text = |value: &String| Value::String(value.clone());
-    let mut values: Vec<Value> =
-        variables.iter().map(|(_, value)| parse_value(value).unwrap_or_else(|| text(value))).collect();
+    let mut values: Vec<Value> = variables
+        .iter()
+        .map(|(_, value)| parse_value(value).unwrap_or_else(|| text(value)))
+        .collect();
     let mut errors = vec![None; variables.len()];
     loop {
         let mut table = file.clone();
@@ -61,7 +74,11 @@ fn merge(file: &Table, variables: &[Variable]) -> Result<ConfigFile, ConfigError
             Err(Mistake::Value { path, message }) => (path, message),
             Err(Mistake::Syntax { message, .. }) => (String::new(), message),
         };
-        let why = ConfigError::Toml(TomlError { line: None, key: path.clone(), message });
+        let why = ConfigError::Toml(TomlError {
+            line: None,
+            key: path.clone(),
+            message,
+        });
         // A value such as `7` may have been meant as a string.
         match variables.iter().rposition(|(name, _)| is_within(&path, name)) {
             Some(index) if errors[index].is_none() && !values[index].is_str() => {
@@ -83,7 +100,8 @@ fn parse_value(text: &str) -> Option<Value> {
 /// lies within it.
 fn is_within(path: &str, name: &str) -> bool {
     let setting = name.to_ascii_lowercase().replace("__", ".");
-    path.strip_prefix(&setting).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
+    path.strip_prefix(&setting)
+        .is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
 }
 
 /// `name` is the variable's name without the prefix.
@@ -94,7 +112,9 @@ fn override_setting(table: &mut Table, name: &str, value: Value) -> Result<(), C
     let mut inner = table;
     for name in tables {
         let entry = inner.entry(name).or_insert_with(|| Value::Table(Table::new()));
-        inner = entry.as_table_mut().ok_or_else(|| ConfigError::NotATable { key: name.to_owned() })?;
+        inner = entry
+            .as_table_mut()
+            .ok_or_else(|| ConfigError::NotATable { key: name.to_owned() })?;
     }
     inner.insert(key.to_owned(), value);
     Ok(())
@@ -117,7 +137,12 @@ mod tests {
     "#;
 
     fn override_with(pairs: &[(&str, &str)]) -> Result<ConfigFile, ConfigError> {
-        parse_with(FILE, pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())))
+        parse_with(
+            FILE,
+            pairs
+                .iter()
+                .map(|(name, value)| ((*name).to_owned(), (*value).to_owned())),
+        )
     }
 
     #[test]
@@ -127,7 +152,10 @@ mod tests {
             ("CARTWHEEL_SET_NODE", "7"),
             ("CARTWHEEL_SET_W", "all"),
             ("CARTWHEEL_SET_PARTITIONS", "128"),
-            ("CARTWHEEL_SET_MEMBER", r#"[{ name = "7", peer = "n7.example.org:8099" }]"#),
+            (
+                "CARTWHEEL_SET_MEMBER",
+                r#"[{ name = "7", peer = "n7.example.org:8099" }]"#,
+            ),
             ("PATH", "/bin"),
         ])
         .expect("valid");
@@ -154,24 +182,39 @@ mod tests {
         let partial_file = format!("{FILE}\n[tls]\ncertificate = \"n1.pem\"\nkey = \"n1.key\"");
         let with_ca = |pairs: &[(&str, &str)]| {
             let pairs = variables[..1].iter().chain(pairs);
-            parse_with(&partial_file, pairs.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())))
+            parse_with(
+                &partial_file,
+                pairs.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())),
+            )
         };
         assert!(with_ca(&[]).expect("valid").tls.is_some());
-        let why = with_ca(&[("CARTWHEEL_SET_W", "some")]).expect_err("refused").to_string();
-        assert!(why.starts_with("CARTWHEEL_SET_W=\"some\" (environment): w: "), "{why}");
+        let why = with_ca(&[("CARTWHEEL_SET_W", "some")])
+            .expect_err("refused")
+            .to_string();
+        assert!(
+            why.starts_with("CARTWHEEL_SET_W=\"some\" (environment): w: "),
+            "{why}"
+        );
         let why = override_with(&variables[..2]).expect_err("refused").to_string();
         assert!(why.ends_with(" (environment): tls: missing field `key`"), "{why}");
         let why = parse_with(&partial_file, [("CARTWHEEL_SET_N".to_owned(), "1".to_owned())])
             .expect_err("refused")
             .to_string();
-        assert!(why.contains("missing field `ca`") && !why.contains("environment"), "{why}");
+        assert!(
+            why.contains("missing field `ca`") && !why.contains("environment"),
+            "{why}"
+        );
     }
 
     #[test]
     fn errors_name_the_variable() {
         for (name, value, words) in [
             ("CARTWHEEL_SET_PARTITION", "8", "unknown field `partition`"),
-            ("CARTWHEEL_SET_PARTITIONS", "many", "partitions: invalid type: string \"many\""),
+            (
+                "CARTWHEEL_SET_PARTITIONS",
+                "many",
+                "partitions: invalid type: string \"many\"",
+            ),
             ("CARTWHEEL_SET_HTTP__PORT", "1", "http is not a table"),
         ] {
             let why = override_with(&[(name, value)]).expect_err("refused").to_string();

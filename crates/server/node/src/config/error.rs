@@ -21,7 +21,11 @@ pub enum ConfigError {
     Unquoted { error: TomlError, value: String },
     /// An error caused by an environment variable. `name` excludes the prefix.
     #[error("{PREFIX}{name}={value:?} (environment): {error}")]
-    Variable { name: String, value: String, error: Box<Self> },
+    Variable {
+        name: String,
+        value: String,
+        error: Box<Self>,
+    },
     #[error("{key} is not a table")]
     NotATable { key: String },
 
@@ -35,7 +39,11 @@ pub enum ConfigError {
     DuplicateName { name: String },
 
     #[error("{key}: {address} is already used by {other}; choose another address")]
-    ListenerConflict { key: &'static str, address: SocketAddr, other: &'static str },
+    ListenerConflict {
+        key: &'static str,
+        address: SocketAddr,
+        other: &'static str,
+    },
     #[error("member.peer: {address} is listed twice; each node needs its own address")]
     DuplicateAddress { address: Endpoint },
     #[error(
@@ -49,7 +57,11 @@ pub enum ConfigError {
     )]
     WrongPeerPort { peer: SocketAddr, listed_port: u16 },
     #[error("peer: {address} belongs to member {member:?}; {node:?} is not a member and needs its own")]
-    AddressOfMember { address: Endpoint, member: String, node: String },
+    AddressOfMember {
+        address: Endpoint,
+        member: String,
+        node: String,
+    },
     #[error("peer: {peer} is not an address that other nodes can reach; set advertise")]
     Unreachable { peer: Endpoint },
     #[error("web_origins: {0}")]
@@ -63,7 +75,12 @@ pub enum ConfigError {
     NotADnsName { key: &'static str, name: String },
 
     #[error("{key}: {value} is not allowed; expected {min}..={max}")]
-    OutOfRange { key: &'static str, value: u64, min: u64, max: u64 },
+    OutOfRange {
+        key: &'static str,
+        value: u64,
+        min: u64,
+        max: u64,
+    },
     #[error("{key}: {count} is not allowed; expected 1..={n} (n), one, quorum, all")]
     Quorum { key: &'static str, count: u8, n: u8 },
     #[error("bodies_bytes_max: {value} is not allowed; expected {min} (body_bytes_max)..=2147483648")]
@@ -100,7 +117,11 @@ pub struct TomlError {
 impl TomlError {
     /// Creates an error about the setting `key`, and looks up its line in `text`.
     pub(crate) fn at_key(text: &str, key: String, message: String) -> Self {
-        Self { line: cartwheel_toml::find_line(text, &key), key, message }
+        Self {
+            line: cartwheel_toml::find_line(text, &key),
+            key,
+            message,
+        }
     }
 }
 

@@ -27,8 +27,11 @@ impl ConfigFile {
         if !self.first_homes.is_empty() && self.is_founder() {
             return self.listed_ring().map_err(ConfigError::FirstHomes);
         }
-        let claimants: Vec<Claimant> =
-            self.members.iter().map(|member| member.share().claimant(member.id())).collect();
+        let claimants: Vec<Claimant> = self
+            .members
+            .iter()
+            .map(|member| member.share().claimant(member.id()))
+            .collect();
         Ok(Ring::founded(&claimants, self.partitions, self.n))
     }
 
@@ -36,22 +39,42 @@ impl ConfigFile {
         let lists = &self.first_homes;
         let partitions = self.partitions as usize;
         let founders: BTreeSet<&String> = self.members.iter().map(|member| &member.name).collect();
-        let length = if lists.iter().all(|list| list.len() == 1) { 1 } else { usize::from(self.n) };
+        let length = if lists.iter().all(|list| list.len() == 1) {
+            1
+        } else {
+            usize::from(self.n)
+        };
         let is_valid = |list: &&Vec<String>| {
             list.len() == length && founders.iter().filter(|name| list.contains(name)).count() == length
         };
         if let Some(list) = lists.iter().find(|list| !is_valid(list)) {
-            return Err(FirstHomesError::InvalidList { list: list.clone(), length });
+            return Err(FirstHomesError::InvalidList {
+                list: list.clone(),
+                length,
+            });
         }
         if lists.len() > partitions {
-            return Err(FirstHomesError::TooManyLists { lists: lists.len(), partitions });
+            return Err(FirstHomesError::TooManyLists {
+                lists: lists.len(),
+                partitions,
+            });
         }
         let length_max = PREFERENCE_LIST_MAX.min(HOMES_MAX / partitions);
         if length > length_max {
             return Err(FirstHomesError::ListTooLong { length, length_max });
         }
-        let homes = lists.iter().cycle().take(partitions).flatten().map(|name| NodeId::from_name(name));
-        Ok(Ring::from_homes(RingEpoch::FIRST, self.partitions, homes.collect(), None)?)
+        let homes = lists
+            .iter()
+            .cycle()
+            .take(partitions)
+            .flatten()
+            .map(|name| NodeId::from_name(name));
+        Ok(Ring::from_homes(
+            RingEpoch::FIRST,
+            self.partitions,
+            homes.collect(),
+            None,
+        )?)
     }
 }
 
@@ -65,10 +88,27 @@ mod tests {
 
     fn ring(lists: &[&str]) -> Result<Ring, ConfigError> {
         let address = |port| SocketAddr::from(([127, 0, 0, 1], port));
-        let members = (1..).zip(["a", "b", "c"]).map(|(port, name)| Member::new(name.into(), address(port)));
-        let file = ConfigFile::new("shop".into(), "a".into(), address(9), address(1), members.collect());
-        let first_homes = lists.iter().map(|list| list.chars().map(String::from).collect()).collect();
-        ConfigFile { partitions: 8, n: 2, first_homes, ..file }.first_ring()
+        let members = (1..)
+            .zip(["a", "b", "c"])
+            .map(|(port, name)| Member::new(name.into(), address(port)));
+        let file = ConfigFile::new(
+            "shop".into(),
+            "a".into(),
+            address(9),
+            address(1),
+            members.collect(),
+        );
+        let first_homes = lists
+            .iter()
+            .map(|list| list.chars().map(String::from).collect())
+            .collect();
+        ConfigFile {
+            partitions: 8,
+            n: 2,
+            first_homes,
+            ..file
+        }
+        .first_ring()
     }
 
     #[test]
@@ -87,7 +127,10 @@ mod tests {
             (&["abc"], "2 different members"),
             (&["ab", "bc", "ca"].repeat(3), "9 lists are too many"),
         ] {
-            assert!(ring(lists).is_err_and(|error| error.to_string().contains(why)), "{lists:?}");
+            assert!(
+                ring(lists).is_err_and(|error| error.to_string().contains(why)),
+                "{lists:?}"
+            );
         }
     }
 }

@@ -11,17 +11,30 @@ use toml::{Table, Value};
 use super::ConfigFile;
 
 pub(super) fn parse(text: &str) -> Result<ConfigFile, Mistake> {
-    let Ok(written) = toml::from_str::<Table>(text) else { return cartwheel_toml::parse(text) };
+    let Ok(written) = toml::from_str::<Table>(text) else {
+        return cartwheel_toml::parse(text);
+    };
     // JSON also lists the settings that have no value.
     let address = SocketAddr::from(([0; 4], 0));
-    let known = json!(ConfigFile::new(String::new(), String::new(), address, address, Vec::new()));
+    let known = json!(ConfigFile::new(
+        String::new(),
+        String::new(),
+        address,
+        address,
+        Vec::new()
+    ));
     let mut plain = Table::new();
     for (key, value) in &written {
-        let mistake = |message| Mistake::Value { path: key.clone(), message };
+        let mistake = |message| Mistake::Value {
+            path: key.clone(),
+            message,
+        };
         let key_ms = format!("{key}_ms");
         if known.get(&key_ms).is_some() {
             if written.contains_key(&key_ms) {
-                return Err(mistake(format!("{key_ms} is the same setting; keep only one of them")));
+                return Err(mistake(format!(
+                    "{key_ms} is the same setting; keep only one of them"
+                )));
             }
             plain.insert(key_ms, milliseconds(value).map_err(mistake)?);
         } else if let (Some(text), Some(_)) = (value.as_str(), known.get(key)) {
@@ -30,37 +43,56 @@ pub(super) fn parse(text: &str) -> Result<ConfigFile, Mistake> {
             plain.insert(key.clone(), value.clone());
         }
     }
-    if plain == written { cartwheel_toml::parse(text) } else { cartwheel_toml::parse(&plain.to_string()) }
+    if plain == written {
+        cartwheel_toml::parse(text)
+    } else {
+        cartwheel_toml::parse(&plain.to_string())
+    }
 }
 
 /// Returns `request_timeout` for `request_timeout_ms`, and the reverse.
 pub(super) fn other_spelling(key: &str) -> String {
-    key.strip_suffix("_ms").map_or_else(|| format!("{key}_ms"), str::to_owned)
+    key.strip_suffix("_ms")
+        .map_or_else(|| format!("{key}_ms"), str::to_owned)
 }
 
 fn milliseconds(value: &Value) -> Result<Value, String> {
-    let duration = value.as_str().and_then(|text| humantime::parse_duration(text).ok());
+    let duration = value
+        .as_str()
+        .and_then(|text| humantime::parse_duration(text).ok());
     let duration = duration.ok_or("expected a duration with a unit, such as \"250ms\" or \"5s\"")?;
     // Rounding could give 0, which turns some features off.
     if !duration.subsec_nanos().is_multiple_of(1_000_000) {
         return Err("must be a whole number of milliseconds".to_owned());
     }
-    i64::try_from(duration.as_millis()).map(Value::from).map_err(|_| "the duration is too long".to_owned())
+    i64::try_from(duration.as_millis())
+        .map(Value::from)
+        .map_err(|_| "the duration is too long".to_owned())
 }
 
 fn plain_value(key: &str, text: &str) -> Result<Value, String> {
     if key.contains("_bytes") {
-        let bytes = text.parse::<ByteSize>().ok().and_then(|size| i64::try_from(size.as_u64()).ok());
-        bytes.map(Value::from).ok_or_else(|| format!("{text:?} is not a size, such as 4096 or \"16MiB\""))
+        let bytes = text
+            .parse::<ByteSize>()
+            .ok()
+            .and_then(|size| i64::try_from(size.as_u64()).ok());
+        bytes
+            .map(Value::from)
+            .ok_or_else(|| format!("{text:?} is not a size, such as 4096 or \"16MiB\""))
     } else if let Some(name) = key.strip_suffix("_ms") {
-        Err(format!("expected a number of milliseconds; for a unit, write {name} = \"5s\""))
+        Err(format!(
+            "expected a number of milliseconds; for a unit, write {name} = \"5s\""
+        ))
     } else if ["http", "https", "pb", "peer"].contains(&key) {
         // Other names are not resolved, so that DNS cannot decide which network a node is exposed to.
-        let address =
-            text.strip_prefix("localhost:").map_or(text.to_owned(), |port| format!("127.0.0.1:{port}"));
+        let address = text
+            .strip_prefix("localhost:")
+            .map_or(text.to_owned(), |port| format!("127.0.0.1:{port}"));
         match address.parse::<SocketAddr>() {
             Ok(_) => Ok(address.into()),
-            Err(_) => Err(format!("cannot listen on {text:?}; use IP:PORT or localhost:PORT")),
+            Err(_) => Err(format!(
+                "cannot listen on {text:?}; use IP:PORT or localhost:PORT"
+            )),
         }
     } else {
         Ok(text.into())

@@ -24,9 +24,14 @@ pub(crate) struct FileContent {
 
 impl FileContent {
     pub fn read<E>(path: &Path) -> Result<Self, FileError<E>> {
-        let bytes =
-            std::fs::read(path).map_err(|error| FileError::Unreadable { path: path.to_owned(), error })?;
-        Ok(Self { path: path.to_owned(), bytes })
+        let bytes = std::fs::read(path).map_err(|error| FileError::Unreadable {
+            path: path.to_owned(),
+            error,
+        })?;
+        Ok(Self {
+            path: path.to_owned(),
+            bytes,
+        })
     }
 
     /// Attributes `error` to this file.
@@ -74,7 +79,10 @@ impl<T: Send + Sync + 'static, E: Display + 'static> ReloadedFiles<T, E> {
     ) -> Result<Arc<Self>, FileError<E>> {
         let files = read(&paths)?;
         let present = RwLock::new(Arc::new(parse(&files, None)?));
-        let hashes = Mutex::new(ContentHashes { valid: fingerprint(&files), invalid: None });
+        let hashes = Mutex::new(ContentHashes {
+            valid: fingerprint(&files),
+            invalid: None,
+        });
         Ok(Arc::new(Self {
             subject,
             paths,
@@ -99,8 +107,10 @@ impl<T: Send + Sync + 'static, E: Display + 'static> ReloadedFiles<T, E> {
         let mut hashes = lock(&self.hashes);
         let files = read::<E>(&self.paths);
         // Treat a read error like any other invalid content.
-        let hash =
-            files.as_ref().map_or_else(|why| xxh3_64(why.to_string().as_bytes()), |files| fingerprint(files));
+        let hash = files.as_ref().map_or_else(
+            |why| xxh3_64(why.to_string().as_bytes()),
+            |files| fingerprint(files),
+        );
         if hash == hashes.valid {
             hashes.invalid = None;
             *lock(&self.error) = None;
@@ -109,9 +119,15 @@ impl<T: Send + Sync + 'static, E: Display + 'static> ReloadedFiles<T, E> {
         match files.and_then(|files| (self.parse)(&files, Some(&self.present()))) {
             Ok(new) => {
                 *self.present.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(new);
-                *hashes = ContentHashes { valid: hash, invalid: None };
+                *hashes = ContentHashes {
+                    valid: hash,
+                    invalid: None,
+                };
                 *lock(&self.error) = None;
-                tracing::info!(what = self.subject, "files have changed; their new content is used");
+                tracing::info!(
+                    what = self.subject,
+                    "files have changed; their new content is used"
+                );
             }
             Err(why) => match hashes.invalid {
                 Some((last_hash, true)) if last_hash == hash => {}
@@ -175,7 +191,11 @@ mod tests {
             numbers.reload();
             numbers.reload();
             assert_eq!(*numbers.present(), expected, "after {text:?}");
-            assert_eq!(numbers.error().is_some(), text != expected.to_string(), "after {text:?}");
+            assert_eq!(
+                numbers.error().is_some(),
+                text != expected.to_string(),
+                "after {text:?}"
+            );
         }
         std::fs::remove_file(&path).expect("removed");
         numbers.reload();
@@ -186,6 +206,9 @@ mod tests {
     fn an_error_on_the_first_read_includes_the_path() {
         let why =
             ReloadedFiles::open("number", vec!["/nowhere/number".into()], number).expect_err("no such file");
-        assert!(why.to_string().starts_with("/nowhere/number: cannot be read: "), "{why}");
+        assert!(
+            why.to_string().starts_with("/nowhere/number: cannot be read: "),
+            "{why}"
+        );
     }
 }

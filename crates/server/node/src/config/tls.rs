@@ -58,12 +58,20 @@ impl ConfigFile {
     }
 
     fn paths(&mut self) -> impl Iterator<Item = &mut PathBuf> {
-        let peers = self.tls.iter_mut().flat_map(|tls| [&mut tls.ca, &mut tls.certificate, &mut tls.key]);
-        let clients = self
-            .client_tls
+        let peers = self
+            .tls
             .iter_mut()
-            .flat_map(|tls| [&mut tls.certificate, &mut tls.key].into_iter().chain(&mut tls.client_ca));
-        [&mut self.data, &mut self.backups].into_iter().chain(peers).chain(clients).chain(&mut self.security)
+            .flat_map(|tls| [&mut tls.ca, &mut tls.certificate, &mut tls.key]);
+        let clients = self.client_tls.iter_mut().flat_map(|tls| {
+            [&mut tls.certificate, &mut tls.key]
+                .into_iter()
+                .chain(&mut tls.client_ca)
+        });
+        [&mut self.data, &mut self.backups]
+            .into_iter()
+            .chain(peers)
+            .chain(clients)
+            .chain(&mut self.security)
     }
 
     /// Checks that `https` and `client_tls` are consistent and, with peer TLS, that every node name can
@@ -80,7 +88,10 @@ impl ConfigFile {
         let named = self.members.iter().map(|member| ("member.name", &member.name));
         for (key, name) in named.chain([("node", &self.node)]) {
             if !is_provable(name) {
-                return Err(ConfigError::NotADnsName { key, name: name.clone() });
+                return Err(ConfigError::NotADnsName {
+                    key,
+                    name: name.clone(),
+                });
             }
         }
         Ok(())

@@ -23,7 +23,9 @@ impl FromStr for WebOrigin {
 
     /// Parses an origin such as `https://shop.example` or `http://10.0.0.1:8098`, or a page's URL.
     fn from_str(text: &str) -> Result<Self, InvalidOrigin> {
-        let invalid = || InvalidOrigin { text: text.to_owned() };
+        let invalid = || InvalidOrigin {
+            text: text.to_owned(),
+        };
         let uri: Uri = text.parse().map_err(|_| invalid())?;
         let is_tls = match uri.scheme_str() {
             Some("http") => false,
@@ -32,7 +34,11 @@ impl FromStr for WebOrigin {
         };
         let authority = uri.authority().ok_or_else(invalid)?;
         let port = authority.port_u16().unwrap_or(if is_tls { 443 } else { 80 });
-        Ok(Self { is_tls, host: authority.host().to_ascii_lowercase(), port })
+        Ok(Self {
+            is_tls,
+            host: authority.host().to_ascii_lowercase(),
+            port,
+        })
     }
 }
 

@@ -22,7 +22,11 @@ pub(super) struct DampedOutcome {
 
 impl DampedOutcome {
     pub fn new(check: Check) -> Self {
-        Self { check, shown: Outcome::Unknown("the node has just started"), contradicted_since: None }
+        Self {
+            check,
+            shown: Outcome::Unknown("the node has just started"),
+            contradicted_since: None,
+        }
     }
 
     /// Records the latest outcome. Returns `true` if the check starts or stops failing as a result.
@@ -58,7 +62,11 @@ mod tests {
         let mut damped = DampedOutcome::new(check);
         let mut shown = String::new();
         for (second, letter) in (0..).zip(outcomes.chars()) {
-            let outcome = if letter == 'x' { Outcome::Failed(String::new()) } else { Outcome::Passed };
+            let outcome = if letter == 'x' {
+                Outcome::Failed(String::new())
+            } else {
+                Outcome::Passed
+            };
             let was_failed = damped.shown.is_failed();
             let is_change = damped.update(outcome, start + Duration::from_secs(second));
             assert_eq!(is_change, was_failed != damped.shown.is_failed());

@@ -32,13 +32,24 @@ struct State {
 
 impl DiskProbe {
     pub fn new(data: &Path, inspector: Inspector) -> Self {
-        Self { path: data.join(FILE), inspector, state: Mutex::default() }
+        Self {
+            path: data.join(FILE),
+            inspector,
+            state: Mutex::default(),
+        }
     }
 
     pub fn facts(&self) -> DiskFacts {
         let state = lock(&self.state);
-        let probe_wait = state.running_since.map(|since| since.elapsed()).unwrap_or_default();
-        DiskFacts { probe_wait, write: state.write.clone(), space: state.space }
+        let probe_wait = state
+            .running_since
+            .map(|since| since.elapsed())
+            .unwrap_or_default();
+        DiskFacts {
+            probe_wait,
+            write: state.write.clone(),
+            space: state.space,
+        }
     }
 
     /// Runs probes sequentially, so a hung disk ties up only one thread. Returns when the process shuts down.
@@ -52,9 +63,15 @@ impl DiskProbe {
                 inspector.check_in_place();
                 (write(file, &path), measure_space(&inspector))
             };
-            let Ok((written, space)) = runtime::blocking(probe).await else { return };
+            let Ok((written, space)) = runtime::blocking(probe).await else {
+                return;
+            };
             let write = written.as_ref().map(drop).map_err(classify);
-            *lock(&self.state) = State { running_since: None, write: Some(write), space };
+            *lock(&self.state) = State {
+                running_since: None,
+                write: Some(write),
+                space,
+            };
             file = written.ok();
             tokio::time::sleep(PROBE_INTERVAL).await;
         }

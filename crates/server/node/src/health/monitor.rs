@@ -35,8 +35,17 @@ async fn update_regularly(api: &ClientApi, probe: &DiskProbe) {
         let answer = timeout(SERVER_TIMEOUT, api.send_request(request)).await;
         let Ok(node) = answer.ok().transpose() else { return };
         let is_serving = node.as_ref().is_some_and(|node| node.not_serving.is_none());
-        api.health.update(&Facts::Running { node, disk: probe.facts(), files: file_facts(api) });
-        sleep(if is_serving { INTERVAL } else { INTERVAL_UNTIL_SERVING }).await;
+        api.health.update(&Facts::Running {
+            node,
+            disk: probe.facts(),
+            files: file_facts(api),
+        });
+        sleep(if is_serving {
+            INTERVAL
+        } else {
+            INTERVAL_UNTIL_SERVING
+        })
+        .await;
     }
 }
 
@@ -44,7 +53,9 @@ fn file_facts(api: &ClientApi) -> Box<FileFacts> {
     let mut facts = Box::<FileFacts>::default();
     api.certificates.peers.check(&mut facts);
     api.certificates.clients.check(&mut facts);
-    facts.not_reloaded.extend(api.gate.file.as_ref().and_then(|users| users.error()));
+    facts
+        .not_reloaded
+        .extend(api.gate.file.as_ref().and_then(|users| users.error()));
     facts
 }
 

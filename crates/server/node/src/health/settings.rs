@@ -36,7 +36,10 @@ impl CommonSettings {
     /// Adds the security settings, which can change while the node runs.
     pub fn with_security(&self, gate: &Gate) -> Self {
         let mut values = self.0.clone();
-        values.insert("security".to_owned(), json!(if gate.is_on() { "on" } else { "off" }));
+        values.insert(
+            "security".to_owned(),
+            json!(if gate.is_on() { "on" } else { "off" }),
+        );
         if gate.is_on() {
             let users = gate.file.as_ref().map(|file| file.present()).unwrap_or_default();
             values.insert("the security file's checksum".to_owned(), json!(users.checksum()));

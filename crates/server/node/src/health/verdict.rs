@@ -34,7 +34,11 @@ pub(crate) enum Facts {
     /// The store has failed or cannot be opened, for the given reason.
     Degraded(String),
     /// `node` is `None` if the server task is unresponsive.
-    Running { node: Option<NodeFacts>, disk: DiskFacts, files: Box<FileFacts> },
+    Running {
+        node: Option<NodeFacts>,
+        disk: DiskFacts,
+        files: Box<FileFacts>,
+    },
 }
 
 /// The facts that come from the server task.
@@ -146,7 +150,9 @@ const NO_SIZE: Outcome = Outcome::Unknown("the free space is not known");
 
 fn disk_hung(disk: &DiskFacts, node: Option<&NodeFacts>) -> Outcome {
     // A store that rejects updates applies none, but is not hung.
-    let store_wait = node.filter(|node| node.store_failures == 0).map(|node| node.store_wait);
+    let store_wait = node
+        .filter(|node| node.store_failures == 0)
+        .map(|node| node.store_wait);
     let wait = disk.probe_wait.max(store_wait.unwrap_or_default());
     if wait >= DISK_WAIT_MAX {
         Outcome::Failed(format!("a write has waited {} s for the disk", wait.as_secs()))
@@ -176,11 +182,15 @@ fn disk_full(disk: &DiskFacts, store_failures: u64) -> Outcome {
     let free = mebibytes(space.free_bytes);
     if space.left_for_writes() == 0 {
         let needed = mebibytes(space.needed_bytes);
-        Outcome::Failed(format!("the disk is full, so writes are refused: {free} are free, {needed} needed"))
+        Outcome::Failed(format!(
+            "the disk is full, so writes are refused: {free} are free, {needed} needed"
+        ))
     } else if store_failures > 0 && space.is_nearly_full() {
         // Near the limit, merges briefly free some space many times a second, so a single measurement can
         // miss the shortage.
-        Outcome::Failed(format!("the disk is full, so writes are refused: only {free} are free"))
+        Outcome::Failed(format!(
+            "the disk is full, so writes are refused: only {free} are free"
+        ))
     } else {
         Outcome::Passed
     }
@@ -190,7 +200,10 @@ fn disk_nearly_full(disk: &DiskFacts) -> Outcome {
     let Some(space) = disk.space else { return NO_SIZE };
     if space.is_nearly_full() {
         let left = mebibytes(space.left_for_writes());
-        Outcome::Failed(format!("{left} of {} are left for writes", mebibytes(space.disk_bytes)))
+        Outcome::Failed(format!(
+            "{left} of {} are left for writes",
+            mebibytes(space.disk_bytes)
+        ))
     } else {
         Outcome::Passed
     }
@@ -221,7 +234,10 @@ fn no_quorum(node: &NodeFacts) -> Outcome {
 /// A clock is correct if it agrees with more than half of the known clocks, including itself. One wrong clock
 /// out of three thus fails only its own node, while two clocks that disagree fail both.
 fn clock_off(peers: &[PeerFacts]) -> Outcome {
-    let clocks: Vec<_> = peers.iter().filter_map(|peer| Some((&peer.name, peer.clock?))).collect();
+    let clocks: Vec<_> = peers
+        .iter()
+        .filter_map(|peer| Some((&peer.name, peer.clock?)))
+        .collect();
     if clocks.is_empty() {
         return Outcome::Unknown("no other member has reported its time");
     }
@@ -247,9 +263,15 @@ fn difference(peer: &str, clock: ClockReport) -> String {
 
 fn catching_up(node: &NodeFacts) -> Outcome {
     if node.partitions_recovering > 0 {
-        Outcome::Failed(format!("it is missing data; partitions to recover: {}", node.partitions_recovering))
+        Outcome::Failed(format!(
+            "it is missing data; partitions to recover: {}",
+            node.partitions_recovering
+        ))
     } else if node.fetches > 0 {
-        Outcome::Failed(format!("it is fetching data from other homes; exchanges left: {}", node.fetches))
+        Outcome::Failed(format!(
+            "it is fetching data from other homes; exchanges left: {}",
+            node.fetches
+        ))
     } else {
         Outcome::Passed
     }
@@ -286,7 +308,11 @@ fn settings_differ(peers: &[PeerFacts]) -> Outcome {
 
 fn fail_if_any<'a>(problems: impl IntoIterator<Item = &'a String>) -> Outcome {
     let problems: Vec<&str> = problems.into_iter().map(String::as_str).collect();
-    if problems.is_empty() { Outcome::Passed } else { Outcome::Failed(problems.join("; ")) }
+    if problems.is_empty() {
+        Outcome::Passed
+    } else {
+        Outcome::Failed(problems.join("; "))
+    }
 }
 
 #[cfg(test)]

@@ -84,8 +84,11 @@ impl ClientApi {
         path: &str,
         body: &mut RequestBody,
     ) -> Response {
-        let allowed: Vec<&str> =
-            ROUTES.iter().filter(|(_, route)| *route == path).map(|(method, _)| *method).collect();
+        let allowed: Vec<&str> = ROUTES
+            .iter()
+            .filter(|(_, route)| *route == path)
+            .map(|(method, _)| *method)
+            .collect();
         if !allowed.is_empty() && !allowed.contains(&head.method.as_str()) {
             return not_allowed(&allowed.join(", "));
         }
@@ -105,20 +108,27 @@ impl ClientApi {
             ("GET", "cluster") => json(&self.send_request(NodeRequest::Cluster).await?),
             ("GET", "cluster/health") => json(&self.health_of_all().await?),
             ("GET", "cluster/plan") => json(&self.change_plan(AdminOp::Plan).await?),
-            ("POST", "cluster/stage") => {
-                json(&self.change_plan(OperatorOp::Stage(parse(bodies, head, body).await?)).await?)
-            }
+            ("POST", "cluster/stage") => json(
+                &self
+                    .change_plan(OperatorOp::Stage(parse(bodies, head, body).await?))
+                    .await?,
+            ),
             ("POST", "cluster/clear") => json(&self.change(AdminOp::Clear).await?),
             ("POST", "cluster/commit") => json(&self.commit(parse(bodies, head, body).await?).await?),
             ("POST", "cluster/raise-n") => {
                 let RaiseRequest { n } = parse(bodies, head, body).await?;
                 json(&self.change_plan(AdminOp::StageN { n }).await?)
             }
-            ("POST", "cluster/cancel") => {
-                json(&self.change(OperatorOp::Cancel(parse(bodies, head, body).await?)).await?)
-            }
+            ("POST", "cluster/cancel") => json(
+                &self
+                    .change(OperatorOp::Cancel(parse(bodies, head, body).await?))
+                    .await?,
+            ),
             ("POST", "cluster/accept-loss") => self.accept_loss(parse(bodies, head, body).await?).await,
-            ("POST", "backup") => self.back_up(parse(bodies, head, body).await?, head.uri.query()).await,
+            ("POST", "backup") => {
+                self.back_up(parse(bodies, head, body).await?, head.uri.query())
+                    .await
+            }
             ("GET", "backups") => self.list_backups().await,
             ("POST", "backups/prune") => self.prune_backups(parse(bodies, head, body).await?).await,
             ("POST", "backups/record") => self.record_backup(parse(bodies, head, body).await?).await,
@@ -132,10 +142,15 @@ impl ClientApi {
             ("GET", "props") => json(&self.send_request(NodeRequest::OwnProps).await?),
             ("GET", "security") => {
                 let metadata = self.send_request(NodeRequest::Metadata).await?;
-                json(&SecurityReport::of(&metadata, &self.gate.policy(), self.gate.file.is_some()))
+                json(&SecurityReport::of(
+                    &metadata,
+                    &self.gate.policy(),
+                    self.gate.file.is_some(),
+                ))
             }
             ("POST", "security") => {
-                self.change(OperatorOp::Security(parse(bodies, head, body).await?)).await?;
+                self.change(OperatorOp::Security(parse(bodies, head, body).await?))
+                    .await?;
                 json(&serde_json::json!({}))
             }
             ("GET", "partitions") => self.partitions().await,
@@ -146,7 +161,11 @@ impl ClientApi {
     async fn accept_loss(&self, request: AcceptedLoss) -> Result<Response, AdminError> {
         let mut partitions = match request.partitions {
             Some(partitions) => partitions,
-            None => self.send_request(NodeRequest::Cluster).await?.lost_partitions.unwrap_or_default(),
+            None => self
+                .send_request(NodeRequest::Cluster)
+                .await?
+                .lost_partitions
+                .unwrap_or_default(),
         };
         partitions.sort_unstable();
 
@@ -154,14 +173,18 @@ impl ClientApi {
         if !partitions.is_empty() {
             tracing::warn!(?partitions, "an operator has accepted the loss of data");
         }
-        json(&AcceptedLoss { partitions: Some(partitions) })
+        json(&AcceptedLoss {
+            partitions: Some(partitions),
+        })
     }
 
     /// Acquires the permit for a full scan of the store. The scanning thread must hold it, because the scan
     /// continues even if the client disconnects.
     pub(super) fn inspect(&self) -> Result<OwnedSemaphorePermit, AdminError> {
         let busy = "the store is already being scanned; try again later";
-        Arc::clone(&self.inspecting).try_acquire_owned().map_err(|_| AdminError::new("overloaded", busy))
+        Arc::clone(&self.inspecting)
+            .try_acquire_owned()
+            .map_err(|_| AdminError::new("overloaded", busy))
     }
 
     async fn partitions(&self) -> Result<Response, AdminError> {
@@ -183,7 +206,9 @@ pub(super) fn no_such_page(path: &str) -> AdminError {
 }
 
 fn started(number: Option<u64>) -> Result<Response, AdminError> {
-    json(&RoundReport { number: number.ok_or_else(|| AdminError::new("stopping", "the node is stopping"))? })
+    json(&RoundReport {
+        number: number.ok_or_else(|| AdminError::new("stopping", "the node is stopping"))?,
+    })
 }
 
 async fn parse<T: DeserializeOwned>(
@@ -203,9 +228,14 @@ pub(super) async fn parse_up_to<T: DeserializeOwned>(
 ) -> Result<(T, BufferedBody), AdminError> {
     let invalid = |message: String| AdminError::new("invalid", message);
     if !is_json(&head.headers) {
-        let content_type =
-            head.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        return Err(invalid(format!("content-type {content_type:?}; expected application/json")));
+        let content_type = head
+            .headers
+            .get(CONTENT_TYPE)
+            .and_then(|value| value.to_str().ok())
+            .unwrap_or_default();
+        return Err(invalid(format!(
+            "content-type {content_type:?}; expected application/json"
+        )));
     }
     let body = bodies.read_up_to(body, bytes_max).await;
     let body = body.map_err(|refusal| match refusal {
@@ -215,7 +245,10 @@ pub(super) async fn parse_up_to<T: DeserializeOwned>(
         refusal => invalid(refusal.to_string().trim_end().to_owned()),
     })?;
     let parsed = serde_json::from_slice(&body.bytes);
-    Ok((parsed.map_err(|error| invalid(format!("invalid request body: {error}")))?, body))
+    Ok((
+        parsed.map_err(|error| invalid(format!("invalid request body: {error}")))?,
+        body,
+    ))
 }
 
 pub(super) fn status_of(refused: &AdminError) -> StatusCode {
@@ -240,7 +273,11 @@ impl From<AdminError> for Unavailable {
             _ if status.is_client_error() => ErrorCode::Invalid,
             _ => ErrorCode::Failed,
         };
-        Self { status, code, message: refused.message }
+        Self {
+            status,
+            code,
+            message: refused.message,
+        }
     }
 }
 
@@ -259,6 +296,8 @@ pub(super) fn not_allowed(allow: &str) -> Response {
     let refused = AdminError::new("method_not_allowed", format!("method not allowed; use {allow}"));
     let mut response = render(StatusCode::METHOD_NOT_ALLOWED, &refused);
     // A method name is always a valid header value.
-    response.headers_mut().extend(HeaderValue::from_str(allow).ok().map(|allow| (ALLOW, allow)));
+    response
+        .headers_mut()
+        .extend(HeaderValue::from_str(allow).ok().map(|allow| (ALLOW, allow)));
     response
 }

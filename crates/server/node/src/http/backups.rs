@@ -26,7 +26,11 @@ impl ClientApi {
     /// matter to a backup of all members, because the former homes still have that.
     async fn check_has_lost_nothing(&self) -> Result<(), AdminError> {
         let report = self.send_request(NodeRequest::Status).await?;
-        refuse_if(if report.recovering > 0 { report.lack_of_data() } else { report.held_back })
+        refuse_if(if report.recovering > 0 {
+            report.lack_of_data()
+        } else {
+            report.held_back
+        })
     }
 
     pub(super) async fn back_up(
@@ -79,14 +83,28 @@ impl ClientApi {
         let w = defaults.and_then(|defaults| defaults.w.resolve(Quorum::Majority, defaults.n).ok());
 
         let store = UserBytes(self.on_disk(Inspector::backup_header).await?);
-        json(&Header { store, riak_defaults, w })
+        json(&Header {
+            store,
+            riak_defaults,
+            w,
+        })
     }
 
     pub(super) async fn backup_page(&self, request: PageRequest) -> Result<Response, AdminError> {
         self.check_has_lost_nothing().await?;
-        let PageRequest { source, tokens, after } = request;
-        let page = self.on_disk(move |store| store.backup_page(&source, &tokens, after.0)).await?;
-        Ok(pages::render(StatusCode::OK, HeaderValue::from_static("application/octet-stream"), page))
+        let PageRequest {
+            source,
+            tokens,
+            after,
+        } = request;
+        let page = self
+            .on_disk(move |store| store.backup_page(&source, &tokens, after.0))
+            .await?;
+        Ok(pages::render(
+            StatusCode::OK,
+            HeaderValue::from_static("application/octet-stream"),
+            page,
+        ))
     }
 
     pub(super) async fn list_backups(&self) -> Result<Response, AdminError> {
@@ -108,7 +126,11 @@ impl ClientApi {
 
     pub(super) async fn record_backup(&self, request: RecordRequest) -> Result<Response, AdminError> {
         let began = SystemTime::now().checked_sub(Duration::from_secs(request.age_seconds));
-        json(&self.on_disk(move |store| store.record_backup(began.unwrap_or(UNIX_EPOCH))).await?)
+        json(
+            &self
+                .on_disk(move |store| store.record_backup(began.unwrap_or(UNIX_EPOCH)))
+                .await?,
+        )
     }
 
     async fn on_disk<T: Send + 'static, E: Display + Send + 'static>(

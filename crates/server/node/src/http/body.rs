@@ -27,7 +27,10 @@ pub(super) struct RequestBody {
 
 impl RequestBody {
     pub fn new(head: &Parts, incoming: Incoming) -> Self {
-        Self { incoming, awaits_reader: head.headers.contains_key(EXPECT) }
+        Self {
+            incoming,
+            awaits_reader: head.headers.contains_key(EXPECT),
+        }
     }
 }
 
@@ -52,7 +55,8 @@ impl BodyLimits {
     /// be far larger than their text.
     pub(super) async fn read_json(&self, body: &mut RequestBody) -> Result<BufferedBody, Refusal> {
         let mut body = self.read(body).await?;
-        body.reserved.merge(self.reserve_body(json_memory(&body.bytes), body.bytes.len())?);
+        body.reserved
+            .merge(self.reserve_body(json_memory(&body.bytes), body.bytes.len())?);
         Ok(body)
     }
 
@@ -85,7 +89,10 @@ impl BodyLimits {
             }
             Some(())
         };
-        matches!(timeout(DISCARD_TIMEOUT.min(self.timeout), read).await, Ok(Some(())))
+        matches!(
+            timeout(DISCARD_TIMEOUT.min(self.timeout), read).await,
+            Ok(Some(()))
+        )
     }
 
     /// Reads a body, reserving memory as bytes arrive, so a client that announces a large body but sends
@@ -105,7 +112,10 @@ impl BodyLimits {
             pace.count(data.len());
             bytes.extend_from_slice(&data);
         }
-        Ok(BufferedBody { bytes: bytes.freeze(), reserved })
+        Ok(BufferedBody {
+            bytes: bytes.freeze(),
+            reserved,
+        })
     }
 
     fn reserve_body(&self, bytes: usize, held_bytes: usize) -> Result<OwnedSemaphorePermit, Refusal> {
@@ -122,7 +132,10 @@ const JSON_VALUE_BYTES: usize = 128;
 /// Estimates the memory needed to parse a JSON text. May overestimate, because commas and brackets inside
 /// strings count too.
 fn json_memory(text: &[u8]) -> usize {
-    text.iter().filter(|byte| matches!(byte, b',' | b'[' | b'{')).count() * JSON_VALUE_BYTES
+    text.iter()
+        .filter(|byte| matches!(byte, b',' | b'[' | b'{'))
+        .count()
+        * JSON_VALUE_BYTES
 }
 
 #[cfg(test)]
@@ -132,7 +145,10 @@ mod tests {
     #[test]
     fn json_values_need_at_most_the_estimated_memory() {
         assert_eq!(json_memory(b"5"), 0);
-        assert_eq!(json_memory(b"{\"add_all\": [\"milk\", \"bread\"]}"), 3 * JSON_VALUE_BYTES);
+        assert_eq!(
+            json_memory(b"{\"add_all\": [\"milk\", \"bread\"]}"),
+            3 * JSON_VALUE_BYTES
+        );
         let list = serde_json::from_slice::<Vec<serde_json::Value>>(b"[0,0,0,0]").expect("a list");
         assert!(list.len() * size_of_val(&list[0]) < json_memory(b"[0,0,0,0]"));
     }

@@ -69,7 +69,9 @@ impl ClientConnection {
                 admit_lines(principal, action, &request.lines)?;
                 let mut outcomes = self.import(request).await?;
                 if head.uri.query() != Some("expired=true") {
-                    let expired = outcomes.iter_mut().filter(|outcome| **outcome == ImportOutcome::Expired);
+                    let expired = outcomes
+                        .iter_mut()
+                        .filter(|outcome| **outcome == ImportOutcome::Expired);
                     expired.for_each(|outcome| *outcome = ImportOutcome::Deleted);
                 }
                 Ok(json(&outcomes)?)
@@ -109,7 +111,7 @@ impl ClientConnection {
             (Some(bucket), _) if action != Action::ListBuckets => Access::to_bucket(action, bucket),
             _ => {
                 return Err(
-                    AdminError::new("invalid", "every request except `buckets` needs a bucket").into()
+                    AdminError::new("invalid", "every request except `buckets` needs a bucket").into(),
                 );
             }
         };
@@ -121,7 +123,9 @@ impl ClientConnection {
         };
         let Page { found, next } = self.read_page(&bucket, names).await?;
         if path == "export" {
-            let lines = found.into_iter().map(|(key, answer)| KeyLine::encode(&key, answer.siblings));
+            let lines = found
+                .into_iter()
+                .map(|(key, answer)| KeyLine::encode(&key, answer.siblings));
             let lines: Result<Vec<KeyLine>, _> = lines.collect();
             let found = lines.map_err(|error| AdminError::new("invalid", error.to_string()))?;
             return Ok(json(&Page { found, next })?);
@@ -130,7 +134,9 @@ impl ClientConnection {
             self.delete_all(&found).await?;
         }
         let mut size = BucketSize::default();
-        found.into_iter().for_each(|(_, answer)| size += size_of_key(answer));
+        found
+            .into_iter()
+            .for_each(|(_, answer)| size += size_of_key(answer));
         Ok(json(&Page { found: size, next })?)
     }
 
@@ -141,10 +147,21 @@ impl ClientConnection {
     ) -> Result<Page<Vec<UserBytes>>, RequestFailure> {
         let prefix = request.prefix.clone().map_or_else(Vec::new, |prefix| prefix.0);
         let query = match bucket_of(request) {
-            Some(bucket) => Query::Keys { bucket, span: Span { from: prefix.clone().into(), to: None } },
-            None => Query::Buckets { bucket_type: request.bucket_type.0.clone().into() },
+            Some(bucket) => Query::Keys {
+                bucket,
+                span: Span {
+                    from: prefix.clone().into(),
+                    to: None,
+                },
+            },
+            None => Query::Buckets {
+                bucket_type: request.bucket_type.0.clone().into(),
+            },
         };
-        let after = request.after.clone().map(|after| Entry { term: Vec::new().into(), key: after.0.into() });
+        let after = request.after.clone().map(|after| Entry {
+            term: Vec::new().into(),
+            key: after.0.into(),
+        });
         let is_too_long = |name: &[u8]| name.len() > cartwheel_wire::limits::KEY_BYTES_MAX;
         let names = [
             Some(&request.bucket_type),
@@ -155,21 +172,28 @@ impl ClientConnection {
         if names.into_iter().flatten().any(|name| is_too_long(&name.0)) {
             return Err(AdminError::new("invalid", "a name is longer than any key can be").into());
         }
-        let listing = Listing { query, after, limit: Some(KEYS_PER_REQUEST_MAX as u32), timeout: None };
+        let listing = Listing {
+            query,
+            after,
+            limit: Some(KEYS_PER_REQUEST_MAX as u32),
+            timeout: None,
+        };
         let failed = |error| -> RequestFailure {
             match error {
                 ListingError::NoType => AdminError::new("not_found", no_type(&request.bucket_type.0)).into(),
                 _ => AdminError::new("unavailable", error.to_string()).into(),
             }
         };
-        let mut parts =
-            ListingParts::begin(&self.api, reauthorization, listing, None).await.map_err(failed)?;
+        let mut parts = ListingParts::begin(&self.api, reauthorization, listing, None)
+            .await
+            .map_err(failed)?;
         let mut found: Vec<UserBytes> = Vec::new();
         while let Some(part) = parts.next().await? {
             found.extend(part.map_err(failed)?.iter().map(|entry| entry.key[..].into()));
         }
-        let next =
-            found.last().filter(|last| found.len() == KEYS_PER_REQUEST_MAX && may_follow(last, &prefix));
+        let next = found
+            .last()
+            .filter(|last| found.len() == KEYS_PER_REQUEST_MAX && may_follow(last, &prefix));
         let next = next.cloned();
         found.retain(|name| name.0.starts_with(&prefix));
         Ok(Page { found, next })
@@ -188,7 +212,10 @@ impl ClientConnection {
         let mut bytes = 0;
         while done < keys.len() {
             if bytes >= PAGE_BYTES_MAX {
-                return Ok(Page { found, next: Some(keys[done - 1].key().into()) });
+                return Ok(Page {
+                    found,
+                    next: Some(keys[done - 1].key().into()),
+                });
             }
             // Value sizes are unknown until they are read, so start with small batches and ramp up.
             let room = ((PAGE_BYTES_MAX - bytes) * done as u64 / bytes.max(1)) as usize;
@@ -209,12 +236,17 @@ impl ClientConnection {
             }
             done += batch.len();
         }
-        Ok(Page { found, next: names.next })
+        Ok(Page {
+            found,
+            next: names.next,
+        })
     }
 
     async fn read_all(&self, keys: &[Key]) -> Result<Vec<Answer>, AdminError> {
         self.run_all(
-            keys.iter().map(|key| (key.clone(), ClientOp::Get(Homes::Majority.read_options()))).collect(),
+            keys.iter()
+                .map(|key| (key.clone(), ClientOp::Get(Homes::Majority.read_options())))
+                .collect(),
         )
         .await
     }
@@ -224,7 +256,14 @@ impl ClientConnection {
         let delete = |(key, answer): &(Key, Answer)| {
             let context = answer.context();
             let options = WriteOptions::default();
-            (key.clone(), ClientOp::Put { context, value: Value::Tombstone, options })
+            (
+                key.clone(),
+                ClientOp::Put {
+                    context,
+                    value: Value::Tombstone,
+                    options,
+                },
+            )
         };
         for batch in found.chunks(CALLS_MAX) {
             self.run_all(batch.iter().map(delete).collect()).await?;
@@ -235,7 +274,10 @@ impl ClientConnection {
     /// Runs the operations concurrently. The answers contain the versions as the core returns them, with data
     /// types unmerged.
     async fn run_all(&self, ops: Vec<(Key, ClientOp)>) -> Result<Vec<Answer>, AdminError> {
-        let steps = ops.into_iter().map(|(key, op)| Step::new(new_request_id(), &key, op, None)).collect();
+        let steps = ops
+            .into_iter()
+            .map(|(key, op)| Step::new(new_request_id(), &key, op, None))
+            .collect();
         self.run_each(steps).await?.into_iter().collect()
     }
 
@@ -258,15 +300,27 @@ impl ClientConnection {
         let mut answers = Vec::new();
         for (key, response) in responses {
             let failed = |Failure { error, .. }| AdminError::new(kind_of(&error), format!("{key}: {error}"));
-            answers.push(response.await.map_err(|_| stopping())?.map(|reply| reply.answer).map_err(failed));
+            answers.push(
+                response
+                    .await
+                    .map_err(|_| stopping())?
+                    .map(|reply| reply.answer)
+                    .map_err(failed),
+            );
         }
         Ok(answers)
     }
 }
 
 fn admit_lines(principal: &Principal, action: Action, lines: &[KeyLine]) -> Result<(), RequestFailure> {
-    for KeyLine { bucket_type, bucket, .. } in lines {
-        let bucket = Bucket { bucket_type: bucket_type.0.clone(), name: bucket.0.clone() };
+    for KeyLine {
+        bucket_type, bucket, ..
+    } in lines
+    {
+        let bucket = Bucket {
+            bucket_type: bucket_type.0.clone(),
+            name: bucket.0.clone(),
+        };
         principal.authorize(&Access::to_bucket(action, bucket))?;
     }
     if lines.len() > KEYS_PER_REQUEST_MAX {
@@ -294,7 +348,11 @@ fn size_of_key(answer: Answer) -> BucketSize {
         Value::DataType(value) => value.value_bytes(),
         Value::Tombstone => 0,
     });
-    BucketSize { keys: 1, keys_with_siblings: (shown.versions().len() > 1).into(), bytes: bytes.sum() }
+    BucketSize {
+        keys: 1,
+        keys_with_siblings: (shown.versions().len() > 1).into(),
+        bytes: bytes.sum(),
+    }
 }
 
 /// Returns the [`AdminError`] kind. Callers retry on `unavailable`, so use it only where a retry can succeed.

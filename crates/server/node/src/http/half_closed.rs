@@ -28,7 +28,12 @@ pub(crate) struct HalfClosedStream<'a> {
 
 impl<'a> HalfClosedStream<'a> {
     pub fn new(stream: &'a mut WriteTimeoutStream, permit: &'a ConnectionPermit) -> Self {
-        Self { stream, permit, has_received: false, deadline: None }
+        Self {
+            stream,
+            permit,
+            has_received: false,
+            deadline: None,
+        }
     }
 }
 
@@ -43,8 +48,9 @@ impl AsyncRead for HalfClosedStream<'_> {
         if buffer.filled().len() > before || buffer.remaining() == 0 {
             self.has_received = true;
         } else if self.has_received && self.permit.state() != ConnectionState::Idle {
-            let deadline =
-                self.deadline.get_or_insert_with(|| Box::pin(tokio::time::sleep(RESPONSE_TIME_MAX)));
+            let deadline = self
+                .deadline
+                .get_or_insert_with(|| Box::pin(tokio::time::sleep(RESPONSE_TIME_MAX)));
             ready!(deadline.as_mut().poll(cx));
         }
         Poll::Ready(Ok(()))

@@ -55,10 +55,22 @@ static SPELLINGS: LazyLock<[(usize, Extensions); 3]> = LazyLock::new(|| {
 pub(super) fn spell<B>(mut response: Response<B>) -> Response<B> {
     // hyper needs a spelling for each value of a header.
     let names = || response.headers().iter().map(|(name, _)| name.as_str());
-    let last = names().filter_map(|name| NAMES.iter().position(|known| *known == name)).max().unwrap_or(0);
+    let last = names()
+        .filter_map(|name| NAMES.iter().position(|known| *known == name))
+        .max()
+        .unwrap_or(0);
     let mut fields = names().filter(|name| name.starts_with("x-riak-meta-")).peekable();
-    let spellings = fields.peek().is_some().then(|| parse(NAMES.into_iter().chain(fields))).flatten();
-    let fixed = || SPELLINGS.iter().find(|(count, _)| last < *count).map(|(_, spellings)| spellings.clone());
+    let spellings = fields
+        .peek()
+        .is_some()
+        .then(|| parse(NAMES.into_iter().chain(fields)))
+        .flatten();
+    let fixed = || {
+        SPELLINGS
+            .iter()
+            .find(|(count, _)| last < *count)
+            .map(|(_, spellings)| spellings.clone())
+    };
     *response.extensions_mut() = spellings.or_else(fixed).unwrap_or_default();
     response
 }
@@ -82,7 +94,9 @@ fn parse<'a>(names: impl Iterator<Item = &'a str>) -> Option<Extensions> {
     });
     let stream = TokioIo::new(Cursor::new((head + "\r\n").into_bytes()));
     let mut builder = http1::Builder::new();
-    builder.preserve_header_case(true).max_headers(HEADERS_MAX + NAMES.len());
+    builder
+        .preserve_header_case(true)
+        .max_headers(HEADERS_MAX + NAMES.len());
     // The whole request is in memory, so hyper never has to wait.
     _ = pin!(builder.serve_connection(stream, service)).poll(&mut Context::from_waker(Waker::noop()));
     parsed.into_inner().unwrap_or_else(PoisonError::into_inner)

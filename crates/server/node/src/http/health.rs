@@ -11,13 +11,25 @@ use crate::health::HealthReport;
 pub(crate) fn liveness(health: &HealthReport) -> Response {
     let mut text = String::new();
     for check in health.failed() {
-        text += &format!("{}: {}\n", check.name, check.message.as_deref().unwrap_or_default());
+        text += &format!(
+            "{}: {}\n",
+            check.name,
+            check.message.as_deref().unwrap_or_default()
+        );
     }
-    render(StatusCode::OK, TEXT, if text.is_empty() { "ok\n".to_owned() } else { text })
+    render(
+        StatusCode::OK,
+        TEXT,
+        if text.is_empty() { "ok\n".to_owned() } else { text },
+    )
 }
 
 /// Returns the response to `GET /health/checks`, whose status code is meant for load balancers.
 pub(crate) fn checks(health: &HealthReport) -> Response {
-    let status = if health.takes_traffic() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+    let status = if health.takes_traffic() {
+        StatusCode::OK
+    } else {
+        StatusCode::SERVICE_UNAVAILABLE
+    };
     admin::render(status, health)
 }

@@ -30,10 +30,13 @@ impl ClientApi {
             None => None,
         };
         let failed = |error: ListingError| -> RequestFailure {
-            list.refusal(&error).unwrap_or_else(|| list.whole(list.error(&error))).into()
+            list.refusal(&error)
+                .unwrap_or_else(|| list.whole(list.error(&error)))
+                .into()
         };
-        let mut parts =
-            ListingParts::begin(self, reauthorization, list.listing(), None).await.map_err(failed)?;
+        let mut parts = ListingParts::begin(self, reauthorization, list.listing(), None)
+            .await
+            .map_err(failed)?;
         if list.form != ResponseForm::Stream {
             let all = parts.collect(failed, too_long).await?;
             return Ok(list.whole(list.all(props.as_ref(), all.iter())).into());
@@ -48,7 +51,9 @@ impl ClientApi {
         }
         let (chunk_sender, body) = chunk_channel();
         let response = list.head().map(|()| body);
-        chunk_sender.clone().finish_after(send_list(list, props, parts, first, chunk_sender));
+        chunk_sender
+            .clone()
+            .finish_after(send_list(list, props, parts, first, chunk_sender));
         Ok(ApiResponse::Streamed(response))
     }
 
@@ -69,17 +74,27 @@ impl ClientApi {
             let all = parts.collect(failed, too_long).await?;
             return Ok(index.whole(&all).into());
         }
-        let first = parts.next().await?.transpose().map_err(failed)?.unwrap_or_default();
+        let first = parts
+            .next()
+            .await?
+            .transpose()
+            .map_err(failed)?
+            .unwrap_or_default();
         let boundary = boundary();
         let (chunk_sender, body) = chunk_channel();
         let response = index.head(&boundary).map(|()| body);
-        chunk_sender.clone().finish_after(send_index(index, boundary, parts, first, chunk_sender));
+        chunk_sender
+            .clone()
+            .finish_after(send_index(index, boundary, parts, first, chunk_sender));
         Ok(ApiResponse::Streamed(response))
     }
 }
 
 fn too_long() -> RequestFailure {
-    Refusal::ListTooLong { limit: UNSTREAMED_BYTES_MAX }.into()
+    Refusal::ListTooLong {
+        limit: UNSTREAMED_BYTES_MAX,
+    }
+    .into()
 }
 
 async fn send_list(
@@ -131,7 +146,9 @@ async fn send_index(
         next = parts.next().await?;
     }
     if let Some(continuation) = index.continuation(count, last.as_ref()) {
-        chunk_sender.send(index.continuation_part(&boundary, &continuation)).await;
+        chunk_sender
+            .send(index.continuation_part(&boundary, &continuation))
+            .await;
     }
     chunk_sender.send(index.end(&boundary)).await;
     Ok(())

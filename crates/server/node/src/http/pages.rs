@@ -49,7 +49,10 @@ pub(super) fn action(head: &Parts) -> Option<Action> {
 /// Returns the access that the request requires. `action` is the result of [`action`].
 pub(super) fn access(head: &Parts, action: Action) -> Access {
     match key_in(head.uri.query()) {
-        Ok(key) if action == Action::ReadObject => Access { action, scope: Scope::Bucket(Bucket::of(&key)) },
+        Ok(key) if action == Action::ReadObject => Access {
+            action,
+            scope: Scope::Bucket(Bucket::of(&key)),
+        },
         _ => Access::to(action),
     }
 }
@@ -74,12 +77,18 @@ impl ClientApi {
             "/metrics" => self.metrics_text().await,
             "/status" => Ok(status_page()),
             "/status.json" => Ok(live_json(self.status_of_all().await)),
-            "/replicas" => Ok(live_json(async { self.replicas_of(&key_in(head.uri.query())?).await }.await)),
+            "/replicas" => Ok(live_json(
+                async { self.replicas_of(&key_in(head.uri.query())?).await }.await,
+            )),
             _ => self.riak_stats().await,
         };
         page.unwrap_or_else(|refused| {
             let Unavailable { code, message, .. } = refused.into();
-            code.add_to(render(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{message}\n")))
+            code.add_to(render(
+                StatusCode::SERVICE_UNAVAILABLE,
+                TEXT,
+                format!("{message}\n"),
+            ))
         })
     }
 
@@ -88,19 +97,31 @@ impl ClientApi {
         if report.serves {
             return Ok(render(StatusCode::OK, TEXT, "ready\n"));
         }
-        let code = if report.is_starting { ErrorCode::Starting } else { ErrorCode::NotServing };
+        let code = if report.is_starting {
+            ErrorCode::Starting
+        } else {
+            ErrorCode::NotServing
+        };
         let why = format!("takes no requests: {}\n", report.why_not_serving());
         Ok(code.add_to(render(StatusCode::SERVICE_UNAVAILABLE, TEXT, why)))
     }
 
     fn public_health(&self) -> crate::HealthReport {
         let report = self.health.report();
-        if self.gate.is_on() { report.for_strangers() } else { report }
+        if self.gate.is_on() {
+            report.for_strangers()
+        } else {
+            report
+        }
     }
 
     async fn metrics_text(&self) -> Result<Response, AdminError> {
         let text = self.metrics.text(self.full_report().await?);
-        Ok(render(StatusCode::OK, OPEN_METRICS, self.rejections.metrics_text() + &text))
+        Ok(render(
+            StatusCode::OK,
+            OPEN_METRICS,
+            self.rejections.metrics_text() + &text,
+        ))
     }
 
     async fn riak_stats(&self) -> Result<Response, AdminError> {
@@ -113,7 +134,9 @@ impl ClientApi {
 
 fn status_page() -> Response {
     let mut response = render(StatusCode::OK, HTML, PAGE.html.as_str());
-    response.headers_mut().insert(CONTENT_SECURITY_POLICY, PAGE.policy.clone());
+    response
+        .headers_mut()
+        .insert(CONTENT_SECURITY_POLICY, PAGE.policy.clone());
     response
 }
 
@@ -123,7 +146,9 @@ fn live_json(result: Result<impl serde::Serialize, AdminError>) -> Response {
         Ok(value) => admin::render(StatusCode::OK, &value),
         Err(refused) => admin::render(admin::status_of(&refused), &refused),
     };
-    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    response
+        .headers_mut()
+        .insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response
 }
 

@@ -108,7 +108,12 @@ impl ApiResponse {
                 response.map(|body| Either::Left(Full::new(body)))
             }
             Self::Streamed(response) => response.map(|chunks| {
-                Either::Right(StreamedBody { chunks, has_ended: false, permit: Arc::clone(permit), state })
+                Either::Right(StreamedBody {
+                    chunks,
+                    has_ended: false,
+                    permit: Arc::clone(permit),
+                    state,
+                })
             }),
         }
     }
@@ -168,7 +173,15 @@ mod tests {
         let permit = Arc::new(ConnectionLimiter::new(1, 1).acquire().await);
         let (sender, chunks) = chunk_channel();
         permit.set_state(ConnectionState::Busy);
-        (sender, StreamedBody { chunks, has_ended: false, permit, state: ConnectionState::Idle })
+        (
+            sender,
+            StreamedBody {
+                chunks,
+                has_ended: false,
+                permit,
+                state: ConnectionState::Idle,
+            },
+        )
     }
 
     #[tokio::test]
@@ -181,16 +194,25 @@ mod tests {
             chunks.send(" two".into()).await;
             Ok(())
         });
-        assert_eq!(body.collect().await.expect("a complete body").to_bytes(), "one two");
+        assert_eq!(
+            body.collect().await.expect("a complete body").to_bytes(),
+            "one two"
+        );
         assert_eq!(permit.state(), ConnectionState::Idle, "busy until the last byte");
 
         let (sender, body) = streamed_body().await;
         let chunks = sender.clone();
         sender.finish_after(async move {
             chunks.send("one".into()).await;
-            Err(Denial { refusal: Refusal::Unauthenticated, reason: DenialReason::SecurityTurnedOn })
+            Err(Denial {
+                refusal: Refusal::Unauthenticated,
+                reason: DenialReason::SecurityTurnedOn,
+            })
         });
-        assert!(body.collect().await.is_err(), "a client must not mistake a partial list for a complete one");
+        assert!(
+            body.collect().await.is_err(),
+            "a client must not mistake a partial list for a complete one"
+        );
     }
 
     #[tokio::test]

@@ -22,9 +22,16 @@ use crate::security::in_process::{Node, connection};
 async fn a_client_gets_the_response_even_if_it_first_sends_all_of_a_refused_body() {
     let node = Node::new();
     let body = "x".repeat(5 * node.api.bodies.body_bytes_max);
-    for (line, status) in [("PUT /buckets/b/keys/k", 413), ("PUT /ping", 405), ("PUT /no/such/page", 404)] {
+    for (line, status) in [
+        ("PUT /buckets/b/keys/k", 413),
+        ("PUT /ping", 405),
+        ("PUT /no/such/page", 404),
+    ] {
         let response = node.http_with(&format!("{line} HTTP/1.1"), &body).await;
-        assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{line}: {response}");
+        assert!(
+            response.starts_with(&format!("HTTP/1.1 {status}")),
+            "{line}: {response}"
+        );
     }
 }
 
@@ -41,7 +48,10 @@ async fn a_body_may_take_long_but_not_trickle() {
         let head = format!("{head}\r\ncontent-length: {}\r\n\r\n", 30 * bytes);
         stream.write_all(head.as_bytes()).await.expect("the node reads");
         for _ in 0..30 {
-            stream.write_all(&vec![b'x'; bytes]).await.expect("the node reads");
+            stream
+                .write_all(&vec![b'x'; bytes])
+                .await
+                .expect("the node reads");
             tokio::time::sleep(node.api.bodies.timeout / 20).await;
         }
         let mut response = String::new();
@@ -60,10 +70,16 @@ async fn the_next_request_succeeds_after_a_refused_one_with_a_body() {
         tokio::spawn(serve_connection(Box::new(node_stream), client));
         let head =
             format!("POST /cartwheel/cluster/stage HTTP/1.1\r\nhost: n1\r\ncontent-length: {bytes}\r\n\r\n");
-        stream.write_all(head.as_bytes()).await.expect("the write succeeds");
+        stream
+            .write_all(head.as_bytes())
+            .await
+            .expect("the write succeeds");
         // The node rejects the content type before the body arrives.
         tokio::time::sleep(Duration::from_millis(20)).await;
-        stream.write_all(&vec![b'x'; bytes]).await.expect("the write succeeds");
+        stream
+            .write_all(&vec![b'x'; bytes])
+            .await
+            .expect("the write succeeds");
         stream
             .write_all(b"GET /ping HTTP/1.1\r\nhost: n1\r\nconnection: close\r\n\r\n")
             .await
@@ -72,7 +88,11 @@ async fn the_next_request_succeeds_after_a_refused_one_with_a_body() {
         stream.read_to_string(&mut responses).await.expect("responses");
         let (refusal, rest) = responses.split_once("\r\n\r\n").expect("a response");
         assert!(refusal.starts_with("HTTP/1.1 400"), "{refusal}");
-        assert_eq!(refusal.contains("Connection: close"), closes, "{bytes} bytes: {refusal}");
+        assert_eq!(
+            refusal.contains("Connection: close"),
+            closes,
+            "{bytes} bytes: {refusal}"
+        );
         assert_eq!(rest.contains("HTTP/1.1 200"), !closes, "{bytes} bytes: {rest}");
     }
 }
@@ -86,10 +106,16 @@ async fn the_connection_stays_open_after_a_body_that_the_client_announced() {
     let request = "POST /cartwheel/cluster/stage HTTP/1.1\r\nhost: n1\r\nexpect: 100-continue\r\n\
                    content-type: application/json\r\ntransfer-encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n\
                    GET /ping HTTP/1.1\r\nhost: n1\r\nconnection: close\r\n\r\n";
-    stream.write_all(request.as_bytes()).await.expect("the write succeeds");
+    stream
+        .write_all(request.as_bytes())
+        .await
+        .expect("the write succeeds");
     let mut responses = String::new();
     stream.read_to_string(&mut responses).await.expect("responses");
-    assert!(responses.contains("HTTP/1.1 400") && responses.contains("HTTP/1.1 200"), "{responses}");
+    assert!(
+        responses.contains("HTTP/1.1 400") && responses.contains("HTTP/1.1 200"),
+        "{responses}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -104,13 +130,17 @@ async fn a_client_that_reads_slowly_does_not_keep_an_evicted_connection() {
         .await
         .expect("the write succeeds");
     let call = node.client_calls.recv().await.expect("a request");
-    call.answer.send(Err(ClientError::Timeout { needed: 2, got: 1 }.into())).expect("the node waits");
+    call.answer
+        .send(Err(ClientError::Timeout { needed: 2, got: 1 }.into()))
+        .expect("the node waits");
     let reader = tokio::spawn(async move {
         while stream.read_u8().await.is_ok() {
             tokio::time::sleep(node.api.bodies.timeout / 2).await;
         }
     });
-    timeout(2 * LAST_RESPONSE_TIMEOUT, limiter.acquire()).await.expect("another client gets the connection");
+    timeout(2 * LAST_RESPONSE_TIMEOUT, limiter.acquire())
+        .await
+        .expect("another client gets the connection");
     reader.abort();
 }
 
@@ -129,7 +159,12 @@ async fn header_names_are_capitalized_as_in_riak() {
         indexes: vec![Pair::new(b"age_int", b"5")],
         ..Content::default()
     };
-    let actor = Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 1 };
+    let actor = Actor {
+        node: NodeId(1),
+        store: StoreId(1),
+        boot: 1,
+        sequence: 1,
+    };
     let version = Version {
         dot: Dot { actor, counter: 1 },
         past: VersionVector::EMPTY,
@@ -140,10 +175,15 @@ async fn header_names_are_capitalized_as_in_riak() {
     };
     let siblings = Siblings::from_versions(vec![version]);
     let answer = Answer::new(&siblings, Policy::KeepSiblings, None, Vec::new());
-    call.answer.send(Ok(Reply { answer, homes: 2 })).expect("the node waits");
+    call.answer
+        .send(Ok(Reply { answer, homes: 2 }))
+        .expect("the node waits");
     let mut response = String::new();
     stream.read_to_string(&mut response).await.expect("a response");
-    let mut names: Vec<&str> = response.lines().filter_map(|line| Some(line.split_once(": ")?.0)).collect();
+    let mut names: Vec<&str> = response
+        .lines()
+        .filter_map(|line| Some(line.split_once(": ")?.0))
+        .collect();
     names.sort_unstable();
     assert_eq!(
         names,
@@ -168,8 +208,13 @@ async fn header_names_are_capitalized_as_in_riak() {
 /// `body_bytes_max` does not apply to admin requests.
 #[tokio::test]
 async fn the_error_for_an_oversized_admin_request_mentions_no_setting() {
-    let response = Node::new().http_with("POST /cartwheel/types/create HTTP/1.1", &" ".repeat(100_000)).await;
-    assert!(response.contains("\"body too large: the limit is 65536 bytes\""), "{response}");
+    let response = Node::new()
+        .http_with("POST /cartwheel/types/create HTTP/1.1", &" ".repeat(100_000))
+        .await;
+    assert!(
+        response.contains("\"body too large: the limit is 65536 bytes\""),
+        "{response}"
+    );
 }
 
 /// In an outage, clients often time out before the node does.
@@ -201,7 +246,13 @@ async fn a_backup_whose_client_has_disconnected_still_prevents_others() {
     });
     // Opening this pipe blocks the backup until something writes to it.
     let pipe = node.api.backups.with_file_name("data").join("cluster");
-    assert!(Command::new("mkfifo").arg(&pipe).status().expect("a program").success());
+    assert!(
+        Command::new("mkfifo")
+            .arg(&pipe)
+            .status()
+            .expect("a program")
+            .success()
+    );
     let back_up = || node.http_with("POST /cartwheel/backup HTTP/1.1", r#"{"name": "monday"}"#);
     let has_started = async {
         while !node.api.backups.join("monday.partial").exists() {

@@ -20,21 +20,33 @@ impl ClientApi {
             return Err(AdminError::new("invalid", why));
         }
         let props = self.read_props(&request)?;
-        let op = AdminOp::CreateType { name: request.name.into_bytes(), props: props.clone() };
+        let op = AdminOp::CreateType {
+            name: request.name.into_bytes(),
+            props: props.clone(),
+        };
         Ok(with_warning(self.change_type(op).await?, &props))
     }
 
     pub(super) async fn update_type(&self, request: TypeRequest) -> Result<Response, AdminError> {
         let props = self.read_props(&request)?;
-        let op = AdminOp::SetTypeProps { name: request.name.into_bytes(), props: props.clone() };
+        let op = AdminOp::SetTypeProps {
+            name: request.name.into_bytes(),
+            props: props.clone(),
+        };
         Ok(with_warning(self.change_type(op).await?, &props))
     }
 
     pub(super) async fn activate_type(&self, request: TypeRequest) -> Result<Response, AdminError> {
         if !request.props.is_empty() {
-            return Err(AdminError::new("invalid", "props: must be set when the type is created"));
+            return Err(AdminError::new(
+                "invalid",
+                "props: must be set when the type is created",
+            ));
         }
-        self.change_type(AdminOp::ActivateType { name: request.name.into_bytes() }).await
+        self.change_type(AdminOp::ActivateType {
+            name: request.name.into_bytes(),
+        })
+        .await
     }
 
     fn read_props(&self, request: &TypeRequest) -> Result<Props, AdminError> {
@@ -51,18 +63,25 @@ impl ClientApi {
 /// Prefixes the message with Riak's name for the error. Riak's console prints errors as Erlang terms, and
 /// scripts search for these names.
 fn with_riak_error_name(refused: AdminError) -> AdminError {
-    let Some(PlanError::Type(error)) = refused.why.as_deref() else { return refused };
+    let Some(PlanError::Type(error)) = refused.why.as_deref() else {
+        return refused;
+    };
     let (kind, message) = match error {
         TypeError::Default => ("default_type", None),
         TypeError::Undefined => ("undefined", None),
         TypeError::AlreadyActive => ("already_active", None),
         TypeError::NotActive => ("not_active", None),
         TypeError::Name { .. } | TypeError::TooMany { .. } => ("invalid", None),
-        TypeError::Props(error) => {
-            ("invalid_props", props::PropertyError::of(error).map(|error| error.to_string()))
-        }
+        TypeError::Props(error) => (
+            "invalid_props",
+            props::PropertyError::of(error).map(|error| error.to_string()),
+        ),
     };
     let message = message.unwrap_or_else(|| error.to_string());
-    let message = if kind.starts_with("invalid") { message } else { format!("{kind}: {message}") };
+    let message = if kind.starts_with("invalid") {
+        message
+    } else {
+        format!("{kind}: {message}")
+    };
     AdminError::new(kind, message)
 }

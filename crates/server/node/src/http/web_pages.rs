@@ -22,7 +22,10 @@ pub(super) fn check(head: &Parts, proof: &Proof, allowed_origins: &[WebOrigin]) 
     if [Method::GET, Method::HEAD, Method::OPTIONS].contains(&head.method) {
         return Ok(());
     }
-    for page in [ORIGIN, REFERER].iter().flat_map(|name| head.headers.get_all(name)) {
+    for page in [ORIGIN, REFERER]
+        .iter()
+        .flat_map(|name| head.headers.get_all(name))
+    {
         let own_origin = own_origin(head, proof);
         let page = String::from_utf8_lossy(page.as_bytes());
         let is_allowed =
@@ -30,8 +33,13 @@ pub(super) fn check(head: &Parts, proof: &Proof, allowed_origins: &[WebOrigin]) 
         if !page.parse().is_ok_and(is_allowed) {
             let text = "Web pages from other origins may not change data, unless they are listed in \
                         web_origins in the node's configuration.\n";
-            let reason = DenialReason::WebOrigin { page: page.into_owned() };
-            return Err(Denial { refusal: Refusal::Forbidden(text.to_owned()), reason });
+            let reason = DenialReason::WebOrigin {
+                page: page.into_owned(),
+            };
+            return Err(Denial {
+                refusal: Refusal::Forbidden(text.to_owned()),
+                reason,
+            });
         }
     }
     Ok(())
@@ -78,17 +86,41 @@ mod tests {
             (&plain, "127.0.0.1:8098", "null", refused),
             (&plain, "127.0.0.1:8098", "", refused),
             // The domain's owner may have pointed it at this node.
-            (&plain, "elsewhere.example:8098", "http://elsewhere.example:8098", refused),
-            (&private, "n1.shop.example:8443", "https://n1.shop.example:8443", Ok(())),
-            (&private, "n1.shop.example:8443", "http://n1.shop.example:8443", refused),
+            (
+                &plain,
+                "elsewhere.example:8098",
+                "http://elsewhere.example:8098",
+                refused,
+            ),
+            (
+                &private,
+                "n1.shop.example:8443",
+                "https://n1.shop.example:8443",
+                Ok(()),
+            ),
+            (
+                &private,
+                "n1.shop.example:8443",
+                "http://n1.shop.example:8443",
+                refused,
+            ),
             // A proxy uses another name for the node.
             (&plain, "10.0.0.1:8098", "https://shop.example", Ok(())),
-            (&plain, "10.0.0.1:8098", "https://shop.example.elsewhere.example", refused),
+            (
+                &plain,
+                "10.0.0.1:8098",
+                "https://shop.example.elsewhere.example",
+                refused,
+            ),
         ] {
             for method in [Method::PUT, Method::POST, Method::DELETE] {
                 let origin = check_request(method.clone(), proof, &[("host", host), ("origin", page)]);
                 assert_eq!(origin, expected, "{method} at {host} for {page:?}");
-                let from = if page.contains("//") { format!("{page}/a/page?x=1") } else { page.to_owned() };
+                let from = if page.contains("//") {
+                    format!("{page}/a/page?x=1")
+                } else {
+                    page.to_owned()
+                };
                 let referer = check_request(method.clone(), proof, &[("host", host), ("referer", &from)]);
                 assert_eq!(referer, expected, "{method} at {host} for {from:?}");
             }
@@ -97,10 +129,16 @@ mod tests {
 
     #[test]
     fn reads_and_clients_that_are_not_browsers_are_allowed() {
-        assert_eq!(check_request(Method::PUT, &Proof::NoTls, &[("host", "n1:8098")]), Ok(()));
+        assert_eq!(
+            check_request(Method::PUT, &Proof::NoTls, &[("host", "n1:8098")]),
+            Ok(())
+        );
         assert_eq!(check_request(Method::POST, &Proof::NoTls, &[]), Ok(()));
         let page = ("origin", "http://elsewhere.example");
-        assert_eq!(check_request(Method::GET, &Proof::NoTls, &[("host", "n1:8098"), page]), Ok(()));
+        assert_eq!(
+            check_request(Method::GET, &Proof::NoTls, &[("host", "n1:8098"), page]),
+            Ok(())
+        );
     }
 
     #[test]
@@ -110,6 +148,9 @@ mod tests {
             ("origin", "http://127.0.0.1:8098"),
             ("referer", "http://elsewhere.example/"),
         ];
-        assert_eq!(check_request(Method::PUT, &Proof::NoTls, &headers), Err(StatusCode::FORBIDDEN));
+        assert_eq!(
+            check_request(Method::PUT, &Proof::NoTls, &headers),
+            Err(StatusCode::FORBIDDEN)
+        );
     }
 }

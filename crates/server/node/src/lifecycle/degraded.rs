@@ -88,8 +88,11 @@ impl Pages {
 /// except the health and metrics endpoints returns 503 with the reason `why`. If the address cannot be bound,
 /// this just waits for `work`.
 pub async fn serve_unavailable<T>(settings: &Settings, why: &str, work: impl Future<Output = T>) -> T {
-    let pages =
-        Pages::new(ErrorCode::StorageFailed, format!("degraded: {why}; ask another node\n"), settings);
+    let pages = Pages::new(
+        ErrorCode::StorageFailed,
+        format!("degraded: {why}; ask another node\n"),
+        settings,
+    );
     let serve = async {
         match runtime::listen(settings.file.http).await {
             Ok(listener) => answer_until(&listener, pages, work).await,
@@ -109,7 +112,10 @@ pub(crate) async fn serve_while_opening<T>(
     if let Ok(result) = tokio::time::timeout(OPENING_PATIENCE, opening.as_mut()).await {
         return result;
     }
-    let why = format!("takes no requests: {}, and opens its store\n", NotReadyReason::Starting);
+    let why = format!(
+        "takes no requests: {}, and opens its store\n",
+        NotReadyReason::Starting
+    );
     let serve = answer_until(listener, Pages::new(ErrorCode::Starting, why, settings), opening);
     with_health(settings, Facts::Opening, serve).await
 }
@@ -151,7 +157,10 @@ async fn answer_once(mut stream: TcpStream, pages: Pages) {
         async move { Ok::<_, Infallible>(response) }
     });
     let mut server = http1::Builder::new();
-    server.timer(runtime::Timer).header_read_timeout(REQUEST_TIMEOUT).keep_alive(false);
+    server
+        .timer(runtime::Timer)
+        .header_read_timeout(REQUEST_TIMEOUT)
+        .keep_alive(false);
     _ = server.serve_connection(TokioIo::new(&mut stream), service).await;
     _ = tokio::time::timeout(REQUEST_TIMEOUT, discard(&mut stream, REQUEST_TIMEOUT)).await;
 }
@@ -193,7 +202,9 @@ mod tests {
     use crate::config::{ConfigFile, Member};
 
     async fn get(address: SocketAddr, path: &str) -> String {
-        let mut stream = TcpStream::connect(address).await.expect("the degraded node accepts connections");
+        let mut stream = TcpStream::connect(address)
+            .await
+            .expect("the degraded node accepts connections");
         let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n");
         stream.write_all(request.as_bytes()).await.expect("sent");
         let mut response = String::new();
@@ -207,15 +218,22 @@ mod tests {
         let address = listener.local_addr().expect("bound");
         let (opened, opening) = oneshot::channel();
         let client = async move {
-            let responses =
-                [get(address, "/health").await, get(address, "/ready").await, get(address, "/metrics").await];
+            let responses = [
+                get(address, "/health").await,
+                get(address, "/ready").await,
+                get(address, "/metrics").await,
+            ];
             opened.send(()).expect("the receiver is still waiting");
             responses
         };
         let member = Member::new("n1".to_owned(), address);
         let file = ConfigFile::new("shop".to_owned(), "n1".to_owned(), address, address, vec![member]);
-        let settings =
-            Settings::new(ConfigFile { n: 1, http: ([127, 0, 0, 1], 1).into(), ..file }).expect("valid");
+        let settings = Settings::new(ConfigFile {
+            n: 1,
+            http: ([127, 0, 0, 1], 1).into(),
+            ..file
+        })
+        .expect("valid");
         settings.storage_failures.store(7, Ordering::Relaxed);
         let work = serve_while_opening(&listener, &settings, opening);
         let (result, [health, ready, metrics]) = tokio::join!(work, client);
@@ -229,7 +247,10 @@ mod tests {
             assert!(metrics.contains(sample), "{metrics}");
         }
         assert!(health.starts_with("HTTP/1.1 200 OK"), "{health}");
-        assert!(ready.starts_with("HTTP/1.1 503 ") && ready.contains("opens its store"), "{ready}");
+        assert!(
+            ready.starts_with("HTTP/1.1 503 ") && ready.contains("opens its store"),
+            "{ready}"
+        );
         assert!(ready.contains("x-cartwheel-error-code: starting"), "{ready}");
     }
 

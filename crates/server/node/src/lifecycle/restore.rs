@@ -31,7 +31,10 @@ pub enum RestoreError {
     #[error("{} is not a backup: it has no identity", backup.display())]
     NoIdentity { backup: PathBuf },
     #[error("{}: {mismatch}", backup.display())]
-    Names { backup: PathBuf, mismatch: Box<NameMismatch> },
+    Names {
+        backup: PathBuf,
+        mismatch: Box<NameMismatch>,
+    },
     #[error("{} has no cluster state; run the node for a few seconds, then stop it", data.display())]
     NeverStarted { data: PathBuf },
     #[error("{0}; stop the node first")]
@@ -59,7 +62,11 @@ pub enum NameMismatch {
         owner.cluster,
         if owner.node == *node { format!("; --as {cluster} restores it as a new cluster") } else { String::new() }
     )]
-    OtherOwner { owner: Identity, cluster: String, node: String },
+    OtherOwner {
+        owner: Identity,
+        cluster: String,
+        node: String,
+    },
 }
 
 /// Copies a backup into the node's data directory. The node must be stopped and have no data. After an error
@@ -71,8 +78,9 @@ pub fn restore(settings: &Settings, backup: &Path, target: RestoreTarget) -> Res
             backups: settings.file.backups.clone(),
         });
     }
-    let owner =
-        Store::owner(backup)?.ok_or_else(|| RestoreError::NoIdentity { backup: backup.to_owned() })?;
+    let owner = Store::owner(backup)?.ok_or_else(|| RestoreError::NoIdentity {
+        backup: backup.to_owned(),
+    })?;
     let mut settings = settings.clone();
     if base_name(&owner.node) == settings.file.node {
         settings.rename(&owner.node);
@@ -90,12 +98,18 @@ pub fn restore(settings: &Settings, backup: &Path, target: RestoreTarget) -> Res
             RestoreTarget::Another(name) => cluster.rename(name),
             // The addresses in the backup may be stale, so rely on the configuration instead.
             RestoreTarget::Itself => {
-                configured.iter().filter(|node| **node != own).for_each(|node| cluster.forget_address(*node));
+                configured
+                    .iter()
+                    .filter(|node| **node != own)
+                    .for_each(|node| cluster.forget_address(*node));
             }
         }
         cluster
     };
-    let identity = Identity { cluster: file.cluster.clone(), node: file.node.clone() };
+    let identity = Identity {
+        cluster: file.cluster.clone(),
+        node: file.node.clone(),
+    };
     Ok(Store::restore(backup, &file.data, &identity, change)?)
 }
 
@@ -108,9 +122,15 @@ pub fn restore_as_empty(
     target: RestoreTarget,
 ) -> Result<(), RestoreError> {
     let file = &settings.file;
-    let owner = Identity { cluster: cluster.to_owned(), node: file.node.clone() };
+    let owner = Identity {
+        cluster: cluster.to_owned(),
+        node: file.node.clone(),
+    };
     if let Err(mismatch) = check_names(&owner, &file.cluster, &file.node, target) {
-        return Err(RestoreError::Names { backup: backup.to_owned(), mismatch: Box::new(mismatch) });
+        return Err(RestoreError::Names {
+            backup: backup.to_owned(),
+            mismatch: Box::new(mismatch),
+        });
     }
     Ok(Store::restore_as_empty(&file.data)?)
 }
@@ -134,7 +154,12 @@ pub fn preview_read_back(
     report: impl FnMut(&Key, Novelty),
 ) -> Result<u64, RestoreError> {
     let (owner, policy) = stopped_node(settings)?;
-    Ok(Store::compare((&settings.file.data, &owner), old, policy, report)?)
+    Ok(Store::compare(
+        (&settings.file.data, &owner),
+        old,
+        policy,
+        report,
+    )?)
 }
 
 /// Returns the owner of the node's data, and a function that gives each key's policy.
@@ -148,7 +173,9 @@ fn stopped_node(settings: &Settings) -> Result<(Identity, impl Fn(&Key) -> Polic
     })?;
     let cluster = cluster.ok_or_else(unstarted)?;
     let defaults = settings.core.effective_props();
-    Ok((owner, move |key: &Key| cluster.effective_props(key, &defaults).policy))
+    Ok((owner, move |key: &Key| {
+        cluster.effective_props(key, &defaults).policy
+    }))
 }
 
 fn check_names(
@@ -159,17 +186,26 @@ fn check_names(
 ) -> Result<(), NameMismatch> {
     if let RestoreTarget::Another(name) = target {
         if name == owner.cluster {
-            return Err(NameMismatch::SameCluster { name: name.to_owned() });
+            return Err(NameMismatch::SameCluster {
+                name: name.to_owned(),
+            });
         }
         if name != cluster {
-            return Err(NameMismatch::NotConfigured { name: name.to_owned(), cluster: cluster.to_owned() });
+            return Err(NameMismatch::NotConfigured {
+                name: name.to_owned(),
+                cluster: cluster.to_owned(),
+            });
         }
     }
     let is_right_cluster = owner.cluster == cluster || target != RestoreTarget::Itself;
     if is_right_cluster && owner.node == node {
         return Ok(());
     }
-    Err(NameMismatch::OtherOwner { owner: owner.clone(), cluster: cluster.to_owned(), node: node.to_owned() })
+    Err(NameMismatch::OtherOwner {
+        owner: owner.clone(),
+        cluster: cluster.to_owned(),
+        node: node.to_owned(),
+    })
 }
 
 #[cfg(test)]
@@ -178,16 +214,44 @@ mod tests {
 
     #[test]
     fn checks_the_names_of_the_cluster_and_the_node() {
-        let owner = Identity { cluster: "shop".into(), node: "n1".into() };
+        let owner = Identity {
+            cluster: "shop".into(),
+            node: "n1".into(),
+        };
         let check = |cluster, node, target| check_names(&owner, cluster, node, target);
         assert_eq!(check("shop", "n1", RestoreTarget::Itself), Ok(()));
         assert_eq!(check("test", "n1", RestoreTarget::Another("test")), Ok(()));
         for (cluster, node, target, why) in [
-            ("test", "n1", RestoreTarget::Itself, "--as test restores it as a new cluster"),
-            ("shop", "n2", RestoreTarget::Itself, r#"the configuration is for "n2" of "shop""#),
-            ("test", "n2", RestoreTarget::Another("test"), r#"the backup is from node "n1""#),
-            ("shop", "n1", RestoreTarget::Another("test"), r#"set cluster = "test" in it"#),
-            ("shop", "n1", RestoreTarget::Another("shop"), "--as needs a different name"),
+            (
+                "test",
+                "n1",
+                RestoreTarget::Itself,
+                "--as test restores it as a new cluster",
+            ),
+            (
+                "shop",
+                "n2",
+                RestoreTarget::Itself,
+                r#"the configuration is for "n2" of "shop""#,
+            ),
+            (
+                "test",
+                "n2",
+                RestoreTarget::Another("test"),
+                r#"the backup is from node "n1""#,
+            ),
+            (
+                "shop",
+                "n1",
+                RestoreTarget::Another("test"),
+                r#"set cluster = "test" in it"#,
+            ),
+            (
+                "shop",
+                "n1",
+                RestoreTarget::Another("shop"),
+                "--as needs a different name",
+            ),
         ] {
             let refused = check(cluster, node, target).expect_err(why).to_string();
             assert!(refused.contains(why), "{refused}");

@@ -54,7 +54,11 @@ const CLIENTS_TIMEOUT: Duration = Duration::from_secs(6);
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     #[error("{key} = \"{address}\": cannot listen: {source}")]
-    Listen { key: &'static str, address: SocketAddr, source: io::Error },
+    Listen {
+        key: &'static str,
+        address: SocketAddr,
+        source: io::Error,
+    },
     #[error("data: {0}")]
     Store(OpenError),
     /// [`rebuild`] recovers what can be read.
@@ -64,7 +68,11 @@ pub enum StartError {
         "{key} = {asked}: this node's cluster was bootstrapped with {key} = {kept}, which cannot change{}",
         raise_advice(key)
     )]
-    Shape { key: &'static str, asked: u32, kept: u32 },
+    Shape {
+        key: &'static str,
+        asked: u32,
+        kept: u32,
+    },
     #[error("tls: {0}")]
     Tls(FileError<TlsFileError>),
     #[error("client_tls: {0}")]
@@ -76,7 +84,11 @@ pub enum StartError {
 }
 
 fn raise_advice(key: &str) -> &'static str {
-    if key == "n" { "; `cartwheel cluster raise-n` gives each key more copies" } else { "" }
+    if key == "n" {
+        "; `cartwheel cluster raise-n` gives each key more copies"
+    } else {
+        ""
+    }
 }
 
 impl StartError {
@@ -172,8 +184,11 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     let (server_stop, server_signal) = StopSignal::channel();
     let file = &settings.file;
     let body_timeout = Duration::from_millis(file.body_timeout_ms);
-    let defaults =
-        CurrentDefaults::new(boot.cluster.as_ref().map_or(file.n, |cluster| cluster.homes_per_key()));
+    let defaults = CurrentDefaults::new(
+        boot.cluster
+            .as_ref()
+            .map_or(file.n, |cluster| cluster.homes_per_key()),
+    );
     let api = Arc::new(ClientApi {
         client_calls,
         node_requests,
@@ -187,9 +202,17 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
         settings: CommonSettings::of(&settings),
         surveys: Semaphore::new(SURVEYS_MAX),
         backups: file.backups.clone(),
-        bodies: BodyLimits::new(file.body_bytes_max as usize, file.bodies_bytes_max as usize, body_timeout),
+        bodies: BodyLimits::new(
+            file.body_bytes_max as usize,
+            file.bodies_bytes_max as usize,
+            body_timeout,
+        ),
         gate: Arc::new(gate),
-        web_origins: file.web_origins.iter().filter_map(|origin| origin.parse().ok()).collect(),
+        web_origins: file
+            .web_origins
+            .iter()
+            .filter_map(|origin| origin.parse().ok())
+            .collect(),
         rejections: Arc::clone(&rejections),
         certificates: tls.clone(),
         header_bytes_max: file.header_bytes_max as usize,
@@ -198,9 +221,29 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     watchers.spawn(monitor::watch_node(Arc::clone(&api), file.data.clone()));
     let roster = peers.roster.clone();
     let weak_api = Arc::downgrade(&api);
-    let inbox = Inbox { credentials, roster, rejections, peer_inputs, api: weak_api };
-    let inputs = Inputs { client_calls: calls, peer: messages, completions, requests, stop: server_signal };
-    let server = server(&settings, boot, store, peers, api.gate.shared.clone(), defaults, pauses);
+    let inbox = Inbox {
+        credentials,
+        roster,
+        rejections,
+        peer_inputs,
+        api: weak_api,
+    };
+    let inputs = Inputs {
+        client_calls: calls,
+        peer: messages,
+        completions,
+        requests,
+        stop: server_signal,
+    };
+    let server = server(
+        &settings,
+        boot,
+        store,
+        peers,
+        api.gate.shared.clone(),
+        defaults,
+        pauses,
+    );
     let address_of =
         |listener: &Option<TcpListener>| listener.as_ref().and_then(|bound| bound.local_addr().ok());
     let https_address = address_of(&https);
@@ -231,7 +274,12 @@ fn client_ports(
 ) -> [Option<ClientPort>; 3] {
     let limiter = ConnectionLimiter::new(connections_max, connections_max as usize);
     let port = |protocol, listener: Option<TcpListener>, tls| {
-        listener.map(|listener| ClientPort { protocol, listener, tls, limiter: Arc::clone(&limiter) })
+        listener.map(|listener| ClientPort {
+            protocol,
+            listener,
+            tls,
+            limiter: Arc::clone(&limiter),
+        })
     };
     [
         port(Protocol::Http, Some(http), Transport::default()),
@@ -269,7 +317,9 @@ async fn serve(ports: [Option<ClientPort>; 3], api: Arc<ClientApi>, stop: StopSi
 pub fn check_files(settings: &Settings) -> Result<(), StartError> {
     let (Certificates { peers, clients }, _) = open_security(settings)?;
     peers.problem().map_or(Ok(()), |why| Err(StartError::Tls(why)))?;
-    clients.problem().map_or(Ok(()), |why| Err(StartError::ClientTls(why)))
+    clients
+        .problem()
+        .map_or(Ok(()), |why| Err(StartError::ClientTls(why)))
 }
 
 fn open_security(settings: &Settings) -> Result<(Certificates, Gate), StartError> {
@@ -292,7 +342,10 @@ fn credentials(settings: &Settings, boot: &Boot, tls: Transport) -> Credentials 
         node: settings.file.node.clone(),
         shape: settings.file.shape_text(),
         address: settings.core.contact.address.clone(),
-        boot: Some(BootId { store: boot.store, life: boot.life() }),
+        boot: Some(BootId {
+            store: boot.store,
+            life: boot.life(),
+        }),
         saved_cluster: SavedCluster::new(boot.cluster.clone()),
         tls,
         ..Credentials::default()
@@ -303,8 +356,10 @@ fn credentials(settings: &Settings, boot: &Boot, tls: Transport) -> Credentials 
 fn check_shape(settings: &Settings, cluster: &Cluster) -> Result<(), StartError> {
     let file = &settings.file;
     let kept = cluster.ring.partitions();
-    for (key, asked, kept) in [("partitions", file.partitions, kept), ("n", file.n.into(), cluster.n.into())]
-    {
+    for (key, asked, kept) in [
+        ("partitions", file.partitions, kept),
+        ("n", file.n.into(), cluster.n.into()),
+    ] {
         if asked != kept {
             return Err(StartError::Shape { key, asked, kept });
         }
@@ -313,7 +368,9 @@ fn check_shape(settings: &Settings, cluster: &Cluster) -> Result<(), StartError>
 }
 
 async fn listen(key: &'static str, address: SocketAddr) -> Result<TcpListener, StartError> {
-    runtime::listen(address).await.map_err(|source| StartError::Listen { key, address, source })
+    runtime::listen(address)
+        .await
+        .map_err(|source| StartError::Listen { key, address, source })
 }
 
 async fn listen_if_set(
@@ -329,10 +386,19 @@ async fn listen_if_set(
 /// unchanged.
 pub fn rebuild(settings: &Settings) -> Result<String, StartError> {
     let settings = &settings.clone().of_data();
-    let identity = Identity { cluster: settings.file.cluster.clone(), node: settings.file.node.clone() };
-    let RebuildReport { records, gaps, kept_as } = Store::rebuild(&settings.file.data, &identity)?;
+    let identity = Identity {
+        cluster: settings.file.cluster.clone(),
+        node: settings.file.node.clone(),
+    };
+    let RebuildReport {
+        records,
+        gaps,
+        kept_as,
+    } = Store::rebuild(&settings.file.data, &identity)?;
     let kept_as = kept_as.display();
-    Ok(format!("{records} records could be read, with {gaps} gaps; the damaged engine is kept as {kept_as}"))
+    Ok(format!(
+        "{records} records could be read, with {gaps} gaps; the damaged engine is kept as {kept_as}"
+    ))
 }
 
 impl From<OpenError> for StartError {
@@ -359,8 +425,14 @@ async fn open_in_background(
 }
 
 pub(crate) fn open_store(settings: &Settings) -> Result<OpenedStore, OpenError> {
-    let identity = Identity { cluster: settings.file.cluster.clone(), node: settings.file.node.clone() };
-    let indexing = Indexing { version: index::INDEXER_VERSION, indexer: index::entries };
+    let identity = Identity {
+        cluster: settings.file.cluster.clone(),
+        node: settings.file.node.clone(),
+    };
+    let indexing = Indexing {
+        version: index::INDEXER_VERSION,
+        indexer: index::entries,
+    };
     let opened = Store::open_indexed(&settings.file.data, &identity, indexing)?;
     opened.keep_free(settings.file.disk_reserve_bytes);
     Ok(opened)
@@ -373,11 +445,15 @@ fn open(
     let mut opened = open_store(settings)?;
     let interval =
         Some(Duration::from_millis(settings.file.scrub_interval_ms)).filter(|period| !period.is_zero());
-    opened
-        .scrub_regularly(ScrubSettings { interval, bytes_per_second: settings.file.scrub_bytes_per_second });
+    opened.scrub_regularly(ScrubSettings {
+        interval,
+        bytes_per_second: settings.file.scrub_bytes_per_second,
+    });
     opened.count_damage_in(Arc::clone(&settings.damaged_files));
     let cluster = opened.cluster.take();
-    cluster.as_ref().map_or(Ok(()), |cluster| check_shape(settings, cluster))?;
+    cluster
+        .as_ref()
+        .map_or(Ok(()), |cluster| check_shape(settings, cluster))?;
     if settings.planted_bug == Some(PlantedBug::HintScanSkipped) {
         opened.hint_totals.clear();
     }
@@ -405,7 +481,10 @@ fn server(
 ) -> Server {
     if boot.cluster.is_none() && !settings.file.is_founder() {
         let node = &settings.file.node;
-        tracing::info!(node, "not a member yet: contacting the members and waiting to join");
+        tracing::info!(
+            node,
+            "not a member yet: contacting the members and waiting to join"
+        );
     }
     if settings.file.riak_defaults {
         tracing::warn!(
@@ -428,7 +507,10 @@ fn server(
     let node = Node::start(settings.core.clone(), boot.clone(), now, &mut out);
     // Publish users and grants before the node answers its first client.
     security.publish(node.status().cluster(), &settings.file.data);
-    let saved_status = boot.cluster.as_ref().map(|cluster| cluster.status(settings.core.node));
+    let saved_status = boot
+        .cluster
+        .as_ref()
+        .map(|cluster| cluster.status(settings.core.node));
     if saved_status == Some(Some(MemberStatus::Removed)) {
         tracing::warn!("this node was removed, so it refuses clients; {REJOIN_ADVICE}");
     }

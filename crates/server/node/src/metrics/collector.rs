@@ -18,7 +18,10 @@ impl Collector for ReportCollector {
     fn encode(&self, encoder: DescriptorEncoder) -> fmt::Result {
         let mut out = MetricEncoder(encoder);
         self.status(&mut out)?;
-        self.0.health.iter().try_for_each(|report| health(report, &mut out))?;
+        self.0
+            .health
+            .iter()
+            .try_for_each(|report| health(report, &mut out))?;
         self.hints_and_transfers(&mut out)?;
         self.0.disk.iter().try_for_each(|report| disk(report, &mut out))?;
         self.peers(&mut out)?;
@@ -39,7 +42,11 @@ impl Collector for DegradedCollector {
         let mut out = MetricEncoder(encoder);
         out.gauge("serves", SERVES_HELP, 0.0)?;
         health(&self.health, &mut out)?;
-        out.counter("storage_failures", &counter_help("storage_failures"), self.storage_failures)
+        out.counter(
+            "storage_failures",
+            &counter_help("storage_failures"),
+            self.storage_failures,
+        )
     }
 }
 
@@ -54,7 +61,10 @@ impl ReportCollector {
         let Self(report, commit) = self;
         let flag = |holds: bool| u64::from(holds) as f64;
         let commit = commit.unwrap_or("unknown").to_owned();
-        let build = vec![("version", env!("CARGO_PKG_VERSION").to_owned()), ("commit", commit)];
+        let build = vec![
+            ("version", env!("CARGO_PKG_VERSION").to_owned()),
+            ("commit", commit),
+        ];
         out.family(
             "build_info",
             "Always 1; the labels give the release and its commit",
@@ -70,7 +80,10 @@ impl ReportCollector {
         out.family(
             "member_info",
             "Always 1; the labels give this node's member status and the state of its ring",
-            [(vec![("status", report.member.clone()), ("ring", report.ring.clone())], ConstGauge::new(1.0))],
+            [(
+                vec![("status", report.member.clone()), ("ring", report.ring.clone())],
+                ConstGauge::new(1.0),
+            )],
         )?;
         for (name, help, value) in [
             ("serves", SERVES_HELP, flag(report.serves)),
@@ -79,11 +92,31 @@ impl ReportCollector {
                 "Whether no membership or ring change is pending",
                 flag(report.membership_idle),
             ),
-            ("boot", "Times the data directory has been opened", report.about.boot as f64),
-            ("requests_running", "Requests being coordinated or forwarded", report.requests_running as f64),
-            ("storage_operations_running", "Storage operations in flight", report.storage_in_flight as f64),
-            ("peers_suspected", "Peers that are suspected to be down", report.suspected.len() as f64),
-            ("peers_down", "Members that the cluster considers dead", report.down.len() as f64),
+            (
+                "boot",
+                "Times the data directory has been opened",
+                report.about.boot as f64,
+            ),
+            (
+                "requests_running",
+                "Requests being coordinated or forwarded",
+                report.requests_running as f64,
+            ),
+            (
+                "storage_operations_running",
+                "Storage operations in flight",
+                report.storage_in_flight as f64,
+            ),
+            (
+                "peers_suspected",
+                "Peers that are suspected to be down",
+                report.suspected.len() as f64,
+            ),
+            (
+                "peers_down",
+                "Members that the cluster considers dead",
+                report.down.len() as f64,
+            ),
         ] {
             out.gauge(name, help, value)?;
         }
@@ -110,30 +143,60 @@ impl ReportCollector {
     fn hints_and_transfers(&self, out: &mut MetricEncoder<'_>) -> fmt::Result {
         let report = &self.0;
         let home = |home: &str| vec![("home", home.to_owned())];
-        let keys = report.hints.iter().map(|hint| (home(&hint.home), ConstGauge::new(hint.keys as f64)));
+        let keys = report
+            .hints
+            .iter()
+            .map(|hint| (home(&hint.home), ConstGauge::new(hint.keys as f64)));
         out.family("hints", "Keys with hints for another node", keys)?;
-        let bytes = report.hints.iter().map(|hint| (home(&hint.home), ConstGauge::new(hint.bytes as f64)));
-        out.family("hints_bytes", "Size of the values with hints for another node", bytes)?;
+        let bytes = report
+            .hints
+            .iter()
+            .map(|hint| (home(&hint.home), ConstGauge::new(hint.bytes as f64)));
+        out.family(
+            "hints_bytes",
+            "Size of the values with hints for another node",
+            bytes,
+        )?;
         for (name, help, value) in [
             (
                 "handoff_partitions_open",
                 "Partitions that may hold records for other nodes",
                 report.handoff_open,
             ),
-            ("partitions_recovering", "Partitions still to be fetched after a disk loss", report.recovering),
+            (
+                "partitions_recovering",
+                "Partitions still to be fetched after a disk loss",
+                report.recovering,
+            ),
             (
                 "hash_trees_missing",
                 "Partitions whose Merkle trees are still being built after startup",
                 report.trees_missing,
             ),
-            ("fetches_open", "Exchanges still needed to fetch missing data", report.fetches),
+            (
+                "fetches_open",
+                "Exchanges still needed to fetch missing data",
+                report.fetches,
+            ),
         ] {
             out.gauge(name, help, value as f64)?;
         }
         for (name, help, value) in [
-            ("keys_repaired", "Differing keys found in exchanges led by this node", report.keys_repaired),
-            ("records_given", "Records handed off to their homes and deleted here", report.records_given),
-            ("tombstones_reaped_here", "Tombstones that this node has reaped as a home", report.reaped),
+            (
+                "keys_repaired",
+                "Differing keys found in exchanges led by this node",
+                report.keys_repaired,
+            ),
+            (
+                "records_given",
+                "Records handed off to their homes and deleted here",
+                report.records_given,
+            ),
+            (
+                "tombstones_reaped_here",
+                "Tombstones that this node has reaped as a home",
+                report.reaped,
+            ),
         ] {
             out.counter(name, help, value)?;
         }
@@ -155,19 +218,34 @@ impl ReportCollector {
     fn machine(&self, out: &mut MetricEncoder<'_>) -> fmt::Result {
         let report = &self.0;
         if let Some(memory) = report.memory {
-            out.gauge("memory_bytes", "Resident memory of the process", memory.bytes as f64)?;
+            out.gauge(
+                "memory_bytes",
+                "Resident memory of the process",
+                memory.bytes as f64,
+            )?;
             let help = "Memory of the machine, or the process's cgroup limit if that is lower";
             out.gauge("memory_limit_bytes", help, memory.limit_bytes as f64)?;
         }
         let clocks = |us: fn(ClockReport) -> f64| {
             report.peers.iter().filter_map(move |peer| {
-                Some((vec![("peer", peer.name.clone())], ConstGauge::new(us(peer.clock?) / 1e6)))
+                Some((
+                    vec![("peer", peer.name.clone())],
+                    ConstGauge::new(us(peer.clock?) / 1e6),
+                ))
             })
         };
         let help = "How far a peer's clock is ahead of this node's";
-        out.family("clock_offset_seconds", help, clocks(|clock| clock.offset_us as f64))?;
+        out.family(
+            "clock_offset_seconds",
+            help,
+            clocks(|clock| clock.offset_us as f64),
+        )?;
         let help = "Maximum error of the clock offset";
-        out.family("clock_offset_error_seconds", help, clocks(|clock| clock.error_us as f64))?;
+        out.family(
+            "clock_offset_error_seconds",
+            help,
+            clocks(|clock| clock.error_us as f64),
+        )?;
         let certificates = report.certificates.iter().map(|certificate| {
             let labels = vec![
                 ("file", certificate.file.clone()),
@@ -194,27 +272,65 @@ impl ReportCollector {
 }
 
 fn health(report: &HealthReport, out: &mut MetricEncoder<'_>) -> fmt::Result {
-    let known = report.checks.iter().filter(|check| check.state != CheckState::Unknown);
+    let known = report
+        .checks
+        .iter()
+        .filter(|check| check.state != CheckState::Unknown);
     let series = known.map(|check| {
-        (vec![("check", check.name.clone())], ConstGauge::new(i64::from(check.state == CheckState::Failed)))
+        (
+            vec![("check", check.name.clone())],
+            ConstGauge::new(i64::from(check.state == CheckState::Failed)),
+        )
     });
-    out.family("health_check_failed", "Whether a health check is failing; absent if it cannot run", series)
+    out.family(
+        "health_check_failed",
+        "Whether a health check is failing; absent if it cannot run",
+        series,
+    )
 }
 
 fn disk(report: &DiskReport, out: &mut MetricEncoder<'_>) -> fmt::Result {
     for (name, help, value) in [
-        ("disk_bytes", "Size of the disk with the data directory", report.disk_bytes),
-        ("disk_free_bytes", "Free space on the data disk", report.free_bytes),
-        ("disk_needed_bytes", "Free space below which the node refuses writes", report.needed_bytes),
-        ("store_bytes", "Size of the tables and the journal", report.store_bytes),
-        ("store_deleted_bytes", "Size of the values deleted since the last compaction", report.deleted_bytes),
+        (
+            "disk_bytes",
+            "Size of the disk with the data directory",
+            report.disk_bytes,
+        ),
+        (
+            "disk_free_bytes",
+            "Free space on the data disk",
+            report.free_bytes,
+        ),
+        (
+            "disk_needed_bytes",
+            "Free space below which the node refuses writes",
+            report.needed_bytes,
+        ),
+        (
+            "store_bytes",
+            "Size of the tables and the journal",
+            report.store_bytes,
+        ),
+        (
+            "store_deleted_bytes",
+            "Size of the values deleted since the last compaction",
+            report.deleted_bytes,
+        ),
         (
             "store_unmerged_flushes",
             "Flushes whose tables are awaiting a merge; writes slow down above 10",
             report.unmerged_flushes,
         ),
-        ("scrub_bytes", "Bytes that the running or last scrub has to read", report.scrub_bytes),
-        ("scrub_read_bytes", "Bytes that the running or last scrub has read", report.scrub_bytes_read),
+        (
+            "scrub_bytes",
+            "Bytes that the running or last scrub has to read",
+            report.scrub_bytes,
+        ),
+        (
+            "scrub_read_bytes",
+            "Bytes that the running or last scrub has read",
+            report.scrub_bytes_read,
+        ),
         (
             "scrub_end_timestamp_seconds",
             "When the last scrub finished; 0 if none has since startup",
@@ -230,11 +346,27 @@ fn disk(report: &DiskReport, out: &mut MetricEncoder<'_>) -> fmt::Result {
     }
     if let Some((keys, tombstones)) = report.keys.zip(report.tombstones) {
         out.gauge("keys", "Keys with a value in this node's store", keys as f64)?;
-        out.gauge("tombstones", "Deleted keys that have not been reaped yet", tombstones as f64)?;
+        out.gauge(
+            "tombstones",
+            "Deleted keys that have not been reaped yet",
+            tombstones as f64,
+        )?;
     }
-    out.counter("files_damaged", "Damaged files found since the process started", report.damaged_files)?;
-    out.counter("store_merges", "Table merges since the store was opened", report.merges)?;
-    out.counter("store_compactions", "Compactions since the store was opened", report.compactions.ended)?;
+    out.counter(
+        "files_damaged",
+        "Damaged files found since the process started",
+        report.damaged_files,
+    )?;
+    out.counter(
+        "store_merges",
+        "Table merges since the store was opened",
+        report.merges,
+    )?;
+    out.counter(
+        "store_compactions",
+        "Compactions since the store was opened",
+        report.compactions.ended,
+    )?;
     out.counter(
         "scrubs",
         "Sequence number of the last scrub to finish since the store was opened",
@@ -263,6 +395,8 @@ impl MetricEncoder<'_> {
         series: impl IntoIterator<Item = (Labels, M)>,
     ) -> fmt::Result {
         let mut family = self.0.encode_descriptor(name, help, None, M::TYPE)?;
-        series.into_iter().try_for_each(|(labels, metric)| metric.encode(family.encode_family(&labels)?))
+        series
+            .into_iter()
+            .try_for_each(|(labels, metric)| metric.encode(family.encode_family(&labels)?))
     }
 }

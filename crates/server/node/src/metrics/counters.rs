@@ -131,16 +131,23 @@ impl CounterHistory {
 
     /// Carries over the count of storage failures, and starts all others at zero.
     pub fn new(storage_failures: Arc<AtomicU64>) -> Self {
-        let total =
-            Counters { storage_failures: storage_failures.load(Ordering::Relaxed), ..Counters::default() };
-        Self { total, storage_failures, ..Self::default() }
+        let total = Counters {
+            storage_failures: storage_failures.load(Ordering::Relaxed),
+            ..Counters::default()
+        };
+        Self {
+            total,
+            storage_failures,
+            ..Self::default()
+        }
     }
 
     pub fn count_event(&mut self, event: &Event, now: Instant) {
         self.begin_step_if_due(now);
         self.total.count(event);
         if matches!(event, Event::StorageFailed) {
-            self.storage_failures.store(self.total.storage_failures, Ordering::Relaxed);
+            self.storage_failures
+                .store(self.total.storage_failures, Ordering::Relaxed);
             self.new_storage_failures += 1;
         }
     }
@@ -168,14 +175,21 @@ impl CounterHistory {
     }
 
     fn begin_step_if_due(&mut self, now: Instant) {
-        if self.steps.back().is_none_or(|(began, _)| now.since(*began) >= Self::STEP) {
+        if self
+            .steps
+            .back()
+            .is_none_or(|(began, _)| now.since(*began) >= Self::STEP)
+        {
             self.steps.retain(|(began, _)| now.since(*began) < Self::MINUTE);
             self.steps.push_back((now, self.total));
         }
     }
 
     pub fn minute_ago(&self, now: Instant) -> Counters {
-        let first = self.steps.iter().find(|(began, _)| now.since(*began) < Self::MINUTE);
+        let first = self
+            .steps
+            .iter()
+            .find(|(began, _)| now.since(*began) < Self::MINUTE);
         first.map_or(self.total, |(_, counters)| *counters)
     }
 }
@@ -194,7 +208,10 @@ mod tests {
         let in_last_minute = |counters: &CounterHistory, seconds| {
             counters.total.storage_failures - counters.minute_ago(at(seconds)).storage_failures
         };
-        assert_eq!([59, 61, 94, 95].map(|seconds| in_last_minute(&counters, seconds)), [3, 1, 1, 0]);
+        assert_eq!(
+            [59, 61, 94, 95].map(|seconds| in_last_minute(&counters, seconds)),
+            [3, 1, 1, 0]
+        );
         counters.count_event(&Event::StorageFailed, at(200));
         assert_eq!((in_last_minute(&counters, 200), counters.steps.len()), (1, 1));
     }

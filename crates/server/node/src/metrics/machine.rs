@@ -23,19 +23,26 @@ impl MemoryReport {
         // A cgroup without a limit reports `max`, which fails to parse and is skipped.
         let limits = limit_files(&groups).filter_map(|file| read(&file)?.trim().parse().ok());
         let bytes = bytes(&read(Path::new("/proc/self/status"))?, "VmRSS")?;
-        Some(Self { bytes, limit_bytes: limits.fold(total, u64::min) })
+        Some(Self {
+            bytes,
+            limit_bytes: limits.fold(total, u64::min),
+        })
     }
 }
 
 /// Returns the memory limit files of the process's cgroups and all their ancestors, for cgroup v1 and v2.
 fn limit_files(groups: &str) -> impl Iterator<Item = PathBuf> {
-    let groups = groups.lines().filter_map(|line| match line.split_once(':')?.1.split_once(":/")? {
-        ("", group) => Some(("/sys/fs/cgroup", group, "memory.max")),
-        ("memory", group) => Some(("/sys/fs/cgroup/memory", group, "memory.limit_in_bytes")),
-        _ => None,
-    });
+    let groups = groups
+        .lines()
+        .filter_map(|line| match line.split_once(':')?.1.split_once(":/")? {
+            ("", group) => Some(("/sys/fs/cgroup", group, "memory.max")),
+            ("memory", group) => Some(("/sys/fs/cgroup/memory", group, "memory.limit_in_bytes")),
+            _ => None,
+        });
     groups.flat_map(|(root, group, file)| {
-        Path::new(group).ancestors().map(move |group| Path::new(root).join(group).join(file))
+        Path::new(group)
+            .ancestors()
+            .map(move |group| Path::new(root).join(group).join(file))
     })
 }
 
@@ -48,10 +55,18 @@ pub(super) fn add_stats(stats: &mut Map<String, Value>) {
         stats.extend(value.map(|value| (name.to_owned(), value.into())));
     };
     add("mem_total", total);
-    add("mem_allocated", total.zip(available).map(|(total, available)| total.saturating_sub(available)));
+    add(
+        "mem_allocated",
+        total
+            .zip(available)
+            .map(|(total, available)| total.saturating_sub(available)),
+    );
     add("memory_total", bytes(&read("self/status"), "VmRSS"));
     let load = read("loadavg");
-    for (name, average) in ["cpu_avg1", "cpu_avg5", "cpu_avg15"].into_iter().zip(load.split(' ')) {
+    for (name, average) in ["cpu_avg1", "cpu_avg5", "cpu_avg15"]
+        .into_iter()
+        .zip(load.split(' '))
+    {
         // Erlang reports a load of 1 as 256.
         add(name, average.parse().ok().map(|load: f64| (load * 256.0) as u64));
     }
@@ -59,8 +74,14 @@ pub(super) fn add_stats(stats: &mut Map<String, Value>) {
 
 /// Returns the size in a line such as `MemTotal:  1024 kB`.
 fn bytes(text: &str, name: &str) -> Option<u64> {
-    let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
-    line.trim().strip_suffix(" kB")?.parse::<u64>().ok().map(|kib| kib * 1024)
+    let line = text
+        .lines()
+        .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
+    line.trim()
+        .strip_suffix(" kB")?
+        .parse::<u64>()
+        .ok()
+        .map(|kib| kib * 1024)
 }
 
 #[cfg(test)]
@@ -83,6 +104,13 @@ mod tests {
     fn sizes_are_read_in_bytes() {
         let text = "MemTotal:       16384 kB\nMemAvailable:    1 kB\nHugePages_Total:       0\n";
         assert_eq!(bytes(text, "MemTotal"), Some(16 << 20));
-        assert_eq!([bytes(text, "Mem"), bytes(text, "HugePages_Total"), bytes("", "MemTotal")], [None; 3]);
+        assert_eq!(
+            [
+                bytes(text, "Mem"),
+                bytes(text, "HugePages_Total"),
+                bytes("", "MemTotal")
+            ],
+            [None; 3]
+        );
     }
 }

@@ -97,7 +97,11 @@ impl Rejections {
     /// Returns the counts in the OpenMetrics text format, without the end marker.
     pub fn metrics_text(&self) -> String {
         let mut registry = Registry::with_prefix(PREFIX);
-        registry.register("requests_refused", "Error responses, by error code", self.requests.clone());
+        registry.register(
+            "requests_refused",
+            "Error responses, by error code",
+            self.requests.clone(),
+        );
         registry.register(
             "connections_refused",
             "Connections turned away, by reason",
@@ -110,7 +114,10 @@ impl Rejections {
     }
 
     pub fn report(&self) -> RejectionReport {
-        RejectionReport { peers_refused: self.peers.total(), clients_refused: self.clients.total() }
+        RejectionReport {
+            peers_refused: self.peers.total(),
+            clients_refused: self.clients.total(),
+        }
     }
 }
 
@@ -124,8 +131,15 @@ mod tests {
         let logged = (0..1_000).filter(|_| rejections.count().is_some()).count();
         assert_eq!(logged, 20);
         tokio::time::advance(3 * LOG_INTERVAL).await;
-        assert_eq!(rejections.count(), Some(980), "the count of unlogged rejections is returned");
-        assert_eq!([rejections.count(), rejections.count(), rejections.count()], [Some(0), Some(0), None]);
+        assert_eq!(
+            rejections.count(),
+            Some(980),
+            "the count of unlogged rejections is returned"
+        );
+        assert_eq!(
+            [rejections.count(), rejections.count(), rejections.count()],
+            [Some(0), Some(0), None]
+        );
         assert_eq!(rejections.total(), 1_004);
         tokio::time::advance(1_000 * LOG_INTERVAL).await;
         assert_eq!(

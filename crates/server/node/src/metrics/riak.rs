@@ -69,7 +69,11 @@ struct Window {
 
 impl Default for Window {
     fn default() -> Self {
-        Self { steps: vec![histogram()], began: Instant::now(), total: 0 }
+        Self {
+            steps: vec![histogram()],
+            began: Instant::now(),
+            total: 0,
+        }
     }
 }
 
@@ -90,7 +94,11 @@ impl Window {
         while now.duration_since(self.began) >= STEP {
             if now.duration_since(self.began) >= STEP * STEPS as u32 {
                 // All recorded values are older than a minute.
-                *self = Self { total: self.total, steps: vec![histogram()], began: now };
+                *self = Self {
+                    total: self.total,
+                    steps: vec![histogram()],
+                    began: now,
+                };
                 return;
             }
             self.began += STEP;
@@ -115,7 +123,14 @@ impl Window {
         let mut add = |what: &str, value: u64| drop(stats.insert(format!("{name}_{what}"), json!(value)));
         add("mean", minute.mean() as u64);
         for (what, quantile) in [("median", 0.5), ("95", 0.95), ("99", 0.99), ("100", 1.0)] {
-            add(what, if minute.is_empty() { 0 } else { minute.value_at_quantile(quantile) });
+            add(
+                what,
+                if minute.is_empty() {
+                    0
+                } else {
+                    minute.value_at_quantile(quantile)
+                },
+            );
         }
         minute.len()
     }
@@ -126,7 +141,13 @@ pub(crate) fn stats(metrics: &Metrics, report: &Report, cluster: &ClusterReport)
     let now = Instant::now();
     {
         let mut requests = metrics.riak();
-        let Requests { gets, puts, siblings, get_bytes, pb_connections } = &mut *requests;
+        let Requests {
+            gets,
+            puts,
+            siblings,
+            get_bytes,
+            pb_connections,
+        } = &mut *requests;
         let in_minute = gets.summarize(now, "node_get_fsm_time", &mut stats);
         stats.insert("node_gets".into(), json!(in_minute));
         stats.insert("node_gets_total".into(), json!(gets.total));
@@ -193,14 +214,22 @@ mod tests {
     #[test]
     fn values_expire_after_a_minute_but_the_total_remains() {
         let begin = Instant::now();
-        let mut window = Window { began: begin, ..Window::default() };
+        let mut window = Window {
+            began: begin,
+            ..Window::default()
+        };
         let at = |seconds: u64| begin + Duration::from_secs(seconds);
         window.record(at(0), 100);
         window.record(at(35), 300);
         let mut after = |seconds: u64| {
             let mut stats = Map::new();
             let count = window.summarize(at(seconds), "x", &mut stats);
-            (count, stats["x_100"].as_u64(), stats["x_median"].as_u64(), window.total)
+            (
+                count,
+                stats["x_100"].as_u64(),
+                stats["x_median"].as_u64(),
+                window.total,
+            )
         };
         let close = |found: Option<u64>, wanted: u64| {
             found.is_some_and(|found| found.abs_diff(wanted) <= wanted / 50)

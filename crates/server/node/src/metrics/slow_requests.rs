@@ -80,25 +80,51 @@ impl SlowRequests {
         if took < self.limit {
             return;
         }
-        let Some(unsaid) = self.counter.count() else { return };
+        let Some(unsaid) = self.counter.count() else {
+            return;
+        };
         let operation = trace.operation.name();
         let key = printable_key(&trace.key);
         let took_ms = millis(took);
         let waits = trace.waits(now.monotonic, name);
         let describe = |wait: &WaitReport| {
-            format!("{} {} ms{}", wait.what, wait.took_ms, if wait.is_answered { "" } else { " (no answer)" })
+            format!(
+                "{} {} ms{}",
+                wait.what,
+                wait.took_ms,
+                if wait.is_answered { "" } else { " (no answer)" }
+            )
         };
         let waited_for = waits.iter().map(describe).collect::<Vec<_>>().join(", ");
-        tracing::warn!(operation, key, outcome, took_ms, waited_for, unsaid, "slow request");
+        tracing::warn!(
+            operation,
+            key,
+            outcome,
+            took_ms,
+            waited_for,
+            unsaid,
+            "slow request"
+        );
         let operation = operation.to_owned();
         let outcome = outcome.to_owned();
         let ended_at_ms = now.wall.0 / 1_000;
-        self.latest.push_front(SlowRequest { ended_at_ms, operation, key, outcome, took_ms, waits });
+        self.latest.push_front(SlowRequest {
+            ended_at_ms,
+            operation,
+            key,
+            outcome,
+            took_ms,
+            waits,
+        });
         self.latest.truncate(LATEST_MAX);
     }
 
     pub fn report(&self) -> SlowReport {
-        SlowReport { limit_ms: millis(self.limit), total: self.counter.total(), latest: self.latest.clone() }
+        SlowReport {
+            limit_ms: millis(self.limit),
+            total: self.counter.total(),
+            latest: self.latest.clone(),
+        }
     }
 }
 

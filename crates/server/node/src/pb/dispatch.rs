@@ -41,7 +41,8 @@ pub(super) async fn run(
         Request::Coverage(_) => return Err(unsupported("a coverage plan")),
         Request::GetBucket(request) => {
             let bucket = bucket_of(request.bucket_type.as_deref(), &request.bucket);
-            out.send(&serve::get_props(client, &Owner::Bucket(bucket)).await?).await?;
+            out.send(&serve::get_props(client, &Owner::Bucket(bucket)).await?)
+                .await?;
         }
         Request::SetBucket(request) => {
             let bucket = bucket_of(request.bucket_type.as_deref(), &request.bucket);
@@ -54,7 +55,8 @@ pub(super) async fn run(
             out.send_bare(code::RESET_BUCKET_RESP);
         }
         Request::GetBucketType(request) => {
-            out.send(&serve::get_props(client, &Owner::Type(request.bucket_type.to_vec())).await?).await?;
+            out.send(&serve::get_props(client, &Owner::Type(request.bucket_type.to_vec())).await?)
+                .await?;
         }
         Request::SetBucketType(request) => {
             serve::set_props(client, &Owner::Type(request.bucket_type.to_vec()), &request.props).await?;
@@ -81,8 +83,12 @@ async fn preflist(
     request: &RpbGetBucketKeyPreflistReq,
 ) -> Result<RpbGetBucketKeyPreflistResp, Refusal> {
     let key = key_of(request.bucket_type.as_deref(), &request.bucket, &request.key)?;
-    let preflist = api.send_request(|answer| NodeRequest::PreferenceList(key, answer)).await;
-    Ok(RpbGetBucketKeyPreflistResp { preflist: preflist.map_err(cartwheel_riak::serve::Unavailable::from)? })
+    let preflist = api
+        .send_request(|answer| NodeRequest::PreferenceList(key, answer))
+        .await;
+    Ok(RpbGetBucketKeyPreflistResp {
+        preflist: preflist.map_err(cartwheel_riak::serve::Unavailable::from)?,
+    })
 }
 
 fn unsupported(what: &'static str) -> RequestFailure {

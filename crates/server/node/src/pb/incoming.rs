@@ -45,8 +45,15 @@ impl From<Refusal> for ReceiveError {
 
 impl<'a> FrameReceiver<'a> {
     pub fn new(bodies: &'a BodyLimits) -> Self {
-        let reserved = bodies.reserve(0, 0).expect("a reservation of 0 bytes always succeeds");
-        Self { bodies, buffer: BytesMut::new(), reserved, pace: None }
+        let reserved = bodies
+            .reserve(0, 0)
+            .expect("a reservation of 0 bytes always succeeds");
+        Self {
+            bodies,
+            buffer: BytesMut::new(),
+            reserved,
+            pace: None,
+        }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -72,7 +79,9 @@ impl<'a> FrameReceiver<'a> {
                 Ok(0) if self.buffer.is_empty() => return Err(ReceiveError::Closed),
                 Ok(0) => return Err(ReceiveError::Broken("closed in the middle of a frame".to_owned())),
                 Ok(bytes) => {
-                    self.pace.get_or_insert_with(|| Pace::new(self.bodies.timeout)).count(bytes);
+                    self.pace
+                        .get_or_insert_with(|| Pace::new(self.bodies.timeout))
+                        .count(bytes);
                     let received = self.reserve(bytes)?;
                     self.reserved.merge(received);
                 }
@@ -89,7 +98,8 @@ impl<'a> FrameReceiver<'a> {
         let Some(frame) = frame::take(&mut self.buffer, max)? else {
             // Grow the buffer as bytes arrive, so that a client that announces a large frame but sends
             // nothing uses no memory.
-            self.buffer.reserve(missing.min(self.buffer.len().max(CHUNK_BYTES)));
+            self.buffer
+                .reserve(missing.min(self.buffer.len().max(CHUNK_BYTES)));
             return Ok(None);
         };
         self.pace = (!self.buffer.is_empty()).then(|| Pace::new(self.bodies.timeout));
@@ -98,14 +108,19 @@ impl<'a> FrameReceiver<'a> {
         if let Some(read) = self.reserved.split(size) {
             reserved.merge(read);
         }
-        Ok(Some(ReceivedFrame { frame, _reserved: reserved }))
+        Ok(Some(ReceivedFrame {
+            frame,
+            _reserved: reserved,
+        }))
     }
 
     fn reserve(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Refusal> {
-        self.bodies.reserve(bytes, self.reserved.num_permits()).map_err(|error| match error {
-            NoMemory::Now { limit } => Refusal::Overloaded { limit },
-            NoMemory::Ever { limit } => Refusal::NeedsTooMuchMemory { limit },
-        })
+        self.bodies
+            .reserve(bytes, self.reserved.num_permits())
+            .map_err(|error| match error {
+                NoMemory::Now { limit } => Refusal::Overloaded { limit },
+                NoMemory::Ever { limit } => Refusal::NeedsTooMuchMemory { limit },
+            })
     }
 }
 
@@ -132,13 +147,19 @@ mod tests {
         let bodies = BodyLimits::new(100, 1_000, TIMEOUT);
         let (mut client, mut node) = pair();
         let mut incoming = FrameReceiver::new(&bodies);
-        client.write_all(&[0, 0, 0, 1, 1, 0, 0, 0, 1, 7, 0, 0]).await.expect("the write succeeds");
+        client
+            .write_all(&[0, 0, 0, 1, 1, 0, 0, 0, 1, 7, 0, 0])
+            .await
+            .expect("the write succeeds");
         for expected in [code::PING_REQ, code::GET_SERVER_INFO_REQ] {
             let received = incoming.next(&mut node, 100).await.expect("a frame");
             assert_eq!(received.frame.code, expected);
         }
         assert!(!incoming.is_empty());
-        assert!(matches!(incoming.next(&mut node, 100).await, Err(ReceiveError::TimedOut(TooSlow(TIMEOUT)))));
+        assert!(matches!(
+            incoming.next(&mut node, 100).await,
+            Err(ReceiveError::TimedOut(TooSlow(TIMEOUT)))
+        ));
     }
 
     #[tokio::test(start_paused = true)]
@@ -152,7 +173,10 @@ mod tests {
                     tokio::time::sleep(TIMEOUT / 2).await;
                 }
             });
-            assert_eq!(FrameReceiver::new(&bodies).next(&mut node, 1 << 20).await.is_ok(), arrives);
+            assert_eq!(
+                FrameReceiver::new(&bodies).next(&mut node, 1 << 20).await.is_ok(),
+                arrives
+            );
         }
     }
 
@@ -164,7 +188,10 @@ mod tests {
         let waited = tokio::time::timeout(1_000 * TIMEOUT, incoming.next(&mut node, 100)).await;
         assert!(waited.is_err());
         drop(client);
-        assert!(matches!(incoming.next(&mut node, 100).await, Err(ReceiveError::Closed)));
+        assert!(matches!(
+            incoming.next(&mut node, 100).await,
+            Err(ReceiveError::Closed)
+        ));
     }
 
     #[tokio::test]
@@ -188,7 +215,10 @@ mod tests {
     async fn an_oversized_frame_is_refused_by_its_length() {
         let bodies = BodyLimits::new(100, 1_000, TIMEOUT);
         let (mut client, mut node) = pair();
-        client.write_all(&(1_u32 << 30).to_be_bytes()).await.expect("the write succeeds");
+        client
+            .write_all(&(1_u32 << 30).to_be_bytes())
+            .await
+            .expect("the write succeeds");
         let refused = FrameReceiver::new(&bodies).next(&mut node, 100).await;
         assert!(matches!(refused, Err(ReceiveError::Refused(Refusal::Frame(_)))));
     }

@@ -43,10 +43,19 @@ pub(super) async fn buckets(
     let parts = ListingParts::begin(api, reauthorization, listing, None).await;
     let mut parts = parts.map_err(|error| listing_refusal(&query, &error))?;
     if request.stream == Some(true) {
-        return send_names(parts, &query, out, |buckets, done| RpbListBucketsResp { buckets, done }).await;
+        return send_names(parts, &query, out, |buckets, done| RpbListBucketsResp {
+            buckets,
+            done,
+        })
+        .await;
     }
     let all = collect(&mut parts, &query).await?;
-    Ok(out.send(&RpbListBucketsResp { buckets: names(all), done: None }).await?)
+    Ok(out
+        .send(&RpbListBucketsResp {
+            buckets: names(all),
+            done: None,
+        })
+        .await?)
 }
 
 /// Sends keys or buckets as they are found, using `message` to build each batch. The last message is marked
@@ -83,12 +92,18 @@ pub(super) async fn index(
     let listing = index.listing.clone();
     let query = &index.listing.query;
     let failed = |error| listing_refusal(query, &error);
-    let mut parts =
-        ListingParts::begin(&client.api, reauthorization, listing, filter).await.map_err(failed)?;
+    let mut parts = ListingParts::begin(&client.api, reauthorization, listing, filter)
+        .await
+        .map_err(failed)?;
     if !index.is_streamed && !index.has_bodies {
         let all = collect(&mut parts, query).await?;
         let continuation = index.continuation(all.len(), all.last());
-        return Ok(out.send(&RpbIndexResp { continuation, ..index.found(&all) }).await?);
+        return Ok(out
+            .send(&RpbIndexResp {
+                continuation,
+                ..index.found(&all)
+            })
+            .await?);
     }
     let mut count = 0;
     let mut last = None;
@@ -106,9 +121,21 @@ pub(super) async fn index(
     let continuation = index.continuation(count, last.as_ref());
     let done = Some(true);
     if index.has_bodies {
-        return Ok(out.send(&RpbIndexBodyResp { objects: Vec::new(), continuation, done }).await?);
+        return Ok(out
+            .send(&RpbIndexBodyResp {
+                objects: Vec::new(),
+                continuation,
+                done,
+            })
+            .await?);
     }
-    Ok(out.send(&RpbIndexResp { continuation, done, ..index.found(&[]) }).await?)
+    Ok(out
+        .send(&RpbIndexResp {
+            continuation,
+            done,
+            ..index.found(&[])
+        })
+        .await?)
 }
 
 /// Reads and sends the objects for these index entries, skipping those that have since been deleted. Sloppy
@@ -129,7 +156,11 @@ async fn send_bodies(
             .await
             .map_err(Refusal::from)?;
         if let Some(object) = Index::object(&key, &answer, client.api.defaults.context_format)? {
-            out.send(&RpbIndexBodyResp { objects: vec![object], ..RpbIndexBodyResp::default() }).await?;
+            out.send(&RpbIndexBodyResp {
+                objects: vec![object],
+                ..RpbIndexBodyResp::default()
+            })
+            .await?;
         }
     }
     Ok(())
@@ -138,7 +169,11 @@ async fn send_bodies(
 /// Flushes the buffered messages. Fails if the client has sent another request, which is not allowed during a
 /// streamed response.
 async fn flush_unless_interrupted(out: &mut ResponseWriter<'_>) -> Result<(), RequestFailure> {
-    if out.has_new_request().await { Err(Refusal::Busy.into()) } else { Ok(out.flush().await?) }
+    if out.has_new_request().await {
+        Err(Refusal::Busy.into())
+    } else {
+        Ok(out.flush().await?)
+    }
 }
 
 fn names(entries: Vec<Entry>) -> Vec<Bytes> {

@@ -24,13 +24,20 @@ pub(super) struct ResponseWriter<'a> {
 
 impl<'a> ResponseWriter<'a> {
     pub fn new(stream: &'a mut WriteTimeoutStream) -> Self {
-        Self { stream, buffer: BytesMut::new() }
+        Self {
+            stream,
+            buffer: BytesMut::new(),
+        }
     }
 
     /// Sends a response, or one message of a streamed response.
     pub async fn send<M: CodedMessage>(&mut self, message: &M) -> io::Result<()> {
         frame::put(&mut self.buffer, message);
-        if self.buffer.len() >= BATCH_BYTES { self.write().await } else { Ok(()) }
+        if self.buffer.len() >= BATCH_BYTES {
+            self.write().await
+        } else {
+            Ok(())
+        }
     }
 
     pub fn send_bare(&mut self, code: u8) {
@@ -74,7 +81,10 @@ mod tests {
     const TIMEOUT: Duration = Duration::from_secs(1);
 
     fn keys() -> RpbListKeysResp {
-        RpbListKeysResp { keys: vec![Bytes::from(vec![b'k'; 50_000])], done: None }
+        RpbListKeysResp {
+            keys: vec![Bytes::from(vec![b'k'; 50_000])],
+            done: None,
+        }
     }
 
     #[tokio::test(start_paused = true)]
@@ -85,15 +95,22 @@ mod tests {
             let mut read = 0;
             while read < 150_000 {
                 tokio::time::sleep(TIMEOUT / 2).await;
-                read += client.read(&mut [0; 10_000]).await.expect("the stream has not ended");
+                read += client
+                    .read(&mut [0; 10_000])
+                    .await
+                    .expect("the stream has not ended");
             }
             client
         });
         let mut out = ResponseWriter::new(&mut node);
         for _ in 0..3 {
-            out.send(&keys()).await.expect("the write succeeds while the other side reads");
+            out.send(&keys())
+                .await
+                .expect("the write succeeds while the other side reads");
         }
-        out.flush().await.expect("the write succeeds while the other side reads");
+        out.flush()
+            .await
+            .expect("the write succeeds while the other side reads");
         let client = reader.await.expect("no panic");
         let mut result = Ok(());
         while result.is_ok() {

@@ -150,15 +150,26 @@ impl<'a> Session<'a> {
     /// password.
     fn frame_bytes_max(&self) -> usize {
         let api = &self.client.api;
-        api.header_bytes_max + if self.is_admitted() { api.bodies.body_bytes_max } else { 0 }
+        api.header_bytes_max
+            + if self.is_admitted() {
+                api.bodies.body_bytes_max
+            } else {
+                0
+            }
     }
 
     fn state_between_requests(&self) -> ConnectionState {
-        if self.is_admitted() { ConnectionState::Idle } else { ConnectionState::Pending }
+        if self.is_admitted() {
+            ConnectionState::Idle
+        } else {
+            ConnectionState::Pending
+        }
     }
 
     async fn serve(&mut self, received: ReceivedFrame, stream: &mut WriteTimeoutStream) -> NextAction {
-        let next = self.respond(&received.frame, &mut ResponseWriter::new(stream)).await;
+        let next = self
+            .respond(&received.frame, &mut ResponseWriter::new(stream))
+            .await;
         if let Ok(NextAction::End(_)) = next {
             self.shut_down(stream).await;
         }
@@ -188,7 +199,10 @@ impl<'a> Session<'a> {
                 reason,
             }) => {
                 out.send(&self.refuse(&Refusal::Unauthenticated, true)).await?;
-                return Ok(NextAction::End(ConnectionEnd::Rejected("denied", reason.to_string())));
+                return Ok(NextAction::End(ConnectionEnd::Rejected(
+                    "denied",
+                    reason.to_string(),
+                )));
             }
             RequestFailure::Denied(Denial { refusal, reason }) => {
                 self.client.api.log_refusal(&self.client.origin, &reason);
@@ -199,18 +213,26 @@ impl<'a> Session<'a> {
         let next = if refusal.closes() {
             NextAction::End(ConnectionEnd::Broken(refusal.to_string()))
         } else if self.failed_logins >= FAILED_LOGINS_MAX {
-            NextAction::End(ConnectionEnd::Rejected("denied", "too many failed logins".to_owned()))
+            NextAction::End(ConnectionEnd::Rejected(
+                "denied",
+                "too many failed logins".to_owned(),
+            ))
         } else {
             NextAction::Request
         };
-        out.send(&self.refuse(&refusal, matches!(next, NextAction::End(_)))).await?;
+        out.send(&self.refuse(&refusal, matches!(next, NextAction::End(_))))
+            .await?;
         Ok(next)
     }
 
     /// Counts a refusal, and returns its message.
     fn refuse(&self, refusal: &Refusal, is_last: bool) -> RpbErrorResp {
         self.client.api.rejections.count_request(refusal.code());
-        if self.wants_error_codes { refusal.message_with_code(is_last) } else { refusal.message() }
+        if self.wants_error_codes {
+            refusal.message_with_code(is_last)
+        } else {
+            refusal.message()
+        }
     }
 
     async fn answer(
@@ -224,7 +246,10 @@ impl<'a> Session<'a> {
             _ if origin.proof == Proof::NoTls => return Ok(self.answer_before_tls(frame, out)?),
             (None, code::AUTH_REQ) => return self.log_in(frame, out).await,
             (None, _) => return Err(Refusal::Unauthenticated.into()),
-            (Some(user), _) => api.gate.principal(origin, user).map_err(Denial::unauthenticated)?,
+            (Some(user), _) => api
+                .gate
+                .principal(origin, user)
+                .map_err(Denial::unauthenticated)?,
         };
         match frame.code {
             code::START_TLS => return Err(Refusal::NoSecurity.into()),
@@ -233,7 +258,10 @@ impl<'a> Session<'a> {
         }
         match Request::read(frame.clone())? {
             Request::GetClientId => {
-                out.send(&RpbGetClientIdResp { client_id: self.client_id.clone() }).await?;
+                out.send(&RpbGetClientIdResp {
+                    client_id: self.client_id.clone(),
+                })
+                .await?;
             }
             // Copy the ID, because a slice would keep the entire message in memory.
             Request::SetClientId(id) if id.client_id.len() <= CLIENT_ID_BYTES_MAX => {
@@ -242,7 +270,7 @@ impl<'a> Session<'a> {
             }
             Request::SetClientId(_) => {
                 return Err(
-                    Refusal::Invalid(format!("client id: the limit is {CLIENT_ID_BYTES_MAX} bytes")).into()
+                    Refusal::Invalid(format!("client id: the limit is {CLIENT_ID_BYTES_MAX} bytes")).into(),
                 );
             }
             request => dispatch::run(&self.client, &principal, request, out).await?,
@@ -255,7 +283,9 @@ impl<'a> Session<'a> {
             return Err(Refusal::TlsRequired);
         }
         if !self.tls.has_tls() {
-            return Err(Refusal::Invalid("STARTTLS: this node has no certificate (client_tls)".to_owned()));
+            return Err(Refusal::Invalid(
+                "STARTTLS: this node has no certificate (client_tls)".to_owned(),
+            ));
         }
         out.send_bare(code::START_TLS);
         Ok(NextAction::StartTls)
@@ -301,7 +331,9 @@ impl<'a> Session<'a> {
         // Make the connection evictable while it lingers.
         self.client.permit.set_state(self.state_between_requests());
         if let Ok(Ok(())) = timeout(SHUTDOWN_TIMEOUT, stream.shutdown()).await {
-            let ClientConnection { api, permit, stop, .. } = &mut self.client;
+            let ClientConnection {
+                api, permit, stop, ..
+            } = &mut self.client;
             discard_input(stream, permit, stop, api.bodies.timeout).await;
         }
     }

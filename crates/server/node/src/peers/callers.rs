@@ -26,7 +26,10 @@ struct CallerState {
 
 impl Default for CallerTable {
     fn default() -> Self {
-        Self { clock: Clock::start(), state: Arc::default() }
+        Self {
+            clock: Clock::start(),
+            state: Arc::default(),
+        }
     }
 }
 
@@ -34,13 +37,19 @@ impl CallerTable {
     /// Checks that this node may accept a connection from the process with boot ID `boot`, which claims to be
     /// `node`.
     pub fn admit(&self, node: NodeId, boot: BootId) -> Result<(), BootConflict> {
-        lock(&self.state).callers.admit(self.clock.now().monotonic, node, boot)
+        lock(&self.state)
+            .callers
+            .admit(self.clock.now().monotonic, node, boot)
     }
 
     /// Counts a connection from an admitted process until the returned value is dropped.
     pub fn open_connection(&self, node: NodeId, boot: BootId) -> CallerConnection {
         *lock(&self.state).connections.entry((node, boot)).or_default() += 1;
-        CallerConnection { table: self.clone(), node, boot }
+        CallerConnection {
+            table: self.clone(),
+            node,
+            boot,
+        }
     }
 }
 
@@ -82,12 +91,21 @@ mod tests {
     fn closing_the_last_connection_admits_another_boot() {
         let table = CallerTable::default();
         let node = NodeId(1);
-        let [original, copy] = [1, 2].map(|life| BootId { store: StoreId(7), life });
+        let [original, copy] = [1, 2].map(|life| BootId {
+            store: StoreId(7),
+            life,
+        });
         assert_eq!(table.admit(node, original), Ok(()));
         let first = table.open_connection(node, original);
         let second = table.open_connection(node, original);
         drop(first);
-        assert_eq!(table.admit(node, copy), Err(BootConflict { by: original, is_proven: false }));
+        assert_eq!(
+            table.admit(node, copy),
+            Err(BootConflict {
+                by: original,
+                is_proven: false
+            })
+        );
         drop(second);
         assert_eq!(table.admit(node, copy), Ok(()));
     }

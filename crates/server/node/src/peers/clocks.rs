@@ -34,7 +34,10 @@ impl ClockReport {
     pub(crate) fn measure(asked_us: u64, answered_us: u64, round_trip: Duration) -> Self {
         let error_us = u64::try_from((round_trip / 2).as_micros()).unwrap_or(u64::MAX);
         let signed = |us: u64| i64::try_from(us).unwrap_or(i64::MAX);
-        Self { offset_us: signed(answered_us) - signed(asked_us.saturating_add(error_us)), error_us }
+        Self {
+            offset_us: signed(answered_us) - signed(asked_us.saturating_add(error_us)),
+            error_us,
+        }
     }
 }
 
@@ -72,9 +75,20 @@ pub(crate) async fn watch(
             backoff = (backoff * 2).min(RETRY_MAX);
             continue;
         };
-        let Measurement { asked_at, asked_us, answered_us } = measurement;
-        peer.set_clock(Some(ClockReport::measure(asked_us, answered_us, asked_at.elapsed())));
-        let asked = Now { monotonic: own_clock.monotonic(asked_at), wall: WallTime(asked_us) };
+        let Measurement {
+            asked_at,
+            asked_us,
+            answered_us,
+        } = measurement;
+        peer.set_clock(Some(ClockReport::measure(
+            asked_us,
+            answered_us,
+            asked_at.elapsed(),
+        )));
+        let asked = Now {
+            monotonic: own_clock.monotonic(asked_at),
+            wall: WallTime(asked_us),
+        };
         let reading = ClockReading::new(NodeId::from_name(&peer.name), asked, WallTime(answered_us));
         pause = reading.repeat_after();
         peer.set_settings(serde_json::from_slice(&settings).ok());

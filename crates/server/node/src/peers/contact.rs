@@ -17,19 +17,37 @@ impl Addresses {
     /// Returns `None` if the text has no valid `peer` address.
     pub fn parse(text: &str) -> Option<Self> {
         let field = |name: &str| -> Option<Endpoint> {
-            text.split(',').find_map(|field| field.strip_prefix(name)?.strip_prefix('='))?.parse().ok()
+            text.split(',')
+                .find_map(|field| field.strip_prefix(name)?.strip_prefix('='))?
+                .parse()
+                .ok()
         };
-        Some(Self { peer: field("peer")?, http: field("http"), https: field("https") })
+        Some(Self {
+            peer: field("peer")?,
+            http: field("http"),
+            https: field("https"),
+        })
     }
 
     pub fn text(&self) -> String {
-        let http = self.http.as_ref().map(|http| format!(",http={http}")).unwrap_or_default();
-        let https = self.https.as_ref().map(|https| format!(",https={https}")).unwrap_or_default();
+        let http = self
+            .http
+            .as_ref()
+            .map(|http| format!(",http={http}"))
+            .unwrap_or_default();
+        let https = self
+            .https
+            .as_ref()
+            .map(|https| format!(",https={https}"))
+            .unwrap_or_default();
         format!("peer={}{http}{https}", self.peer)
     }
 
     pub fn contact(&self, name: &str) -> Contact {
-        Contact { name: name.to_owned(), address: format!("{},{RAISE_FIELD}", self.text()) }
+        Contact {
+            name: name.to_owned(),
+            address: format!("{},{RAISE_FIELD}", self.text()),
+        }
     }
 }
 
@@ -49,9 +67,16 @@ mod tests {
         let endpoint = |text: &str| text.parse::<Endpoint>().expect("an address");
         for http in [None, Some(endpoint("n1.example.org:8098"))] {
             let https = http.as_ref().map(|_| endpoint("127.0.0.1:8443"));
-            let addresses = Addresses { peer: endpoint("[::1]:8099"), http, https };
+            let addresses = Addresses {
+                peer: endpoint("[::1]:8099"),
+                http,
+                https,
+            };
             assert_eq!(Addresses::parse(&addresses.text()), Some(addresses.clone()));
-            assert_eq!(Addresses::parse(&format!("tls=yes,{},x", addresses.text())), Some(addresses));
+            assert_eq!(
+                Addresses::parse(&format!("tls=yes,{},x", addresses.text())),
+                Some(addresses)
+            );
         }
         for text in ["", "127.0.0.1:8099", "http=127.0.0.1:8098", "peer=somewhere"] {
             assert_eq!(Addresses::parse(text), None, "{text:?}");

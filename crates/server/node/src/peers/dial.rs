@@ -19,7 +19,10 @@ use crate::tls::Stream;
 /// How long to wait for the first address before also trying a second one.
 const HEAD_START: Duration = Duration::from_millis(250);
 
-pub(crate) type Connection = (FrameReader<tokio::io::ReadHalf<Stream>>, tokio::io::WriteHalf<Stream>);
+pub(crate) type Connection = (
+    FrameReader<tokio::io::ReadHalf<Stream>>,
+    tokio::io::WriteHalf<Stream>,
+);
 
 /// Connects to `peer`, and returns the connection and the protocol version. Tries the address that the peer
 /// advertised, then the one it last connected from, then the configured one. In each case, the handshake
@@ -35,10 +38,24 @@ pub(crate) async fn connect(
         return connect_to(&address.into(), peer, credentials, intent).await;
     }
     let reported = peer.address();
-    match connect_to_first(&reported, peer.address_of_last_call(&reported), peer, credentials, intent).await {
+    match connect_to_first(
+        &reported,
+        peer.address_of_last_call(&reported),
+        peer,
+        credentials,
+        intent,
+    )
+    .await
+    {
         Ok(connection) => Ok(connection),
-        Err(error) => match peer.configured.as_ref().filter(|configured| **configured != reported) {
-            Some(configured) => connect_to(configured, peer, credentials, intent).await.map_err(|_| error),
+        Err(error) => match peer
+            .configured
+            .as_ref()
+            .filter(|configured| **configured != reported)
+        {
+            Some(configured) => connect_to(configured, peer, credentials, intent)
+                .await
+                .map_err(|_| error),
             None => Err(error),
         },
     }
@@ -77,22 +94,33 @@ async fn connect_to(
     intent: Intent,
 ) -> Result<(Connection, u32), HandshakeError> {
     // The resolver has its own timeouts, and takes five seconds to pass over a dead name server.
-    let addresses: Vec<_> = lookup_host(address.host_and_port()).await.map_err(FrameError::Io)?.collect();
+    let addresses: Vec<_> = lookup_host(address.host_and_port())
+        .await
+        .map_err(FrameError::Io)?
+        .collect();
     let stream = with_timeout(CONNECT_TIMEOUT, "connecting", TcpStream::connect(&addresses[..])).await?;
     let reached = stream.peer_addr().ok();
     stream.set_nodelay(true).map_err(FrameError::Io)?;
     runtime::limit_unsent(&stream, cartwheel_link::UNSENT_BYTES_MAX);
     let handshake = async {
-        let stream = credentials.tls.connect(stream, &peer.name).await.map_err(HandshakeError::Tls)?;
+        let stream = credentials
+            .tls
+            .connect(stream, &peer.name)
+            .await
+            .map_err(HandshakeError::Tls)?;
         let (reader, mut writer) = tokio::io::split(stream);
         let mut reader = FrameReader::new(reader, HELLO_BYTES_MAX);
-        let version = credentials.call(&peer.name, intent, &mut reader, &mut writer).await?;
+        let version = credentials
+            .call(&peer.name, intent, &mut reader, &mut writer)
+            .await?;
         if intent == Intent::Messages {
             *lock(&peer.link_address) = reached;
         }
         Ok(((reader, writer), version))
     };
-    timeout(HANDSHAKE_TIMEOUT, handshake).await.map_err(|_| timeout_error("the handshake"))?
+    timeout(HANDSHAKE_TIMEOUT, handshake)
+        .await
+        .map_err(|_| timeout_error("the handshake"))?
 }
 
 pub(super) async fn with_timeout<T>(
@@ -104,5 +132,8 @@ pub(super) async fn with_timeout<T>(
 }
 
 fn timeout_error(what: &str) -> FrameError {
-    FrameError::Io(io::Error::new(io::ErrorKind::TimedOut, format!("{what} took too long")))
+    FrameError::Io(io::Error::new(
+        io::ErrorKind::TimedOut,
+        format!("{what} took too long"),
+    ))
 }

@@ -35,7 +35,11 @@ pub(crate) struct FrameReader<R> {
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
     pub fn new(io: R, payload_max: usize) -> Self {
-        Self { io, buffer: BytesMut::new(), payload_max }
+        Self {
+            io,
+            buffer: BytesMut::new(),
+            payload_max,
+        }
     }
 
     /// Returns the connection, and any bytes read past the last frame.
@@ -54,7 +58,11 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             }
             self.buffer.reserve(READ_BYTES);
             if self.io.read_buf(&mut self.buffer).await? == 0 {
-                return if self.buffer.is_empty() { Ok(None) } else { Err(FrameError::Truncated) };
+                return if self.buffer.is_empty() {
+                    Ok(None)
+                } else {
+                    Err(FrameError::Truncated)
+                };
             }
         }
     }

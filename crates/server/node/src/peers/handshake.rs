@@ -68,7 +68,10 @@ pub(crate) enum Intent {
 impl Hello {
     fn boot(&self) -> Option<BootId> {
         let (store, life) = self.store.zip(self.life)?;
-        Some(BootId { store: StoreId(store), life })
+        Some(BootId {
+            store: StoreId(store),
+            life,
+        })
     }
 }
 
@@ -158,7 +161,11 @@ pub(crate) enum Rejection {
     #[error(
         "two clusters are called {name:?}: a node of the one with identity {theirs} called one of {ours}"
     )]
-    OtherIdentity { name: String, theirs: ClusterId, ours: ClusterId },
+    OtherIdentity {
+        name: String,
+        theirs: ClusterId,
+        ours: ClusterId,
+    },
     #[error("node {callee:?} was called here, but this is {node:?}")]
     WrongCallee { callee: String, node: String },
     #[error("a node that calls itself {caller:?} called {node:?}")]
@@ -200,7 +207,11 @@ pub(crate) struct Credentials {
 impl Credentials {
     /// Creates minimal credentials for tests and fuzzers.
     pub fn plain(cluster: &str, node: &str) -> Self {
-        Self { cluster: cluster.to_owned(), node: node.to_owned(), ..Self::default() }
+        Self {
+            cluster: cluster.to_owned(),
+            node: node.to_owned(),
+            ..Self::default()
+        }
     }
 
     /// Performs the caller's side of the handshake with the node named `callee`, and returns the protocol
@@ -231,9 +242,25 @@ impl Credentials {
             (Some(_), _) if hello.is_inquiry && !answer.takes_inquiry => Err(HandshakeError::NoInquiries),
             (Some(version), _) if VERSIONS.contains(&version) => Ok(version),
             (Some(version), _) => Err(HandshakeError::Version(version)),
-            (None, Some(ActiveBoot { store, life, is_proven })) => {
-                let occupied = BootConflict { by: BootId { store: StoreId(store), life }, is_proven };
-                Err(HandshakeError::OwnNameInUse { occupied, text: answer.refusal })
+            (
+                None,
+                Some(ActiveBoot {
+                    store,
+                    life,
+                    is_proven,
+                }),
+            ) => {
+                let occupied = BootConflict {
+                    by: BootId {
+                        store: StoreId(store),
+                        life,
+                    },
+                    is_proven,
+                };
+                Err(HandshakeError::OwnNameInUse {
+                    occupied,
+                    text: answer.refusal,
+                })
             }
             (None, None) => Err(HandshakeError::RefusedByPeer(answer.refusal)),
         }
@@ -250,7 +277,14 @@ impl Credentials {
         let (version, callee) = match self.admit(&hello, proof) {
             Ok(admitted) => admitted,
             Err(rejection) => {
-                send(writer, &Answer { refusal: rejection.to_string(), ..Answer::default() }).await?;
+                send(
+                    writer,
+                    &Answer {
+                        refusal: rejection.to_string(),
+                        ..Answer::default()
+                    },
+                )
+                .await?;
                 return Err(HandshakeError::Refused(rejection));
             }
         };
@@ -260,42 +294,87 @@ impl Credentials {
         let boot = hello.boot().filter(|_| !hello.is_inquiry);
         if let Some(Err(BootConflict { by, is_proven })) = boot.map(|boot| self.callers.admit(node, boot)) {
             let rejection = Rejection::NameInUse { caller: hello.node };
-            let occupied = Some(ActiveBoot { store: by.store.0, life: by.life, is_proven });
-            send(writer, &Answer { refusal: rejection.to_string(), occupied, ..Answer::default() }).await?;
+            let occupied = Some(ActiveBoot {
+                store: by.store.0,
+                life: by.life,
+                is_proven,
+            });
+            send(
+                writer,
+                &Answer {
+                    refusal: rejection.to_string(),
+                    occupied,
+                    ..Answer::default()
+                },
+            )
+            .await?;
             return Err(HandshakeError::CallerNameInUse { node, rejection });
         }
         send(
             writer,
-            &Answer { version: Some(version), takes_inquiry: hello.is_inquiry, ..Answer::default() },
+            &Answer {
+                version: Some(version),
+                takes_inquiry: hello.is_inquiry,
+                ..Answer::default()
+            },
         )
         .await?;
-        let intent = if hello.is_inquiry { Intent::Inquiry } else { Intent::Messages };
-        Ok(Caller { name: hello.node, address: hello.address, boot, intent, callee })
+        let intent = if hello.is_inquiry {
+            Intent::Inquiry
+        } else {
+            Intent::Messages
+        };
+        Ok(Caller {
+            name: hello.node,
+            address: hello.address,
+            boot,
+            intent,
+            callee,
+        })
     }
 
     /// Returns the protocol version, and whether the caller has reached the generation it asked for.
     fn admit(&self, hello: &Hello, proof: &Proof) -> Result<(u32, Callee), Rejection> {
-        let Self { cluster, node, shape, .. } = self;
+        let Self {
+            cluster, node, shape, ..
+        } = self;
         if hello.cluster != *cluster {
-            return Err(Rejection::OtherCluster { theirs: hello.cluster.clone(), ours: cluster.clone() });
+            return Err(Rejection::OtherCluster {
+                theirs: hello.cluster.clone(),
+                ours: cluster.clone(),
+            });
         }
         let is_asked = |callee: &Callee| *callee == Callee::Intended || !hello.is_inquiry;
         let Some(callee) = Callee::of(&hello.callee, node).filter(is_asked) else {
-            return Err(Rejection::WrongCallee { callee: hello.callee.clone(), node: node.clone() });
+            return Err(Rejection::WrongCallee {
+                callee: hello.callee.clone(),
+                node: node.clone(),
+            });
         };
         if hello.node == *node || hello.node.is_empty() || hello.node.len() > NAME_BYTES_MAX {
-            return Err(Rejection::InvalidName { caller: hello.node.clone(), node: node.clone() });
+            return Err(Rejection::InvalidName {
+                caller: hello.node.clone(),
+                node: node.clone(),
+            });
         }
         if !proof.proves_name(&hello.node) {
-            return Err(Rejection::UnprovenName { caller: hello.node.clone() });
+            return Err(Rejection::UnprovenName {
+                caller: hello.node.clone(),
+            });
         }
         if hello.shape != *shape {
-            return Err(Rejection::OtherShape { theirs: hello.shape.clone(), ours: shape.clone() });
+            return Err(Rejection::OtherShape {
+                theirs: hello.shape.clone(),
+                ours: shape.clone(),
+            });
         }
         self.check_cluster_id(hello)?;
         let version = hello.version_max.min(*VERSIONS.end());
         if version < hello.version_min || !VERSIONS.contains(&version) {
-            return Err(Rejection::Version { min: hello.version_min, max: hello.version_max });
+            return Err(Rejection::Version {
+                min: hello.version_min,
+                max: hello.version_max,
+            });
         }
         Ok((version, callee))
     }
@@ -314,7 +393,11 @@ impl Credentials {
         if ours == theirs || self.saved_cluster.knows_store(&hello.node, hello.boot()) {
             return Ok(());
         }
-        Err(Rejection::OtherIdentity { name: self.cluster.clone(), theirs, ours })
+        Err(Rejection::OtherIdentity {
+            name: self.cluster.clone(),
+            theirs,
+            ours,
+        })
     }
 }
 
@@ -354,7 +437,11 @@ mod tests {
     fn credentials(cluster: &str, node: &str) -> Credentials {
         let shape = "64 partitions".to_owned();
         let address = format!("peer={node}");
-        Credentials { shape, address, ..Credentials::plain(cluster, node) }
+        Credentials {
+            shape,
+            address,
+            ..Credentials::plain(cluster, node)
+        }
     }
 
     async fn handshake(
@@ -384,8 +471,17 @@ mod tests {
 
     #[tokio::test]
     async fn the_callee_learns_the_name_address_and_boot_of_the_caller() {
-        for boot in [None, Some(BootId { store: StoreId(7), life: 0 })] {
-            let caller = Credentials { boot, ..credentials("shop", "n1") };
+        for boot in [
+            None,
+            Some(BootId {
+                store: StoreId(7),
+                life: 0,
+            }),
+        ] {
+            let caller = Credentials {
+                boot,
+                ..credentials("shop", "n1")
+            };
             let (here, there) = handshake(&caller, "n2", &credentials("shop", "n2")).await;
             let caller = Caller {
                 name: "n1".to_owned(),
@@ -394,38 +490,71 @@ mod tests {
                 intent: Intent::Messages,
                 callee: Callee::Intended,
             };
-            assert_eq!((here.ok(), there.ok()), (Some(*cartwheel_link::VERSIONS.end()), Some(caller)));
+            assert_eq!(
+                (here.ok(), there.ok()),
+                (Some(*cartwheel_link::VERSIONS.end()), Some(caller))
+            );
         }
     }
 
     #[tokio::test]
     async fn an_older_release_gets_no_inquiries_and_no_deltas() {
         let mut answer = Vec::new();
-        send(&mut answer, &Answer { version: Some(1), ..Answer::default() })
-            .await
-            .expect("the write succeeds");
+        send(
+            &mut answer,
+            &Answer {
+                version: Some(1),
+                ..Answer::default()
+            },
+        )
+        .await
+        .expect("the write succeeds");
         let mut reader = FrameReader::new(&answer[..], HELLO_BYTES_MAX);
-        let result =
-            credentials("shop", "n1").call("n2", Intent::Inquiry, &mut reader, &mut Vec::new()).await;
+        let result = credentials("shop", "n1")
+            .call("n2", Intent::Inquiry, &mut reader, &mut Vec::new())
+            .await;
         assert!(matches!(result, Err(HandshakeError::NoInquiries)), "{result:?}");
         let mut reader = FrameReader::new(&answer[..], HELLO_BYTES_MAX);
-        let version =
-            credentials("shop", "n1").call("n2", Intent::Messages, &mut reader, &mut Vec::new()).await;
+        let version = credentials("shop", "n1")
+            .call("n2", Intent::Messages, &mut reader, &mut Vec::new())
+            .await;
         assert!(version.is_ok_and(|version| version < cartwheel_link::DELTAS_VERSION));
     }
 
     #[tokio::test]
     async fn both_sides_learn_the_reason_of_a_refusal() {
         let n2 = credentials("shop", "n2");
-        let other_shape = Credentials { shape: "128 partitions".to_owned(), ..credentials("shop", "n1") };
+        let other_shape = Credentials {
+            shape: "128 partitions".to_owned(),
+            ..credentials("shop", "n1")
+        };
         for (caller, name, why) in [
-            (credentials("bank", "n1"), "n2", r#"cluster "bank" called cluster "shop""#),
-            (credentials("shop", "n2"), "n2", r#"a node that calls itself "n2" called "n2""#),
-            (credentials("shop", "n1"), "n3", r#"node "n3" was called here, but this is "n2""#),
-            (other_shape, "n2", "a node with 128 partitions called one with 64 partitions"),
+            (
+                credentials("bank", "n1"),
+                "n2",
+                r#"cluster "bank" called cluster "shop""#,
+            ),
+            (
+                credentials("shop", "n2"),
+                "n2",
+                r#"a node that calls itself "n2" called "n2""#,
+            ),
+            (
+                credentials("shop", "n1"),
+                "n3",
+                r#"node "n3" was called here, but this is "n2""#,
+            ),
+            (
+                other_shape,
+                "n2",
+                "a node with 128 partitions called one with 64 partitions",
+            ),
         ] {
             let (here, there) = handshake(&caller, name, &n2).await;
-            assert_eq!(here.expect_err(why).to_string(), format!("refused by the other side: {why}"));
+            assert_eq!(
+                here.expect_err(why).to_string(),
+                format!("refused by the other side: {why}")
+            );
             assert_eq!(there.expect_err(why).to_string(), format!("refused: {why}"));
         }
     }
@@ -449,7 +578,10 @@ mod tests {
     async fn clusters_of_the_same_name_refuse_each_other_once_both_identities_are_settled() {
         let node = |name: &str, kept: &SavedCluster, store: u64| Credentials {
             saved_cluster: kept.clone(),
-            boot: Some(BootId { store: StoreId(store), life: 1 }),
+            boot: Some(BootId {
+                store: StoreId(store),
+                life: 1,
+            }),
             ..credentials("shop", name)
         };
         let one = settled_cluster("one");
@@ -461,11 +593,13 @@ mod tests {
         }
         let (here, there) = handshake(&node("n1", &one, 1), "n2", &node("n2", &other, 7)).await;
         assert!(here.is_err_and(|why| {
-            why.to_string().starts_with("refused by the other side: two clusters are called")
+            why.to_string()
+                .starts_with("refused by the other side: two clusters are called")
         }));
-        assert!(
-            there.is_err_and(|why| why.to_string().starts_with("refused: two clusters are called \"shop\""))
-        );
+        assert!(there.is_err_and(|why| {
+            why.to_string()
+                .starts_with("refused: two clusters are called \"shop\"")
+        }));
         // The caller used to be a member, with that store.
         let (_, there) = handshake(&node("n2", &one, 7), "n1", &node("n1", &other, 1)).await;
         assert!(there.is_ok(), "{there:?}");
@@ -481,19 +615,31 @@ mod tests {
         };
         let (_, accepted) = handshake_with(&certificate(&["other", "n1"]), &n1, "n2", &n2).await;
         assert_eq!(accepted.expect("accepted").name, "n1");
-        for proof in [Proof::NoCertificate, certificate(&[]), certificate(&["n11", "*", "N1"])] {
+        for proof in [
+            Proof::NoCertificate,
+            certificate(&[]),
+            certificate(&["n11", "*", "N1"]),
+        ] {
             let (here, there) = handshake_with(&proof, &n1, "n2", &n2).await;
             let why = r#"the caller has no certificate for "n1", but claims to be "n1""#;
-            assert_eq!(here.expect_err(why).to_string(), format!("refused by the other side: {why}"));
+            assert_eq!(
+                here.expect_err(why).to_string(),
+                format!("refused by the other side: {why}")
+            );
             assert_eq!(there.expect_err(why).to_string(), format!("refused: {why}"));
         }
     }
 
     #[tokio::test]
     async fn a_tls_caller_gets_a_specific_error() {
-        for alert_or_hello in [&[0x15, 3, 3, 0, 2, 2, 70][..], &[0x16, 3, 1, 2, 0, 1, 0, 1, 252, 3, 3]] {
+        for alert_or_hello in [
+            &[0x15, 3, 3, 0, 2, 2, 70][..],
+            &[0x16, 3, 1, 2, 0, 1, 0, 1, 252, 3, 3],
+        ] {
             let mut reader = FrameReader::new(alert_or_hello, HELLO_BYTES_MAX);
-            let result = credentials("shop", "n2").answer(&PLAIN, &mut reader, &mut Vec::new()).await;
+            let result = credentials("shop", "n2")
+                .answer(&PLAIN, &mut reader, &mut Vec::new())
+                .await;
             assert!(matches!(result, Err(HandshakeError::SpeaksTls)), "{result:?}");
         }
     }
@@ -502,7 +648,9 @@ mod tests {
     async fn a_caller_with_another_protocol_gets_no_answer() {
         let mut reader = FrameReader::new(&b"GET / HTTP/1.1\r\n\r\n"[..], HELLO_BYTES_MAX);
         let mut sent = Vec::new();
-        let result = credentials("shop", "n2").answer(&PLAIN, &mut reader, &mut sent).await;
+        let result = credentials("shop", "n2")
+            .answer(&PLAIN, &mut reader, &mut sent)
+            .await;
         assert!(matches!(result, Err(HandshakeError::OtherProtocol)), "{result:?}");
         assert!(sent.is_empty());
     }

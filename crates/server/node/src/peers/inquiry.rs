@@ -47,11 +47,17 @@ pub(crate) struct Question {
 
 impl Question {
     pub fn summary() -> Self {
-        Self { wants_summary: true, key: None }
+        Self {
+            wants_summary: true,
+            key: None,
+        }
     }
 
     pub fn record(key: &Key) -> Self {
-        Self { wants_summary: false, key: Some(cartwheel_wire::encode_key(key)) }
+        Self {
+            wants_summary: false,
+            key: Some(cartwheel_wire::encode_key(key)),
+        }
     }
 }
 
@@ -135,10 +141,18 @@ pub(crate) async fn ask(
         let asked_at = tokio::time::Instant::now();
         send(&mut writer, question).await?;
         let reply = Reply::decode(reader.next().await?.ok_or(HandshakeError::Closed)?)?;
-        Ok::<_, HandshakeError>((Measurement { asked_at, asked_us, answered_us: reply.clock_us }, reply))
+        Ok::<_, HandshakeError>((
+            Measurement {
+                asked_at,
+                asked_us,
+                answered_us: reply.clock_us,
+            },
+            reply,
+        ))
     };
-    let (clock, Reply { content, error, .. }) =
-        timeout(INQUIRY_TIMEOUT, exchange).await.map_err(|_| InquiryError::TimedOut)??;
+    let (clock, Reply { content, error, .. }) = timeout(INQUIRY_TIMEOUT, exchange)
+        .await
+        .map_err(|_| InquiryError::TimedOut)??;
     error.map_or(Ok((content, clock)), |message| Err(InquiryError::Remote(message)))
 }
 
@@ -153,7 +167,15 @@ pub(crate) async fn answer<F: Future<Output = Content>>(
         Ok(content) => (content, None),
         Err(error) => (Bytes::new(), Some(error.to_string())),
     };
-    Ok(send(&mut writer, &Reply { clock_us: runtime::unix_micros(), content, error }).await?)
+    Ok(send(
+        &mut writer,
+        &Reply {
+            clock_us: runtime::unix_micros(),
+            content,
+            error,
+        },
+    )
+    .await?)
 }
 
 async fn send(writer: &mut (impl AsyncWrite + Unpin), message: &impl Message) -> Result<(), FrameError> {
@@ -187,9 +209,12 @@ impl ClientApi {
     pub async fn reply_to(&self, question: Question) -> Content {
         match question.key {
             Some(key) => self.own_record(&key).await,
-            None if question.wants_summary => {
-                Ok(self.summary().await.map_err(InquiryError::Status)?.to_string().into())
-            }
+            None if question.wants_summary => Ok(self
+                .summary()
+                .await
+                .map_err(InquiryError::Status)?
+                .to_string()
+                .into()),
             None => Ok(serde_json::to_vec(&self.settings.with_security(&self.gate))?.into()),
         }
     }

@@ -53,7 +53,12 @@ pub(crate) enum PeerInput {
 impl PeerInput {
     /// Wraps a locally generated message about the peer `from`.
     pub fn on_behalf_of(from: NodeId, message: Message) -> Self {
-        Self::Message { from, message, bytes: None, priority: Priority::Foreground }
+        Self::Message {
+            from,
+            message,
+            bytes: None,
+            priority: Priority::Foreground,
+        }
     }
 }
 
@@ -73,7 +78,9 @@ pub(crate) async fn run(listener: TcpListener, inbox: Inbox) {
         let (stream, from, permit) = limiter.accept(&listener).await;
         let inbox = inbox.clone();
         tokio::spawn(async move {
-            let Err(error) = serve_peer(stream, from, &permit, &inbox).await else { return };
+            let Err(error) = serve_peer(stream, from, &permit, &inbox).await else {
+                return;
+            };
             inbox.rejections.count_connection("peer");
             if let Some(unsaid) = inbox.rejections.peers.count() {
                 tracing::warn!(%from, %error, unsaid, "peer connection not accepted");
@@ -105,15 +112,33 @@ async fn serve_peer(
     permit.set_state(ConnectionState::Busy);
     let peer = caller.name.clone();
     let from = NodeId::from_name(&caller.name);
-    let too_many = |_| HandshakeError::TooManyUnknown { max: UNKNOWN_CALLERS_MAX };
+    let too_many = |_| HandshakeError::TooManyUnknown {
+        max: UNKNOWN_CALLERS_MAX,
+    };
     let unknown_permit = inbox.roster.reserve_for_unknown(from).map_err(too_many)?;
     tracing::info!(peer, from = %address, "peer connected");
-    let connected = caller.boot.map(|boot| inbox.credentials.callers.open_connection(from, boot));
+    let connected = caller
+        .boot
+        .map(|boot| inbox.credentials.callers.open_connection(from, boot));
     let callee = caller.callee;
-    let reason = match inbox.peer_inputs.send(PeerInput::Caller { caller, ip: address.ip() }).await {
-        Ok(()) => read_messages((reader, writer), from, connected.as_ref(), callee, inbox, unknown_permit)
-            .await
-            .map_or_else(|error| error.to_string(), str::to_owned),
+    let reason = match inbox
+        .peer_inputs
+        .send(PeerInput::Caller {
+            caller,
+            ip: address.ip(),
+        })
+        .await
+    {
+        Ok(()) => read_messages(
+            (reader, writer),
+            from,
+            connected.as_ref(),
+            callee,
+            inbox,
+            unknown_permit,
+        )
+        .await
+        .map_or_else(|error| error.to_string(), str::to_owned),
         Err(_) => STOPPING.to_owned(),
     };
     tracing::info!(peer, from = %address, reason, "peer disconnected");
@@ -127,7 +152,10 @@ async fn answer_inquiry(caller: &Caller, connection: Connection, inbox: &Inbox) 
     } else {
         Err(InquiryError::UnknownCaller)
     };
-    let answer = inquiry::answer(connection, |question| async move { api?.reply_to(question).await });
+    let answer = inquiry::answer(
+        connection,
+        |question| async move { api?.reply_to(question).await },
+    );
     drop(timeout(INQUIRY_TIMEOUT, answer).await);
 }
 
@@ -135,7 +163,12 @@ type Handshake = (Caller, FrameReader<ReadHalf<Stream>>, WriteHalf<Stream>);
 
 async fn handshake(stream: TcpStream, inbox: &Inbox) -> Result<Handshake, HandshakeError> {
     stream.set_nodelay(true).map_err(FrameError::Io)?;
-    let (stream, proof) = inbox.credentials.tls.accept(stream).await.map_err(HandshakeError::Tls)?;
+    let (stream, proof) = inbox
+        .credentials
+        .tls
+        .accept(stream)
+        .await
+        .map_err(HandshakeError::Tls)?;
     let (reader, mut writer) = tokio::io::split(stream);
     let mut reader = FrameReader::new(reader, HELLO_BYTES_MAX);
     let caller = inbox.credentials.answer(&proof, &mut reader, &mut writer).await?;
@@ -159,10 +192,21 @@ async fn read_messages(
     let mut inputs = Vec::new();
     let mut acknowledgement = BytesMut::new();
     loop {
-        while let Some(Received { message, encoding, priority, .. }) = receiver.next_message()? {
+        while let Some(Received {
+            message,
+            encoding,
+            priority,
+            ..
+        }) = receiver.next_message()?
+        {
             match message {
                 Ok(message) if !callee.accepts(&message) => {}
-                Ok(message) => inputs.push(PeerInput::Message { from, message, bytes: encoding, priority }),
+                Ok(message) => inputs.push(PeerInput::Message {
+                    from,
+                    message,
+                    bytes: encoding,
+                    priority,
+                }),
                 // The protocol tolerates lost messages.
                 Err(error) => {
                     tracing::warn!(node = %from, %error, "skipped a message that this release cannot decode");

@@ -162,7 +162,8 @@ impl Peer {
     /// returning a restarted container's old address for a while.
     pub(super) fn address_of_last_call(&self, reported: &Endpoint) -> Option<Endpoint> {
         let ip = *lock(&self.last_call_from);
-        ip.filter(|_| reported.ip().is_none()).map(|ip| SocketAddr::new(ip, reported.port()).into())
+        ip.filter(|_| reported.ip().is_none())
+            .map(|ip| SocketAddr::new(ip, reported.port()).into())
     }
 
     /// Cuts the reconnect backoff short. Call this when the peer has connected to this node or responded
@@ -241,7 +242,8 @@ impl Peer {
     /// Passes reports to the core, dropping them if it is far behind. Waiting would stall the link, and the
     /// next report follows soon.
     fn pass_reports(&self, peer_inputs: &mpsc::Sender<PeerInput>) {
-        self.take_reports().for_each(|report| drop(peer_inputs.try_send(report)));
+        self.take_reports()
+            .for_each(|report| drop(peer_inputs.try_send(report)));
     }
 
     /// Passes reports to the core, waiting if necessary: the result of a connection attempt is reported only
@@ -254,7 +256,9 @@ impl Peer {
 
     fn take_reports(&self) -> impl Iterator<Item = PeerInput> {
         let reports = std::mem::take(&mut lock(&self.link).reports);
-        reports.into_iter().map(|message| PeerInput::on_behalf_of(NodeId::from_name(&self.name), message))
+        reports
+            .into_iter()
+            .map(|message| PeerInput::on_behalf_of(NodeId::from_name(&self.name), message))
     }
 }
 
@@ -282,13 +286,21 @@ pub(crate) async fn run(
             }
             Err(error) => error,
         };
-        let record = if reason.is_refused_connection() { Sender::on_refused } else { Sender::on_failed };
+        let record = if reason.is_refused_connection() {
+            Sender::on_refused
+        } else {
+            Sender::on_failed
+        };
         peer.with_sender(|sender| record(sender, peer.now(), u64::from_le_bytes(runtime::random())));
         peer.has_failed.store(true, Ordering::Relaxed);
         peer.report_attempt(&peer_inputs).await;
         if let HandshakeError::OwnNameInUse { occupied, .. } = reason {
             let message = Message::Membership(MembershipMessage::Occupied(occupied));
-            drop(peer_inputs.send(PeerInput::on_behalf_of(NodeId::from_name(&peer.name), message)).await);
+            drop(
+                peer_inputs
+                    .send(PeerInput::on_behalf_of(NodeId::from_name(&peer.name), message))
+                    .await,
+            );
         }
         if peer.planted_bug == Some(PlantedBug::RefusedPeerForgotten) && reason.is_refused_connection() {
             return;
@@ -332,7 +344,8 @@ async fn read_acknowledgements(
         if reader.read_buf(&mut buffer).await.map_err(FrameError::Io)? == 0 {
             return Err(HandshakeError::Closed);
         }
-        peer.with_sender(|sender| sender.on_bytes(peer.now(), &mut buffer)).map_err(FrameError::Link)?;
+        peer.with_sender(|sender| sender.on_bytes(peer.now(), &mut buffer))
+            .map_err(FrameError::Link)?;
         peer.pass_reports(peer_inputs);
         peer.has_work.notify_one();
     }
@@ -401,9 +414,19 @@ mod tests {
         let (mut stream, _) = listener.accept().await.expect("a connection");
         let (reader, mut writer) = tokio::io::split(&mut stream);
         let mut reader = FrameReader::new(reader, HELLO_BYTES_MAX);
-        credentials("n2").answer(&Proof::NoTls, &mut reader, &mut writer).await.expect("a peer");
-        let payload = reader.next().await.expect("a frame").expect("the stream has not ended");
-        (cartwheel_wire::decode_message(payload).expect("a message"), stream)
+        credentials("n2")
+            .answer(&Proof::NoTls, &mut reader, &mut writer)
+            .await
+            .expect("a peer");
+        let payload = reader
+            .next()
+            .await
+            .expect("a frame")
+            .expect("the stream has not ended");
+        (
+            cartwheel_wire::decode_message(payload).expect("a message"),
+            stream,
+        )
     }
 
     #[tokio::test]
@@ -434,8 +457,9 @@ mod tests {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         peer.send(PING, Priority::Foreground);
-        let (message, _connection) =
-            timeout(Duration::from_secs(10), accept_message(&listener)).await.expect("a connection");
+        let (message, _connection) = timeout(Duration::from_secs(10), accept_message(&listener))
+            .await
+            .expect("a connection");
         assert_eq!(message, PING);
         assert!(peer.connects.load(Ordering::Relaxed) >= 3);
         drop(silent);
@@ -443,8 +467,9 @@ mod tests {
         let new_listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         peer.set_address(new_listener.local_addr().expect("an address").into());
         peer.send(PING, Priority::Foreground);
-        let (message, _connection) =
-            timeout(Duration::from_secs(10), accept_message(&new_listener)).await.expect("a connection");
+        let (message, _connection) = timeout(Duration::from_secs(10), accept_message(&new_listener))
+            .await
+            .expect("a connection");
         assert_eq!(message, PING);
         running.abort();
     }
@@ -455,13 +480,17 @@ mod tests {
         let reader = tokio::spawn(async move {
             for _ in 0..10 {
                 tokio::time::sleep(WRITE_TIMEOUT / 2).await;
-                peer.read_exact(&mut [0; 10_000]).await.expect("the stream has not ended");
+                peer.read_exact(&mut [0; 10_000])
+                    .await
+                    .expect("the stream has not ended");
             }
             peer
         });
         write(&mut node, &[0; 100_000]).await.expect("the peer reads");
         let _silent = reader.await.expect("no panic");
-        let error = write(&mut node, &[0; 20_000]).await.expect_err("the peer reads nothing");
+        let error = write(&mut node, &[0; 20_000])
+            .await
+            .expect_err("the peer reads nothing");
         assert!(error.to_string().contains("writing took too long"), "{error}");
     }
 
@@ -477,8 +506,9 @@ mod tests {
         let running = tokio::spawn(run(Arc::clone(&peer), credentials("n1"), mpsc::channel(1).0));
         peer.on_call(ip);
         peer.send(PING, Priority::Foreground);
-        let (message, _connection) =
-            timeout(Duration::from_secs(10), accept_message(&listener)).await.expect("a connection");
+        let (message, _connection) = timeout(Duration::from_secs(10), accept_message(&listener))
+            .await
+            .expect("a connection");
         assert_eq!(message, PING);
         running.abort();
     }

@@ -19,17 +19,26 @@ pub(crate) struct Roster {
 
 impl Default for Roster {
     fn default() -> Self {
-        Self { known: Arc::default(), unknown_callers: Arc::new(Semaphore::new(UNKNOWN_CALLERS_MAX)) }
+        Self {
+            known: Arc::default(),
+            unknown_callers: Arc::new(Semaphore::new(UNKNOWN_CALLERS_MAX)),
+        }
     }
 }
 
 impl Roster {
     pub fn knows(&self, node: NodeId) -> bool {
-        self.known.read().unwrap_or_else(PoisonError::into_inner).contains(&node)
+        self.known
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .contains(&node)
     }
 
     pub fn add(&self, node: NodeId) {
-        self.known.write().unwrap_or_else(PoisonError::into_inner).insert(node);
+        self.known
+            .write()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(node);
     }
 
     /// Reserves one of the [`UNKNOWN_CALLERS_MAX`] slots for `node`. Returns `Ok(None)` for a known node,

@@ -29,7 +29,8 @@ impl SavedCluster {
     }
 
     pub fn has_left(&self, node: &str) -> bool {
-        self.load().is_some_and(|cluster| cluster.is_gone(NodeId::from_name(node)))
+        self.load()
+            .is_some_and(|cluster| cluster.is_gone(NodeId::from_name(node)))
     }
 
     /// Returns whether `node` has been a member of this cluster with the store in `boot`. Such a node belongs

@@ -34,8 +34,10 @@ pub(crate) async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
 /// example by losing power. A live peer may stay silent indefinitely, because its operating system answers
 /// the probes.
 pub(crate) fn keep_alive(stream: &TcpStream) -> io::Result<()> {
-    let keepalive =
-        TcpKeepalive::new().with_time(PROBE_AFTER).with_interval(PROBE_INTERVAL).with_retries(PROBES_MAX);
+    let keepalive = TcpKeepalive::new()
+        .with_time(PROBE_AFTER)
+        .with_interval(PROBE_INTERVAL)
+        .with_retries(PROBES_MAX);
     SockRef::from(stream).set_tcp_keepalive(&keepalive)
 }
 
@@ -61,7 +63,8 @@ pub(crate) async fn peek(stream: &mut TcpStream, buffer: &mut [u8]) -> io::Resul
 pub(crate) fn has_input_ended(stream: &TcpStream) -> io::Result<bool> {
     let mut poll = Poll::new()?;
     let mut events = Events::with_capacity(1);
-    poll.registry().register(&mut SourceFd(&stream.as_raw_fd()), Token(0), Interest::READABLE)?;
+    poll.registry()
+        .register(&mut SourceFd(&stream.as_raw_fd()), Token(0), Interest::READABLE)?;
     poll.poll(&mut events, Some(Duration::ZERO))?;
     Ok(events.iter().any(mio::event::Event::is_read_closed))
 }

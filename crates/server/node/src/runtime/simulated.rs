@@ -110,10 +110,13 @@ impl<T: Send + 'static> JoinSet<T> {
         }
         poll_fn(|cx| {
             let ended =
-                self.0.iter_mut().enumerate().find_map(|(index, task)| match Pin::new(task).poll(cx) {
-                    Poll::Ready(ended) => Some((index, ended)),
-                    Poll::Pending => None,
-                });
+                self.0
+                    .iter_mut()
+                    .enumerate()
+                    .find_map(|(index, task)| match Pin::new(task).poll(cx) {
+                        Poll::Ready(ended) => Some((index, ended)),
+                        Poll::Pending => None,
+                    });
             ended.map_or(Poll::Pending, |(index, ended)| {
                 drop(self.0.swap_remove(index));
                 Poll::Ready(Some(ended))

@@ -18,15 +18,24 @@ pub(crate) struct Access {
 
 impl Access {
     pub const fn to(action: Action) -> Self {
-        Self { action, scope: Scope::Any }
+        Self {
+            action,
+            scope: Scope::Any,
+        }
     }
 
     pub const fn to_bucket(action: Action, bucket: Bucket) -> Self {
-        Self { action, scope: Scope::Bucket(bucket) }
+        Self {
+            action,
+            scope: Scope::Bucket(bucket),
+        }
     }
 
     pub const fn to_type(action: Action, name: Vec<u8>) -> Self {
-        Self { action, scope: Scope::Type(name) }
+        Self {
+            action,
+            scope: Scope::Type(name),
+        }
     }
 
     pub fn of_http(call: &Call) -> Self {
@@ -34,11 +43,16 @@ impl Access {
             Call::Ping | Call::Resources(_) => Self::to(Action::GetNodeInfo),
             Call::Get(get) => Self::to_bucket(Action::ReadObject, Bucket::of(&get.key)),
             Call::Put(put) => {
-                let action =
-                    if put.returns_object { Action::WriteAndReadObject } else { Action::WriteObject };
+                let action = if put.returns_object {
+                    Action::WriteAndReadObject
+                } else {
+                    Action::WriteObject
+                };
                 // The bucket is known even if the client has not chosen a key. If the key is too long, the
                 // request fails later.
-                let scope = put.key(RequestId(0)).map_or(Scope::Any, |key| Scope::Bucket(Bucket::of(&key)));
+                let scope = put
+                    .key(RequestId(0))
+                    .map_or(Scope::Any, |key| Scope::Bucket(Bucket::of(&key)));
                 Self { action, scope }
             }
             Call::Delete(delete) => Self::to_bucket(Action::DeleteObject, Bucket::of(&delete.key)),

@@ -43,7 +43,10 @@ pub(super) struct QueueSlot {
 
 impl PasswordChecks {
     pub fn new() -> Self {
-        Self { running: Arc::new(Semaphore::new(RUNNING_MAX)), queue: Arc::default() }
+        Self {
+            running: Arc::new(Semaphore::new(RUNNING_MAX)),
+            queue: Arc::default(),
+        }
     }
 
     /// Returns `None` if the queue is full. Checks with the same `code` have the same result.
@@ -58,7 +61,11 @@ impl PasswordChecks {
         }
         let (result, receiver) = watch::channel(None);
         queue.insert(code.to_vec(), (address, receiver));
-        Some(QueuedCheck::New(QueueSlot { queue: Arc::clone(&self.queue), code: code.to_vec(), result }))
+        Some(QueuedCheck::New(QueueSlot {
+            queue: Arc::clone(&self.queue),
+            code: code.to_vec(),
+            result,
+        }))
     }
 
     /// Waits until the check may run. It counts as running until the returned value is dropped.
@@ -111,7 +118,10 @@ mod tests {
         assert!(enqueue(&checks, address(1)).is_none());
         assert!(enqueue(&checks, address(2)).is_some());
         of_address.pop();
-        assert!(enqueue(&checks, address(1)).is_some(), "a slot in the queue is free again");
+        assert!(
+            enqueue(&checks, address(1)).is_some(),
+            "a slot in the queue is free again"
+        );
     }
 
     #[test]

@@ -108,13 +108,21 @@ pub(crate) fn read(file: &FileContent) -> Result<Policy, FileError<SecurityFileE
             SecurityFileError::Toml(error) => error.line.take(),
             _ => None,
         };
-        FileError::Invalid { path: file.path.clone(), line, error: Box::new(error) }
+        FileError::Invalid {
+            path: file.path.clone(),
+            line,
+            error: Box::new(error),
+        }
     })
 }
 
 fn parse(text: &str) -> Result<Policy, SecurityFileError> {
     let file: SecurityFile = cartwheel_toml::parse(text).map_err(|mistake| match mistake {
-        Mistake::Syntax { line, message } => TomlError { line: Some(line), key: String::new(), message },
+        Mistake::Syntax { line, message } => TomlError {
+            line: Some(line),
+            key: String::new(),
+            message,
+        },
         Mistake::Value { path, message } => TomlError::at_key(text, path, message),
     })?;
     file.into_policy()
@@ -122,11 +130,21 @@ fn parse(text: &str) -> Result<Policy, SecurityFileError> {
 
 impl SecurityFile {
     fn into_policy(self) -> Result<Policy, SecurityFileError> {
-        let mut policy = Policy { enabled: self.enabled, ..Policy::default() };
-        for UserEntry { name, password, groups } in self.users {
+        let mut policy = Policy {
+            enabled: self.enabled,
+            ..Policy::default()
+        };
+        for UserEntry {
+            name,
+            password,
+            groups,
+        } in self.users
+        {
             let password = password.map(|hash| hash.parse()).transpose();
-            let password =
-                password.map_err(|error| SecurityFileError::Password { user: name.clone(), error })?;
+            let password = password.map_err(|error| SecurityFileError::Password {
+                user: name.clone(),
+                error,
+            })?;
             check_new_name("user", &name, &policy)?;
             policy.users.insert(name, User { password, groups });
         }
@@ -138,7 +156,11 @@ impl SecurityFile {
         for SourceEntry { users, cidr, method } in self.sources {
             for user in users {
                 let grantee = parse_grantee(user, "source.users", |name| policy.users.contains_key(name))?;
-                policy.sources.push(Source { grantee, network: cidr.trunc(), method });
+                policy.sources.push(Source {
+                    grantee,
+                    network: cidr.trunc(),
+                    method,
+                });
             }
         }
         for grant in self.grants {
@@ -147,7 +169,10 @@ impl SecurityFile {
         // Grants that allow less than they appear to are only warnings, because earlier releases accepted
         // them.
         for ((_, scope), permissions) in &policy.grants {
-            for mistake in permissions.iter().filter_map(|permission| permission.mistake_in(scope)) {
+            for mistake in permissions
+                .iter()
+                .filter_map(|permission| permission.mistake_in(scope))
+            {
                 tracing::warn!(
                     mistake = mistake.to_string(),
                     "a grant in the security file allows less than it seems to"
@@ -160,7 +185,12 @@ impl SecurityFile {
 
 impl GrantEntry {
     fn add_to(self, policy: &mut Policy) -> Result<(), SecurityFileError> {
-        let Self { to, permissions, bucket_type, bucket } = self;
+        let Self {
+            to,
+            permissions,
+            bucket_type,
+            bucket,
+        } = self;
         let scope = Scope::new(bucket_type.as_deref(), bucket.as_deref());
         let scope = scope.map_err(SecurityFileError::Scope)?;
         for name in to {
@@ -177,10 +207,19 @@ impl GrantEntry {
 
 pub(super) fn check_new_name(kind: &'static str, name: &str, policy: &Policy) -> Result<(), NameError> {
     match name {
-        "" | ALL | "any" => Err(NameError::Reserved { kind, name: name.to_owned() }),
-        _ if name.contains(':') => Err(NameError::Colon { kind, name: name.to_owned() }),
+        "" | ALL | "any" => Err(NameError::Reserved {
+            kind,
+            name: name.to_owned(),
+        }),
+        _ if name.contains(':') => Err(NameError::Colon {
+            kind,
+            name: name.to_owned(),
+        }),
         _ if policy.users.contains_key(name) || policy.groups.contains_key(name) => {
-            Err(NameError::Duplicate { kind, name: name.to_owned() })
+            Err(NameError::Duplicate {
+                kind,
+                name: name.to_owned(),
+            })
         }
         _ => Ok(()),
     }
@@ -190,7 +229,10 @@ fn check_groups(policy: &Policy) -> Result<(), SecurityFileError> {
     let users = policy.users.iter().map(|(name, user)| (name, &user.groups));
     for (name, groups) in users.chain(&policy.groups) {
         if let Some(unknown) = groups.iter().find(|group| !policy.groups.contains_key(*group)) {
-            return Err(SecurityFileError::UnknownGroup { member: name.clone(), group: unknown.clone() });
+            return Err(SecurityFileError::UnknownGroup {
+                member: name.clone(),
+                group: unknown.clone(),
+            });
         }
     }
     Ok(())
@@ -236,13 +278,23 @@ mod tests {
     #[test]
     fn reads_a_policy_from_a_file() {
         let policy = parse(GOOD).expect("valid");
-        let bucket =
-            |name: &[u8]| Scope::Bucket(Bucket { bucket_type: b"default".to_vec(), name: name.to_vec() });
+        let bucket = |name: &[u8]| {
+            Scope::Bucket(Bucket {
+                bucket_type: b"default".to_vec(),
+                name: name.to_vec(),
+            })
+        };
         assert!(policy.allows("alice", Permission::Put, &bucket(b"carts")));
         assert!(!policy.allows("alice", Permission::Put, &bucket(b"cards")));
         assert!(!policy.allows("alice", Permission::Delete, &bucket(b"carts")));
-        assert!(!policy.allows("shoppers", Permission::Put, &bucket(b"carts")), "a group is not a user");
-        assert_eq!(policy.method("alice", [127, 0, 0, 1].into()), Some(Method::Password));
+        assert!(
+            !policy.allows("shoppers", Permission::Put, &bucket(b"carts")),
+            "a group is not a user"
+        );
+        assert_eq!(
+            policy.method("alice", [127, 0, 0, 1].into()),
+            Some(Method::Password)
+        );
     }
 
     #[test]
@@ -254,19 +306,39 @@ mod tests {
                 "\"riak_kv.write\"",
                 "grant.permissions: \"riak_kv.write\" is not a permission; allowed",
             ),
-            ("to = [\"shoppers\"]", "to = [\"shopers\"]", "grant.to: \"shopers\" is unknown"),
+            (
+                "to = [\"shoppers\"]",
+                "to = [\"shopers\"]",
+                "grant.to: \"shopers\" is unknown",
+            ),
             (
                 "groups = [\"shoppers\"]",
                 "groups = [\"staff\"]",
                 "\"alice\" is in \"staff\", which is not a group",
             ),
-            ("name = \"shoppers\"", "name = \"alice\"", "group: \"alice\" occurs twice"),
-            ("name = \"alice\"", "name = \"all\"", "user: \"all\" is not a valid name"),
+            (
+                "name = \"shoppers\"",
+                "name = \"alice\"",
+                "group: \"alice\" occurs twice",
+            ),
+            (
+                "name = \"alice\"",
+                "name = \"all\"",
+                "user: \"all\" is not a valid name",
+            ),
             ("name = \"alice\"", "name = \"a:b\"", "a colon"),
             ("127.0.0.1/8", "127.0.0.1/33", "source[0].cidr"),
-            ("method = \"password\"", "method = \"pam\"", "unknown variant `pam`"),
+            (
+                "method = \"password\"",
+                "method = \"pam\"",
+                "unknown variant `pam`",
+            ),
             ("type = \"default\"", "", "grant: bucket \"carts\" needs a type"),
-            ("groups = [\"shoppers\"]", "password = \"milk\"", "user \"alice\": password: not a hash"),
+            (
+                "groups = [\"shoppers\"]",
+                "password = \"milk\"",
+                "user \"alice\": password: not a hash",
+            ),
         ] {
             let text = GOOD.replacen(good, bad, 1);
             let error = parse(&text).expect_err(bad).to_string();

@@ -47,7 +47,10 @@ pub(crate) struct Denial {
 
 impl Denial {
     pub fn unauthenticated(reason: DenialReason) -> Self {
-        Self { refusal: Refusal::Unauthenticated, reason }
+        Self {
+            refusal: Refusal::Unauthenticated,
+            reason,
+        }
     }
 }
 
@@ -95,7 +98,11 @@ pub(crate) enum DenialReason {
             scope => format!(" on {scope}"),
         }
     )]
-    NotGranted { user: String, permission: Permission, scope: Box<Scope> },
+    NotGranted {
+        user: String,
+        permission: Permission,
+        scope: Box<Scope>,
+    },
     #[error("the request's origin is not in web_origins: {page:?}")]
     WebOrigin { page: String },
 }
@@ -140,7 +147,9 @@ pub(crate) struct Gate {
 impl Gate {
     pub fn open(file: Option<&Path>) -> Result<Self, FileError<SecurityFileError>> {
         let open = |path: &Path| {
-            ReloadedFiles::open("users and grants", vec![path.to_owned()], |files, _| read(&files[0]))
+            ReloadedFiles::open("users and grants", vec![path.to_owned()], |files, _| {
+                read(&files[0])
+            })
         };
         Ok(Self {
             file: file.map(open).transpose()?,
@@ -155,7 +164,9 @@ impl Gate {
 
     pub fn policy(&self) -> Arc<Policy> {
         let shared = self.shared.load();
-        let Some(file) = self.file.as_ref().map(|file| file.present()) else { return shared };
+        let Some(file) = self.file.as_ref().map(|file| file.present()) else {
+            return shared;
+        };
         let mut merged = lock(&self.merged);
         if let Some(merged) = merged.as_ref()
             && Arc::ptr_eq(&merged.file, &file)
@@ -164,20 +175,30 @@ impl Gate {
             return Arc::clone(&merged.policy);
         }
         let policy = Arc::new(file.merged_over(&shared));
-        *merged = Some(MergedPolicy { file, shared, policy: Arc::clone(&policy) });
+        *merged = Some(MergedPolicy {
+            file,
+            shared,
+            policy: Arc::clone(&policy),
+        });
         policy
     }
 
     pub async fn admit(&self, origin: &Origin, headers: &HeaderMap) -> Result<Principal, Denial> {
-        let Some(policy) = self.active_policy() else { return Ok(Principal::Anybody) };
+        let Some(policy) = self.active_policy() else {
+            return Ok(Principal::Anybody);
+        };
         if origin.proof == Proof::NoTls {
-            return Err(Denial { refusal: Refusal::TlsRequired, reason: DenialReason::NoTls });
+            return Err(Denial {
+                refusal: Refusal::TlsRequired,
+                reason: DenialReason::NoTls,
+            });
         }
         match self.identify(&policy, origin, headers).await {
             Ok(name) => Ok(Principal::User { name, policy }),
-            Err(reason @ DenialReason::TooManyChecks) => {
-                Err(Denial { refusal: Refusal::TooManyPasswordChecks, reason })
-            }
+            Err(reason @ DenialReason::TooManyChecks) => Err(Denial {
+                refusal: Refusal::TooManyPasswordChecks,
+                reason,
+            }),
             Err(reason) => Err(Denial::unauthenticated(reason)),
         }
     }
@@ -195,23 +216,34 @@ impl Gate {
         // Security is disabled, so the client has proven nothing. It has to log in again if security is
         // enabled later.
         let Some(policy) = self.active_policy() else {
-            return Ok(Login { name: name.to_owned(), password: None, checked_policy: Weak::new() });
+            return Ok(Login {
+                name: name.to_owned(),
+                password: None,
+                checked_policy: Weak::new(),
+            });
         };
-        let name = self.authenticate(&policy, origin, name.to_owned(), password.to_owned()).await?;
+        let name = self
+            .authenticate(&policy, origin, name.to_owned(), password.to_owned())
+            .await?;
         Ok(Login::new(&policy, origin, name))
     }
 
     /// Returns the principal for an earlier login, with its current permissions. The login is only rechecked
     /// if the policy has changed.
     pub fn principal(&self, origin: &Origin, login: &mut Login) -> Result<Principal, DenialReason> {
-        let Some(policy) = self.active_policy() else { return Ok(Principal::Anybody) };
+        let Some(policy) = self.active_policy() else {
+            return Ok(Principal::Anybody);
+        };
         // The weak reference keeps the old policy's allocation alive, so a new policy cannot have the same
         // address.
         if !std::ptr::eq(login.checked_policy.as_ptr(), Arc::as_ptr(&policy)) {
             login.check_again(&policy, origin)?;
             login.checked_policy = Arc::downgrade(&policy);
         }
-        Ok(Principal::User { name: login.name.clone(), policy })
+        Ok(Principal::User {
+            name: login.name.clone(),
+            policy,
+        })
     }
 
     async fn identify(
@@ -222,9 +254,14 @@ impl Gate {
     ) -> Result<String, DenialReason> {
         let (name, password) = match headers.get(AUTHORIZATION) {
             Some(header) => parse_basic(header.as_bytes()).ok_or(DenialReason::NotBasic)?,
-            None => {
-                (origin.proof.common_name().ok_or(DenialReason::NoCredentials)?.to_owned(), String::new())
-            }
+            None => (
+                origin
+                    .proof
+                    .common_name()
+                    .ok_or(DenialReason::NoCredentials)?
+                    .to_owned(),
+                String::new(),
+            ),
         };
         self.authenticate(policy, origin, name, password).await
     }
@@ -247,7 +284,8 @@ impl Gate {
                 }
             }
             Err(reason) => {
-                self.check(address, &name, &password, &self.dummy_hash_for(policy, &name)).await?;
+                self.check(address, &name, &password, &self.dummy_hash_for(policy, &name))
+                    .await?;
                 Err(reason)
             }
         }
@@ -259,10 +297,18 @@ impl Gate {
     /// name always gets the same count, so trying it repeatedly does not reveal that it does not exist.
     fn dummy_hash_for(&self, policy: &Policy, name: &str) -> PasswordHash {
         let seed = hmac::sign(&self.code, name.as_bytes());
-        let seed = seed.as_ref().first_chunk().map_or(0, |bytes| usize::from_le_bytes(*bytes));
+        let seed = seed
+            .as_ref()
+            .first_chunk()
+            .map_or(0, |bytes| usize::from_le_bytes(*bytes));
         let hashes = || policy.users.values().filter_map(|user| user.password.as_ref());
-        let template = seed.checked_rem(hashes().count()).and_then(|seed| hashes().nth(seed));
-        template.map_or_else(|| self.dummy_hash.clone(), |hash| self.dummy_hash.with_cost_of(hash))
+        let template = seed
+            .checked_rem(hashes().count())
+            .and_then(|seed| hashes().nth(seed));
+        template.map_or_else(
+            || self.dummy_hash.clone(),
+            |hash| self.dummy_hash.with_cost_of(hash),
+        )
     }
 
     async fn check(
@@ -278,7 +324,11 @@ impl Gate {
             if self.remembered_passwords.contains(&code) {
                 return Ok(true);
             }
-            match self.checks.enqueue(address, &code).ok_or(DenialReason::TooManyChecks)? {
+            match self
+                .checks
+                .enqueue(address, &code)
+                .ok_or(DenialReason::TooManyChecks)?
+            {
                 QueuedCheck::New(queue_slot) => {
                     return Ok(self.run_check(queue_slot, code, password, hash).await);
                 }
@@ -300,7 +350,9 @@ impl Gate {
         password: &str,
         hash: &PasswordHash,
     ) -> bool {
-        let Some(running) = self.checks.start(&queue_slot).await else { return false };
+        let Some(running) = self.checks.start(&queue_slot).await else {
+            return false;
+        };
         // An identical check may have finished just before this one was queued.
         if self.remembered_passwords.contains(&code) {
             return true;
@@ -346,15 +398,25 @@ impl Login {
         let by_password = policy.method(&name, origin.address) == Some(Method::Password);
         let user = policy.users.get(&name).filter(|_| by_password);
         let password = user.and_then(|user| user.password.clone());
-        Self { name, password, checked_policy: Arc::downgrade(policy) }
+        Self {
+            name,
+            password,
+            checked_policy: Arc::downgrade(policy),
+        }
     }
 
     fn check_again(&self, policy: &Policy, origin: &Origin) -> Result<(), DenialReason> {
         let Self { name, password, .. } = self;
-        let user = policy.users.get(name).ok_or_else(|| DenialReason::UserDeleted { user: name.clone() })?;
+        let user = policy
+            .users
+            .get(name)
+            .ok_or_else(|| DenialReason::UserDeleted { user: name.clone() })?;
         let address = origin.address;
         match policy.method(name, address) {
-            None => Err(DenialReason::SourceDeleted { user: name.clone(), address }),
+            None => Err(DenialReason::SourceDeleted {
+                user: name.clone(),
+                address,
+            }),
             Some(Method::Trust) => Ok(()),
             Some(Method::Certificate) if origin.proof.common_name() == Some(name) => Ok(()),
             Some(Method::Certificate) => Err(DenialReason::CertificateNowRequired { user: name.clone() }),
@@ -369,20 +431,28 @@ impl Principal {
     pub fn authorize(&self, Access { action, scope }: &Access) -> Result<(), Denial> {
         match action.requirement() {
             Requirement::Everybody | Requirement::Users => Ok(()),
-            Requirement::Granted(permissions) => {
-                permissions.iter().try_for_each(|permission| self.check_permission(*permission, scope))
-            }
+            Requirement::Granted(permissions) => permissions
+                .iter()
+                .try_for_each(|permission| self.check_permission(*permission, scope)),
         }
     }
 
     fn check_permission(&self, permission: Permission, scope: &Scope) -> Result<(), Denial> {
-        let Self::User { name, policy } = self else { return Ok(()) };
+        let Self::User { name, policy } = self else {
+            return Ok(());
+        };
         if policy.allows(name, permission, scope) {
             return Ok(());
         }
-        let reason =
-            DenialReason::NotGranted { user: name.clone(), permission, scope: Box::new(scope.clone()) };
-        Err(Denial { refusal: Refusal::Forbidden(reason.to_string()), reason })
+        let reason = DenialReason::NotGranted {
+            user: name.clone(),
+            permission,
+            scope: Box::new(scope.clone()),
+        };
+        Err(Denial {
+            refusal: Refusal::Forbidden(reason.to_string()),
+            reason,
+        })
     }
 }
 
@@ -393,31 +463,47 @@ fn required_hash<'a>(
     origin: &Origin,
     name: &str,
 ) -> Result<Option<&'a PasswordHash>, DenialReason> {
-    let user = policy.users.get(name).ok_or_else(|| DenialReason::UnknownUser { user: name.to_owned() })?;
+    let user = policy.users.get(name).ok_or_else(|| DenialReason::UnknownUser {
+        user: name.to_owned(),
+    })?;
     let Origin { address, proof } = origin;
     match policy.method(name, *address) {
-        None => Err(DenialReason::NoSource { user: name.to_owned(), address: *address }),
+        None => Err(DenialReason::NoSource {
+            user: name.to_owned(),
+            address: *address,
+        }),
         Some(Method::Trust) => Ok(None),
         Some(Method::Certificate) => match proof.common_name() {
             Some(proven) if proven == name => Ok(None),
-            Some(other) => {
-                Err(DenialReason::WrongCertificate { user: name.to_owned(), proven: other.to_owned() })
-            }
-            None => Err(DenialReason::NoCertificate { user: name.to_owned() }),
+            Some(other) => Err(DenialReason::WrongCertificate {
+                user: name.to_owned(),
+                proven: other.to_owned(),
+            }),
+            None => Err(DenialReason::NoCertificate {
+                user: name.to_owned(),
+            }),
         },
-        Some(Method::Password) => {
-            user.password.as_ref().map(Some).ok_or_else(|| DenialReason::NoPassword { user: name.to_owned() })
-        }
+        Some(Method::Password) => user
+            .password
+            .as_ref()
+            .map(Some)
+            .ok_or_else(|| DenialReason::NoPassword {
+                user: name.to_owned(),
+            }),
     }
 }
 
 fn parse_basic(header: &[u8]) -> Option<(String, String)> {
     let text = std::str::from_utf8(header).ok()?;
     let (scheme, credentials) = text.split_once(' ')?;
-    let credentials =
-        STANDARD.decode(credentials.trim()).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+    let credentials = STANDARD
+        .decode(credentials.trim())
+        .ok()
+        .filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
     let credentials = String::from_utf8(credentials).ok()?;
-    credentials.split_once(':').map(|(name, password)| (name.to_owned(), password.to_owned()))
+    credentials
+        .split_once(':')
+        .map(|(name, password)| (name.to_owned(), password.to_owned()))
 }
 
 #[cfg(test)]
@@ -459,11 +545,17 @@ mod tests {
     }
 
     fn from(address: [u8; 4], proof: Proof) -> Origin {
-        Origin { address: address.into(), proof }
+        Origin {
+            address: address.into(),
+            proof,
+        }
     }
 
     fn certificate(name: &str) -> Proof {
-        Proof::Certificate { common_name: Some(name.to_owned()), names: Vec::new() }
+        Proof::Certificate {
+            common_name: Some(name.to_owned()),
+            names: Vec::new(),
+        }
     }
 
     async fn authenticate(
@@ -487,22 +579,46 @@ mod tests {
     async fn the_log_gives_the_reason_for_each_failed_authentication() {
         let gate = gate();
         let local = from([127, 0, 0, 1], Proof::NoCertificate);
-        assert_eq!(authenticate(&gate, &local, Some("alice:milk")).await, Ok("alice".to_owned()));
+        assert_eq!(
+            authenticate(&gate, &local, Some("alice:milk")).await,
+            Ok("alice".to_owned())
+        );
         assert_eq!(
             authenticate(&gate, &local, Some("alice:milk")).await,
             Ok("alice".to_owned()),
             "the correct password is cached"
         );
         let with_certificate = from([127, 0, 0, 1], certificate("bob"));
-        assert_eq!(authenticate(&gate, &with_certificate, None).await, Ok("bob".to_owned()));
-        assert_eq!(authenticate(&gate, &with_certificate, Some("bob:")).await, Ok("bob".to_owned()));
+        assert_eq!(
+            authenticate(&gate, &with_certificate, None).await,
+            Ok("bob".to_owned())
+        );
+        assert_eq!(
+            authenticate(&gate, &with_certificate, Some("bob:")).await,
+            Ok("bob".to_owned())
+        );
         for (origin, credentials, status, reason) in [
-            (&from([127, 0, 0, 1], Proof::NoTls), Some("alice:milk"), 426, "no TLS"),
+            (
+                &from([127, 0, 0, 1], Proof::NoTls),
+                Some("alice:milk"),
+                426,
+                "no TLS",
+            ),
             (&local, None, 401, "no credentials"),
             (&local, Some("alice"), 401, "not HTTP Basic"),
-            (&local, Some("alice:mi:lk"), 401, "wrong password for user \"alice\""),
+            (
+                &local,
+                Some("alice:mi:lk"),
+                401,
+                "wrong password for user \"alice\"",
+            ),
             (&local, Some("mallory:milk"), 401, "unknown user \"mallory\""),
-            (&local, Some("bob:milk"), 401, "user \"bob\" needs a certificate, but sent none"),
+            (
+                &local,
+                Some("bob:milk"),
+                401,
+                "user \"bob\" needs a certificate, but sent none",
+            ),
             (&with_certificate, Some("alice:"), 401, "wrong password"),
             (
                 &from([127, 0, 0, 1], certificate("alice")),
@@ -531,7 +647,10 @@ mod tests {
         let gate = Arc::new(gate());
         let local = from([127, 0, 0, 1], Proof::NoCertificate);
         let other_address = from([127, 0, 0, 2], Proof::NoCertificate);
-        assert_eq!(authenticate(&gate, &local, Some("alice:milk")).await, Ok("alice".to_owned()));
+        assert_eq!(
+            authenticate(&gate, &local, Some("alice:milk")).await,
+            Ok("alice".to_owned())
+        );
         let mut guesses = tokio::task::JoinSet::new();
         for number in 0..300 {
             let gate = Arc::clone(&gate);
@@ -543,7 +662,10 @@ mod tests {
             Ok("alice".to_owned()),
             "the correct password is cached"
         );
-        assert_eq!(authenticate(&gate, &other_address, Some("alice:milk")).await, Ok("alice".to_owned()));
+        assert_eq!(
+            authenticate(&gate, &other_address, Some("alice:milk")).await,
+            Ok("alice".to_owned())
+        );
         // Checked guesses are slow, so only wait for the first one that is rejected without a check.
         loop {
             let guess = guesses
@@ -554,7 +676,10 @@ mod tests {
             match guess.expect_err("a guess") {
                 (503, reason) => break assert_eq!(reason, DenialReason::TooManyChecks.to_string()),
                 (status, reason) => {
-                    assert_eq!((status, reason.as_str()), (401, "wrong password for user \"alice\""));
+                    assert_eq!(
+                        (status, reason.as_str()),
+                        (401, "wrong password for user \"alice\"")
+                    );
                 }
             }
         }
@@ -588,13 +713,19 @@ mod tests {
         let gate = gate();
         let local = from([127, 0, 0, 1], Proof::NoCertificate);
         let other_address = from([10, 0, 0, 1], Proof::NoCertificate);
-        let no_password =
-            with_change(&gate, |policy| policy.sources.retain(|source| source.grantee == Grantee::All));
+        let no_password = with_change(&gate, |policy| {
+            policy.sources.retain(|source| source.grantee == Grantee::All)
+        });
         for (gate, origin, credentials, what) in [
             (&gate, &local, "alice:bread", "a wrong password"),
             (&gate, &local, "mallory:milk", "an unknown user"),
             (&gate, &local, "bob:milk", "needs a certificate, but sent none"),
-            (&gate, &from([127, 0, 0, 1], certificate("alice")), "bob:milk", "another's certificate"),
+            (
+                &gate,
+                &from([127, 0, 0, 1], certificate("alice")),
+                "bob:milk",
+                "another's certificate",
+            ),
             (&gate, &other_address, "alice:milk", "no source"),
             (&no_password, &local, "bob:milk", "no password"),
         ] {
@@ -604,7 +735,10 @@ mod tests {
             });
             assert!(result.await.is_err(), "{what} skips the hash check");
             drop(busy);
-            assert!(authenticate(gate, origin, Some(credentials)).await.is_err(), "{what}");
+            assert!(
+                authenticate(gate, origin, Some(credentials)).await.is_err(),
+                "{what}"
+            );
         }
     }
 
@@ -628,9 +762,16 @@ mod tests {
         let cost = |name: &str| users.dummy_hash_for(&policy, name).iterations();
         let costs: BTreeSet<u32> = (0..100).map(|number| cost(&format!("user{number}"))).collect();
         assert_eq!(costs, BTreeSet::from([1_000, 5_000]));
-        assert_eq!(cost("mallory"), cost("mallory"), "an unknown name has the same cost each time");
+        assert_eq!(
+            cost("mallory"),
+            cost("mallory"),
+            "an unknown name has the same cost each time"
+        );
         let nobody = with_change(&users, |policy| policy.users.clear());
-        assert_eq!(nobody.dummy_hash_for(&nobody.policy(), "mallory").iterations(), 600_000);
+        assert_eq!(
+            nobody.dummy_hash_for(&nobody.policy(), "mallory").iterations(),
+            600_000
+        );
     }
 
     fn with_change(gate: &Gate, change: impl FnOnce(&mut Policy)) -> Gate {
@@ -646,14 +787,24 @@ mod tests {
         let gate = gate();
         let local = from([127, 0, 0, 1], Proof::NoCertificate);
         let with_certificate = from([127, 0, 0, 1], certificate("bob"));
-        let mut alice = gate.log_in(&local, "alice", "milk").await.expect("the login succeeds");
-        let mut bob = gate.log_in(&with_certificate, "bob", "").await.expect("the login succeeds");
+        let mut alice = gate
+            .log_in(&local, "alice", "milk")
+            .await
+            .expect("the login succeeds");
+        let mut bob = gate
+            .log_in(&with_certificate, "bob", "")
+            .await
+            .expect("the login succeeds");
         assert!(gate.principal(&local, &mut alice).is_ok());
 
         let same = with_change(&gate, |policy| policy.grants.clear());
-        let alice_now = same.principal(&local, &mut alice).expect("her credentials have not changed");
+        let alice_now = same
+            .principal(&local, &mut alice)
+            .expect("her credentials have not changed");
         assert!(
-            alice_now.check_permission(Permission::Get, &Scope::Type(b"default".to_vec())).is_err(),
+            alice_now
+                .check_permission(Permission::Get, &Scope::Type(b"default".to_vec()))
+                .is_err(),
             "her grants are gone, so she may no longer read"
         );
         assert!(same.principal(&with_certificate, &mut bob).is_ok());
@@ -662,23 +813,41 @@ mod tests {
         let other_password = with_change(&gate, |policy| {
             policy.users.get_mut("alice").expect("the user exists").password = Some(milk_again);
         });
-        let reason = other_password.principal(&local, &mut alice).expect_err("her password has changed");
-        assert!(reason.to_string().contains("password of user \"alice\" has changed"), "{reason}");
-        assert!(other_password.principal(&local, &mut alice).is_err(), "later requests are refused too");
+        let reason = other_password
+            .principal(&local, &mut alice)
+            .expect_err("her password has changed");
+        assert!(
+            reason
+                .to_string()
+                .contains("password of user \"alice\" has changed"),
+            "{reason}"
+        );
+        assert!(
+            other_password.principal(&local, &mut alice).is_err(),
+            "later requests are refused too"
+        );
         assert!(other_password.principal(&with_certificate, &mut bob).is_ok());
 
         let no_user = with_change(&gate, |policy| drop(policy.users.remove("alice")));
         let reason = no_user.principal(&local, &mut alice).expect_err("deleted");
         assert_eq!(reason.to_string(), "user \"alice\" no longer exists");
 
-        let no_source =
-            with_change(&gate, |policy| policy.sources.retain(|source| source.grantee != Grantee::All));
+        let no_source = with_change(&gate, |policy| {
+            policy.sources.retain(|source| source.grantee != Grantee::All)
+        });
         let reason = no_source.principal(&local, &mut alice).expect_err("deleted");
-        assert_eq!(reason.to_string(), "no source admits user \"alice\" from 127.0.0.1 any more");
-        assert!(no_source.principal(&with_certificate, &mut bob).is_ok(), "bob has his own source");
+        assert_eq!(
+            reason.to_string(),
+            "no source admits user \"alice\" from 127.0.0.1 any more"
+        );
+        assert!(
+            no_source.principal(&with_certificate, &mut bob).is_ok(),
+            "bob has his own source"
+        );
 
-        let by_password =
-            with_change(&gate, |policy| policy.sources.retain(|source| source.grantee == Grantee::All));
+        let by_password = with_change(&gate, |policy| {
+            policy.sources.retain(|source| source.grantee == Grantee::All)
+        });
         assert!(
             by_password.principal(&with_certificate, &mut bob).is_err(),
             "a certificate is not a password"
@@ -687,9 +856,14 @@ mod tests {
             gate.principal(&local, &mut alice).is_ok() && gate.principal(&with_certificate, &mut bob).is_ok()
         );
         let off = with_change(&gate, |policy| policy.enabled = Some(false));
-        let mut anybody =
-            off.log_in(&local, "alice", "").await.expect("any login succeeds while security is off");
-        assert!(matches!(off.principal(&local, &mut anybody), Ok(Principal::Anybody)));
+        let mut anybody = off
+            .log_in(&local, "alice", "")
+            .await
+            .expect("any login succeeds while security is off");
+        assert!(matches!(
+            off.principal(&local, &mut anybody),
+            Ok(Principal::Anybody)
+        ));
         assert!(
             gate.principal(&local, &mut anybody).is_err(),
             "a login made while security was off is not valid"
@@ -700,17 +874,24 @@ mod tests {
     async fn without_a_grant_a_request_is_refused_with_riaks_message() {
         let gate = gate();
         let policy = gate.policy();
-        let alice = Principal::User { name: "alice".to_owned(), policy };
+        let alice = Principal::User {
+            name: "alice".to_owned(),
+            policy,
+        };
         let carts = Scope::Bucket(cartwheel_core::bucket::Bucket {
             bucket_type: b"default".to_vec(),
             name: b"carts".to_vec(),
         });
         assert!(alice.check_permission(Permission::Get, &carts).is_ok());
-        let denial = alice.check_permission(Permission::Delete, &carts).expect_err("no grant");
+        let denial = alice
+            .check_permission(Permission::Delete, &carts)
+            .expect_err("no grant");
         assert_eq!(denial.refusal.status(), StatusCode::FORBIDDEN);
         let text = "Permission denied: User 'alice' does not have 'riak_kv.delete' on default/carts";
         assert_eq!(denial.refusal.to_string(), text);
-        let denial = alice.check_permission(Permission::Admin, &Scope::Any).expect_err("no grant");
+        let denial = alice
+            .check_permission(Permission::Admin, &Scope::Any)
+            .expect_err("no grant");
         assert_eq!(
             denial.reason.to_string(),
             "Permission denied: User 'alice' does not have 'cartwheel.admin'"

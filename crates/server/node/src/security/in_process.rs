@@ -56,7 +56,10 @@ pub(super) enum Outcome {
 impl Node {
     pub fn new() -> Self {
         let dir = tempfile::tempdir().expect("a directory");
-        let identity = Identity { cluster: "shop".to_owned(), node: "n1".to_owned() };
+        let identity = Identity {
+            cluster: "shop".to_owned(),
+            node: "n1".to_owned(),
+        };
         let opened = Store::open(&dir.path().join("data"), &identity).expect("a new store");
         let store = opened.start(8, |_| {}).expect("threads");
         let (client_calls, client_call_receiver) = mpsc::channel(1);
@@ -114,11 +117,16 @@ impl Node {
             let (_stop, client) = connection(&api, ConnectionLimiter::new(1, 1).acquire().await);
             crate::pb::serve(Box::new(node), client, &Transport::default()).await;
         });
-        let mut client = PbClient { stream: client, read: BytesMut::new() };
+        let mut client = PbClient {
+            stream: client,
+            read: BytesMut::new(),
+        };
         if let Some(user) = user {
             let (user, password) = user.split_once(':').expect("a password");
             let [user, password] = [user, password].map(|text| Bytes::copy_from_slice(text.as_bytes()));
-            client.send(code::AUTH_REQ, &RpbAuthReq { user, password }.encode_to_vec()).await;
+            client
+                .send(code::AUTH_REQ, &RpbAuthReq { user, password }.encode_to_vec())
+                .await;
         }
         client
     }
@@ -139,7 +147,10 @@ async fn exchange(api: &Arc<ClientApi>, head: &str, user: Option<&str>, body: &s
                  content-type: application/json\r\n{credentials}content-length: {}\r\n\r\n{body}",
         body.len()
     );
-    client.write_all(request.as_bytes()).await.expect("the write succeeds");
+    client
+        .write_all(request.as_bytes())
+        .await
+        .expect("the write succeeds");
     let mut answer = Vec::new();
     client.read_to_end(&mut answer).await.expect("an answer");
     drop(client);
@@ -152,7 +163,10 @@ async fn exchange(api: &Arc<ClientApi>, head: &str, user: Option<&str>, body: &s
 /// dropped.
 pub fn connection(api: &Arc<ClientApi>, permit: ConnectionPermit) -> (watch::Sender<bool>, ClientConnection) {
     let from = ([127, 0, 0, 1], 1).into();
-    let origin = Origin { address: [127, 0, 0, 1].into(), proof: Proof::NoCertificate };
+    let origin = Origin {
+        address: [127, 0, 0, 1].into(),
+        proof: Proof::NoCertificate,
+    };
     let (stop_sender, stop) = StopSignal::channel();
     let client = ClientConnection {
         api: Arc::clone(api),
@@ -169,7 +183,11 @@ pub fn connection(api: &Arc<ClientApi>, permit: ConnectionPermit) -> (watch::Sen
 /// nobody knows.
 pub(super) fn users() -> Policy {
     let network = "127.0.0.0/8".parse().expect("a network");
-    let source = |user: &str, method| Source { grantee: Grantee::Role(user.to_owned()), network, method };
+    let source = |user: &str, method| Source {
+        grantee: Grantee::Role(user.to_owned()),
+        network,
+        method,
+    };
     let mut policy = Policy {
         enabled: Some(true),
         sources: vec![source("alice", Method::Trust), source("bob", Method::Password)],
@@ -178,7 +196,10 @@ pub(super) fn users() -> Policy {
     // This hash is quick to check.
     let password = format!("$pbkdf2-sha256$i=1000${}${}", "A".repeat(22), "A".repeat(43));
     policy.users.insert("alice".to_owned(), User::default());
-    let bob = User { password: Some(password.parse().expect("a hash")), ..User::default() };
+    let bob = User {
+        password: Some(password.parse().expect("a hash")),
+        ..User::default()
+    };
     policy.users.insert("bob".to_owned(), bob);
     policy
 }
@@ -235,5 +256,8 @@ impl Outcome {
 
 pub(super) fn is_request(code: u8) -> bool {
     let unknown = cartwheel_riak::pb::Refusal::UnknownCode(code);
-    Request::read(Frame { code, body: Bytes::new() }) != Err(unknown)
+    Request::read(Frame {
+        code,
+        body: Bytes::new(),
+    }) != Err(unknown)
 }

@@ -26,7 +26,11 @@ impl Arbitrary for Permission {
 impl Arbitrary for Grantee {
     fn arbitrary(g: &mut Gen) -> Self {
         let roles = [&USERS[..], &GROUPS[..]].concat();
-        if u8::arbitrary(g).is_multiple_of(7) { Self::All } else { Self::Role(choose(g, &roles).to_owned()) }
+        if u8::arbitrary(g).is_multiple_of(7) {
+            Self::All
+        } else {
+            Self::Role(choose(g, &roles).to_owned())
+        }
     }
 }
 
@@ -45,25 +49,47 @@ impl Arbitrary for Source {
     fn arbitrary(g: &mut Gen) -> Self {
         let network = Ipv4Net::new(address(g), u8::arbitrary(g) % 33).expect("a prefix length");
         let method = choose(g, &[Method::Trust, Method::Password, Method::Certificate]);
-        Self { grantee: Grantee::arbitrary(g), network: IpNet::V4(network.trunc()), method }
+        Self {
+            grantee: Grantee::arbitrary(g),
+            network: IpNet::V4(network.trunc()),
+            method,
+        }
     }
 }
 
 impl Arbitrary for Policy {
     fn arbitrary(g: &mut Gen) -> Self {
         let groups = |g: &mut Gen| -> BTreeSet<String> {
-            GROUPS.iter().filter(|_| bool::arbitrary(g)).map(|&group| group.to_owned()).collect()
+            GROUPS
+                .iter()
+                .filter(|_| bool::arbitrary(g))
+                .map(|&group| group.to_owned())
+                .collect()
         };
-        let mut policy = Self { enabled: Some(true), sources: Vec::arbitrary(g), ..Self::default() };
+        let mut policy = Self {
+            enabled: Some(true),
+            sources: Vec::arbitrary(g),
+            ..Self::default()
+        };
         for user in USERS {
-            policy.users.insert(user.to_owned(), User { password: None, groups: groups(g) });
+            policy.users.insert(
+                user.to_owned(),
+                User {
+                    password: None,
+                    groups: groups(g),
+                },
+            );
         }
         // Groups can be members of each other in a cycle.
         for group in GROUPS {
             policy.groups.insert(group.to_owned(), groups(g));
         }
         for _ in 0..g.size() / 8 {
-            policy.grant(Permission::arbitrary(g), Scope::arbitrary(g), Grantee::arbitrary(g));
+            policy.grant(
+                Permission::arbitrary(g),
+                Scope::arbitrary(g),
+                Grantee::arbitrary(g),
+            );
         }
         policy
     }
@@ -78,13 +104,23 @@ fn permissions_of(policy: &Policy) -> Vec<bool> {
     let mut scopes = vec![Scope::Any];
     for bucket_type in NAMES {
         scopes.push(Scope::Type(bucket_type.to_vec()));
-        let bucket = |name: &[u8]| Bucket { bucket_type: bucket_type.to_vec(), name: name.to_vec() };
+        let bucket = |name: &[u8]| Bucket {
+            bucket_type: bucket_type.to_vec(),
+            name: name.to_vec(),
+        };
         scopes.extend(NAMES.map(|name| Scope::Bucket(bucket(name))));
     }
-    let checks = USERS.iter().flat_map(|user| scopes.iter().map(move |scope| (user, scope)));
-    let checks =
-        checks.flat_map(|pair| Permission::ALL[..4].iter().map(move |permission| (pair, *permission)));
-    checks.map(|((user, scope), permission)| policy.allows(user, permission, scope)).collect()
+    let checks = USERS
+        .iter()
+        .flat_map(|user| scopes.iter().map(move |scope| (user, scope)));
+    let checks = checks.flat_map(|pair| {
+        Permission::ALL[..4]
+            .iter()
+            .map(move |permission| (pair, *permission))
+    });
+    checks
+        .map(|((user, scope), permission)| policy.allows(user, permission, scope))
+        .collect()
 }
 
 fn is_within(inner: &[bool], outer: &[bool]) -> bool {
@@ -189,7 +225,11 @@ fn only_users_who_can_log_in_count_as_administrators() {
         (&[][..], true, false),
         (&[everywhere][..], true, true),
         (&[everywhere], false, false),
-        (&[everywhere, ("oscar", "127.0.0.0/8", Method::Certificate)], false, true),
+        (
+            &[everywhere, ("oscar", "127.0.0.0/8", Method::Certificate)],
+            false,
+            true,
+        ),
         (&[everywhere, ("all", "127.0.0.9/32", Method::Trust)], false, true),
         // The two narrower sources cover the wider one, so it never applies.
         (
@@ -203,13 +243,26 @@ fn only_users_who_can_log_in_count_as_administrators() {
         ),
     ] {
         let source = |(user, network, method): &(&str, &str, Method)| Source {
-            grantee: if *user == "all" { Grantee::All } else { Grantee::Role((*user).to_owned()) },
+            grantee: if *user == "all" {
+                Grantee::All
+            } else {
+                Grantee::Role((*user).to_owned())
+            },
             network: network.parse().expect("a network"),
             method: *method,
         };
-        let mut policy = Policy { sources: sources.iter().map(source).collect(), ..Policy::default() };
+        let mut policy = Policy {
+            sources: sources.iter().map(source).collect(),
+            ..Policy::default()
+        };
         let password = has_password.then(|| super::hash_password("milk"));
-        policy.users.insert("oscar".to_owned(), User { password, ..User::default() });
+        policy.users.insert(
+            "oscar".to_owned(),
+            User {
+                password,
+                ..User::default()
+            },
+        );
         policy.grant(Permission::Admin, Scope::Any, Grantee::Role("oscar".to_owned()));
         let admins = policy.users_allowed(Permission::Admin, &Scope::Any);
         assert_eq!(admins == ["oscar"], expected, "{sources:?}, {has_password}");
@@ -227,7 +280,10 @@ fn a_source_for_the_user_comes_before_a_narrower_network() {
         source(Grantee::All, "10.0.0.1/32", Method::Trust),
         source(Grantee::Role("alice".to_owned()), "10.0.0.0/8", Method::Password),
     ];
-    let policy = Policy { sources, ..Policy::default() };
+    let policy = Policy {
+        sources,
+        ..Policy::default()
+    };
     let ip = |address: &str| address.parse().expect("an address");
     assert_eq!(policy.method("alice", ip("10.0.0.1")), Some(Method::Password));
     assert_eq!(policy.method("bob", ip("10.0.0.1")), Some(Method::Trust));

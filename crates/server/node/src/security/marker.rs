@@ -39,7 +39,10 @@ mod tests {
     fn security_stays_on_until_it_is_turned_off() {
         let data = tempfile::tempdir().expect("a directory");
         let in_force = |enabled| {
-            let mut policy = Policy { enabled, ..Policy::default() };
+            let mut policy = Policy {
+                enabled,
+                ..Policy::default()
+            };
             reconcile(data.path(), &mut policy);
             policy.enabled == Some(true)
         };

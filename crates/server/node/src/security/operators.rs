@@ -149,13 +149,19 @@ pub(crate) enum CommandError {
 
 impl CommandError {
     fn unknown(kind: &'static str, name: &str) -> Self {
-        Self::Unknown { kind, names: vec![name.to_owned()] }
+        Self::Unknown {
+            kind,
+            names: vec![name.to_owned()],
+        }
     }
 }
 
 /// Returns the metadata changes for an operator's command.
 pub(crate) fn changes(metadata: &Metadata, request: SecurityRequest) -> Result<Changes, CommandError> {
-    let mut draft = Draft { before: entries(metadata), changes: Changes::new() };
+    let mut draft = Draft {
+        before: entries(metadata),
+        changes: Changes::new(),
+    };
     match request {
         SecurityRequest::Enable => draft.set(&Entry::Enabled, &true),
         SecurityRequest::Disable => draft.set(&Entry::Enabled, &false),
@@ -186,7 +192,10 @@ impl Draft {
     }
 
     fn value_of(&self, role: &Entry) -> RoleValue {
-        self.before.get(role).and_then(|value| serde_json::from_slice(value).ok()).unwrap_or_default()
+        self.before
+            .get(role)
+            .and_then(|value| serde_json::from_slice(value).ok())
+            .unwrap_or_default()
     }
 
     fn has_user(&self, name: &str) -> bool {
@@ -200,7 +209,11 @@ impl Draft {
     fn set_role(
         &mut self,
         kind: fn(String) -> Entry,
-        Role { name, password_hash, groups }: Role,
+        Role {
+            name,
+            password_hash,
+            groups,
+        }: Role,
         check_name: fn(&Self, &Entry) -> Result<(), CommandError>,
     ) -> Result<(), CommandError> {
         let entry = kind(name);
@@ -224,7 +237,10 @@ impl Draft {
             _ if self.before.contains_key(role) => Ok(()),
             Entry::Group(name) => Err(CommandError::unknown("Group", name)),
             Entry::User(name) => Err(CommandError::unknown("User", name)),
-            _ => Err(CommandError::Unknown { kind: "Name(s)", names: Vec::new() }),
+            _ => Err(CommandError::Unknown {
+                kind: "Name(s)",
+                names: Vec::new(),
+            }),
         }
     }
 
@@ -250,7 +266,9 @@ impl Draft {
     fn delete_role(&mut self, role_entry: &Entry) -> Result<(), CommandError> {
         self.check_exists(role_entry)?;
         self.changes.push((role_entry.name(), None));
-        let (Entry::User(role) | Entry::Group(role)) = role_entry else { return Ok(()) };
+        let (Entry::User(role) | Entry::Group(role)) = role_entry else {
+            return Ok(());
+        };
         let mut members = Vec::new();
         for entry in self.before.keys() {
             match entry {
@@ -272,12 +290,16 @@ impl Draft {
 
     fn add_source(&mut self, users: &[String], cidr: &str, method_name: &str) -> Result<(), CommandError> {
         if method(method_name).is_none() {
-            return Err(CommandError::UnknownMethod { method: method_name.to_owned() });
+            return Err(CommandError::UnknownMethod {
+                method: method_name.to_owned(),
+            });
         }
         check_known("User(s)", users, |name| name == ALL || self.has_user(name))?;
         let network = network(cidr)?;
         for user in users {
-            let value = SourceValue { method: method_name.to_owned() };
+            let value = SourceValue {
+                method: method_name.to_owned(),
+            };
             self.set(&Entry::Source(user.clone(), network), &value);
         }
         Ok(())
@@ -288,7 +310,10 @@ impl Draft {
         for user in users {
             let entry = Entry::Source(user.clone(), network);
             if !self.before.contains_key(&entry) {
-                return Err(CommandError::NoSuchSource { user: user.clone(), network });
+                return Err(CommandError::NoSuchSource {
+                    user: user.clone(),
+                    network,
+                });
             }
             self.changes.push((entry.name(), None));
         }
@@ -327,7 +352,9 @@ impl Draft {
 }
 
 fn mistake(entry: &Entry) -> Option<GrantMistake> {
-    let Entry::Grant(_, permission, scope) = entry else { return None };
+    let Entry::Grant(_, permission, scope) = entry else {
+        return None;
+    };
     permission.mistake_in(scope)
 }
 
@@ -353,7 +380,10 @@ impl Grant {
                 |permission: &Permission| !matches!(permission, Permission::Admin | Permission::Monitor);
             return Ok(Permission::ALL.into_iter().filter(of_riak).collect());
         }
-        let read = |name: &String| name.parse().map_err(|_| CommandError::unknown("Permission", name));
+        let read = |name: &String| {
+            name.parse()
+                .map_err(|_| CommandError::unknown("Permission", name))
+        };
         self.permissions.iter().map(read).collect()
     }
 }
@@ -363,14 +393,24 @@ fn check_known<'a>(
     names: impl IntoIterator<Item = &'a String>,
     is_known: impl Fn(&str) -> bool,
 ) -> Result<(), CommandError> {
-    let names: Vec<String> = names.into_iter().filter(|name| !is_known(name)).cloned().collect();
-    if names.is_empty() { Ok(()) } else { Err(CommandError::Unknown { kind, names }) }
+    let names: Vec<String> = names
+        .into_iter()
+        .filter(|name| !is_known(name))
+        .cloned()
+        .collect();
+    if names.is_empty() {
+        Ok(())
+    } else {
+        Err(CommandError::Unknown { kind, names })
+    }
 }
 
 fn network(cidr: &str) -> Result<IpNet, CommandError> {
     cidr.parse::<IpNet>()
         .map(|network| network.trunc())
-        .map_err(|_| CommandError::InvalidNetwork { cidr: cidr.to_owned() })
+        .map_err(|_| CommandError::InvalidNetwork {
+            cidr: cidr.to_owned(),
+        })
 }
 
 impl SecurityReport {
@@ -389,7 +429,11 @@ impl SecurityReport {
             match entry {
                 Entry::Source(user, cidr) => {
                     if let Ok(SourceValue { method }) = serde_json::from_slice(&value) {
-                        sources.push(SourceReport { user, cidr: cidr.to_string(), method });
+                        sources.push(SourceReport {
+                            user,
+                            cidr: cidr.to_string(),
+                            method,
+                        });
                     }
                 }
                 Entry::Grant(role, permission, scope) => {
@@ -403,7 +447,13 @@ impl SecurityReport {
         }
         let grant_report = |((role, scope), (permissions, mistakes)): ((String, Scope), _)| {
             let (bucket_type, bucket) = scope.names();
-            GrantReport { role, bucket_type, bucket, permissions, mistakes }
+            GrantReport {
+                role,
+                bucket_type,
+                bucket,
+                permissions,
+                mistakes,
+            }
         };
         Self {
             enabled: policy.enabled == Some(true),
@@ -411,7 +461,11 @@ impl SecurityReport {
             has_file,
             admins: effective.users_allowed(Permission::Admin, &Scope::Any),
             users: policy.users.iter().map(user_report).collect(),
-            groups: policy.groups.iter().map(|(name, groups)| role(name, groups, false)).collect(),
+            groups: policy
+                .groups
+                .iter()
+                .map(|(name, groups)| role(name, groups, false))
+                .collect(),
             sources,
             grants: grants.into_iter().map(grant_report).collect(),
         }

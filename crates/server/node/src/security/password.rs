@@ -32,19 +32,36 @@ pub fn hash_password(password: &str) -> PasswordHash {
 impl PasswordHash {
     fn new(password: &str, iterations: NonZeroU32, salt: Vec<u8>) -> Self {
         let mut hash = vec![0; HASH_BYTES];
-        pbkdf2::derive(PBKDF2_HMAC_SHA256, iterations, &salt, password.as_bytes(), &mut hash);
-        Self { iterations, salt, hash }
+        pbkdf2::derive(
+            PBKDF2_HMAC_SHA256,
+            iterations,
+            &salt,
+            password.as_bytes(),
+            &mut hash,
+        );
+        Self {
+            iterations,
+            salt,
+            hash,
+        }
     }
 
     /// Returns a hash that no password matches, and that takes as long to check as a new hash.
     pub(super) fn dummy() -> Self {
         let [salt, hash] = [random::<SALT_BYTES>().to_vec(), random::<HASH_BYTES>().to_vec()];
-        Self { iterations: ITERATIONS, salt, hash }
+        Self {
+            iterations: ITERATIONS,
+            salt,
+            hash,
+        }
     }
 
     /// Returns a copy that takes as long to check as `other`.
     pub(super) fn with_cost_of(&self, other: &Self) -> Self {
-        Self { iterations: other.iterations, ..self.clone() }
+        Self {
+            iterations: other.iterations,
+            ..self.clone()
+        }
     }
 
     #[cfg(test)]
@@ -55,7 +72,11 @@ impl PasswordHash {
     /// Returns whether `password` matches. Deliberately slow, so do not call it on a thread that other tasks
     /// need.
     pub fn matches(&self, password: &str) -> bool {
-        let Self { iterations, salt, hash } = self;
+        let Self {
+            iterations,
+            salt,
+            hash,
+        } = self;
         pbkdf2::verify(PBKDF2_HMAC_SHA256, *iterations, salt, password.as_bytes(), hash).is_ok()
     }
 }
@@ -97,15 +118,22 @@ impl FromStr for PasswordHash {
         let ["", "pbkdf2-sha256", iterations, salt, hash] = parts.as_slice() else {
             return Err(HashError::NotAHash);
         };
-        let iterations = iterations.strip_prefix("i=").and_then(|count| count.parse::<u32>().ok());
-        let iterations =
-            iterations.filter(|count| ITERATIONS_ALLOWED.contains(count)).and_then(NonZeroU32::new);
+        let iterations = iterations
+            .strip_prefix("i=")
+            .and_then(|count| count.parse::<u32>().ok());
+        let iterations = iterations
+            .filter(|count| ITERATIONS_ALLOWED.contains(count))
+            .and_then(NonZeroU32::new);
         let iterations = iterations.ok_or(HashError::Iterations)?;
         let [salt, hash] = [salt, hash].map(|part| STANDARD_NO_PAD.decode(part).unwrap_or_default());
         if salt.is_empty() || hash.len() != HASH_BYTES {
             return Err(HashError::Truncated);
         }
-        Ok(Self { iterations, salt, hash })
+        Ok(Self {
+            iterations,
+            salt,
+            hash,
+        })
     }
 }
 
@@ -134,7 +162,10 @@ mod tests {
         for (text, why) in [
             ("milk", "not a hash"),
             ("$argon2id$i=1000$c2FsdA$aGFzaA", "not a hash"),
-            ("$pbkdf2-sha256$i=1$c2FsdA$aGFzaA", "too few or too many iterations"),
+            (
+                "$pbkdf2-sha256$i=1$c2FsdA$aGFzaA",
+                "too few or too many iterations",
+            ),
             ("$pbkdf2-sha256$i=1000$c2FsdA$aGFzaA", "truncated"),
         ] {
             let error = text.parse::<PasswordHash>().expect_err("refused").to_string();

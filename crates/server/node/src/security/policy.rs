@@ -98,13 +98,21 @@ pub(crate) enum GrantMistake {
          {bucket} (most buckets are of type default), or {permission} on {ANY} for all buckets",
         scope.as_written()
     )]
-    BucketOfAny { permission: &'static str, scope: Scope, bucket: String },
+    BucketOfAny {
+        permission: &'static str,
+        scope: Scope,
+        bucket: String,
+    },
     #[error(
         "{permission} on {} allows nothing: it applies to a whole bucket type; write {permission} on \
          {bucket_type}",
         scope.as_written()
     )]
-    TypeWide { permission: &'static str, scope: Scope, bucket_type: String },
+    TypeWide {
+        permission: &'static str,
+        scope: Scope,
+        bucket_type: String,
+    },
 }
 
 impl Permission {
@@ -115,19 +123,29 @@ impl Permission {
         let text = |name: &[u8]| String::from_utf8_lossy(name).into_owned();
         Some(match (self, scope) {
             (_, Scope::Any) => return None,
-            (Self::Admin | Self::Monitor, _) => {
-                GrantMistake::ClusterWide { permission, scope: scope.clone() }
-            }
-            (_, Scope::Type(name)) if is_any(name) => {
-                GrantMistake::TypeNamedAny { permission, scope: scope.clone() }
-            }
+            (Self::Admin | Self::Monitor, _) => GrantMistake::ClusterWide {
+                permission,
+                scope: scope.clone(),
+            },
+            (_, Scope::Type(name)) if is_any(name) => GrantMistake::TypeNamedAny {
+                permission,
+                scope: scope.clone(),
+            },
             (_, Scope::Bucket(Bucket { bucket_type, name })) if is_any(bucket_type) => {
-                GrantMistake::BucketOfAny { permission, scope: scope.clone(), bucket: text(name) }
+                GrantMistake::BucketOfAny {
+                    permission,
+                    scope: scope.clone(),
+                    bucket: text(name),
+                }
             }
             (
                 Self::ListBuckets | Self::GetBucketType | Self::SetBucketType,
                 Scope::Bucket(Bucket { bucket_type, .. }),
-            ) => GrantMistake::TypeWide { permission, scope: scope.clone(), bucket_type: text(bucket_type) },
+            ) => GrantMistake::TypeWide {
+                permission,
+                scope: scope.clone(),
+                bucket_type: text(bucket_type),
+            },
             _ => return None,
         })
     }
@@ -148,7 +166,9 @@ impl FromStr for Permission {
 
     fn from_str(name: &str) -> Result<Self, Self::Err> {
         let found = Self::ALL.into_iter().find(|permission| permission.name() == name);
-        found.ok_or_else(|| UnknownPermission { name: name.to_owned() })
+        found.ok_or_else(|| UnknownPermission {
+            name: name.to_owned(),
+        })
     }
 }
 
@@ -182,10 +202,13 @@ impl Scope {
         match (bucket_type.map(bytes), bucket) {
             (None, None) => Ok(Self::Any),
             (Some(bucket_type), None) => Ok(Self::Type(bucket_type)),
-            (Some(bucket_type), Some(bucket)) => {
-                Ok(Self::Bucket(Bucket { bucket_type, name: bytes(bucket) }))
-            }
-            (None, Some(bucket)) => Err(MissingType { bucket: bucket.to_owned() }),
+            (Some(bucket_type), Some(bucket)) => Ok(Self::Bucket(Bucket {
+                bucket_type,
+                name: bytes(bucket),
+            })),
+            (None, Some(bucket)) => Err(MissingType {
+                bucket: bucket.to_owned(),
+            }),
         }
     }
 
@@ -219,7 +242,13 @@ impl Scope {
 impl fmt::Display for Scope {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (bucket_type, bucket) = self.names();
-        f.write_str(&bucket_type.into_iter().chain(bucket).collect::<Vec<_>>().join("/"))
+        f.write_str(
+            &bucket_type
+                .into_iter()
+                .chain(bucket)
+                .collect::<Vec<_>>()
+                .join("/"),
+        )
     }
 }
 
@@ -260,7 +289,10 @@ pub(crate) struct Policy {
 
 impl Policy {
     pub fn grant(&mut self, permission: Permission, scope: Scope, grantee: Grantee) {
-        self.grants.entry((grantee, scope)).or_default().insert(permission);
+        self.grants
+            .entry((grantee, scope))
+            .or_default()
+            .insert(permission);
     }
 
     /// Combines two policies. If both define a user or group, `self` takes precedence. The sources and grants
@@ -275,7 +307,11 @@ impl Policy {
         merged.groups.extend(self.groups.clone());
         merged.sources.extend(self.sources.iter().cloned());
         for ((grantee, scope), permissions) in &self.grants {
-            merged.grants.entry((grantee.clone(), scope.clone())).or_default().extend(permissions);
+            merged
+                .grants
+                .entry((grantee.clone(), scope.clone()))
+                .or_default()
+                .extend(permissions);
         }
         merged
     }
@@ -286,12 +322,19 @@ impl Policy {
         let mut lines = BTreeSet::new();
         let users = self.users.iter().map(|(name, user)| (name, &user.groups));
         lines.extend(users.chain(&self.groups).map(|role| json!(role).to_string()));
-        for Source { grantee, network, method } in &self.sources {
+        for Source {
+            grantee,
+            network,
+            method,
+        } in &self.sources
+        {
             lines.insert(json!([grantee, network, method]).to_string());
         }
         for ((grantee, scope), permissions) in &self.grants {
             lines.extend(
-                permissions.iter().map(|granted| json!([grantee, scope.names(), granted.name()]).to_string()),
+                permissions
+                    .iter()
+                    .map(|granted| json!([grantee, scope.names(), granted.name()]).to_string()),
             );
         }
         crc32c::crc32c(String::from_iter(lines).as_bytes())
@@ -349,16 +392,25 @@ impl Policy {
             (source.grantee == same_user || source.grantee == Grantee::All)
                 && source.network.contains(&address)
         });
-        let strictest = matching
-            .max_by_key(|source| (source.grantee == same_user, source.network.prefix_len(), source.method));
+        let strictest = matching.max_by_key(|source| {
+            (
+                source.grantee == same_user,
+                source.network.prefix_len(),
+                source.method,
+            )
+        });
         strictest.map(|source| source.method)
     }
 
     /// Returns the user, all their direct and indirect groups, and `All`.
     fn roles(&self, user: &str) -> BTreeSet<Grantee> {
         let mut roles = BTreeSet::from([Grantee::All, Grantee::Role(user.to_owned())]);
-        let mut groups_left: Vec<&String> =
-            self.users.get(user).iter().flat_map(|user| &user.groups).collect();
+        let mut groups_left: Vec<&String> = self
+            .users
+            .get(user)
+            .iter()
+            .flat_map(|user| &user.groups)
+            .collect();
         while let Some(group) = groups_left.pop() {
             if roles.insert(Grantee::Role(group.clone())) {
                 groups_left.extend(self.groups.get(group).into_iter().flatten());

@@ -22,14 +22,22 @@ impl Reauthorization {
             Principal::Anybody => None,
             Principal::User { name, policy } => Some(Login::new(policy, origin, name.clone())),
         };
-        Self { gate: Arc::clone(gate), origin: origin.clone(), login, access }
+        Self {
+            gate: Arc::clone(gate),
+            origin: origin.clone(),
+            login,
+            access,
+        }
     }
 
     /// Checks that the user could still log in and still has the permission.
     pub fn check(&mut self) -> Result<(), Denial> {
         match &mut self.login {
             Some(login) => {
-                let principal = self.gate.principal(&self.origin, login).map_err(Denial::unauthenticated)?;
+                let principal = self
+                    .gate
+                    .principal(&self.origin, login)
+                    .map_err(Denial::unauthenticated)?;
                 principal.authorize(&self.access)
             }
             None if self.gate.is_on() => Err(Denial::unauthenticated(DenialReason::SecurityTurnedOn)),

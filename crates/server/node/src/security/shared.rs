@@ -93,7 +93,11 @@ impl Entry {
             ["source", grantee, network] => Some(Self::Source((*grantee).to_owned(), network.parse().ok()?)),
             ["grant", grantee, permission, scope @ ..] if scope.len() <= 2 => {
                 let scope = Scope::new(scope.first().copied(), scope.get(1).copied()).ok()?;
-                Some(Self::Grant((*grantee).to_owned(), permission.parse().ok()?, scope))
+                Some(Self::Grant(
+                    (*grantee).to_owned(),
+                    permission.parse().ok()?,
+                    scope,
+                ))
             }
             _ => None,
         }
@@ -108,7 +112,11 @@ pub(super) fn entries(metadata: &Metadata) -> BTreeMap<Entry, Vec<u8>> {
 }
 
 pub(super) fn grantee(name: &str) -> Grantee {
-    if name == ALL { Grantee::All } else { Grantee::Role(name.to_owned()) }
+    if name == ALL {
+        Grantee::All
+    } else {
+        Grantee::Role(name.to_owned())
+    }
 }
 
 pub(super) fn method(name: &str) -> Option<Method> {
@@ -140,7 +148,11 @@ pub(super) fn policy_of(metadata: &Metadata) -> Policy {
             Entry::Source(name, network) => {
                 let value: Option<SourceValue> = serde_json::from_slice(&value).ok();
                 if let Some(method) = value.and_then(|value| method(&value.method)) {
-                    policy.sources.push(Source { grantee: grantee(&name), network, method });
+                    policy.sources.push(Source {
+                        grantee: grantee(&name),
+                        network,
+                        method,
+                    });
                 }
             }
             Entry::Grant(name, permission, scope) => policy.grant(permission, scope, grantee(&name)),

@@ -85,15 +85,20 @@ impl Server {
             OperatorOp::AcceptLoss(partitions) => (accept_loss(cluster, &partitions)?, None),
             OperatorOp::Cancel(CancelRequest { dead }) => {
                 let ids: Vec<_> = dead.iter().map(|name| cluster.member_id(name)).collect();
-                if let Some((name, _)) =
-                    dead.iter().zip(&ids).find(|(_, node)| !cluster.members.contains_key(node))
+                if let Some((name, _)) = dead
+                    .iter()
+                    .zip(&ids)
+                    .find(|(_, node)| !cluster.members.contains_key(node))
                 {
                     return Err(AdminError::new(
                         "unknown_node",
                         format!("{name} is not a node of this cluster"),
                     ));
                 }
-                cluster.clone().cancel(&ids).map_err(|error| refusal(cluster, &error, None))?;
+                cluster
+                    .clone()
+                    .cancel(&ids)
+                    .map_err(|error| refusal(cluster, &error, None))?;
                 self.check_cancel(&ids)?;
                 (AdminOp::Cancel { dead: ids }, None)
             }
@@ -101,7 +106,9 @@ impl Server {
     }
 
     pub(super) fn on_admin_reply(&mut self, AdminReply { call, result }: AdminReply) {
-        let Some(AdminCall { answer, staged }) = self.admin_calls.remove(&call) else { return };
+        let Some(AdminCall { answer, staged }) = self.admin_calls.remove(&call) else {
+            return;
+        };
         let status = self.node.status();
         let cluster = status.cluster();
         let refused = |error: PlanError| refusal(cluster, &error, staged.as_ref());

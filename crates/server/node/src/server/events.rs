@@ -34,7 +34,10 @@ impl LargeKeys {
 
     fn is_new(&mut self, key: &Key, now: Instant) -> bool {
         if now - self.since >= Self::FORGOTTEN_AFTER || self.tokens.len() >= Self::TOKENS_MAX {
-            *self = Self { tokens: BTreeSet::new(), since: now };
+            *self = Self {
+                tokens: BTreeSet::new(),
+                since: now,
+            };
         }
         self.tokens.insert(key.token())
     }
@@ -45,14 +48,20 @@ impl EventLog {
         Self {
             me,
             foreign_nodes: BTreeSet::new(),
-            large_keys: LargeKeys { tokens: BTreeSet::new(), since: Instant::now() },
+            large_keys: LargeKeys {
+                tokens: BTreeSet::new(),
+                since: Instant::now(),
+            },
         }
     }
 
     pub fn log(&mut self, event: &Event, name: impl Fn(NodeId) -> String) {
         match event {
             Event::Suspected { node } => {
-                tracing::warn!(node = name(*node), "suspected to be down: fallbacks take its place");
+                tracing::warn!(
+                    node = name(*node),
+                    "suspected to be down: fallbacks take its place"
+                );
             }
             Event::Alive { node } => tracing::info!(node = name(*node), "alive again"),
             Event::OldCopy { seen, number } => {
@@ -74,7 +83,11 @@ impl EventLog {
                 tracing::warn!(%lost, %by, "a concurrent commit replaced the ring of this node; review the plan");
             }
             Event::BackgroundThrottled { rate, p99 } => {
-                tracing::info!(rate, ?p99, "client requests are slow: background work is throttled");
+                tracing::info!(
+                    rate,
+                    ?p99,
+                    "client requests are slow: background work is throttled"
+                );
             }
             Event::BackgroundRecovered => tracing::info!("background work runs at its full rate again"),
             Event::PartitionRecovered { partition } => {
@@ -174,7 +187,10 @@ mod tests {
     #[test]
     fn a_key_with_large_siblings_is_logged_once_a_day() {
         let now = Instant::now();
-        let mut large_keys = LargeKeys { tokens: BTreeSet::new(), since: now };
+        let mut large_keys = LargeKeys {
+            tokens: BTreeSet::new(),
+            since: now,
+        };
         let [cart, other] = [b"cart", b"kart"].map(|key| Key::new(b"carts", key));
         assert!(large_keys.is_new(&cart, now) && large_keys.is_new(&other, now));
         assert!(!large_keys.is_new(&cart, now + Duration::from_secs(3_600)));

@@ -39,7 +39,10 @@ impl Flight {
     /// Starts recording. `outputs` holds the core's initial outputs and its next timeout.
     pub fn begin(settings: &Settings, boot: Boot, now: Now, outputs: (&[Output], Option<Instant>)) -> Self {
         let dir = settings.file.data.join(DIRECTORY);
-        let bytes_max = settings.file.flight_bytes_max.unwrap_or_else(|| default_bytes_max(&dir));
+        let bytes_max = settings
+            .file
+            .flight_bytes_max
+            .unwrap_or_else(|| default_bytes_max(&dir));
         if bytes_max == 0 {
             return Self::default();
         }
@@ -57,12 +60,23 @@ impl Flight {
             software: env!("CARGO_PKG_VERSION").to_owned(),
         };
         // `flush_if_due` sets the free space that the store needs.
-        let limits = Limits { bytes_max, free_min: settings.file.disk_reserve_bytes };
-        let start = BootStart { config: settings.core.clone(), boot, now, digest: 0 };
+        let limits = Limits {
+            bytes_max,
+            free_min: settings.file.disk_reserve_bytes,
+        };
+        let start = BootStart {
+            config: settings.core.clone(),
+            boot,
+            now,
+            digest: 0,
+        };
         let recorder = Recorder::begin(&dir, limits, origin, start, outputs)
             .inspect_err(|error| tracing::warn!(dir = %dir.display(), %error, "no flight recorder"))
             .ok();
-        Self { recorder, ..Self::default() }
+        Self {
+            recorder,
+            ..Self::default()
+        }
     }
 
     pub fn record_input(&mut self, now: Now, input: &Input, bytes: Option<&Bytes>) {
@@ -86,7 +100,9 @@ impl Flight {
     /// Hands buffered inputs to the recorder's thread once there are enough of them or they are old enough.
     /// Never blocks. The recorder must leave `free_min` bytes free on the disk.
     pub fn flush_if_due(&mut self, now: Instant, free_min: impl FnOnce() -> u64) {
-        let Some(recorder) = &mut self.recorder else { return };
+        let Some(recorder) = &mut self.recorder else {
+            return;
+        };
         if recorder.due().is_none_or(|due| due > now) {
             return;
         }
@@ -102,7 +118,11 @@ impl Flight {
             }
             RecordOutcome::Failed if !self.has_logged_failure => {
                 self.has_logged_failure = true;
-                let error = recorder.gauges().failed.get().map_or("its thread has exited", String::as_str);
+                let error = recorder
+                    .gauges()
+                    .failed
+                    .get()
+                    .map_or("its thread has exited", String::as_str);
                 tracing::warn!(error, "the flight recorder failed; nothing is recorded any more");
             }
             RecordOutcome::Yes | RecordOutcome::Dropped(_) | RecordOutcome::Failed => {}

@@ -27,7 +27,9 @@ impl Server {
         peers.sort_by(|one, other| one.name.cmp(&other.name));
         let props = status.effective_props_of_type(Key::DEFAULT_TYPE);
         let count = |quorum: Quorum| quorum.resolve(Quorum::Majority, props.n).unwrap_or(props.n);
-        let store_wait = status.storage_busy_since().map(|since| self.now.monotonic.since(since));
+        let store_wait = status
+            .storage_busy_since()
+            .map(|since| self.now.monotonic.since(since));
         NodeFacts {
             not_serving: (!status.serves()).then(|| self.report().why_not_serving()),
             quorum: count(props.r).max(count(props.w)).into(),
@@ -58,7 +60,11 @@ impl Server {
         if !std::mem::take(&mut self.has_heard_peer) && self.node.status().serves() {
             let status = self.node.status();
             for member in status.cluster().active() {
-                self.peers.send(member, Message::Liveness(LivenessMessage::Ping), Priority::Foreground);
+                self.peers.send(
+                    member,
+                    Message::Liveness(LivenessMessage::Ping),
+                    Priority::Foreground,
+                );
             }
         }
     }

@@ -12,12 +12,21 @@ impl Server {
     pub(super) fn directory(&self) -> Directory {
         let status = self.node.status();
         let members = &status.cluster().members;
-        let names = members.iter().map(|(node, member)| (*node, member.contact.value.name.clone()));
-        let joining = status.cluster().remaining_nodes().filter(|node| !status.cluster().is_active(*node));
+        let names = members
+            .iter()
+            .map(|(node, member)| (*node, member.contact.value.name.clone()));
+        let joining = status
+            .cluster()
+            .remaining_nodes()
+            .filter(|node| !status.cluster().is_active(*node));
         Directory {
             me: status.node(),
             names: names.filter(|(_, name)| !name.is_empty()).collect(),
-            members: status.cluster().active().map(|node| (node, self.peers.get(node))).collect(),
+            members: status
+                .cluster()
+                .active()
+                .map(|node| (node, self.peers.get(node)))
+                .collect(),
             joining: joining.map(|node| (node, self.peers.get(node))).collect(),
             credentials: self.peers.credentials(),
         }
@@ -26,15 +35,25 @@ impl Server {
     pub(super) fn place_of(&self, key: &Key) -> Result<KeyPlace, AdminError> {
         let status = self.node.status();
         if !status.serves() {
-            return Err(AdminError::new("not_a_member", ClientError::NotAMember.to_string()));
+            return Err(AdminError::new(
+                "not_a_member",
+                ClientError::NotAMember.to_string(),
+            ));
         }
         if !status.cluster().has_type(key.bucket_type()) {
             let name = printable(key.bucket_type(), 100);
-            return Err(AdminError::new("not_found", format!("there is no active bucket type \"{name}\"")));
+            return Err(AdminError::new(
+                "not_found",
+                format!("there is no active bucket type \"{name}\""),
+            ));
         }
         let ring = &status.cluster().ring;
         let props = status.effective_props_of_key(key);
         let homes = ring.placement(key.token(), props.n).homes();
-        Ok(KeyPlace { partition: ring.partition(key.token()).0, homes, policy: props.policy })
+        Ok(KeyPlace {
+            partition: ring.partition(key.token()).0,
+            homes,
+            policy: props.policy,
+        })
     }
 }

@@ -39,7 +39,9 @@ impl Server {
 
     pub(super) fn on_listing_part(&mut self, ListingReply { call, result }: ListingReply) {
         let ends = result.as_ref().map_or(true, |part| part.is_last);
-        let Some(parts) = self.listings.get(&call) else { return };
+        let Some(parts) = self.listings.get(&call) else {
+            return;
+        };
         // A caller that has gone away has sent a `Cancel`. If it could not, the listing times out in the
         // core.
         let is_received = parts.try_send(result).is_ok();

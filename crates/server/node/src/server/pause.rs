@@ -30,7 +30,11 @@ pub(crate) struct PauseDetector {
 impl PauseDetector {
     /// Call this as soon as the ports are bound, because requests also queue up while the store opens.
     pub fn new(request_timeout: Duration) -> Self {
-        Self { request_timeout, ran_at: Instant::now(), backlog_until: None }
+        Self {
+            request_timeout,
+            ran_at: Instant::now(),
+            backlog_until: None,
+        }
     }
 
     pub fn note_running(&mut self, now: Instant) {
@@ -52,13 +56,19 @@ impl PauseDetector {
         let waited = now.duration_since(received_at);
         // Timeouts have millisecond resolution. Only a request without a timeout gets extra time for a large
         // value, so an ordinary wait must not set one.
-        let notable = if step.timeout.is_some() { Duration::from_millis(1) } else { PAUSE_MIN };
+        let notable = if step.timeout.is_some() {
+            Duration::from_millis(1)
+        } else {
+            PAUSE_MIN
+        };
         if waited >= notable.min(self.request_timeout) {
             step.timeout = Some(step.timeout.unwrap_or(self.request_timeout).checked_sub(waited)?);
         }
         let is_harmless = matches!(step.op, ClientOp::Get(_)) && !step.is_get_for_write;
-        let is_abandoned =
-            || self.backlog_until.is_some_and(|until| socket.is_abandoned_with_input_before(until));
+        let is_abandoned = || {
+            self.backlog_until
+                .is_some_and(|until| socket.is_abandoned_with_input_before(until))
+        };
         (is_harmless || !is_abandoned()).then_some(step)
     }
 }
@@ -86,7 +96,14 @@ mod tests {
         let mut pauses = PauseDetector::new(5 * SECOND);
         let began = pauses.ran_at;
         let mut left = |timeout, waited| {
-            pauses.admit(Step { timeout, ..get() }, &SocketView::default(), began, began + waited)?.timeout
+            pauses
+                .admit(
+                    Step { timeout, ..get() },
+                    &SocketView::default(),
+                    began,
+                    began + waited,
+                )?
+                .timeout
         };
         assert_eq!(left(None, 2 * SECOND), Some(3 * SECOND));
         assert_eq!(left(None, 6 * SECOND), None);
@@ -102,8 +119,11 @@ mod tests {
         });
         let mut pauses = PauseDetector::new(5 * SECOND);
         let began = pauses.ran_at;
-        let mut admits =
-            |step, after| pauses.admit(step, &SocketView::default(), began, began + after).is_some();
+        let mut admits = |step, after| {
+            pauses
+                .admit(step, &SocketView::default(), began, began + after)
+                .is_some()
+        };
         assert!(admits(get().without_sloppy_read(), PULSE) && admits(write.clone(), 2 * PULSE));
         assert!(!admits(write, 2 * SECOND) && !admits(get().without_sloppy_read(), 2 * SECOND));
         assert!(admits(get(), 2 * SECOND));

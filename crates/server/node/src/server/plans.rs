@@ -16,15 +16,23 @@ impl Server {
         let cluster = status.cluster();
         // A node with a stale copy may still have writes to hand off. The core decides when its data can be
         // quarantined.
-        let is_yielding =
-            matches!(status.held_back(self.now.monotonic), Some(NotReadyReason::OldCopy { .. }));
+        let is_yielding = matches!(
+            status.held_back(self.now.monotonic),
+            Some(NotReadyReason::OldCopy { .. })
+        );
         if self.may_rejoin && cluster.is_gone(status.node()) && !is_yielding {
             let contacts = cluster.active().map(|node| &cluster.members[&node].contact.value);
             let members = contacts.filter_map(|contact| {
-                Some(Member::new(contact.name.clone(), Addresses::parse(&contact.address)?.peer))
+                Some(Member::new(
+                    contact.name.clone(),
+                    Addresses::parse(&contact.address)?.peer,
+                ))
             });
             let name = cluster.next_name(&self.about.node);
-            self.stop_reason = Some(RunError::Gone { name, members: members.collect() });
+            self.stop_reason = Some(RunError::Gone {
+                name,
+                members: members.collect(),
+            });
         }
         if self.lists_only_itself && cluster.active().count() > 1 {
             self.lists_only_itself = false;
@@ -41,7 +49,9 @@ impl Server {
         if plan.ring.n_of_sets()[1] > cluster.n {
             check_releases(cluster, &cluster.participants(plan))?;
         }
-        let PlanRisks { last_copies, awaited, .. } = cluster.risks_of_commit(plan, &self.unreachable());
+        let PlanRisks {
+            last_copies, awaited, ..
+        } = cluster.risks_of_commit(plan, &self.unreachable());
         if last_copies > 0 && !is_forced {
             let message = format!(
                 "n is still being raised, so the plan may remove the only copies of \
@@ -64,7 +74,10 @@ impl Server {
 
     pub(super) fn check_cancel(&self, dead: &[NodeId]) -> Result<(), AdminError> {
         let cluster = self.node.status().cluster();
-        match Names(cluster).all(&cluster.risks_of_cancel(dead, &self.unreachable()).awaited).join(", ") {
+        match Names(cluster)
+            .all(&cluster.risks_of_cancel(dead, &self.unreachable()).awaited)
+            .join(", ")
+        {
             stopped if stopped.is_empty() => Ok(()),
             stopped => Err(AdminError::new(
                 "stopped",
@@ -84,7 +97,10 @@ impl Server {
 /// An earlier release would keep using the original N, so its quorums would not overlap with the other
 /// nodes'.
 fn check_releases(cluster: &Cluster, nodes: &[NodeId]) -> Result<(), AdminError> {
-    let Some(old) = nodes.iter().find(|node| !can_raise_n(&cluster.members[node].contact.value)) else {
+    let Some(old) = nodes
+        .iter()
+        .find(|node| !can_raise_n(&cluster.members[node].contact.value))
+    else {
         return Ok(());
     };
     let message = format!(

@@ -17,27 +17,51 @@ impl Server {
         } else if status.serves() {
             Ok(None)
         } else {
-            Err(AdminError::new("not_a_member", ClientError::NotAMember.to_string()))
+            Err(AdminError::new(
+                "not_a_member",
+                ClientError::NotAMember.to_string(),
+            ))
         }
     }
 
     pub(super) fn type_reports(&self) -> Vec<TypeReport> {
         let status = self.node.status();
-        let created =
-            status.cluster().types.iter().map(|(name, bucket_type)| (name.as_slice(), bucket_type.is_active));
+        let created = status
+            .cluster()
+            .types
+            .iter()
+            .map(|(name, bucket_type)| (name.as_slice(), bucket_type.is_active));
         let report = |(name, active): (&[u8], bool)| {
             let owner = Owner::Type(name.to_vec());
-            let props = render(&owner, &OwnerProps { is_active: active, ..self.props_of_any(&owner) });
-            TypeReport { name: String::from_utf8_lossy(name).into_owned(), active, props }
+            let props = render(
+                &owner,
+                &OwnerProps {
+                    is_active: active,
+                    ..self.props_of_any(&owner)
+                },
+            );
+            TypeReport {
+                name: String::from_utf8_lossy(name).into_owned(),
+                active,
+                props,
+            }
         };
-        std::iter::once((Key::DEFAULT_TYPE, true)).chain(created).map(report).collect()
+        std::iter::once((Key::DEFAULT_TYPE, true))
+            .chain(created)
+            .map(report)
+            .collect()
     }
 
     fn props_of_any(&self, owner: &Owner) -> OwnerProps {
         let status = self.node.status();
         // In Riak, one member (the claimant) is responsible for types. Here any member will do, as long as
         // all nodes report the same one.
-        let claimant = status.cluster().active().next().map(|node| self.peers.name(node)).unwrap_or_default();
+        let claimant = status
+            .cluster()
+            .active()
+            .next()
+            .map(|node| self.peers.name(node))
+            .unwrap_or_default();
         OwnerProps::of(&status, owner, claimant)
     }
 }

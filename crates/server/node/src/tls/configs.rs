@@ -32,7 +32,9 @@ impl Configs {
     /// right node. The callee compares the certificate with the name that the caller sends in the peer
     /// handshake, which runs inside TLS.
     pub fn for_peers(files: &[FileContent], node: &str) -> Result<Self, FileError<TlsFileError>> {
-        let [ca, certificate, own_key] = files else { unreachable!("`Transport` passes three files") };
+        let [ca, certificate, own_key] = files else {
+            unreachable!("`Transport` passes three files")
+        };
         let roots = authorities(ca)?;
         let no_verifier = |error: VerifierBuilderError| ca.invalid(TlsFileError::Verifier(error));
         let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider());
@@ -59,8 +61,15 @@ impl Configs {
             .with_client_auth_cert(chain(certificate)?, key(own_key)?)
             .map_err(unusable)?;
         client.resumption = Resumption::disabled();
-        let configs = Self::new(server, Some(client), Expiry::read(certificate, Some(ca), "peers")?);
-        Ok(Self { own_certificate: Some(own_certificate), ..configs })
+        let configs = Self::new(
+            server,
+            Some(client),
+            Expiry::read(certificate, Some(ca), "peers")?,
+        );
+        Ok(Self {
+            own_certificate: Some(own_certificate),
+            ..configs
+        })
     }
 
     /// Configures TLS for clients. The node always presents a certificate, and clients may.
@@ -82,16 +91,27 @@ impl Configs {
                 builder.with_client_cert_verifier(verifier)
             }
         };
-        let mut server = builder.with_single_cert(chain(certificate)?, key(own_key)?).map_err(unusable)?;
+        let mut server = builder
+            .with_single_cert(chain(certificate)?, key(own_key)?)
+            .map_err(unusable)?;
         server.alpn_protocols = vec![b"http/1.1".to_vec()];
-        Ok(Self::new(server, None, Expiry::read(certificate, client_ca.first(), "clients")?))
+        Ok(Self::new(
+            server,
+            None,
+            Expiry::read(certificate, client_ca.first(), "clients")?,
+        ))
     }
 
     /// Disables session resumption, so that every connection is verified against the current certificates.
     fn new(mut server: ServerConfig, client: Option<ClientConfig>, expiry: Expiry) -> Self {
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
-        Self { server: Arc::new(server), client: client.map(Arc::new), expiry, own_certificate: None }
+        Self {
+            server: Arc::new(server),
+            client: client.map(Arc::new),
+            expiry,
+            own_certificate: None,
+        }
     }
 
     /// Returns why the other side would currently reject the certificate, if it would.
@@ -117,7 +137,13 @@ pub(super) struct OwnCertificate {
 impl OwnCertificate {
     pub fn problem(&self) -> Option<FileError<TlsFileError>> {
         let error = self.verify().err()?;
-        Some(FileError::invalid(&self.path, TlsFileError::RejectedByPeers { node: self.node.clone(), error }))
+        Some(FileError::invalid(
+            &self.path,
+            TlsFileError::RejectedByPeers {
+                node: self.node.clone(),
+                error,
+            },
+        ))
     }
 
     fn verify(&self) -> Result<(), Error> {
@@ -128,8 +154,13 @@ impl OwnCertificate {
         let name = ServerName::try_from(self.node.as_str());
         let now = UnixTime::now();
         self.called.verify_client_cert(own, intermediates, now)?;
-        self.calling.verify_server_cert(own, intermediates, &name.map_err(|_| wrong_name())?, &[], now)?;
+        self.calling
+            .verify_server_cert(own, intermediates, &name.map_err(|_| wrong_name())?, &[], now)?;
         // The peer handshake does not accept wildcard names.
-        if Proof::of(Some(&self.chain)).proves_name(&self.node) { Ok(()) } else { Err(wrong_name()) }
+        if Proof::of(Some(&self.chain)).proves_name(&self.node) {
+            Ok(())
+        } else {
+            Err(wrong_name())
+        }
     }
 }

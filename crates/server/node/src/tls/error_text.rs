@@ -53,7 +53,9 @@ fn describe_tls_error(error: &Error) -> String {
 /// Describes why peers would reject the certificate of the node `name`.
 pub(super) fn describe_refusal(error: &Error, name: &str) -> String {
     use CertificateError as Reason;
-    let Error::InvalidCertificate(reason) = error else { return error.to_string() };
+    let Error::InvalidCertificate(reason) = error else {
+        return error.to_string();
+    };
     match reason {
         Reason::UnknownIssuer | Reason::BadSignature => {
             "no authority in the file `ca` has signed it".to_owned()

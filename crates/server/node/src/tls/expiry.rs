@@ -59,8 +59,16 @@ impl CertificateReport {
     }
 
     fn describe(&self) -> String {
-        let Self { role, position, file, days_left, .. } = self;
-        let state = self.problem().map_or(format!("days left: {days_left}"), |problem| problem.to_string());
+        let Self {
+            role,
+            position,
+            file,
+            days_left,
+            ..
+        } = self;
+        let state = self
+            .problem()
+            .map_or(format!("days left: {days_left}"), |problem| problem.to_string());
         format!("{file}, certificate {position} ({role}): {state}")
     }
 }
@@ -76,7 +84,10 @@ impl Expiry {
         authorities: Option<&FileContent>,
         shown_to: &str,
     ) -> Result<Self, FileError<TlsFileError>> {
-        let files = [(Some(own), OWN, "intermediate"), (authorities, AUTHORITY, AUTHORITY)];
+        let files = [
+            (Some(own), OWN, "intermediate"),
+            (authorities, AUTHORITY, AUTHORITY),
+        ];
         let mut reports = Vec::new();
         for (file, first_role, later_role) in files {
             let Some(file) = file else { continue };
@@ -117,7 +128,10 @@ impl Expiry {
 
     /// Adds the certificates that are outside their validity period, or near its end, to `facts`.
     pub fn check(&self, facts: &mut FileFacts) {
-        let has_valid_authority = self.0.iter().any(|one| one.role == AUTHORITY && one.problem().is_none());
+        let has_valid_authority = self
+            .0
+            .iter()
+            .any(|one| one.role == AUTHORITY && one.problem().is_none());
         for certificate in self.report() {
             // During a change of CA, the file also has one that is not in use.
             let may_be_unused = certificate.role == AUTHORITY && has_valid_authority;
@@ -156,9 +170,24 @@ impl Reminder {
             return;
         }
         *last = Some((times, tokio::time::Instant::now()));
-        for CertificateReport { file, shown_to, role, subject, days_left, .. } in expiring {
+        for CertificateReport {
+            file,
+            shown_to,
+            role,
+            subject,
+            days_left,
+            ..
+        } in expiring
+        {
             if days_left >= 0 {
-                tracing::warn!(file, shown_to, role, subject, days_left, "the certificate expires soon");
+                tracing::warn!(
+                    file,
+                    shown_to,
+                    role,
+                    subject,
+                    days_left,
+                    "the certificate expires soon"
+                );
             } else if role == OWN {
                 tracing::error!(
                     file,
@@ -200,21 +229,29 @@ mod tests {
             params.not_after = time(period.end).into();
             bytes.extend(params.self_signed(&key).expect("signed").pem().bytes());
         }
-        FileContent { path: "file.pem".into(), bytes }
+        FileContent {
+            path: "file.pem".into(),
+            bytes,
+        }
     }
 
     fn invalid_and_expiring(chain: &[&Range<i64>], authorities: &[&Range<i64>]) -> (usize, usize) {
         let mut facts = FileFacts::default();
-        Expiry::read(&file(chain), Some(&file(authorities)), "clients").expect("PEM").check(&mut facts);
+        Expiry::read(&file(chain), Some(&file(authorities)), "clients")
+            .expect("PEM")
+            .check(&mut facts);
         (facts.invalid.len(), facts.expiring.len())
     }
 
     #[test]
     fn every_certificate_is_checked_at_both_ends_of_its_validity() {
         let good = &(-1..99);
-        for (period, expected) in
-            [(good, (0, 0)), (&(-9..-1), (1, 0)), (&(1..99), (1, 0)), (&(-1..9), (0, 1))]
-        {
+        for (period, expected) in [
+            (good, (0, 0)),
+            (&(-9..-1), (1, 0)),
+            (&(1..99), (1, 0)),
+            (&(-1..9), (0, 1)),
+        ] {
             assert_eq!(invalid_and_expiring(&[period], &[good]), expected);
             assert_eq!(invalid_and_expiring(&[good, period], &[good]), expected);
             assert_eq!(invalid_and_expiring(&[good], &[period]), expected);

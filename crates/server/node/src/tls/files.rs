@@ -67,7 +67,9 @@ pub(super) fn key(file: &FileContent) -> Result<PrivateKeyDer<'static>, FileErro
 pub(super) fn authorities(file: &FileContent) -> Result<Arc<RootCertStore>, FileError<TlsFileError>> {
     let mut roots = RootCertStore::empty();
     for certificate in chain(file)? {
-        roots.add(certificate).map_err(|error| file.invalid(TlsFileError::NoAuthority(error)))?;
+        roots
+            .add(certificate)
+            .map_err(|error| file.invalid(TlsFileError::NoAuthority(error)))?;
     }
     Ok(Arc::new(roots))
 }
@@ -78,9 +80,9 @@ pub(super) fn mismatch(
     error: rustls::Error,
 ) -> FileError<TlsFileError> {
     match error {
-        rustls::Error::InconsistentKeys(_) => {
-            key.invalid(TlsFileError::WrongKey { certificate: certificate.path.clone() })
-        }
+        rustls::Error::InconsistentKeys(_) => key.invalid(TlsFileError::WrongKey {
+            certificate: certificate.path.clone(),
+        }),
         error => certificate.invalid(TlsFileError::Unusable(error)),
     }
 }

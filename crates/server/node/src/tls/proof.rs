@@ -21,17 +21,26 @@ pub(crate) enum Proof {
 impl Proof {
     /// Extracts the identity from the first certificate in `chain`, which is the other side's own.
     pub fn of(chain: Option<&[CertificateDer<'_>]>) -> Self {
-        let Some(first) = chain.and_then(|chain| chain.first()) else { return Self::NoCertificate };
-        let Ok((_, certificate)) = X509Certificate::from_der(first) else { return Self::NoCertificate };
+        let Some(first) = chain.and_then(|chain| chain.first()) else {
+            return Self::NoCertificate;
+        };
+        let Ok((_, certificate)) = X509Certificate::from_der(first) else {
+            return Self::NoCertificate;
+        };
         let common_name = certificate.subject().iter_common_name().next();
         let common_name = common_name.and_then(|name| name.as_str().ok()).map(str::to_owned);
         let alternatives = certificate.subject_alternative_name().ok().flatten();
-        let names = alternatives.iter().flat_map(|extension| &extension.value.general_names);
+        let names = alternatives
+            .iter()
+            .flat_map(|extension| &extension.value.general_names);
         let names = names.filter_map(|name| match name {
             GeneralName::DNSName(name) => Some((*name).to_owned()),
             _ => None,
         });
-        Self::Certificate { common_name, names: names.collect() }
+        Self::Certificate {
+            common_name,
+            names: names.collect(),
+        }
     }
 
     /// Returns whether the other side's certificate contains the DNS name `name`. Without TLS, every name is
@@ -40,9 +49,9 @@ impl Proof {
         match self {
             Self::NoTls => true,
             Self::NoCertificate => false,
-            Self::Certificate { names, .. } => {
-                names.iter().any(|listed| listed == cartwheel_core::membership::base_name(name))
-            }
+            Self::Certificate { names, .. } => names
+                .iter()
+                .any(|listed| listed == cartwheel_core::membership::base_name(name)),
         }
     }
 

@@ -25,7 +25,10 @@ impl Authority {
         let key = KeyPair::generate().expect("a key");
         let certificate = params.self_signed(&key).expect("signed");
         std::fs::write(dir.path().join("ca.pem"), certificate.pem()).expect("written");
-        Self { dir, issuer: Issuer::new(params, key) }
+        Self {
+            dir,
+            issuer: Issuer::new(params, key),
+        }
     }
 
     fn path(&self, file: &str) -> PathBuf {
@@ -35,8 +38,10 @@ impl Authority {
     fn certify(&self, name: &str, days: i64) {
         let mut params = CertificateParams::new([name.to_owned()]).expect("a name");
         params.distinguished_name.push(DnType::CommonName, name);
-        params.extended_key_usages =
-            vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+        params.extended_key_usages = vec![
+            ExtendedKeyUsagePurpose::ServerAuth,
+            ExtendedKeyUsagePurpose::ClientAuth,
+        ];
         let day = Duration::from_secs(24 * 3_600);
         let now = SystemTime::now();
         params.not_before = (now - 400 * day).into();
@@ -51,8 +56,15 @@ impl Authority {
     /// Returns the TLS settings of the node `name`, which trusts the authority `ca`.
     fn node(&self, name: &str, ca: &Path) -> Transport {
         let [certificate, key] = ["pem", "key"].map(|end| self.path(&format!("{name}.{end}")));
-        Transport::for_peers(Some(&PeerTls { ca: ca.to_owned(), certificate, key }), name)
-            .expect("good files")
+        Transport::for_peers(
+            Some(&PeerTls {
+                ca: ca.to_owned(),
+                certificate,
+                key,
+            }),
+            name,
+        )
+        .expect("good files")
     }
 }
 
@@ -146,7 +158,10 @@ async fn a_caller_without_a_certificate_is_refused_in_the_tls_handshake() {
             .connect("n2", stream)
             .await
             .expect("the handshake succeeds on the caller's side");
-        stream.read_u8().await.map_err(|error| super::describe_io_error(&error))
+        stream
+            .read_u8()
+            .await
+            .map_err(|error| super::describe_io_error(&error))
     };
     let there = async {
         let (stream, _) = listener.accept().await.expect("a caller");
@@ -165,7 +180,10 @@ async fn valid_new_files_are_used_for_new_connections() {
     authority.certify("n2", -1);
     let n1 = authority.node("n1", &ca);
     let n2 = authority.node("n2", &ca);
-    assert_error(&connect(&n1, &n2).await.0, "the other side's certificate has expired");
+    assert_error(
+        &connect(&n1, &n2).await.0,
+        "the other side's certificate has expired",
+    );
     assert!(n2.report()[0].days_left < 0);
 
     authority.certify("n2", 400);
@@ -175,7 +193,11 @@ async fn valid_new_files_are_used_for_new_connections() {
 
     std::fs::copy(authority.path("n1.key"), authority.path("n2.key")).expect("copied");
     n2.reload();
-    assert_eq!(connect(&n1, &n2).await.0.ok(), Some(b'!'), "the key of another certificate is not used");
+    assert_eq!(
+        connect(&n1, &n2).await.0.ok(),
+        Some(b'!'),
+        "the key of another certificate is not used"
+    );
 }
 
 #[tokio::test]
@@ -191,13 +213,18 @@ async fn a_renewed_certificate_that_peers_refuse_does_not_replace_a_good_one() {
     let n2 = authority.node("n2", &ca);
     let replace = |from: &Authority, name: &str| {
         for end in ["pem", "key"] {
-            std::fs::copy(from.path(&format!("{name}.{end}")), authority.path(&format!("n2.{end}")))
-                .expect("copied");
+            std::fs::copy(
+                from.path(&format!("{name}.{end}")),
+                authority.path(&format!("n2.{end}")),
+            )
+            .expect("copied");
         }
     };
-    for mistake in
-        ["is not among its DNS names", "no authority in the file `ca` has signed it", "has expired"]
-    {
+    for mistake in [
+        "is not among its DNS names",
+        "no authority in the file `ca` has signed it",
+        "has expired",
+    ] {
         match mistake {
             "has expired" => authority.certify("n2", -1),
             "is not among its DNS names" => replace(&authority, "n2.shop.example"),
@@ -207,7 +234,10 @@ async fn a_renewed_certificate_that_peers_refuse_does_not_replace_a_good_one() {
         assert_eq!(connect(&n1, &n2).await.0.ok(), Some(b'!'), "{mistake}");
         assert!(n2.problem().is_none());
         let started = authority.node("n2", &ca);
-        let problem = started.problem().expect("the problem is detected at the start").to_string();
+        let problem = started
+            .problem()
+            .expect("the problem is detected at the start")
+            .to_string();
         assert!(
             problem.contains("n2.pem: peers will not accept it: ") && problem.contains(mistake),
             "{problem}"
@@ -238,10 +268,22 @@ fn unusable_files_are_refused_with_the_file_and_the_reason() {
         Transport::for_peers(Some(&PeerTls { ca, certificate, key }), "n1").map(drop)
     };
     assert_error(&refusal("nowhere", "n1.pem", "n1.key"), "nowhere: cannot be read");
-    assert_error(&refusal("empty", "n1.pem", "n1.key"), "empty: contains no PEM certificate");
-    assert_error(&refusal("ca.pem", "n1.key", "n1.key"), "n1.key: contains no PEM certificate");
-    assert_error(&refusal("ca.pem", "n1.pem", "n1.pem"), "n1.pem: contains no PEM private key");
-    assert_error(&refusal("ca.pem", "n1.pem", "n2.key"), "n2.key: is not the key of the certificate in");
+    assert_error(
+        &refusal("empty", "n1.pem", "n1.key"),
+        "empty: contains no PEM certificate",
+    );
+    assert_error(
+        &refusal("ca.pem", "n1.key", "n1.key"),
+        "n1.key: contains no PEM certificate",
+    );
+    assert_error(
+        &refusal("ca.pem", "n1.pem", "n1.pem"),
+        "n1.pem: contains no PEM private key",
+    );
+    assert_error(
+        &refusal("ca.pem", "n1.pem", "n2.key"),
+        "n2.key: is not the key of the certificate in",
+    );
     refusal("ca.pem", "n1.pem", "n1.key").expect("good files");
 }
 
@@ -254,13 +296,22 @@ fn every_certificate_of_the_chain_is_reported() {
     params.not_after = (SystemTime::now() + Duration::from_hours(5 * 24 + 12)).into();
     let key = KeyPair::generate().expect("a key");
     let certificate = params.signed_by(&key, &root.issuer).expect("signed");
-    let middle = Authority { issuer: Issuer::new(params, key), ..Authority::new() };
+    let middle = Authority {
+        issuer: Issuer::new(params, key),
+        ..Authority::new()
+    };
     middle.certify("n1", 100);
     let own = std::fs::read_to_string(middle.path("n1.pem")).expect("written");
     std::fs::write(middle.path("n1.pem"), own + &certificate.pem()).expect("written");
 
     let reports = middle.node("n1", &root.path("ca.pem")).report();
-    let places: Vec<_> = reports.iter().map(|report| (report.role.as_str(), report.position)).collect();
+    let places: Vec<_> = reports
+        .iter()
+        .map(|report| (report.role.as_str(), report.position))
+        .collect();
     assert_eq!(places, [("own", 1), ("intermediate", 2), ("authority", 1)]);
-    assert_eq!((reports[1].subject.as_str(), reports[1].days_left), ("CN=middle", 5));
+    assert_eq!(
+        (reports[1].subject.as_str(), reports[1].days_left),
+        ("CN=middle", 5)
+    );
 }

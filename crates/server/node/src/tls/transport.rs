@@ -41,14 +41,25 @@ struct NodeTls {
 impl Transport {
     /// Loads the configured files, if any. Errors give the file and the problem.
     pub fn for_peers(settings: Option<&PeerTls>, node: &str) -> Result<Self, FileError<TlsFileError>> {
-        let Some(PeerTls { ca, certificate, key }) = settings else { return Ok(Self(None)) };
+        let Some(PeerTls { ca, certificate, key }) = settings else {
+            return Ok(Self(None));
+        };
         let paths = [ca, certificate, key].map(Clone::clone).into();
         let node = node.to_owned();
-        Self::open("certificates for peers", paths, move |files| Configs::for_peers(files, &node))
+        Self::open("certificates for peers", paths, move |files| {
+            Configs::for_peers(files, &node)
+        })
     }
 
     pub fn for_clients(settings: Option<&ClientTls>) -> Result<Self, FileError<TlsFileError>> {
-        let Some(ClientTls { certificate, key, client_ca }) = settings else { return Ok(Self(None)) };
+        let Some(ClientTls {
+            certificate,
+            key,
+            client_ca,
+        }) = settings
+        else {
+            return Ok(Self(None));
+        };
         let paths = [certificate, key].into_iter().chain(client_ca).cloned().collect();
         Self::open("certificates for clients", paths, Configs::for_clients)
     }
@@ -60,7 +71,9 @@ impl Transport {
     ) -> Result<Self, FileError<TlsFileError>> {
         let read = move |files: &[FileContent], present: Option<&Configs>| {
             let new = read(files)?;
-            let Some(problem) = new.problem() else { return Ok(new) };
+            let Some(problem) = new.problem() else {
+                return Ok(new);
+            };
             // Reject a bad replacement, because open connections would hide the problem until they close. If
             // the current certificate has a problem too, the new one is no worse, and peers may trust more
             // authorities than this node does.
@@ -85,18 +98,28 @@ impl Transport {
 
     /// Performs the TLS handshake on a connection to the node `name`, if TLS is configured.
     pub async fn connect(&self, stream: TcpStream, name: &str) -> Result<Stream, TlsError> {
-        let Some(tls) = &self.0 else { return Ok(Box::new(stream)) };
+        let Some(tls) = &self.0 else {
+            return Ok(Box::new(stream));
+        };
         let client = tls.files.present().client.clone();
         let client = client.ok_or(TlsError::NotForPeers)?;
-        let server = ServerName::try_from(cartwheel_core::membership::base_name(name).to_owned())
-            .map_err(|_| TlsError::NotADnsName { name: name.to_owned() })?;
-        Ok(Box::new(TlsConnector::from(client).connect(server, stream).await?))
+        let server =
+            ServerName::try_from(cartwheel_core::membership::base_name(name).to_owned()).map_err(|_| {
+                TlsError::NotADnsName {
+                    name: name.to_owned(),
+                }
+            })?;
+        Ok(Box::new(
+            TlsConnector::from(client).connect(server, stream).await?,
+        ))
     }
 
     /// Performs the TLS handshake on an incoming connection, if TLS is configured. Also returns the caller's
     /// proven identity.
     pub async fn accept(&self, stream: impl ByteStream + 'static) -> Result<(Stream, Proof), TlsError> {
-        let Some(tls) = &self.0 else { return Ok((Box::new(stream), Proof::NoTls)) };
+        let Some(tls) = &self.0 else {
+            return Ok((Box::new(stream), Proof::NoTls));
+        };
         let acceptor = TlsAcceptor::from(Arc::clone(&tls.files.present().server));
         let stream = acceptor.accept(stream).await?;
         let proof = Proof::of(stream.get_ref().1.peer_certificates());
@@ -114,13 +137,18 @@ impl Transport {
         let configs = tls.files.present();
         configs.expiry.check(facts);
         if configs.expiry.problem().is_none() {
-            facts.invalid.extend(configs.problem().map(|problem| problem.to_string()));
+            facts
+                .invalid
+                .extend(configs.problem().map(|problem| problem.to_string()));
         }
         facts.not_reloaded.extend(tls.files.error());
     }
 
     pub fn report(&self) -> Vec<CertificateReport> {
-        self.0.iter().flat_map(|tls| tls.files.present().expiry.report()).collect()
+        self.0
+            .iter()
+            .flat_map(|tls| tls.files.present().expiry.report())
+            .collect()
     }
 
     #[cfg(test)]

@@ -25,9 +25,10 @@ pub fn between(from: &State, to: &State) -> Result<Op, Unreachable> {
         (State::Set(from), State::Set(to)) => Ok(Op::Set(set(from, to))),
         (State::Map(from), State::Map(to)) => Ok(Op::Map(map(from, to)?)),
         (State::GSet(from), State::GSet(to)) => gset(from, to),
-        (State::Hll(from), State::Hll(to)) if from == to => {
-            Ok(Op::Hll { precision: to.precision(), adds: Vec::new() })
-        }
+        (State::Hll(from), State::Hll(to)) if from == to => Ok(Op::Hll {
+            precision: to.precision(),
+            adds: Vec::new(),
+        }),
         (State::Hll(_), State::Hll(_)) => Err(Unreachable::Hll),
         _ => Err(Unreachable::Kind),
     }
@@ -49,9 +50,15 @@ fn counter(from: &Counter, to: &Counter) -> Result<i64, Unreachable> {
 
 fn set(from: &Set, to: &Set) -> SetOp {
     let only_in = |one: &Set, other: &Set| {
-        one.elements().filter(|element| !other.0.contains_key(*element)).cloned().collect()
+        one.elements()
+            .filter(|element| !other.0.contains_key(*element))
+            .cloned()
+            .collect()
     };
-    SetOp { adds: only_in(to, from), removes: only_in(from, to) }
+    SetOp {
+        adds: only_in(to, from),
+        removes: only_in(from, to),
+    }
 }
 
 fn gset(from: &BTreeSet<Bytes>, to: &BTreeSet<Bytes>) -> Result<Op, Unreachable> {
@@ -63,7 +70,12 @@ fn gset(from: &BTreeSet<Bytes>, to: &BTreeSet<Bytes>) -> Result<Op, Unreachable>
 }
 
 fn map(from: &Map, to: &Map) -> Result<MapOp, Unreachable> {
-    let removes = from.0.keys().filter(|field| !to.0.contains_key(field)).cloned().collect();
+    let removes = from
+        .0
+        .keys()
+        .filter(|field| !to.0.contains_key(field))
+        .cloned()
+        .collect();
     let mut updates = Vec::new();
     for (name, entry) in &to.0 {
         let update = field(from.0.get(name).map(|entry| &entry.value), &entry.value)?;
@@ -75,15 +87,15 @@ fn map(from: &Map, to: &Map) -> Result<MapOp, Unreachable> {
 /// Returns `None` if the field exists and has the right value.
 fn field(from: Option<&FieldValue>, to: &FieldValue) -> Result<Option<FieldOp>, Unreachable> {
     Ok(match (from, to) {
-        (Some(FieldValue::Counter(from)), FieldValue::Counter(to)) => {
-            Some(counter(from, to)?).filter(|amount| *amount != 0).map(FieldOp::Counter)
-        }
-        (Some(FieldValue::Set(from)), FieldValue::Set(to)) => {
-            Some(set(from, to)).filter(|op| *op != SetOp::default()).map(FieldOp::Set)
-        }
-        (Some(FieldValue::Map(from)), FieldValue::Map(to)) => {
-            Some(map(from, to)?).filter(|op| *op != MapOp::default()).map(FieldOp::Map)
-        }
+        (Some(FieldValue::Counter(from)), FieldValue::Counter(to)) => Some(counter(from, to)?)
+            .filter(|amount| *amount != 0)
+            .map(FieldOp::Counter),
+        (Some(FieldValue::Set(from)), FieldValue::Set(to)) => Some(set(from, to))
+            .filter(|op| *op != SetOp::default())
+            .map(FieldOp::Set),
+        (Some(FieldValue::Map(from)), FieldValue::Map(to)) => Some(map(from, to)?)
+            .filter(|op| *op != MapOp::default())
+            .map(FieldOp::Map),
         (Some(FieldValue::Register(from)), FieldValue::Register(to))
             if from.value().cloned().unwrap_or_default() == to.value().cloned().unwrap_or_default() =>
         {
@@ -94,8 +106,10 @@ fn field(from: Option<&FieldValue>, to: &FieldValue) -> Result<Option<FieldOp>, 
         (_, FieldValue::Set(to)) => Some(FieldOp::Set(set(&Set::default(), to))),
         (_, FieldValue::Map(to)) => Some(FieldOp::Map(map(&Map::default(), to)?)),
         (_, FieldValue::Register(to)) => Some(FieldOp::Register(to.value().cloned().unwrap_or_default())),
-        (_, FieldValue::Flag(to)) => {
-            Some(FieldOp::Flag(if to.is_on() { FlagOp::Enable } else { FlagOp::Disable }))
-        }
+        (_, FieldValue::Flag(to)) => Some(FieldOp::Flag(if to.is_on() {
+            FlagOp::Enable
+        } else {
+            FlagOp::Disable
+        })),
     })
 }

@@ -31,14 +31,20 @@ pub enum OpError {
 /// `precision` is for HyperLogLogs.
 pub fn decode(kind: Kind, precision: u8, body: &Bytes) -> Result<(Op, Option<Context>), OpError> {
     let mut request: OperationJson = serde_json::from_slice(body).map_err(|_| OpError::Json(body.clone()))?;
-    let context =
-        request.remove_field("context").map(|context| decode_context(&context)).transpose()?.flatten();
+    let context = request
+        .remove_field("context")
+        .map(|context| decode_context(&context))
+        .transpose()?
+        .flatten();
     let op = match kind {
         Kind::Counter => Op::Counter(counter(&request)?),
         Kind::Set => Op::Set(set("set", &request)?),
         Kind::Map => Op::Map(map(&request)?),
         Kind::GSet => Op::GSet(adds("gset", &request)?),
-        Kind::Hll => Op::Hll { precision, adds: adds("hll", &request)? },
+        Kind::Hll => Op::Hll {
+            precision,
+            adds: adds("hll", &request)?,
+        },
     };
     Ok((op, context))
 }
@@ -50,12 +56,19 @@ fn decode_context(context: &OperationJson) -> Result<Option<Context>, OpError> {
         Some(Value::String(text)) => text,
         _ => return Err(invalid(context.to_string())),
     };
-    let bytes = BASE64_STANDARD.decode(text).map_err(|error| invalid(error.to_string()))?;
-    cartwheel_wire::decode_context(&bytes).map(Some).map_err(|error| invalid(error.to_string()))
+    let bytes = BASE64_STANDARD
+        .decode(text)
+        .map_err(|error| invalid(error.to_string()))?;
+    cartwheel_wire::decode_context(&bytes)
+        .map(Some)
+        .map_err(|error| invalid(error.to_string()))
 }
 
 fn invalid<T>(kind: &'static str, op: &OperationJson) -> Result<T, OpError> {
-    Err(OpError::Operation { kind, op: op.to_string() })
+    Err(OpError::Operation {
+        kind,
+        op: op.to_string(),
+    })
 }
 
 fn counter(op: &OperationJson) -> Result<i64, OpError> {
@@ -71,7 +84,9 @@ fn counter(op: &OperationJson) -> Result<i64, OpError> {
 }
 
 fn set(kind: &'static str, op: &OperationJson) -> Result<SetOp, OpError> {
-    let Some(fields) = op.fields() else { return invalid(kind, op) };
+    let Some(fields) = op.fields() else {
+        return invalid(kind, op);
+    };
     let mut set_op = SetOp::default();
     for (verb, what) in fields {
         let (into, elements) = match verb.as_str() {
@@ -86,7 +101,9 @@ fn set(kind: &'static str, op: &OperationJson) -> Result<SetOp, OpError> {
             }
             _ => return invalid(kind, op),
         };
-        let Some(elements) = elements else { return invalid(kind, op) };
+        let Some(elements) = elements else {
+            return invalid(kind, op);
+        };
         into.extend(elements);
     }
     Ok(set_op)
@@ -95,18 +112,30 @@ fn set(kind: &'static str, op: &OperationJson) -> Result<SetOp, OpError> {
 /// Decodes an operation on a grow-only set or a HyperLogLog.
 fn adds(kind: &'static str, op: &OperationJson) -> Result<Vec<Bytes>, OpError> {
     let SetOp { adds, removes } = set(kind, op)?;
-    let removes_nothing = !op.fields().unwrap_or_default().iter().any(|(verb, _)| verb == "remove_all");
-    if removes.is_empty() && removes_nothing { Ok(adds) } else { invalid(kind, op) }
+    let removes_nothing = !op
+        .fields()
+        .unwrap_or_default()
+        .iter()
+        .any(|(verb, _)| verb == "remove_all");
+    if removes.is_empty() && removes_nothing {
+        Ok(adds)
+    } else {
+        invalid(kind, op)
+    }
 }
 
 fn map(op: &OperationJson) -> Result<MapOp, OpError> {
-    let Some(fields) = op.fields() else { return invalid("map", op) };
+    let Some(fields) = op.fields() else {
+        return invalid("map", op);
+    };
     let mut map_op = MapOp::default();
     for (verb, what) in fields {
         match (verb.as_str(), what.fields()) {
             ("remove", _) => {
                 let names = string(what).or_else(|| strings(what));
-                let Some(names) = names else { return invalid("map", op) };
+                let Some(names) = names else {
+                    return invalid("map", op);
+                };
                 for name in &names {
                     map_op.removes.push(field(name)?);
                 }
@@ -138,7 +167,9 @@ fn field_op(kind: FieldKind, op: &OperationJson) -> Result<FieldOp, OpError> {
                 Some([(word, value)]) if word == "assign" => value,
                 _ => op,
             };
-            let Some(text) = value.plain().and_then(Value::as_str) else { return invalid("register", op) };
+            let Some(text) = value.plain().and_then(Value::as_str) else {
+                return invalid("register", op);
+            };
             FieldOp::Register(Bytes::from(text.to_owned()))
         }
     })
@@ -147,14 +178,30 @@ fn field_op(kind: FieldKind, op: &OperationJson) -> Result<FieldOp, OpError> {
 /// Decodes the name of a map field: `n_counter` is the counter `n`.
 fn field(text: &Bytes) -> Result<Field, OpError> {
     let invalid_name = || OpError::Field(String::from_utf8_lossy(text).into_owned());
-    let separator = text.iter().rposition(|byte| *byte == b'_').ok_or_else(invalid_name)?;
-    let kinds = [FieldKind::Counter, FieldKind::Set, FieldKind::Register, FieldKind::Flag, FieldKind::Map];
-    let kind = kinds.into_iter().find(|kind| field_name(*kind).as_bytes() == &text[separator + 1..]);
-    Ok(Field { name: text.slice(..separator), kind: kind.ok_or_else(invalid_name)? })
+    let separator = text
+        .iter()
+        .rposition(|byte| *byte == b'_')
+        .ok_or_else(invalid_name)?;
+    let kinds = [
+        FieldKind::Counter,
+        FieldKind::Set,
+        FieldKind::Register,
+        FieldKind::Flag,
+        FieldKind::Map,
+    ];
+    let kind = kinds
+        .into_iter()
+        .find(|kind| field_name(*kind).as_bytes() == &text[separator + 1..]);
+    Ok(Field {
+        name: text.slice(..separator),
+        kind: kind.ok_or_else(invalid_name)?,
+    })
 }
 
 fn string(what: &OperationJson) -> Option<Vec<Bytes>> {
-    what.plain()?.as_str().map(|text| vec![Bytes::from(text.to_owned())])
+    what.plain()?
+        .as_str()
+        .map(|text| vec![Bytes::from(text.to_owned())])
 }
 
 fn strings(what: &OperationJson) -> Option<Vec<Bytes>> {
@@ -165,12 +212,18 @@ fn strings(what: &OperationJson) -> Option<Vec<Bytes>> {
 /// context.
 pub fn encode(value: &DataType, context: Option<&[u8]>, invalid: InvalidBytes) -> String {
     let kind = value.kind();
-    let context = context.filter(|_| matches!(kind, Kind::Set | Kind::Map)).map(|context| {
-        let text = BASE64_STANDARD.encode(context);
-        format!(",\"context\":\"{text}\"")
-    });
+    let context = context
+        .filter(|_| matches!(kind, Kind::Set | Kind::Map))
+        .map(|context| {
+            let text = BASE64_STANDARD.encode(context);
+            format!(",\"context\":\"{text}\"")
+        });
     let value_json = encode_value(value, invalid);
-    format!("{{\"type\":\"{}\",\"value\":{value_json}{}}}", kind_name(kind), context.unwrap_or_default())
+    format!(
+        "{{\"type\":\"{}\",\"value\":{value_json}{}}}",
+        kind_name(kind),
+        context.unwrap_or_default()
+    )
 }
 
 /// Encodes only the value, for example as `["a"]`, without losing any bytes.
@@ -179,7 +232,10 @@ pub fn encode_plain(value: &DataType) -> String {
 }
 
 fn encode_value(value: &DataType, invalid: InvalidBytes) -> String {
-    match (!matches!(value.kind(), Kind::Set | Kind::GSet)).then(|| value.to_state()).as_deref() {
+    match (!matches!(value.kind(), Kind::Set | Kind::GSet))
+        .then(|| value.to_state())
+        .as_deref()
+    {
         Some(State::Counter(counter)) => counter.value().to_string(),
         Some(State::Map(map)) => encode_map(map, invalid),
         Some(State::Hll(hll)) => estimate(hll).to_string(),
@@ -196,13 +252,22 @@ pub fn decode_plain(kind: Kind, json: &[u8]) -> Option<Op> {
         Kind::Set => Op::Set(plain_set(&value)?),
         Kind::GSet => Op::GSet(plain_set(&value)?.adds),
         Kind::Map => Op::Map(plain_map(&value)?),
-        Kind::Hll => Op::Hll { precision: cartwheel_core::datatype::PRECISION_MIN, adds: Vec::new() },
+        Kind::Hll => Op::Hll {
+            precision: cartwheel_core::datatype::PRECISION_MIN,
+            adds: Vec::new(),
+        },
     })
 }
 
 fn plain_set(value: &Value) -> Option<SetOp> {
-    let adds = value.as_array()?.iter().map(|element| Some(Bytes::from(element.as_str()?.to_owned())));
-    Some(SetOp { adds: adds.collect::<Option<_>>()?, removes: Vec::new() })
+    let adds = value
+        .as_array()?
+        .iter()
+        .map(|element| Some(Bytes::from(element.as_str()?.to_owned())));
+    Some(SetOp {
+        adds: adds.collect::<Option<_>>()?,
+        removes: Vec::new(),
+    })
 }
 
 fn plain_map(value: &Value) -> Option<MapOp> {
@@ -213,7 +278,11 @@ fn plain_map(value: &Value) -> Option<MapOp> {
             FieldKind::Counter => FieldOp::Counter(value.as_i64()?),
             FieldKind::Register => FieldOp::Register(value.as_str()?.to_owned().into()),
             FieldKind::Map => FieldOp::Map(plain_map(value)?),
-            FieldKind::Flag => FieldOp::Flag(if value.as_bool()? { FlagOp::Enable } else { FlagOp::Disable }),
+            FieldKind::Flag => FieldOp::Flag(if value.as_bool()? {
+                FlagOp::Enable
+            } else {
+                FlagOp::Disable
+            }),
             FieldKind::Set => FieldOp::Set(plain_set(value)?),
         };
         op.updates.push((name, update));
@@ -239,7 +308,10 @@ fn encode_map(Map(fields): &Map, invalid: InvalidBytes) -> String {
         };
         format!("{}:{value}", invalid.string(&name))
     };
-    let fields: Vec<String> = fields.iter().map(|(field, entry)| encode_field(field, &entry.value)).collect();
+    let fields: Vec<String> = fields
+        .iter()
+        .map(|(field, entry)| encode_field(field, &entry.value))
+        .collect();
     format!("{{{}}}", fields.join(","))
 }
 
@@ -270,7 +342,13 @@ mod tests {
         ] {
             assert_eq!(op(Kind::Counter, body), Ok(Op::Counter(amount)), "{body}");
         }
-        for body in ["1.5", "{}", "[]", "{\"increment\":true}", "{\"decrement\":1,\"increment\":1}"] {
+        for body in [
+            "1.5",
+            "{}",
+            "[]",
+            "{\"increment\":true}",
+            "{\"decrement\":1,\"increment\":1}",
+        ] {
             assert!(op(Kind::Counter, body).is_err(), "{body}");
         }
     }
@@ -281,19 +359,33 @@ mod tests {
         assert_eq!(error_text(Kind::Counter, "{\"add\":\"x\"}"), counter);
         let gset = "Invalid operation on datatype 'gset': {\"remove\":\"a\"}\n";
         assert_eq!(error_text(Kind::GSet, "{\"remove\":\"a\"}"), gset);
-        assert_eq!(error_text(Kind::Map, "{\"update\":{\"bad\":1}}"), "Invalid map field name 'bad'\n");
-        assert_eq!(error_text(Kind::Set, "junk"), "Couldn't decode JSON: {case_clause,<<\"junk\">>}\n");
+        assert_eq!(
+            error_text(Kind::Map, "{\"update\":{\"bad\":1}}"),
+            "Invalid map field name 'bad'\n"
+        );
+        assert_eq!(
+            error_text(Kind::Set, "junk"),
+            "Couldn't decode JSON: {case_clause,<<\"junk\">>}\n"
+        );
     }
 
     #[test]
     fn all_fields_with_the_same_name_count() {
         let add = |element: &'static str| Bytes::from_static(element.as_bytes());
-        let set = SetOp { adds: vec![add("a"), add("b")], removes: Vec::new() };
+        let set = SetOp {
+            adds: vec![add("a"), add("b")],
+            removes: Vec::new(),
+        };
         assert_eq!(op(Kind::Set, "{\"add\":\"a\",\"add\":\"b\"}"), Ok(Op::Set(set)));
-        let field = |name| Field { name: Bytes::from_static(name), kind: FieldKind::Counter };
+        let field = |name| Field {
+            name: Bytes::from_static(name),
+            kind: FieldKind::Counter,
+        };
         let map = MapOp {
             removes: vec![field(b"x"), field(b"y")],
-            updates: [1, 2].map(|amount| (Bytes::from_static(b"n"), FieldOp::Counter(amount))).to_vec(),
+            updates: [1, 2]
+                .map(|amount| (Bytes::from_static(b"n"), FieldOp::Counter(amount)))
+                .to_vec(),
         };
         let body = r#"{"remove":"x_counter","remove":["y_counter"],"update":{"n_counter":1,"n_counter":2}}"#;
         assert_eq!(op(Kind::Map, body), Ok(Op::Map(map)));
@@ -303,16 +395,27 @@ mod tests {
     fn a_changed_map_is_encoded() {
         let body = r#"{"update":{"n_counter":2,"r_register":{"assign":"hi"},"f_flag":"enable","s_set":{"add_all":["x"]},"m_map":{"update":{"e_flag":"enable"}}}}"#;
         let op = op(Kind::Map, body).expect("the request is valid");
-        let actor = Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 1 };
+        let actor = Actor {
+            node: NodeId(1),
+            store: StoreId(1),
+            boot: 1,
+            sequence: 1,
+        };
         let mut value = DataType::new(Kind::Map);
         let dot = Dot { actor, counter: 1 };
-        value.apply(&Mutation { op, context: None }, dot, RequestId(1)).expect("nothing is removed");
+        value
+            .apply(&Mutation { op, context: None }, dot, RequestId(1))
+            .expect("nothing is removed");
         assert_eq!(
             encode(&value, None, InvalidBytes::Replaced),
             r#"{"type":"map","value":{"f_flag":true,"m_map":{"e_flag":true},"n_counter":2,"r_register":"hi","s_set":["x"]}}"#
         );
         let context = Context(value.clock().clone());
-        let encoded = encode(&value, Some(&cartwheel_wire::encode_context(&context)), InvalidBytes::Replaced);
+        let encoded = encode(
+            &value,
+            Some(&cartwheel_wire::encode_context(&context)),
+            InvalidBytes::Replaced,
+        );
         let text: Value = serde_json::from_str(&encoded).expect("JSON");
         let body = format!("{{\"remove\":[\"n_counter\"],\"context\":{}}}", text["context"]);
         let (_, decoded) = decode(Kind::Map, 14, &Bytes::from(body)).expect("the request is valid");

@@ -14,17 +14,28 @@ pub enum OperationJson {
 
 impl OperationJson {
     pub fn fields(&self) -> Option<&[(String, Self)]> {
-        if let Self::Object(fields) = self { Some(fields) } else { None }
+        if let Self::Object(fields) = self {
+            Some(fields)
+        } else {
+            None
+        }
     }
 
     pub fn plain(&self) -> Option<&Value> {
-        if let Self::Other(value) = self { Some(value) } else { None }
+        if let Self::Other(value) = self {
+            Some(value)
+        } else {
+            None
+        }
     }
 
     /// Removes all fields with this `name`, and returns the last one.
     pub fn remove_field(&mut self, name: &str) -> Option<Self> {
         let Self::Object(fields) = self else { return None };
-        fields.extract_if(.., |(field, _)| field == name).last().map(|(_, value)| value)
+        fields
+            .extract_if(.., |(field, _)| field == name)
+            .last()
+            .map(|(_, value)| value)
     }
 }
 
@@ -32,8 +43,10 @@ impl fmt::Display for OperationJson {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Object(fields) => {
-                let fields: Vec<String> =
-                    fields.iter().map(|(name, value)| format!("{}:{value}", Value::from(&**name))).collect();
+                let fields: Vec<String> = fields
+                    .iter()
+                    .map(|(name, value)| format!("{}:{value}", Value::from(&**name)))
+                    .collect();
                 write!(f, "{{{}}}", fields.join(","))
             }
             Self::Other(value) => value.fmt(f),

@@ -17,19 +17,70 @@ const WHOLE_MESSAGES: [(&str, ErrorCode); 7] = [
 
 const FIRST_WORDS: &[(&[&str], ErrorCode)] = &[
     (&["the change was made"], CounterTooLarge),
-    (&["Permission denied", "Security is enabled", "Authentication failed"], Denied),
-    (&["no_type", "No bucket-type named", "Invalid bucket type:", "Error no bucket type"], NoSuchType),
-    (&["Operation type is", "\"Counters require bucket", "Counters require bucket"], WrongType),
+    (
+        &[
+            "Permission denied",
+            "Security is enabled",
+            "Authentication failed",
+        ],
+        Denied,
+    ),
+    (
+        &[
+            "no_type",
+            "No bucket-type named",
+            "Invalid bucket type:",
+            "Error no bucket type",
+        ],
+        NoSuchType,
+    ),
+    (
+        &[
+            "Operation type is",
+            "\"Counters require bucket",
+            "Counters require bucket",
+        ],
+        WrongType,
+    ),
     (&["{precondition,{not_present"], NotPresent),
-    (&["overload", "the requests under way", "the bodies of all", "too many passwords wait"], Overloaded),
+    (
+        &[
+            "overload",
+            "the requests under way",
+            "the bodies of all",
+            "too many passwords wait",
+        ],
+        Overloaded,
+    ),
     (&["this node is not a member"], NotServing),
     (&["takes no requests: it is starting"], Starting),
     (&["degraded: "], StorageFailed),
     (&["too many siblings"], TooManySiblings),
     (&["request timed out"], Timeout),
-    (&["{r_val_unsatisfied,", "{pr_val_unsatisfied,", "{w_val_unsatisfied,"], QuorumUnmet),
-    (&["{dw_val_unsatisfied,", "{pw_val_unsatisfied,", "{node_confirms_val_unsatisfied,"], QuorumUnmet),
-    (&["R-value unsatisfied", "PR-value unsatisfied", "PW-value unsatisfied"], QuorumUnmet),
+    (
+        &[
+            "{r_val_unsatisfied,",
+            "{pr_val_unsatisfied,",
+            "{w_val_unsatisfied,",
+        ],
+        QuorumUnmet,
+    ),
+    (
+        &[
+            "{dw_val_unsatisfied,",
+            "{pw_val_unsatisfied,",
+            "{node_confirms_val_unsatisfied,",
+        ],
+        QuorumUnmet,
+    ),
+    (
+        &[
+            "R-value unsatisfied",
+            "PR-value unsatisfied",
+            "PW-value unsatisfied",
+        ],
+        QuorumUnmet,
+    ),
     (&["Too Many write failures"], QuorumUnmet),
     (INVALID, Invalid),
 ];
@@ -69,11 +120,16 @@ const AFTER_A_NUMBER: [&str; 2] = [" is not followed by its message", " removes 
 const UNPROCESSED: &str = "Error processing incoming message: ";
 
 pub(super) fn ends_connection(text: &str) -> bool {
-    [UNPROCESSED, "the requests under way", "Security is enabled"].iter().any(|words| text.starts_with(words))
+    [UNPROCESSED, "the requests under way", "Security is enabled"]
+        .iter()
+        .any(|words| text.starts_with(words))
 }
 
 pub(super) fn code_of_response(response: &Response) -> ErrorCode {
-    match (response.status().as_u16(), code_of_message(String::from_utf8_lossy(response.body()).trim_end())) {
+    match (
+        response.status().as_u16(),
+        code_of_message(String::from_utf8_lossy(response.body()).trim_end()),
+    ) {
         (401 | 403 | 426, _) => Denied,
         (412, _) => PreconditionFailed,
         (400..500, Failed) => Invalid,
@@ -82,13 +138,23 @@ pub(super) fn code_of_response(response: &Response) -> ErrorCode {
 }
 
 pub(super) fn code_of_message(text: &str) -> ErrorCode {
-    let whole = WHOLE_MESSAGES.iter().find(|(message, _)| text == *message).map(|(_, code)| *code);
-    let begun = FIRST_WORDS.iter().find(|(all, _)| all.iter().any(|words| text.starts_with(words)));
+    let whole = WHOLE_MESSAGES
+        .iter()
+        .find(|(message, _)| text == *message)
+        .map(|(_, code)| *code);
+    let begun = FIRST_WORDS
+        .iter()
+        .find(|(all, _)| all.iter().any(|words| text.starts_with(words)));
     if let Some(code) = whole.or(begun.map(|(_, code)| *code)) {
         return code;
     }
-    let after_number = text.trim_start_matches(UNPROCESSED).trim_start_matches(char::is_numeric);
-    if text.trim_end_matches(['.', '\n']).ends_with("is not a supported type") {
+    let after_number = text
+        .trim_start_matches(UNPROCESSED)
+        .trim_start_matches(char::is_numeric);
+    if text
+        .trim_end_matches(['.', '\n'])
+        .ends_with("is not a supported type")
+    {
         WrongType
     } else if text.ends_with("nothing was done")
         || text.ends_with("is not supported")
@@ -110,8 +176,13 @@ mod tests {
     use crate::pb::{Refusal, listing_refusal};
 
     fn quorum_errors() -> [ClientError; 4] {
-        [QuorumKind::R, QuorumKind::Pr, QuorumKind::W, QuorumKind::Pw]
-            .map(|quorum| ClientError::QuorumUnmet { quorum, needed: 2, got: 1 })
+        [QuorumKind::R, QuorumKind::Pr, QuorumKind::W, QuorumKind::Pw].map(|quorum| {
+            ClientError::QuorumUnmet {
+                quorum,
+                needed: 2,
+                got: 1,
+            }
+        })
     }
 
     fn common_errors() -> Vec<ClientError> {
@@ -124,17 +195,26 @@ mod tests {
             ClientError::Overloaded { limit: 9 },
             ClientError::NotAMember,
             ClientError::StorageFailed,
-            ClientError::SiblingsTooLarge { key, bytes: 9, limit: 8 },
+            ClientError::SiblingsTooLarge {
+                key,
+                bytes: 9,
+                limit: 8,
+            },
         ];
         quorum_errors().into_iter().chain(others).collect()
     }
 
     #[test]
     fn the_text_of_a_message_gives_its_code() {
-        let query = Query::Buckets { bucket_type: "default".into() };
+        let query = Query::Buckets {
+            bucket_type: "default".into(),
+        };
         let refusals = [
             Refusal::UnknownCode(99),
-            Refusal::Undecodable { code: 21, why: "an update without an operation".to_owned() },
+            Refusal::Undecodable {
+                code: 21,
+                why: "an update without an operation".to_owned(),
+            },
             Refusal::Frame(FrameError::TooLarge { size: 9, max: 8 }),
             Refusal::EmptyBucket,
             Refusal::EmptyKey,
@@ -151,7 +231,10 @@ mod tests {
             Refusal::TlsRequired,
             Refusal::NoDataTypeOf(b"x".to_vec()),
             Refusal::NoDataType,
-            Refusal::OtherDataType { asked: "set", kind: "counter" },
+            Refusal::OtherDataType {
+                asked: "set",
+                kind: "counter",
+            },
             listing_refusal(&query, &ListingError::NotAMember),
             listing_refusal(&query, &ListingError::NoType),
         ];
@@ -164,8 +247,9 @@ mod tests {
             ClientError::Refused(datatype::Refusal::TooManyDeferred { max: 1_024 }),
             ClientError::Refused(datatype::Refusal::TooLarge { bytes: 9, max: 8 }),
         ];
-        for refusal in
-            refusals.into_iter().chain(errors.into_iter().chain(common_errors()).map(Refusal::Failed))
+        for refusal in refusals
+            .into_iter()
+            .chain(errors.into_iter().chain(common_errors()).map(Refusal::Failed))
         {
             assert_eq!(code_of_message(&refusal.to_string()), refusal.code(), "{refusal}");
         }
@@ -174,7 +258,11 @@ mod tests {
     #[test]
     fn the_body_of_a_response_gives_its_code() {
         for error in common_errors() {
-            assert_eq!(code_of_response(&crate::http::failed(&error)), ErrorCode::from(&error), "{error}");
+            assert_eq!(
+                code_of_response(&crate::http::failed(&error)),
+                ErrorCode::from(&error),
+                "{error}"
+            );
         }
     }
 

@@ -30,7 +30,13 @@ impl AcceptHeader {
             .collect();
         ranges.reverse();
         ranges.sort_by_key(|&(quality, _)| std::cmp::Reverse(quality));
-        Self(ranges.into_iter().filter(|&(quality, _)| quality > 0).map(|(_, range)| range).collect())
+        Self(
+            ranges
+                .into_iter()
+                .filter(|&(quality, _)| quality > 0)
+                .map(|(_, range)| range)
+                .collect(),
+        )
     }
 
     /// Returns the offer that the client prefers. Without a preference, this is the first offer.
@@ -38,7 +44,9 @@ impl AcceptHeader {
         if self.0.is_empty() {
             return offers.first().copied();
         }
-        self.0.iter().find_map(|range| offers.iter().copied().find(|offer| admits(range, offer)))
+        self.0
+            .iter()
+            .find_map(|range| offers.iter().copied().find(|offer| admits(range, offer)))
     }
 
     pub fn admits(&self, offer: &str) -> bool {
@@ -49,9 +57,13 @@ impl AcceptHeader {
 /// Parses a range and its quality in thousandths: `text/html;q=0.5` becomes `(500, "text/html")`.
 fn range(text: &str) -> Option<(u16, String)> {
     let mut parts = text.split(';').map(str::trim);
-    let range = parts.next().filter(|range| !range.is_empty())?.to_ascii_lowercase();
-    let quality =
-        parts.find_map(|part| part.strip_prefix(['q', 'Q'])?.strip_prefix('=')).map_or(1000, thousandths);
+    let range = parts
+        .next()
+        .filter(|range| !range.is_empty())?
+        .to_ascii_lowercase();
+    let quality = parts
+        .find_map(|part| part.strip_prefix(['q', 'Q'])?.strip_prefix('='))
+        .map_or(1000, thousandths);
     Some((quality, range))
 }
 
@@ -67,7 +79,12 @@ fn thousandths(quality: &str) -> u16 {
 }
 
 fn admits(range: &str, offer: &str) -> bool {
-    let offer = offer.split(';').next().unwrap_or(offer).trim().to_ascii_lowercase();
+    let offer = offer
+        .split(';')
+        .next()
+        .unwrap_or(offer)
+        .trim()
+        .to_ascii_lowercase();
     match range.split_once('/') {
         None => range == "*" || range == offer,
         Some(("*", "*")) => true,
@@ -87,15 +104,36 @@ mod tests {
 
     #[test]
     fn the_preferred_media_type_is_chosen() {
-        assert_eq!(AcceptHeader::media_types(&HeaderMap::new()).choose(&["a/b", "c/d"]), Some("a/b"));
+        assert_eq!(
+            AcceptHeader::media_types(&HeaderMap::new()).choose(&["a/b", "c/d"]),
+            Some("a/b")
+        );
         assert_eq!(chosen("*/*"), Some("text/plain"));
         assert_eq!(chosen("multipart/mixed"), Some("multipart/mixed"));
-        assert_eq!(chosen("multipart/mixed, application/json, */*;q=0.5"), Some("multipart/mixed"));
-        assert_eq!(chosen("multipart/*;q=0.2, text/plain; q=0.1"), Some("multipart/mixed"));
-        assert_eq!(chosen("Text/*;Q=0.1, Multipart/Mixed;q=0.2"), Some("multipart/mixed"), "case is ignored");
-        assert_eq!(chosen("*/*, multipart/mixed"), Some("multipart/mixed"), "the last one of equal ranges");
+        assert_eq!(
+            chosen("multipart/mixed, application/json, */*;q=0.5"),
+            Some("multipart/mixed")
+        );
+        assert_eq!(
+            chosen("multipart/*;q=0.2, text/plain; q=0.1"),
+            Some("multipart/mixed")
+        );
+        assert_eq!(
+            chosen("Text/*;Q=0.1, Multipart/Mixed;q=0.2"),
+            Some("multipart/mixed"),
+            "case is ignored"
+        );
+        assert_eq!(
+            chosen("*/*, multipart/mixed"),
+            Some("multipart/mixed"),
+            "the last one of equal ranges"
+        );
         assert_eq!(chosen("multipart/mixed, */*"), Some("text/plain"));
         assert_eq!(chosen("application/json"), None);
-        assert_eq!(chosen("*/*;q=0"), Some("text/plain"), "refusing everything is no preference");
+        assert_eq!(
+            chosen("*/*;q=0"),
+            Some("text/plain"),
+            "refusing everything is no preference"
+        );
     }
 }

@@ -27,7 +27,10 @@ pub struct Defaults {
 impl Defaults {
     /// Returns the defaults for a cluster whose members may run any release.
     pub const fn new(n: u8) -> Self {
-        Self { n, context_format: ContextFormat::Plain }
+        Self {
+            n,
+            context_format: ContextFormat::Plain,
+        }
     }
 }
 
@@ -57,7 +60,11 @@ impl Call {
         let route = Route::parse(head.uri.path())?;
         route.check_method(&head.method)?;
         let query = Query::parse(head.uri.query(), defaults);
-        let head = &Head { method: &head.method, headers: &head.headers, query };
+        let head = &Head {
+            method: &head.method,
+            headers: &head.headers,
+            query,
+        };
         let call = Self::of_route(route, head)?;
         if matches!(call, Self::Props(_) | Self::List(_) | Self::Index(_)) {
             let preconditions = if head.method.is_safe() {
@@ -112,9 +119,11 @@ impl Call {
             _ => Some(BucketProps::parse(Owner::Bucket(bucket.clone()), head)?),
         };
         match (head.query.text("keys"), props) {
-            (Some("true" | "stream"), props) => {
-                Ok(Self::List(ListRequest::parse(ListTarget::Keys(bucket), props, head)?))
-            }
+            (Some("true" | "stream"), props) => Ok(Self::List(ListRequest::parse(
+                ListTarget::Keys(bucket),
+                props,
+                head,
+            )?)),
             (_, Some(props)) => Ok(Self::Props(props)),
             (_, None) => Err(Refusal::NoSuchPage),
         }
@@ -131,7 +140,9 @@ pub fn request_id(headers: &HeaderMap) -> Result<Option<RequestId>, Refusal> {
     if digits.len() != 32 || !digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return Err(Refusal::RequestId);
     }
-    u128::from_str_radix(digits, 16).map(|id| Some(RequestId(id))).map_err(|_| Refusal::RequestId)
+    u128::from_str_radix(digits, 16)
+        .map(|id| Some(RequestId(id)))
+        .map_err(|_| Refusal::RequestId)
 }
 
 /// Parses the `X-Cartwheel-Attempt` header: the number of earlier attempts that a node may have executed. It
@@ -156,7 +167,10 @@ mod tests {
 
     fn id(header: &'static str) -> Result<Option<RequestId>, Refusal> {
         let name = http::HeaderName::from_static("x-cartwheel-request-id");
-        request_id(&HeaderMap::from_iter([(name, http::HeaderValue::from_static(header))]))
+        request_id(&HeaderMap::from_iter([(
+            name,
+            http::HeaderValue::from_static(header),
+        )]))
     }
 
     #[test]

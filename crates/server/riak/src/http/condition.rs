@@ -30,7 +30,9 @@ impl EntityTags {
                 *byte == b',' && !is_quoted
             })
         });
-        headers.contains_key(name).then(|| Self(members.map(|tag| tag.trim_ascii().to_vec()).collect()))
+        headers
+            .contains_key(name)
+            .then(|| Self(members.map(|tag| tag.trim_ascii().to_vec()).collect()))
     }
 
     fn has(&self, member: &str) -> bool {
@@ -56,12 +58,20 @@ fn date(headers: &HeaderMap, name: &HeaderName) -> Option<SystemTime> {
     // conditions.
     let parse = |text: &str| {
         let (day, rest) = text.split_at(text.find([',', ' '])?);
-        ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"].iter().find_map(
-            |name| {
-                let name = if day.len() == 3 { &name[..3] } else { name };
-                httpdate::parse_http_date(&format!("{name}{rest}")).ok()
-            },
-        )
+        [
+            "Monday",
+            "Tuesday",
+            "Wednesday",
+            "Thursday",
+            "Friday",
+            "Saturday",
+            "Sunday",
+        ]
+        .iter()
+        .find_map(|name| {
+            let name = if day.len() == 3 { &name[..3] } else { name };
+            httpdate::parse_http_date(&format!("{name}{rest}")).ok()
+        })
     };
     parse(text).or_else(|| {
         let year = text
@@ -92,7 +102,11 @@ pub(super) struct Preconditions {
 
 impl Preconditions {
     pub fn for_read(headers: &HeaderMap) -> Self {
-        Self { modified_since: date(headers, &IF_MODIFIED_SINCE), is_read: true, ..Self::for_write(headers) }
+        Self {
+            modified_since: date(headers, &IF_MODIFIED_SINCE),
+            is_read: true,
+            ..Self::for_write(headers)
+        }
     }
 
     pub fn for_write(headers: &HeaderMap) -> Self {
@@ -107,7 +121,9 @@ impl Preconditions {
     /// Only a put's coordinator checks `X-Riak-If-Not-Modified`, so other writes reject it.
     pub fn for_other_change(headers: &HeaderMap) -> Result<Self, Refusal> {
         if headers.contains_key(IF_NOT_MODIFIED) {
-            return Err(Refusal::Condition { header: IF_NOT_MODIFIED });
+            return Err(Refusal::Condition {
+                header: IF_NOT_MODIFIED,
+            });
         }
         Ok(Self::for_write(headers))
     }
@@ -117,14 +133,25 @@ impl Preconditions {
     }
 
     /// Returns the status of the response if a precondition does not hold.
-    fn check(&self, Resource { exists, etag, modified }: Resource<'_>) -> Option<StatusCode> {
+    fn check(
+        &self,
+        Resource {
+            exists,
+            etag,
+            modified,
+        }: Resource<'_>,
+    ) -> Option<StatusCode> {
         let has_changed = match &self.matches {
             Some(tags) => !(exists && tags.match_strongly(etag)),
-            None => modified.zip(self.unmodified_since).is_some_and(|(modified, since)| modified > since),
+            None => modified
+                .zip(self.unmodified_since)
+                .is_some_and(|(modified, since)| modified > since),
         };
         let is_known = match &self.none_match {
             Some(tags) => exists && tags.match_weakly(etag),
-            None => modified.zip(self.modified_since).is_some_and(|(modified, since)| modified <= since),
+            None => modified
+                .zip(self.modified_since)
+                .is_some_and(|(modified, since)| modified <= since),
         };
         if has_changed || (is_known && !self.is_read) {
             return Some(StatusCode::PRECONDITION_FAILED);
@@ -142,7 +169,12 @@ impl Preconditions {
     /// Returns the response if a precondition does not hold for a key.
     pub fn refusal(&self, found: &Answer) -> Option<Response> {
         let etag = etag_of(&found.siblings);
-        let latest = found.siblings.versions().iter().map(|version| version.written_at).max();
+        let latest = found
+            .siblings
+            .versions()
+            .iter()
+            .map(|version| version.written_at)
+            .max();
         self.response(Resource {
             exists: etag.is_some(),
             etag: etag.as_deref(),
@@ -152,13 +184,20 @@ impl Preconditions {
 
     /// Returns the response if a precondition does not hold for the object that a read would return.
     pub fn refusal_of_object(&self, etag: &str, modified: SystemTime) -> Option<Response> {
-        self.response(Resource { exists: true, etag: Some(etag), modified: Some(modified) })
+        self.response(Resource {
+            exists: true,
+            etag: Some(etag),
+            modified: Some(modified),
+        })
     }
 
     /// Returns the response if a precondition does not hold for a resource that exists but has neither an
     /// entity tag nor a date.
     pub fn refusal_without_tag(&self) -> Option<Response> {
-        self.response(Resource { exists: true, ..Resource::default() })
+        self.response(Resource {
+            exists: true,
+            ..Resource::default()
+        })
     }
 }
 
@@ -216,11 +255,20 @@ mod tests {
     #[test]
     fn preconditions_follow_rfc_9110() {
         let modified = httpdate::parse_http_date("Sun, 22 Nov 2026 08:36:55 GMT").ok();
-        let object = Resource { exists: true, etag: Some("t"), modified };
-        let deleted = Resource { modified, ..Resource::default() };
+        let object = Resource {
+            exists: true,
+            etag: Some("t"),
+            modified,
+        };
+        let deleted = Resource {
+            modified,
+            ..Resource::default()
+        };
         for case in CASES.trim().lines() {
             let (expected, lines) = case.trim().split_at(16);
-            let lines = lines.split('|').map(|line| line.split_once(": ").expect("a header"));
+            let lines = lines
+                .split('|')
+                .map(|line| line.split_once(": ").expect("a header"));
             let headers: HeaderMap = lines
                 .map(|(name, value)| {
                     (
@@ -238,7 +286,9 @@ mod tests {
                 write.check(Resource::default()),
             ];
             assert_eq!(
-                statuses.map(|status| status.unwrap_or_default().as_u16().to_string()).join(" "),
+                statuses
+                    .map(|status| status.unwrap_or_default().as_u16().to_string())
+                    .join(" "),
                 expected.trim(),
                 "{case}"
             );

@@ -59,7 +59,10 @@ pub(super) enum Api {
 #[derive(Clone, Debug)]
 enum Verb {
     Read(ReadOptions),
-    Change { options: WriteOptions, returns_value: bool },
+    Change {
+        options: WriteOptions,
+        returns_value: bool,
+    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,7 +89,10 @@ impl DataType {
         };
         let includes_context = head.query.switch("include_context")?.unwrap_or(true);
         let verb = if is_change {
-            Verb::Change { options: head.query.write_options()?, returns_value }
+            Verb::Change {
+                options: head.query.write_options()?,
+                returns_value,
+            }
         } else {
             Verb::Read(head.query.read_options()?)
         };
@@ -95,8 +101,9 @@ impl DataType {
         } else {
             Preconditions::for_read(head.headers)
         };
-        let check =
-            (is_change && !preconditions.is_empty()).then(|| head.query.read_options()).transpose()?;
+        let check = (is_change && !preconditions.is_empty())
+            .then(|| head.query.read_options())
+            .transpose()?;
         let timeout = head.query.timeout_unless_zero()?;
         Ok(Self {
             context_format: head.query.defaults.context_format,
@@ -143,14 +150,24 @@ impl DataType {
     }
 
     pub fn shows_value(&self) -> bool {
-        matches!(self.verb, Verb::Read(_) | Verb::Change { returns_value: true, .. })
+        matches!(
+            self.verb,
+            Verb::Read(_)
+                | Verb::Change {
+                    returns_value: true,
+                    ..
+                }
+        )
     }
 
     /// Returns the bucket's data type, or an error response if the bucket does not fit the request. `props`
     /// is `None` if the bucket type does not exist.
     pub fn check_bucket(&self, props: Option<&EffectiveProps>) -> Result<BucketDataType, Box<Response>> {
-        let refuse =
-            |status, text: &str| Err(Box::new(ErrorCode::WrongType.add_to(response::text(status, text))));
+        let refuse = |status, text: &str| {
+            Err(Box::new(
+                ErrorCode::WrongType.add_to(response::text(status, text)),
+            ))
+        };
         let bucket_type = &self.path.bucket.bucket_type;
         let Some(props) = props else {
             let name = String::from_utf8_lossy(bucket_type);
@@ -159,7 +176,10 @@ impl DataType {
         };
         let kind = match (self.api, props.datatype) {
             (Api::Counter, _) if self.is_change() && props.policy != Policy::KeepSiblings => {
-                return refuse(StatusCode::CONFLICT, "Counters require bucket property 'allow_mult=true'");
+                return refuse(
+                    StatusCode::CONFLICT,
+                    "Counters require bucket property 'allow_mult=true'",
+                );
             }
             (Api::Counter, _) => Kind::Counter,
             (Api::Typed, _) if bucket_type == Key::DEFAULT_TYPE => {
@@ -180,14 +200,21 @@ impl DataType {
                 &format!("the bucket type holds the data type {name}, not {expected}\n"),
             );
         }
-        Ok(BucketDataType { kind, precision: props.hll_precision })
+        Ok(BucketDataType {
+            kind,
+            precision: props.hll_precision,
+        })
     }
 
     fn redirect_to_counters(&self) -> Response {
         let text = "Counters in the default bucket-type should use the legacy URL\n";
         let key = self.key.as_ref().map(|key| quote(key.key())).unwrap_or_default();
         let location = format!("/buckets/{}/counters/{key}", quote(&self.path.bucket.name));
-        with(response::text(StatusCode::MOVED_PERMANENTLY, text), LOCATION, location.as_bytes())
+        with(
+            response::text(StatusCode::MOVED_PERMANENTLY, text),
+            LOCATION,
+            location.as_bytes(),
+        )
     }
 
     /// Returns the key, or `None` for a read without a key. If the node has to generate the key, retries of
@@ -224,7 +251,10 @@ impl DataType {
         match (result, self.api) {
             (Ok(answer), _) => self.render_done(data_type, key, answer),
             (Err(ClientError::Invalid(cartwheel_core::InvalidRequest::OneValue)), _) => ErrorCode::WrongType
-                .add_to(response::text(StatusCode::FORBIDDEN, "Bucket must be allow_mult=true\n")),
+                .add_to(response::text(
+                    StatusCode::FORBIDDEN,
+                    "Bucket must be allow_mult=true\n",
+                )),
             (Err(error), Api::Counter) => response::failed(error),
             (Err(error), Api::Typed) => response::vary_encoding(response::failed(error)),
         }
@@ -248,7 +278,13 @@ impl DataType {
                 let refusal = self.preconditions.refusal_without_tag();
                 refusal.unwrap_or_else(|| self.render_value(&value, &answer.context()))
             }
-            (Verb::Change { returns_value: false, .. }, _) | (_, None) => self.empty_response(),
+            (
+                Verb::Change {
+                    returns_value: false, ..
+                },
+                _,
+            )
+            | (_, None) => self.empty_response(),
             (_, Some(value)) => self.render_value(&value, &answer.context()),
         };
         if self.is_change() && self.key.is_none() {
@@ -264,11 +300,17 @@ impl DataType {
     }
 
     fn render_value(&self, value: &datatype::DataType, context: &Context) -> Response {
-        match matches!(self.api, Api::Counter).then(|| value.to_state()).as_deref() {
+        match matches!(self.api, Api::Counter)
+            .then(|| value.to_state())
+            .as_deref()
+        {
             Some(State::Counter(counter)) => response::text(StatusCode::OK, counter.value().to_string()),
             _ => {
                 let context = self.includes_context.then(|| self.context_format.encode(context));
-                response::json(StatusCode::OK, json::encode(value, context.as_deref(), self.invalid_bytes))
+                response::json(
+                    StatusCode::OK,
+                    json::encode(value, context.as_deref(), self.invalid_bytes),
+                )
             }
         }
     }

@@ -37,7 +37,11 @@ impl Delete {
         let key = path.key(key)?;
         let context = fields::context(head.headers, fields::VCLOCK)?;
         let (read, write) = head.query.delete_options()?;
-        let attempt = if context.is_some() { attempt(head.headers)? } else { 0 };
+        let attempt = if context.is_some() {
+            attempt(head.headers)?
+        } else {
+            0
+        };
         Ok(Self {
             context_format: head.query.defaults.context_format,
             key,
@@ -89,12 +93,20 @@ impl Delete {
     }
 
     pub fn write_op(&self, context: Context) -> ClientOp {
-        ClientOp::Put { context, value: Value::Tombstone, options: self.write.clone() }
+        ClientOp::Put {
+            context,
+            value: Value::Tombstone,
+            options: self.write.clone(),
+        }
     }
 
     pub fn render(&self, result: &Result<Answer, ClientError>) -> Response {
         response::vary_encoding(match result {
-            Ok(_) => with(response::empty(StatusCode::NO_CONTENT), CONTENT_TYPE, b"text/html"),
+            Ok(_) => with(
+                response::empty(StatusCode::NO_CONTENT),
+                CONTENT_TYPE,
+                b"text/html",
+            ),
             Err(ClientError::NoType) => response::no_type(&self.key),
             Err(error) => response::failed(error),
         })

@@ -24,7 +24,9 @@ pub(super) fn content(headers: &HeaderMap) -> Result<Content, Refusal> {
     Ok(Content {
         content_type: Some(content_type),
         charset,
-        content_encoding: headers.get(CONTENT_ENCODING).map(|value| Bytes::copy_from_slice(value.as_bytes())),
+        content_encoding: headers
+            .get(CONTENT_ENCODING)
+            .map(|value| Bytes::copy_from_slice(value.as_bytes())),
         links: links(headers)?,
         usermeta: user_meta(headers),
         indexes: indexes(headers)?,
@@ -33,13 +35,18 @@ pub(super) fn content(headers: &HeaderMap) -> Result<Content, Refusal> {
 }
 
 pub(super) fn context(headers: &HeaderMap, name: &str) -> Result<Option<Context>, Refusal> {
-    let Some(header) = headers.get(name) else { return Ok(None) };
+    let Some(header) = headers.get(name) else {
+        return Ok(None);
+    };
     if headers.get_all(name).iter().any(|other| other != header) {
         return Err(Refusal::Context(format!("{name} has several values")));
     }
-    let bytes =
-        BASE64_STANDARD.decode(header.as_bytes()).map_err(|error| Refusal::Context(error.to_string()))?;
-    cartwheel_wire::decode_context(&bytes).map(Some).map_err(|error| Refusal::Context(error.to_string()))
+    let bytes = BASE64_STANDARD
+        .decode(header.as_bytes())
+        .map_err(|error| Refusal::Context(error.to_string()))?;
+    cartwheel_wire::decode_context(&bytes)
+        .map(Some)
+        .map_err(|error| Refusal::Context(error.to_string()))
 }
 
 pub(super) fn vclock(answer: &Answer, format: ContextFormat) -> String {
@@ -48,11 +55,17 @@ pub(super) fn vclock(answer: &Answer, format: ContextFormat) -> String {
 
 /// Returns the media type exactly as the client sent it. The response to the write echoes it.
 pub(super) fn raw_content_type(headers: &HeaderMap) -> Bytes {
-    headers.get(CONTENT_TYPE).map(|value| Bytes::copy_from_slice(value.as_bytes())).unwrap_or_default()
+    headers
+        .get(CONTENT_TYPE)
+        .map(|value| Bytes::copy_from_slice(value.as_bytes()))
+        .unwrap_or_default()
 }
 
 pub fn is_json(headers: &HeaderMap) -> bool {
-    let header = headers.get(CONTENT_TYPE).map(|value| value.as_bytes()).unwrap_or_default();
+    let header = headers
+        .get(CONTENT_TYPE)
+        .map(|value| value.as_bytes())
+        .unwrap_or_default();
     let media_type = header.split(|&byte| byte == b';').next().unwrap_or_default();
     media_type.trim_ascii().eq_ignore_ascii_case(b"application/json")
 }
@@ -90,7 +103,9 @@ fn links(headers: &HeaderMap) -> Result<Vec<crate::content::Link>, Refusal> {
 
 fn user_meta(headers: &HeaderMap) -> Vec<Pair> {
     let named = |(name, value): (&http::HeaderName, &http::HeaderValue)| {
-        name.as_str().strip_prefix(META_PREFIX).map(|key| Pair::new(key.as_bytes(), value.as_bytes()))
+        name.as_str()
+            .strip_prefix(META_PREFIX)
+            .map(|key| Pair::new(key.as_bytes(), value.as_bytes()))
     };
     headers.iter().filter_map(named).collect()
 }
@@ -98,15 +113,22 @@ fn user_meta(headers: &HeaderMap) -> Vec<Pair> {
 fn indexes(headers: &HeaderMap) -> Result<Vec<Pair>, Refusal> {
     let mut entries = Vec::new();
     for (name, values) in headers {
-        let Some(field) = name.as_str().strip_prefix(INDEX_PREFIX) else { continue };
-        entries.extend(split_values(values.as_bytes()).into_iter().map(|value| (field.as_bytes(), value)));
+        let Some(field) = name.as_str().strip_prefix(INDEX_PREFIX) else {
+            continue;
+        };
+        entries.extend(
+            split_values(values.as_bytes())
+                .into_iter()
+                .map(|value| (field.as_bytes(), value)),
+        );
     }
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
     index_entry::normalize(entries).map_err(|error| match error {
         IndexEntryError::Field(field) => Refusal::IndexField(text(field)),
-        IndexEntryError::Value { field, value } => {
-            Refusal::IndexValue { field: text(field), value: text(value) }
-        }
+        IndexEntryError::Value { field, value } => Refusal::IndexValue {
+            field: text(field),
+            value: text(value),
+        },
     })
 }
 
@@ -114,8 +136,9 @@ fn indexes(headers: &HeaderMap) -> Result<Vec<Pair>, Refusal> {
 /// `50.1,14.4` is one value.
 fn split_values(mut values: &[u8]) -> Vec<&[u8]> {
     let mut parts = Vec::new();
-    while let Some(comma) =
-        values.windows(2).position(|pair| pair[0] == b',' && pair[1].is_ascii_whitespace())
+    while let Some(comma) = values
+        .windows(2)
+        .position(|pair| pair[0] == b',' && pair[1].is_ascii_whitespace())
     {
         parts.push(&values[..comma]);
         values = &values[comma + 2..];
@@ -129,12 +152,18 @@ mod tests {
     use super::*;
 
     fn parsed(media_type: &'static str) -> Result<(Bytes, Option<Bytes>), Refusal> {
-        content_type(&HeaderMap::from_iter([(CONTENT_TYPE, http::HeaderValue::from_static(media_type))]))
+        content_type(&HeaderMap::from_iter([(
+            CONTENT_TYPE,
+            http::HeaderValue::from_static(media_type),
+        )]))
     }
 
     #[test]
     fn a_media_type_keeps_its_other_parameters() {
-        assert_eq!(parsed("text/plain; charset=utf-8"), Ok(("text/plain".into(), Some("utf-8".into()))));
+        assert_eq!(
+            parsed("text/plain; charset=utf-8"),
+            Ok(("text/plain".into(), Some("utf-8".into())))
+        );
         let form = parsed("multipart/form-data; boundary=x");
         assert_eq!(form, Ok(("multipart/form-data; boundary=x".into(), None)));
         assert_eq!(parsed("bogus"), Err(Refusal::MediaType("bogus".to_owned())));
@@ -143,7 +172,10 @@ mod tests {
     #[test]
     fn the_names_of_media_types_ignore_case() {
         let is_json = |media_type| {
-            is_json(&HeaderMap::from_iter([(CONTENT_TYPE, http::HeaderValue::from_static(media_type))]))
+            is_json(&HeaderMap::from_iter([(
+                CONTENT_TYPE,
+                http::HeaderValue::from_static(media_type),
+            )]))
         };
         assert!(is_json("application/json") && is_json("Application/JSON ; charset=UTF-8"));
         assert!(!is_json("application/jsonp") && !is_json("text/plain"));
@@ -151,9 +183,15 @@ mod tests {
 
     #[test]
     fn index_values_are_split_at_commas_with_a_space() {
-        let headers = [("x-riak-index-loc_bin", "50.1,14.4, 48.2,16.4"), ("x-riak-index-n_int", "10, 9, 9")];
+        let headers = [
+            ("x-riak-index-loc_bin", "50.1,14.4, 48.2,16.4"),
+            ("x-riak-index-n_int", "10, 9, 9"),
+        ];
         let headers = headers.map(|(name, value)| {
-            (http::HeaderName::from_static(name), http::HeaderValue::from_static(value))
+            (
+                http::HeaderName::from_static(name),
+                http::HeaderValue::from_static(value),
+            )
         });
         let entries = indexes(&HeaderMap::from_iter(headers)).expect("entries");
         let pair = |field: &str, value: &str| Pair::new(field.as_bytes(), value.as_bytes());

@@ -52,7 +52,9 @@ impl Get {
 
     pub fn render(&self, result: &Result<Answer, ClientError>) -> Response {
         match result {
-            Ok(answer) => self.render_found(answer).unwrap_or_else(|error| object::undecodable(&error)),
+            Ok(answer) => self
+                .render_found(answer)
+                .unwrap_or_else(|error| object::undecodable(&error)),
             Err(ClientError::NoType) => response::no_type(&self.key),
             Err(error) => response::failed(error),
         }
@@ -67,7 +69,10 @@ impl Get {
             (None, [version]) => self.render_one(answer, version),
             (None, versions) => self.render_siblings(answer, versions),
             (Some(vtag), versions) => {
-                match versions.iter().find(|version| vtag::of_version(version.dot) == *vtag) {
+                match versions
+                    .iter()
+                    .find(|version| vtag::of_version(version.dot) == *vtag)
+                {
                     Some(version) => self.render_one(answer, version),
                     None => Ok(response::refused(&Refusal::NoSuchPage)),
                 }
@@ -77,18 +82,26 @@ impl Get {
 
     fn render_one(&self, answer: &Answer, version: &Version) -> Result<Response, ContentError> {
         let rendered = RenderedVersion::new(version)?;
-        let can_decode = rendered.encoding().is_none_or(|encoding| self.encodings.admits(&encoding));
+        let can_decode = rendered
+            .encoding()
+            .is_none_or(|encoding| self.encodings.admits(&encoding));
         if !can_decode || !self.accept.admits(&rendered.content_type()) {
             return Ok(response::refused(&Refusal::NotAcceptable));
         }
         if let Some(without_object) = self.without_object(&rendered.vtag, rendered.modified) {
             return Ok(without_object);
         }
-        Ok(rendered.render((self.key.bucket(), self.form), &fields::vclock(answer, self.context_format)))
+        Ok(rendered.render(
+            (self.key.bucket(), self.form),
+            &fields::vclock(answer, self.context_format),
+        ))
     }
 
     fn render_siblings(&self, answer: &Answer, versions: &[Version]) -> Result<Response, ContentError> {
-        let rendered = versions.iter().map(RenderedVersion::new).collect::<Result<Vec<_>, _>>()?;
+        let rendered = versions
+            .iter()
+            .map(RenderedVersion::new)
+            .collect::<Result<Vec<_>, _>>()?;
         let etag = vtag::of_siblings(&answer.siblings);
         let latest = rendered.iter().map(|sibling| sibling.modified).max();
         if let Some(without_object) = latest.and_then(|latest| self.without_object(&etag, latest)) {
@@ -99,7 +112,14 @@ impl Get {
         };
         let bucket_and_form = (self.key.bucket(), self.form);
         let vclock = fields::vclock(answer, self.context_format);
-        Ok(siblings::render(form, answer, &vclock, &rendered, bucket_and_form, "Accept, Accept-Encoding"))
+        Ok(siblings::render(
+            form,
+            answer,
+            &vclock,
+            &rendered,
+            bucket_and_form,
+            "Accept, Accept-Encoding",
+        ))
     }
 
     /// Returns a response without the object if a precondition does not hold, or if the client already has

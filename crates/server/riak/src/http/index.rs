@@ -50,11 +50,18 @@ impl Index {
         let is_streamed = flag(&head.query, "stream")?;
         // In a query string, `+` stands for a space. A client may have sent the continuation without
         // percent-encoding it.
-        let after = head.query.text("continuation").map(|token| token.replace(' ', "+").into_bytes());
+        let after = head
+            .query
+            .text("continuation")
+            .map(|token| token.replace(' ', "+").into_bytes());
         let listing = Listing {
             query: index_request.query.clone(),
             limit: max_results(&head.query)?,
-            after: after.as_deref().map(index::decode_continuation).transpose().map_err(to_refusal)?,
+            after: after
+                .as_deref()
+                .map(index::decode_continuation)
+                .transpose()
+                .map_err(to_refusal)?,
             timeout: head.query.timeout_unless_zero()?,
         };
         // This parameter has no effect, but an invalid value is rejected.
@@ -85,19 +92,34 @@ impl Index {
 
     fn json_field<'a>(&self, entries: impl Iterator<Item = &'a Entry>) -> String {
         if !self.returns_terms {
-            return format!("\"keys\":{}", self.invalid_bytes.list(entries.map(|entry| &entry.key)));
+            return format!(
+                "\"keys\":{}",
+                self.invalid_bytes.list(entries.map(|entry| &entry.key))
+            );
         }
         let text = |bytes: &[u8]| self.invalid_bytes.string(bytes);
-        let pair =
-            |entry: &Entry| format!("{{{}:{}}}", text(&self.index_request.term(entry)), text(&entry.key));
-        format!("\"results\":[{}]", entries.map(pair).collect::<Vec<_>>().join(","))
+        let pair = |entry: &Entry| {
+            format!(
+                "{{{}:{}}}",
+                text(&self.index_request.term(entry)),
+                text(&entry.key)
+            )
+        };
+        format!(
+            "\"results\":[{}]",
+            entries.map(pair).collect::<Vec<_>>().join(",")
+        )
     }
 
     pub fn whole(&self, entries: &[Entry]) -> Response {
         let continuation = self.continuation(entries.len(), entries.last());
-        let continuation =
-            continuation.map(|token| format!("\"continuation\":\"{token}\",")).unwrap_or_default();
-        response::json(StatusCode::OK, format!("{{{continuation}{}}}", self.json_field(entries.iter())))
+        let continuation = continuation
+            .map(|token| format!("\"continuation\":\"{token}\","))
+            .unwrap_or_default();
+        response::json(
+            StatusCode::OK,
+            format!("{{{continuation}{}}}", self.json_field(entries.iter())),
+        )
     }
 
     /// Creates the response for a query that failed before the response started.
@@ -108,14 +130,25 @@ impl Index {
                 response::refused(&Refusal::UnknownType(bucket_type))
             }
             ListingError::Timeout => response::refused(&Refusal::TimedOut),
-            error => response::text(StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", index::reason(error))),
+            error => response::text(
+                StatusCode::SERVICE_UNAVAILABLE,
+                format!("{}\n", index::reason(error)),
+            ),
         };
-        with(crate::ErrorCode::from(error).add_to(response), response::ERROR, error.to_string().as_bytes())
+        with(
+            crate::ErrorCode::from(error).add_to(response),
+            response::ERROR,
+            error.to_string().as_bytes(),
+        )
     }
 
     pub fn head(&self, boundary: &str) -> http::Response<()> {
         let content_type = format!("multipart/mixed;boundary={boundary}");
-        let response = with(response::empty(StatusCode::OK), CONTENT_TYPE, content_type.as_bytes());
+        let response = with(
+            response::empty(StatusCode::OK),
+            CONTENT_TYPE,
+            content_type.as_bytes(),
+        );
         response::vary_encoding(response).map(|_| ())
     }
 
@@ -145,16 +178,26 @@ fn flag(query: &Query<'_>, name: &'static str) -> Result<bool, Refusal> {
     match value.to_ascii_lowercase().as_str() {
         "false" => Ok(false),
         "true" => Ok(true),
-        _ => Err(Refusal::Parameter { name, value: value.to_owned(), allowed: "a boolean" }),
+        _ => Err(Refusal::Parameter {
+            name,
+            value: value.to_owned(),
+            allowed: "a boolean",
+        }),
     }
 }
 
 fn max_results(query: &Query<'_>) -> Result<Option<u32>, Refusal> {
     let name = "max_results";
-    let Some(text) = query.text(name) else { return Ok(None) };
+    let Some(text) = query.text(name) else {
+        return Ok(None);
+    };
     match text.parse() {
         Ok(max) if max > 0 => Ok(Some(max)),
-        _ => Err(Refusal::Parameter { name, value: text.to_owned(), allowed: "a positive integer" }),
+        _ => Err(Refusal::Parameter {
+            name,
+            value: text.to_owned(),
+            allowed: "a positive integer",
+        }),
     }
 }
 
@@ -164,7 +207,10 @@ mod tests {
     use crate::http::Defaults;
 
     fn index(target: &str) -> Result<Index, Refusal> {
-        let (head, ()) = http::Request::get(target).body(()).expect("a request").into_parts();
+        let (head, ()) = http::Request::get(target)
+            .body(())
+            .expect("a request")
+            .into_parts();
         match super::super::Call::parse(&head, &Defaults::new(3)) {
             Ok(super::super::Call::Index(index)) => Ok(*index),
             Ok(other) => panic!("{other:?}"),
@@ -178,7 +224,10 @@ mod tests {
 
     fn entry(number: &str, key: &str) -> Entry {
         let term = Kind::Int.encode(number.as_bytes()).expect("an integer");
-        Entry { term, key: Bytes::copy_from_slice(key.as_bytes()) }
+        Entry {
+            term,
+            key: Bytes::copy_from_slice(key.as_bytes()),
+        }
     }
 
     #[test]
@@ -191,29 +240,49 @@ mod tests {
         assert_eq!(body("/buckets/x/index/n_int/-1/9"), "{\"keys\":[\"a\",\"b\"]}");
         let return_terms = body("/buckets/x/index/n_int/-1/9?return_terms=true");
         assert_eq!(return_terms, "{\"results\":[{\"-1\":\"a\"},{\"5\":\"b\"}]}");
-        assert_eq!(body("/buckets/x/index/n_int/5?return_terms=true"), "{\"keys\":[\"a\",\"b\"]}");
+        assert_eq!(
+            body("/buckets/x/index/n_int/5?return_terms=true"),
+            "{\"keys\":[\"a\",\"b\"]}"
+        );
         let page = body("/types/t/buckets/x/index/n_int/-1/9?max_results=2");
         let continuation = index::continuation(&entries[1]);
-        assert_eq!(page, format!("{{\"continuation\":\"{continuation}\",\"keys\":[\"a\",\"b\"]}}"));
+        assert_eq!(
+            page,
+            format!("{{\"continuation\":\"{continuation}\",\"keys\":[\"a\",\"b\"]}}")
+        );
         assert!(!body("/buckets/x/index/n_int/-1/9?max_results=3").contains("continuation"));
     }
 
     #[test]
     fn a_streamed_response_matches_riaks() {
         let streamed = index("/buckets/x1/index/b_bin/a/z?stream=true").expect("the request is valid");
-        let entries =
-            [Entry { term: "aa".into(), key: "i2".into() }, Entry { term: "bb".into(), key: "i2".into() }];
+        let entries = [
+            Entry {
+                term: "aa".into(),
+                key: "i2".into(),
+            },
+            Entry {
+                term: "bb".into(),
+                key: "i2".into(),
+            },
+        ];
         let body = [streamed.part("B", entries.iter()), streamed.end("B")].concat();
         assert_eq!(
             String::from_utf8_lossy(&body),
             "\r\n--B\r\nContent-Type: application/json\r\n\r\n{\"keys\":[\"i2\",\"i2\"]}\r\n--B--\r\n"
         );
-        assert_eq!(streamed.head("B").headers()["content-type"], "multipart/mixed;boundary=B");
+        assert_eq!(
+            streamed.head("B").headers()["content-type"],
+            "multipart/mixed;boundary=B"
+        );
     }
 
     #[test]
     fn a_continuation_is_accepted_with_and_without_percent_encoding() {
-        let last = Entry { term: "a~~>".into(), key: "a~~>".into() };
+        let last = Entry {
+            term: "a~~>".into(),
+            key: "a~~>".into(),
+        };
         let continuation = index::continuation(&last);
         assert!(continuation.contains('+'), "{continuation}");
         for text in [continuation.replace('+', "%2B"), continuation] {

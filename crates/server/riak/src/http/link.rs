@@ -71,7 +71,12 @@ pub(super) fn render(links: &[Link], bucket: &[u8], form: PathForm) -> impl fmt:
     fmt::from_fn(move |f| {
         let quoted = |name: &Option<bytes::Bytes>| quote(name.as_deref().unwrap_or_default());
         for Link { bucket, key, tag } in links {
-            write!(f, "<{}>; riaktag=\"{}\", ", form.key(&quoted(bucket), &quoted(key)), quoted(tag))?;
+            write!(
+                f,
+                "<{}>; riaktag=\"{}\", ",
+                form.key(&quoted(bucket), &quoted(key)),
+                quoted(tag)
+            )?;
         }
         write!(f, "<{}{}>; rel=\"up\"", form.prefix(), percent_encoded(bucket))
     })
@@ -90,13 +95,20 @@ mod tests {
         let old = "</riak/b%20c/a%2Fb>; riaktag=\"next\", </riak/p1>; rel=\"up\"";
         assert_eq!(render(&links, b"p1", PathForm::Riak).to_string(), old);
         assert_eq!(parse(old), Ok(links));
-        assert_eq!(parse("</riak/b/k>; riaktag=\"t\"").map(|links| links.len()), Ok(1));
+        assert_eq!(
+            parse("</riak/b/k>; riaktag=\"t\"").map(|links| links.len()),
+            Ok(1)
+        );
     }
 
     #[test]
     fn malformed_links_are_refused() {
-        for bad in ["bogus", "</buckets/b/keys/k>", "</buckets/b/keys/k>; riaktag=t", "<b/k>; riaktag=\"t\""]
-        {
+        for bad in [
+            "bogus",
+            "</buckets/b/keys/k>",
+            "</buckets/b/keys/k>; riaktag=t",
+            "<b/k>; riaktag=\"t\"",
+        ] {
             assert_eq!(parse(bad), Err(Refusal::Link), "{bad}");
         }
     }

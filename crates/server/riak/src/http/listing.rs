@@ -78,12 +78,20 @@ impl ListRequest {
 
     pub fn listing(&self) -> Listing {
         let query = match &self.target {
-            ListTarget::Keys(bucket) => CoreQuery::Keys { bucket: bucket.clone(), span: Span::default() },
-            ListTarget::Buckets(bucket_type) => {
-                CoreQuery::Buckets { bucket_type: Bytes::copy_from_slice(bucket_type) }
-            }
+            ListTarget::Keys(bucket) => CoreQuery::Keys {
+                bucket: bucket.clone(),
+                span: Span::default(),
+            },
+            ListTarget::Buckets(bucket_type) => CoreQuery::Buckets {
+                bucket_type: Bytes::copy_from_slice(bucket_type),
+            },
         };
-        Listing { query, after: None, limit: None, timeout: self.timeout }
+        Listing {
+            query,
+            after: None,
+            limit: None,
+            timeout: self.timeout,
+        }
     }
 
     pub fn nothing(&self) -> Response {
@@ -97,8 +105,15 @@ impl ListRequest {
     /// Encodes the whole body: the properties of the bucket, if they are given, and all names.
     pub fn all<'a>(&self, props: Option<&OwnerProps>, entries: impl Iterator<Item = &'a Entry>) -> Bytes {
         let names = self.invalid_bytes.list(entries.map(|entry| &entry.key));
-        let props = self.props_object(props).map(|object| format!(",\"props\":{}", object["props"]));
-        format!("{{\"{}\":{names}{}}}", self.target.name(), props.unwrap_or_default()).into()
+        let props = self
+            .props_object(props)
+            .map(|object| format!(",\"props\":{}", object["props"]));
+        format!(
+            "{{\"{}\":{names}{}}}",
+            self.target.name(),
+            props.unwrap_or_default()
+        )
+        .into()
     }
 
     pub fn opening(&self, props: Option<&OwnerProps>) -> Option<Bytes> {
@@ -158,7 +173,10 @@ mod tests {
     use crate::http::Defaults;
 
     fn list(target: &str) -> Result<ListRequest, Refusal> {
-        let (head, ()) = http::Request::get(target).body(()).expect("a request").into_parts();
+        let (head, ()) = http::Request::get(target)
+            .body(())
+            .expect("a request")
+            .into_parts();
         match super::super::Call::parse(&head, &Defaults::new(3)) {
             Ok(super::super::Call::List(list)) => Ok(list),
             Ok(other) => panic!("{other:?}"),
@@ -169,14 +187,26 @@ mod tests {
     #[test]
     fn the_path_and_the_query_determine_the_listing() {
         let keys = list("/types/t/buckets/b%2Fc/keys?keys=stream&timeout=5").expect("the request is valid");
-        let bucket = Bucket { bucket_type: b"t".to_vec(), name: b"b/c".to_vec() };
-        assert_eq!((&keys.target, keys.form), (&ListTarget::Keys(bucket), ResponseForm::Stream));
+        let bucket = Bucket {
+            bucket_type: b"t".to_vec(),
+            name: b"b/c".to_vec(),
+        };
+        assert_eq!(
+            (&keys.target, keys.form),
+            (&ListTarget::Keys(bucket), ResponseForm::Stream)
+        );
         assert_eq!(keys.listing().timeout, Some(Duration::from_millis(5)));
         let buckets = list("/buckets?buckets=true").expect("the request is valid");
         assert_eq!(&buckets.target, &ListTarget::Buckets(b"default".to_vec()));
         assert_eq!(buckets.form, ResponseForm::Whole);
-        assert_eq!(list("/buckets/b/keys").expect("the request is valid").form, ResponseForm::Nothing);
-        assert_eq!(list("/buckets/b/keys?keys=true&timeout=x"), Err(Refusal::Timeout("x".to_owned())));
+        assert_eq!(
+            list("/buckets/b/keys").expect("the request is valid").form,
+            ResponseForm::Nothing
+        );
+        assert_eq!(
+            list("/buckets/b/keys?keys=true&timeout=x"),
+            Err(Refusal::Timeout("x".to_owned()))
+        );
         let expired = list("/buckets/b/keys?keys=true&timeout=0").expect("the request is valid");
         assert_eq!(expired.listing().timeout, Some(Duration::ZERO));
     }
@@ -186,16 +216,26 @@ mod tests {
         let keys = list("/buckets/b/keys?keys=stream").expect("the request is valid");
         assert_eq!(list("/riak/b?keys=stream&props=false"), Ok(keys.clone()));
         let with_props = list("/riak/b?keys=stream").expect("the request is valid");
-        assert_eq!((&with_props.target, with_props.form), (&keys.target, ResponseForm::Stream));
+        assert_eq!(
+            (&with_props.target, with_props.form),
+            (&keys.target, ResponseForm::Stream)
+        );
         assert!(with_props.props.is_some());
         assert_eq!(list("/riak?buckets=true"), list("/buckets?buckets=true"));
-        assert_eq!(list("/riak/b?props=false"), Err(Refusal::NoSuchPage), "neither keys nor properties");
+        assert_eq!(
+            list("/riak/b?props=false"),
+            Err(Refusal::NoSuchPage),
+            "neither keys nor properties"
+        );
     }
 
     #[test]
     fn names_are_encoded_as_json_and_errors_have_riaks_texts() {
         let keys = list("/buckets/b/keys?keys=true").expect("the request is valid");
-        let entry = |key: &'static [u8]| Entry { term: Bytes::new(), key: Bytes::from_static(key) };
+        let entry = |key: &'static [u8]| Entry {
+            term: Bytes::new(),
+            key: Bytes::from_static(key),
+        };
         let entries = [entry(b"a\"b"), entry(b"\xff")];
         assert_eq!(keys.names(entries.iter()), "{\"keys\":[\"a\\\"b\",\"\u{fffd}\"]}");
         assert_eq!(keys.error(&ListingError::Timeout), "{\"error\":\"timeout\"}");

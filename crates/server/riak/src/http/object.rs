@@ -46,7 +46,11 @@ impl RenderedVersion {
     }
 
     pub fn content_type(&self) -> Cow<'_, str> {
-        let media_type = self.content.content_type.as_deref().unwrap_or(b"application/octet-stream");
+        let media_type = self
+            .content
+            .content_type
+            .as_deref()
+            .unwrap_or(b"application/octet-stream");
         let media_type = String::from_utf8_lossy(media_type);
         match &self.content.charset {
             Some(charset) => format!("{media_type}; charset={}", String::from_utf8_lossy(charset)).into(),
@@ -64,7 +68,10 @@ impl RenderedVersion {
         let named = |prefix: &str, key: &[u8]| format!("{prefix}{}", String::from_utf8_lossy(key));
         let mut headers: Vec<(String, Vec<u8>)> = Vec::new();
         for pair in self.content.usermeta.iter().take(CUSTOM_HEADERS_MAX) {
-            headers.push((named(META_PREFIX, &pair.key), pair.value.clone().unwrap_or_default().to_vec()));
+            headers.push((
+                named(META_PREFIX, &pair.key),
+                pair.value.clone().unwrap_or_default().to_vec(),
+            ));
         }
         let metas = headers.len();
         let mut omitted = self.content.usermeta.len() - metas;
@@ -81,7 +88,12 @@ impl RenderedVersion {
         if omitted > 0 {
             headers.push(("x-cartwheel-omitted".to_owned(), omitted.to_string().into_bytes()));
         }
-        let date = |time| ("x-cartwheel-expires".to_owned(), httpdate::fmt_http_date(time).into_bytes());
+        let date = |time| {
+            (
+                "x-cartwheel-expires".to_owned(),
+                httpdate::fmt_http_date(time).into_bytes(),
+            )
+        };
         headers.extend(self.expires.map(date));
         headers
     }
@@ -90,11 +102,17 @@ impl RenderedVersion {
         let content_type = self.content_type();
         let value = self.content.value.clone();
         let mut response = response::with_body(StatusCode::OK, content_type.as_bytes(), value);
-        set(&mut response, HeaderName::from_static(fields::VCLOCK), vclock.as_bytes());
+        set(
+            &mut response,
+            HeaderName::from_static(fields::VCLOCK),
+            vclock.as_bytes(),
+        );
         for (name, value) in self.custom_headers() {
             // Skip names that were stored through another API and are not valid HTTP header names.
             if let Ok(name) = HeaderName::try_from(name) {
-                response.headers_mut().append(name, response::header_value(&value));
+                response
+                    .headers_mut()
+                    .append(name, response::header_value(&value));
             }
         }
         let mut response = response::vary_encoding(response);
@@ -122,8 +140,10 @@ pub(super) fn not_modified(etag: &str) -> Response {
 }
 
 pub(super) fn undecodable(error: &ContentError) -> Response {
-    crate::ErrorCode::Undecodable
-        .add_to(response::text(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")))
+    crate::ErrorCode::Undecodable.add_to(response::text(
+        StatusCode::INTERNAL_SERVER_ERROR,
+        format!("{error}\n"),
+    ))
 }
 
 /// Truncates the time of a write to the whole seconds of an HTTP date. Also clamps it to the year 9999, the
@@ -139,6 +159,9 @@ mod tests {
 
     #[test]
     fn times_after_the_year_9999_are_clamped() {
-        assert_eq!(httpdate::fmt_http_date(modified(WallTime(u64::MAX))), "Fri, 31 Dec 9999 23:59:59 GMT");
+        assert_eq!(
+            httpdate::fmt_http_date(modified(WallTime(u64::MAX))),
+            "Fri, 31 Dec 9999 23:59:59 GMT"
+        );
     }
 }

@@ -38,12 +38,18 @@ impl BucketProps {
         if verb == PropsVerb::Set && !is_json(head.headers) {
             return Err(Refusal::NotJson);
         }
-        Ok(Self { owner, verb, defaults: *head.query.defaults })
+        Ok(Self {
+            owner,
+            verb,
+            defaults: *head.query.defaults,
+        })
     }
 
     pub fn props(&self, body: &[u8]) -> Result<Props, Refusal> {
         let body: Value = serde_json::from_slice(body).map_err(|_| Refusal::PropsForm)?;
-        let Some(Value::Object(values)) = body.get("props") else { return Err(Refusal::PropsForm) };
+        let Some(Value::Object(values)) = body.get("props") else {
+            return Err(Refusal::PropsForm);
+        };
         props::read(values, self.defaults.n).map_err(Refusal::Property)
     }
 
@@ -101,8 +107,15 @@ mod tests {
     use super::*;
 
     fn about(bucket: &str) -> BucketProps {
-        let bucket = Bucket { bucket_type: Key::DEFAULT_TYPE.to_vec(), name: bucket.into() };
-        BucketProps { owner: Owner::Bucket(bucket), verb: PropsVerb::Set, defaults: Defaults::new(3) }
+        let bucket = Bucket {
+            bucket_type: Key::DEFAULT_TYPE.to_vec(),
+            name: bucket.into(),
+        };
+        BucketProps {
+            owner: Owner::Bucket(bucket),
+            verb: PropsVerb::Set,
+            defaults: Defaults::new(3),
+        }
     }
 
     fn defaults() -> EffectiveProps {
@@ -122,7 +135,9 @@ mod tests {
 
     fn refusal(props: &str) -> Refusal {
         let body = format!("{{\"props\":{{{props}}}}}");
-        about("b").props(body.as_bytes()).expect_err("the input is invalid")
+        about("b")
+            .props(body.as_bytes())
+            .expect_err("the input is invalid")
     }
 
     #[test]
@@ -133,26 +148,39 @@ mod tests {
             dw: Some(Quorum::Count(1)),
             allow_mult: Some(false),
             last_write_wins: Some(true),
-            others: [(b"colour".to_vec(), b"{\"r\":[1,null]}".to_vec())].into_iter().collect(),
+            others: [(b"colour".to_vec(), b"{\"r\":[1,null]}".to_vec())]
+                .into_iter()
+                .collect(),
             ..Props::default()
         };
         let response = about("b").render(Some(&effective(&set)));
-        let again = about("b").props(response.body()).expect("the returned properties are valid input");
+        let again = about("b")
+            .props(response.body())
+            .expect("the returned properties are valid input");
         assert_eq!(defaults().with(&again), defaults().with(&set));
-        assert_eq!(about("b").render(Some(&effective(&again))).body(), response.body());
+        assert_eq!(
+            about("b").render(Some(&effective(&again))).body(),
+            response.body()
+        );
     }
 
     #[test]
     fn invalid_and_unsupported_properties_are_refused_by_name() {
         assert_eq!(refusal("\"n_val\":0").to_string(), "{\"n_val\":\"not_integer\"}");
-        assert_eq!(refusal("\"allow_mult\":[]").to_string(), "{\"allow_mult\":\"not_boolean\"}");
+        assert_eq!(
+            refusal("\"allow_mult\":[]").to_string(),
+            "{\"allow_mult\":\"not_boolean\"}"
+        );
         assert_eq!(refusal("\"r\":256").to_string(), "{\"r\":\"not_valid_quorum\"}");
         assert_eq!(refusal("\"w\":0").to_string(), "{\"w\":\"not_valid_quorum\"}");
         assert_eq!(
             refusal("\"node_confirms\":\"all\"").to_string(),
             "{\"node_confirms\":\"not_valid_quorum\"}"
         );
-        assert_eq!(refusal("\"old_vclock\":\"x\"").to_string(), "{\"old_vclock\":\"not_integer\"}");
+        assert_eq!(
+            refusal("\"old_vclock\":\"x\"").to_string(),
+            "{\"old_vclock\":\"not_integer\"}"
+        );
         assert_eq!(
             refusal("\"sync_on_write\":1").to_string(),
             "{\"sync_on_write\":\"not_valid_sync_param\"}"
@@ -162,16 +190,29 @@ mod tests {
             "\"chash_keyfun\":{\"mod\":\"m\",\"fun\":\"f\"}",
         ] {
             let text = refusal(erlang).to_string();
-            assert!(text.contains("Erlang functions, which Cartwheel does not run"), "{text}");
+            assert!(
+                text.contains("Erlang functions, which Cartwheel does not run"),
+                "{text}"
+            );
         }
-        assert!(refusal("\"consistent\":true").to_string().contains("not implemented"));
+        assert!(
+            refusal("\"consistent\":true")
+                .to_string()
+                .contains("not implemented")
+        );
         assert!(refusal("\"n_val\":300").to_string().contains("must be in 1..=3"));
         // "tree not supported ...": Riak encodes this text as a list of character codes.
         assert!(
-            refusal("\"datatype\":\"tree\"").to_string().starts_with("{\"datatype\":[116,114,101,101,32,")
+            refusal("\"datatype\":\"tree\"")
+                .to_string()
+                .starts_with("{\"datatype\":[116,114,101,101,32,")
         );
         let unknown: Vec<String> = (0..65).map(|number| format!("\"x{number}\":1")).collect();
-        assert!(refusal(&unknown.join(",")).to_string().contains("the limit is 64"));
+        assert!(
+            refusal(&unknown.join(","))
+                .to_string()
+                .contains("the limit is 64")
+        );
         assert_eq!(about("b").props(b"[]"), Err(Refusal::PropsForm));
     }
 

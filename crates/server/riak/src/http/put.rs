@@ -43,8 +43,10 @@ pub struct Put {
 
 impl Put {
     pub(super) fn parse(path: BucketPath, key: Option<Vec<u8>>, head: &Head) -> Result<Self, Refusal> {
-        let options =
-            WriteOptions { condition: condition::for_put(head.headers)?, ..head.query.write_options()? };
+        let options = WriteOptions {
+            condition: condition::for_put(head.headers)?,
+            ..head.query.write_options()?
+        };
         let key = key.map(|key| path.key(&key)).transpose()?;
         let put = Self {
             context_format: head.query.defaults.context_format,
@@ -67,11 +69,17 @@ impl Put {
     /// Rejects requests whose response the client would not accept, and index entries that are too long for
     /// the store. This must happen before the write.
     fn check(&self) -> Result<(), Refusal> {
-        if self.returns_object && !self.accept.admits(&String::from_utf8_lossy(&self.raw_content_type)) {
+        if self.returns_object
+            && !self
+                .accept
+                .admits(&String::from_utf8_lossy(&self.raw_content_type))
+        {
             return Err(Refusal::NotAcceptable);
         }
         match index::find_too_long(&self.content, &self.key(RequestId(0))?) {
-            Some(entry) => Err(Refusal::IndexTooLong(String::from_utf8_lossy(&entry.key).into_owned())),
+            Some(entry) => Err(Refusal::IndexTooLong(
+                String::from_utf8_lossy(&entry.key).into_owned(),
+            )),
             None => Ok(()),
         }
     }
@@ -107,15 +115,23 @@ impl Put {
     }
 
     pub fn op(&self, body: Bytes) -> ClientOp {
-        let value = Content { value: body, ..self.content.clone() }.to_value();
-        ClientOp::Put { context: self.context.clone(), value, options: self.options.clone() }
+        let value = Content {
+            value: body,
+            ..self.content.clone()
+        }
+        .to_value();
+        ClientOp::Put {
+            context: self.context.clone(),
+            value,
+            options: self.options.clone(),
+        }
     }
 
     pub fn render(&self, key: &Key, result: &Result<Answer, ClientError>) -> Response {
         match result {
-            Ok(answer) => {
-                self.render_written(key, answer).unwrap_or_else(|error| object::undecodable(&error))
-            }
+            Ok(answer) => self
+                .render_written(key, answer)
+                .unwrap_or_else(|error| object::undecodable(&error)),
             Err(ClientError::NoType) => response::no_type(key),
             Err(error) => response::vary_encoding(response::failed(error)),
         }
@@ -128,10 +144,20 @@ impl Put {
             [version] => RenderedVersion::new(version)?
                 .render(bucket_and_form, &fields::vclock(answer, self.context_format)),
             versions => {
-                let versions = versions.iter().map(RenderedVersion::new).collect::<Result<Vec<_>, _>>()?;
+                let versions = versions
+                    .iter()
+                    .map(RenderedVersion::new)
+                    .collect::<Result<Vec<_>, _>>()?;
                 let form = siblings::form_of_write(&self.accept);
                 let vclock = fields::vclock(answer, self.context_format);
-                siblings::render(form, answer, &vclock, &versions, bucket_and_form, "Accept-Encoding")
+                siblings::render(
+                    form,
+                    answer,
+                    &vclock,
+                    &versions,
+                    bucket_and_form,
+                    "Accept-Encoding",
+                )
             }
         };
         if self.key.is_none() {
@@ -153,6 +179,10 @@ impl Put {
     /// Returns the path of the new key, in the form of the request's path.
     fn location(&self, key: &Key) -> String {
         let path = self.path.form.key(&quote(key.bucket()), &quote(key.key()));
-        if self.path.is_typed { format!("/types/{}{path}", quote(key.bucket_type())) } else { path }
+        if self.path.is_typed {
+            format!("/types/{}{path}", quote(key.bucket_type()))
+        } else {
+            path
+        }
     }
 }

@@ -30,9 +30,16 @@ impl<'a> Query<'a> {
         let parameters = query.unwrap_or_default().split_terminator('&').map(|pair| {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             let bytes = decode(value);
-            Parameter { name: text(&decode(name)), text: text(&bytes), bytes }
+            Parameter {
+                name: text(&decode(name)),
+                text: text(&bytes),
+                bytes,
+            }
         });
-        Self { parameters: parameters.collect(), defaults }
+        Self {
+            parameters: parameters.collect(),
+            defaults,
+        }
     }
 
     pub fn text(&self, name: &str) -> Option<&str> {
@@ -50,7 +57,11 @@ impl<'a> Query<'a> {
     }
 
     pub fn invalid_bytes(&self) -> InvalidBytes {
-        if self.text("names") == Some("escaped") { InvalidBytes::Escaped } else { InvalidBytes::Replaced }
+        if self.text("names") == Some("escaped") {
+            InvalidBytes::Escaped
+        } else {
+            InvalidBytes::Replaced
+        }
     }
 
     pub fn read_options(&self) -> Result<ReadOptions, Refusal> {
@@ -65,7 +76,10 @@ impl<'a> Query<'a> {
     /// `w`.
     pub fn delete_options(&self) -> Result<(ReadOptions, WriteOptions), Refusal> {
         let name = |name| if self.text(name).is_some() { name } else { "rw" };
-        Ok((self.read_options_with(name("r"))?, self.write_options_with(name("w"))?))
+        Ok((
+            self.read_options_with(name("r"))?,
+            self.write_options_with(name("w"))?,
+        ))
     }
 
     fn read_options_with(&self, r: &'static str) -> Result<ReadOptions, Refusal> {
@@ -111,7 +125,9 @@ impl<'a> Query<'a> {
     }
 
     fn ttl(&self) -> Result<Option<u32>, Refusal> {
-        let Some(text) = self.text("ttl").filter(|text| *text != "default") else { return Ok(None) };
+        let Some(text) = self.text("ttl").filter(|text| *text != "default") else {
+            return Ok(None);
+        };
         let allowed = crate::props::TTL_ALLOWED;
         text.parse().map(Some).map_err(|_| Refusal::Parameter {
             name: "ttl",
@@ -126,15 +142,22 @@ impl<'a> Query<'a> {
     }
 
     pub fn n(&self) -> Result<Option<u8>, Refusal> {
-        let Some(text) = self.text("n_val").filter(|text| *text != "default") else { return Ok(None) };
+        let Some(text) = self.text("n_val").filter(|text| *text != "default") else {
+            return Ok(None);
+        };
         match text.parse() {
             Ok(n) if (1..=self.defaults.n).contains(&n) => Ok(Some(n)),
-            _ => Err(Refusal::Replicas { asked: text.to_owned(), n: self.defaults.n }),
+            _ => Err(Refusal::Replicas {
+                asked: text.to_owned(),
+                n: self.defaults.n,
+            }),
         }
     }
 
     pub fn timeout(&self) -> Result<Option<Duration>, Refusal> {
-        let Some(text) = self.text("timeout") else { return Ok(None) };
+        let Some(text) = self.text("timeout") else {
+            return Ok(None);
+        };
         match text.parse::<i64>() {
             Ok(millis) if millis <= 0 => Err(Refusal::TimedOut),
             Ok(millis) => Ok(Some(Duration::from_millis(millis.unsigned_abs()))),
@@ -144,7 +167,11 @@ impl<'a> Query<'a> {
 
     /// Zero means the default timeout.
     pub fn timeout_unless_zero(&self) -> Result<Option<Duration>, Refusal> {
-        if self.text("timeout") == Some("0") { Ok(None) } else { self.timeout() }
+        if self.text("timeout") == Some("0") {
+            Ok(None)
+        } else {
+            self.timeout()
+        }
     }
 
     pub fn switch(&self, name: &'static str) -> Result<Option<bool>, Refusal> {
@@ -181,11 +208,15 @@ impl<'a> Query<'a> {
     /// Parses a quorum that may be 0. Returns `None` if the bucket's default applies.
     fn optional_quorum(&self, name: &'static str) -> Result<Option<Quorum>, Refusal> {
         let quorum = self.quorum(name)?.filter(|quorum| *quorum != Quorum::Default);
-        quorum.map(|quorum| self.count(quorum).map(|_| quorum)).transpose()
+        quorum
+            .map(|quorum| self.count(quorum).map(|_| quorum))
+            .transpose()
     }
 
     fn quorum(&self, name: &'static str) -> Result<Option<Quorum>, Refusal> {
-        let Some(text) = self.text(name) else { return Ok(None) };
+        let Some(text) = self.text(name) else {
+            return Ok(None);
+        };
         if let Some(quorum) = quorum::from_word(text) {
             return Ok(Some(quorum));
         }
@@ -226,7 +257,14 @@ mod tests {
         assert_eq!(plain.write_options(), Ok(WriteOptions::default()));
         let none = query("pr=0&node_confirms=0").read_options();
         let zero = Some(Quorum::Count(0));
-        assert_eq!(none, Ok(ReadOptions { pr: zero, node_confirms: Some(0), ..ReadOptions::default() }));
+        assert_eq!(
+            none,
+            Ok(ReadOptions {
+                pr: zero,
+                node_confirms: Some(0),
+                ..ReadOptions::default()
+            })
+        );
         let asks = query("r=1&pr=quorum&notfound_ok=false&basic_quorum=true&sloppy_quorum=false&n_val=2");
         let options = ReadOptions {
             r: Quorum::Count(1),
@@ -271,7 +309,10 @@ mod tests {
 
     #[test]
     fn unsupported_options_are_refused() {
-        assert!(matches!(query("asis=true").write_options(), Err(Refusal::Unsupported { .. })));
+        assert!(matches!(
+            query("asis=true").write_options(),
+            Err(Refusal::Unsupported { .. })
+        ));
     }
 
     #[test]

@@ -75,7 +75,11 @@ pub enum Refusal {
     #[error("{0}")]
     TermRegex(String),
     #[error("Invalid {name:?}. {value:?} is not {allowed}")]
-    Parameter { name: &'static str, value: String, allowed: &'static str },
+    Parameter {
+        name: &'static str,
+        value: String,
+        allowed: &'static str,
+    },
     #[error("the list is longer than {limit} bytes: ask for it as a stream\n")]
     ListTooLong { limit: usize },
     #[error("X-Riak-Vclock header cannot be decoded: {0}\n")]

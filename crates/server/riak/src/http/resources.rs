@@ -38,7 +38,9 @@ pub struct Resources {
 impl Resources {
     pub(super) fn parse(headers: &HeaderMap) -> Result<Self, Refusal> {
         let media_type = AcceptHeader::media_types(headers).choose(&[PAGE, JSON]);
-        Ok(Self { media_type: media_type.ok_or(Refusal::NotAcceptable)? })
+        Ok(Self {
+            media_type: media_type.ok_or(Refusal::NotAcceptable)?,
+        })
     }
 
     pub fn render(&self) -> Response {
@@ -49,7 +51,11 @@ impl Resources {
                 for (name, path) in RESOURCES {
                     map.entry(name).or_insert_with(|| Value::from(path));
                 }
-                response::with_body(StatusCode::OK, JSON.as_bytes(), Value::Object(map).to_string().into())
+                response::with_body(
+                    StatusCode::OK,
+                    JSON.as_bytes(),
+                    Value::Object(map).to_string().into(),
+                )
             }
             _ => {
                 let items = RESOURCES.map(|(name, path)| format!("<li><a href=\"{path}\">{name}</a></li>"));
@@ -69,7 +75,10 @@ mod tests {
     use super::*;
 
     fn response_for(accept: &str) -> Response {
-        let request = http::Request::get("/").header("Accept", accept).body(()).expect("a request");
+        let request = http::Request::get("/")
+            .header("Accept", accept)
+            .body(())
+            .expect("a request");
         Resources::parse(request.headers()).expect("acceptable").render()
     }
 
@@ -78,7 +87,10 @@ mod tests {
         let response = response_for("application/json");
         assert_eq!(response.headers()["vary"], "Accept");
         assert!(
-            response.headers()["link"].to_str().expect("text").contains("</ping>; rel=\"riak_kv_wm_ping\"")
+            response.headers()["link"]
+                .to_str()
+                .expect("text")
+                .contains("</ping>; rel=\"riak_kv_wm_ping\"")
         );
         let map: Map<String, Value> = serde_json::from_slice(response.body()).expect("JSON");
         for (name, path) in [

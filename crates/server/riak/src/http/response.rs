@@ -60,7 +60,9 @@ pub(super) fn json(status: StatusCode, json: impl Into<Bytes>) -> Response {
 }
 
 pub(super) fn vary_encoding(mut response: Response) -> Response {
-    response.headers_mut().insert(VARY, const { HeaderValue::from_static("Accept-Encoding") });
+    response
+        .headers_mut()
+        .insert(VARY, const { HeaderValue::from_static("Accept-Encoding") });
     response
 }
 
@@ -82,7 +84,9 @@ pub(super) fn set_texts<const N: usize>(response: &mut Response, headers: [(Head
         _ = write!(buffer, "{text}");
         let text = buffer.split().freeze();
         let value = HeaderValue::from_maybe_shared(text);
-        response.headers_mut().insert(name, value.unwrap_or(const { HeaderValue::from_static("") }));
+        response
+            .headers_mut()
+            .insert(name, value.unwrap_or(const { HeaderValue::from_static("") }));
     }
 }
 
@@ -100,7 +104,11 @@ pub(super) fn not_found(answer: &Answer, format: ContextFormat) -> Response {
     let mut response = text(StatusCode::NOT_FOUND, "not found\n");
     if !answer.siblings.is_empty() {
         let vclock = fields::vclock(answer, format);
-        set(&mut response, HeaderName::from_static(fields::VCLOCK), vclock.as_bytes());
+        set(
+            &mut response,
+            HeaderName::from_static(fields::VCLOCK),
+            vclock.as_bytes(),
+        );
         set(&mut response, DELETED, b"true");
     }
     response
@@ -159,7 +167,9 @@ pub(super) fn plain_page(status: StatusCode) -> Response {
 }
 
 pub(super) fn no_type(key: &Key) -> Response {
-    refused(&Refusal::UnknownType(String::from_utf8_lossy(key.bucket_type()).into_owned()))
+    refused(&Refusal::UnknownType(
+        String::from_utf8_lossy(key.bucket_type()).into_owned(),
+    ))
 }
 
 pub fn failed(error: &ClientError) -> Response {
@@ -178,9 +188,10 @@ fn in_riaks_words(error: &ClientError) -> Response {
             let why = crate::datatype::refused(refusal);
             return text(StatusCode::INTERNAL_SERVER_ERROR, format!("Error:\n{why}\n"));
         }
-        ClientError::Invalid(InvalidRequest::Quorum { asked, n }) if asked > n => {
-            (StatusCode::BAD_REQUEST, Refusal::QuorumBeyondN { n: *n }.to_string())
-        }
+        ClientError::Invalid(InvalidRequest::Quorum { asked, n }) if asked > n => (
+            StatusCode::BAD_REQUEST,
+            Refusal::QuorumBeyondN { n: *n }.to_string(),
+        ),
         ClientError::Invalid(_) | ClientError::Refused(_) => (StatusCode::BAD_REQUEST, own_text()),
         ClientError::Timeout { .. } => (StatusCode::SERVICE_UNAVAILABLE, Refusal::TimedOut.to_string()),
         ClientError::QuorumUnmet { quorum, needed, got } => {
@@ -212,13 +223,20 @@ mod tests {
 
     #[test]
     fn errors_contain_their_numbers() {
-        let error = |quorum| ClientError::QuorumUnmet { quorum, needed: 2, got: 1 };
+        let error = |quorum| ClientError::QuorumUnmet {
+            quorum,
+            needed: 2,
+            got: 1,
+        };
         let body = |quorum| failed(&error(quorum)).body().clone();
         assert_eq!(body(QuorumKind::R), "R-value unsatisfied: 1/2\n");
         assert_eq!(body(QuorumKind::Pr), "PR-value unsatisfied: 1/2\n");
         assert_eq!(body(QuorumKind::W), "Too Many write failures to satisfy W/DW\n");
         let error = error(QuorumKind::Pw);
-        assert_eq!(failed(&error).headers()["x-cartwheel-error"], error.to_string().as_str());
+        assert_eq!(
+            failed(&error).headers()["x-cartwheel-error"],
+            error.to_string().as_str()
+        );
     }
 
     /// Proxies and Riak's clients retry a request after a 5xx status.
@@ -230,7 +248,10 @@ mod tests {
             DataTypeRefusal::TooLarge { bytes: 9, max: 8 },
         ];
         let changes = changes.map(|refusal| failed(&ClientError::Refused(refusal)));
-        let others = [Refusal::ListTooLong { limit: 8 }, Refusal::NeedsTooMuchMemory { limit: 8 }];
+        let others = [
+            Refusal::ListTooLong { limit: 8 },
+            Refusal::NeedsTooMuchMemory { limit: 8 },
+        ];
         for response in changes.into_iter().chain(others.iter().map(refused)) {
             assert!(response.status().is_client_error(), "{response:?}");
             assert_eq!(ErrorCode::of_response(&response), ErrorCode::Invalid);

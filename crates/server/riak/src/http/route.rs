@@ -37,7 +37,11 @@ pub(super) struct BucketPath {
 impl BucketPath {
     pub fn key(&self, key: &[u8]) -> Result<Key, Refusal> {
         let key = Key::typed(&self.bucket.bucket_type, &self.bucket.name, key);
-        if cartwheel_wire::key_fits(&key) { Ok(key) } else { Err(Refusal::KeyTooLong) }
+        if cartwheel_wire::key_fits(&key) {
+            Ok(key)
+        } else {
+            Err(Refusal::KeyTooLong)
+        }
     }
 }
 
@@ -52,8 +56,15 @@ impl Route {
             all => (false, Key::DEFAULT_TYPE.to_vec(), all),
         };
         let bucket_path = |bucket: &str, form| -> Result<BucketPath, Refusal> {
-            let bucket = Bucket { bucket_type: bucket_type.clone(), name: name(bucket)? };
-            Ok(BucketPath { bucket, is_typed, form })
+            let bucket = Bucket {
+                bucket_type: bucket_type.clone(),
+                name: name(bucket)?,
+            };
+            Ok(BucketPath {
+                bucket,
+                is_typed,
+                form,
+            })
         };
         match (is_typed, segments) {
             (false, ["ping"]) => Ok(Self::Ping),
@@ -120,7 +131,9 @@ impl Route {
         if allow.split(", ").any(|allowed| allowed == method.as_str()) {
             return Ok(());
         }
-        let known = ["GET", "HEAD", "POST", "PUT", "DELETE", "TRACE", "CONNECT", "OPTIONS"];
+        let known = [
+            "GET", "HEAD", "POST", "PUT", "DELETE", "TRACE", "CONNECT", "OPTIONS",
+        ];
         if known.contains(&method.as_str()) {
             Err(Refusal::MethodNotAllowed { allow })
         } else {
@@ -141,7 +154,10 @@ pub(super) fn unquote(text: &[u8]) -> Vec<u8> {
     if !text.iter().any(|byte| matches!(byte, b'+' | b'%')) {
         return text.to_vec();
     }
-    let blanks: Vec<u8> = text.iter().map(|&byte| if byte == b'+' { b' ' } else { byte }).collect();
+    let blanks: Vec<u8> = text
+        .iter()
+        .map(|&byte| if byte == b'+' { b' ' } else { byte })
+        .collect();
     percent_decode(&blanks).collect()
 }
 
@@ -151,7 +167,11 @@ pub(super) fn quote(name: &[u8]) -> String {
 
 pub(super) fn percent_encoded(name: &[u8]) -> impl std::fmt::Display {
     use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
-    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+        .remove(b'-')
+        .remove(b'_')
+        .remove(b'.')
+        .remove(b'~');
     percent_encode(name, ESCAPED)
 }
 
@@ -168,9 +188,15 @@ mod tests {
 
     #[test]
     fn names_are_percent_decoded() {
-        assert_eq!(object("/buckets/p%2F1/keys/a%20b%2Fc"), Key::new(b"p/1", b"a b/c"));
+        assert_eq!(
+            object("/buckets/p%2F1/keys/a%20b%2Fc"),
+            Key::new(b"p/1", b"a b/c")
+        );
         assert_eq!(object("/buckets/b/keys/a+b%2B"), Key::new(b"b", b"a b+"));
-        assert_eq!(object("/types/t/buckets/b/keys/%FF"), Key::typed(b"t", b"b", b"\xff"));
+        assert_eq!(
+            object("/types/t/buckets/b/keys/%FF"),
+            Key::typed(b"t", b"b", b"\xff")
+        );
     }
 
     #[test]
@@ -182,11 +208,18 @@ mod tests {
 
     #[test]
     fn only_the_index_of_all_keys_needs_no_value() {
-        for path in ["/buckets/b/index/$bucket", "/buckets/b/index/%24bucket/", "/buckets/b/index/$bucket/b"]
-        {
+        for path in [
+            "/buckets/b/index/$bucket",
+            "/buckets/b/index/%24bucket/",
+            "/buckets/b/index/$bucket/b",
+        ] {
             assert!(matches!(Route::parse(path), Ok(Route::Index(..))), "{path}");
         }
-        for path in ["/buckets/b/index/n_int", "/buckets/b/index/$key", "/buckets/b/index/n_int/1/2/3"] {
+        for path in [
+            "/buckets/b/index/n_int",
+            "/buckets/b/index/$key",
+            "/buckets/b/index/n_int/1/2/3",
+        ] {
             assert_eq!(Route::parse(path), Err(Refusal::NoSuchPage), "{path}");
         }
     }
@@ -205,7 +238,10 @@ mod tests {
 
     #[test]
     fn the_default_type_can_be_explicit() {
-        assert_eq!(object("/types/default/buckets/b/keys/k"), object("/buckets/b/keys/k"));
+        assert_eq!(
+            object("/types/default/buckets/b/keys/k"),
+            object("/buckets/b/keys/k")
+        );
     }
 
     #[test]
@@ -216,7 +252,9 @@ mod tests {
 
     #[test]
     fn too_long_keys_are_refused() {
-        let Ok(Route::Bucket(path)) = Route::parse("/buckets/b/keys") else { panic!("a bucket") };
+        let Ok(Route::Bucket(path)) = Route::parse("/buckets/b/keys") else {
+            panic!("a bucket")
+        };
         assert_eq!(path.key(&[0; 40_000]), Err(Refusal::KeyTooLong));
     }
 

@@ -37,19 +37,37 @@ pub(super) fn render(
     vary: &str,
 ) -> Response {
     let siblings = &answer.siblings;
-    let mut response =
-        if form == TAG_LIST { list(versions) } else { parts(siblings, versions, bucket_and_form) };
-    set(&mut response, HeaderName::from_static(fields::VCLOCK), vclock.as_bytes());
+    let mut response = if form == TAG_LIST {
+        list(versions)
+    } else {
+        parts(siblings, versions, bucket_and_form)
+    };
+    set(
+        &mut response,
+        HeaderName::from_static(fields::VCLOCK),
+        vclock.as_bytes(),
+    );
     set(&mut response, VARY, vary.as_bytes());
     if let Some(latest) = versions.iter().map(|sibling| sibling.modified).max() {
-        set(&mut response, LAST_MODIFIED, httpdate::fmt_http_date(latest).as_bytes());
+        set(
+            &mut response,
+            LAST_MODIFIED,
+            httpdate::fmt_http_date(latest).as_bytes(),
+        );
     }
-    set(&mut response, ETAG, format!("\"{}\"", vtag::of_siblings(siblings)).as_bytes());
+    set(
+        &mut response,
+        ETAG,
+        format!("\"{}\"", vtag::of_siblings(siblings)).as_bytes(),
+    );
     response
 }
 
 fn list(versions: &[RenderedVersion]) -> Response {
-    let tags: String = versions.iter().map(|sibling| format!("{}\n", sibling.vtag)).collect();
+    let tags: String = versions
+        .iter()
+        .map(|sibling| format!("{}\n", sibling.vtag))
+        .collect();
     response::text(StatusCode::MULTIPLE_CHOICES, format!("Siblings:\n{tags}"))
 }
 
@@ -66,7 +84,11 @@ fn parts(siblings: &Siblings, versions: &[RenderedVersion], bucket_and_form: (&[
     }
     body.extend(format!("\r\n--{boundary}--\r\n").bytes());
     let content_type = format!("{MULTIPART}; boundary={boundary}");
-    response::with_body(StatusCode::MULTIPLE_CHOICES, content_type.as_bytes(), Bytes::from(body))
+    response::with_body(
+        StatusCode::MULTIPLE_CHOICES,
+        content_type.as_bytes(),
+        Bytes::from(body),
+    )
 }
 
 fn part_headers(sibling: &RenderedVersion, (bucket, form): (&[u8], PathForm)) -> Vec<u8> {
@@ -81,9 +103,17 @@ fn part_headers(sibling: &RenderedVersion, (bucket, form): (&[u8], PathForm)) ->
     if let Some(encoding) = sibling.encoding() {
         add("Content-Encoding", encoding.as_bytes());
     }
-    add("Link", link::render(&sibling.content.links, bucket, form).to_string().as_bytes());
+    add(
+        "Link",
+        link::render(&sibling.content.links, bucket, form)
+            .to_string()
+            .as_bytes(),
+    );
     add("Etag", sibling.vtag.as_bytes());
-    add("Last-Modified", httpdate::fmt_http_date(sibling.modified).as_bytes());
+    add(
+        "Last-Modified",
+        httpdate::fmt_http_date(sibling.modified).as_bytes(),
+    );
     if sibling.deleted {
         add("X-Riak-Deleted", b"true");
     }
@@ -98,8 +128,11 @@ fn boundary(siblings: &Siblings, versions: &[RenderedVersion]) -> String {
     let mut number = siblings.digest().0;
     loop {
         let boundary = vtag::base62(number);
-        let occurs =
-            |value: &Bytes| value.windows(boundary.len()).any(|window| window == boundary.as_bytes());
+        let occurs = |value: &Bytes| {
+            value
+                .windows(boundary.len())
+                .any(|window| window == boundary.as_bytes())
+        };
         if !versions.iter().any(|sibling| occurs(&sibling.content.value)) {
             return boundary;
         }

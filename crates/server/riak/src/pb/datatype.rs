@@ -31,7 +31,9 @@ use crate::http::Defaults;
 /// Returns the kind of the values in `bucket`. `props` are its effective properties, or `None` if the bucket
 /// type does not exist.
 pub fn kind_of(bucket: &Bucket, props: Option<&EffectiveProps>) -> Result<Kind, Refusal> {
-    let Some(props) = props else { return Err(Refusal::NoDataTypeOf(bucket.bucket_type.clone())) };
+    let Some(props) = props else {
+        return Err(Refusal::NoDataTypeOf(bucket.bucket_type.clone()));
+    };
     match props.datatype {
         _ if bucket.bucket_type == Key::DEFAULT_TYPE => Ok(Kind::Counter),
         Some(datatype) => Ok(datatype::kind_of(datatype)),
@@ -116,8 +118,11 @@ impl DtUpdate {
     pub fn new(request: DtUpdateReq, defaults: &Defaults) -> Result<Self, Refusal> {
         let n = defaults.n;
         let bucket_type = Some(request.bucket_type.as_ref());
-        let key_or_placeholder =
-            key_of(bucket_type, &request.bucket, request.key.as_deref().unwrap_or(b"-"))?;
+        let key_or_placeholder = key_of(
+            bucket_type,
+            &request.bucket,
+            request.key.as_deref().unwrap_or(b"-"),
+        )?;
         Ok(Self {
             context_format: defaults.context_format,
             bucket: bucket_of(bucket_type, &request.bucket),
@@ -156,19 +161,32 @@ impl DtUpdate {
     pub fn op(&self, kind: Kind, props: &EffectiveProps) -> Result<ClientOp, Refusal> {
         let op_kind = self.op.kind();
         if op_kind != kind {
-            return Err(Refusal::OtherDataType { asked: kind_name(op_kind), kind: kind_name(kind) });
+            return Err(Refusal::OtherDataType {
+                asked: kind_name(op_kind),
+                kind: kind_name(kind),
+            });
         }
         let op = match &self.op {
-            Op::Hll { adds, .. } => Op::Hll { precision: props.hll_precision, adds: adds.clone() },
+            Op::Hll { adds, .. } => Op::Hll {
+                precision: props.hll_precision,
+                adds: adds.clone(),
+            },
             op => op.clone(),
         };
-        Ok(ClientOp::Update { op, context: self.context.clone(), options: self.options.clone() })
+        Ok(ClientOp::Update {
+            op,
+            context: self.context.clone(),
+            options: self.options.clone(),
+        })
     }
 
     pub fn answer(&self, key: &Key, answer: &Answer) -> Result<DtUpdateResp, Refusal> {
         let kind = self.op.kind();
         let generated_key = self.key.is_none().then(|| Bytes::copy_from_slice(key.key()));
-        let mut response = DtUpdateResp { key: generated_key, ..DtUpdateResp::default() };
+        let mut response = DtUpdateResp {
+            key: generated_key,
+            ..DtUpdateResp::default()
+        };
         if self.returns_value {
             if has_context(kind) && self.wants_context {
                 response.context = Some(self.context_format.encode(&answer.context()));
@@ -214,12 +232,26 @@ impl LegacyCounter {
             node_confirms: quorum::confirms(request.node_confirms, n)?,
             ..WriteOptions::default()
         };
-        let op = ClientOp::Update { op: Op::Counter(request.amount), context: None, options };
-        Self::new(&request.bucket, &request.key, op, request.returnvalue == Some(true))
+        let op = ClientOp::Update {
+            op: Op::Counter(request.amount),
+            context: None,
+            options,
+        };
+        Self::new(
+            &request.bucket,
+            &request.key,
+            op,
+            request.returnvalue == Some(true),
+        )
     }
 
     fn new(bucket: &[u8], key: &[u8], op: ClientOp, returns_value: bool) -> Result<Self, Refusal> {
-        Ok(Self { bucket: bucket_of(None, bucket), key: key_of(None, bucket, key)?, op, returns_value })
+        Ok(Self {
+            bucket: bucket_of(None, bucket),
+            key: key_of(None, bucket, key)?,
+            op,
+            returns_value,
+        })
     }
 
     pub fn op(&self, props: &EffectiveProps) -> Result<ClientOp, Refusal> {
@@ -232,12 +264,16 @@ impl LegacyCounter {
     }
 
     pub fn value(&self, answer: &Answer) -> Result<Option<i64>, Refusal> {
-        let value = MergedValue::of(&answer.siblings, Kind::Counter).value.filter(|_| self.returns_value);
+        let value = MergedValue::of(&answer.siblings, Kind::Counter)
+            .value
+            .filter(|_| self.returns_value);
         let Some(value) = value else { return Ok(None) };
-        values::value(&value).map(|value| value.counter_value).map_err(|error| match self.op {
-            ClientOp::Update { .. } => error.of_change(&self.key),
-            _ => error.of_read(),
-        })
+        values::value(&value)
+            .map(|value| value.counter_value)
+            .map_err(|error| match self.op {
+                ClientOp::Update { .. } => error.of_change(&self.key),
+                _ => error.of_read(),
+            })
     }
 }
 
@@ -256,7 +292,10 @@ mod tests {
         let request = DtUpdateReq {
             bucket: Bytes::from_static(b"b"),
             bucket_type: Bytes::from_static(b"counters"),
-            op: DtOp { counter_op: Some(CounterOp { increment: Some(10) }), ..DtOp::default() },
+            op: DtOp {
+                counter_op: Some(CounterOp { increment: Some(10) }),
+                ..DtOp::default()
+            },
             w: zero,
             dw: zero,
             pw: zero,
@@ -265,7 +304,13 @@ mod tests {
         };
         let update = DtUpdate::new(request, &defaults).expect("an update");
         assert_eq!(update.timeout, None);
-        assert_eq!(update.options, WriteOptions { sloppy: true, ..WriteOptions::default() });
+        assert_eq!(
+            update.options,
+            WriteOptions {
+                sloppy: true,
+                ..WriteOptions::default()
+            }
+        );
 
         let request = RpbCounterUpdateReq {
             bucket: Bytes::from_static(b"b"),
@@ -276,8 +321,18 @@ mod tests {
             ..RpbCounterUpdateReq::default()
         };
         let old = LegacyCounter::update(&request, &defaults).map(|old| old.op);
-        let expected = WriteOptions { pw: Some(Quorum::Count(1)), ..WriteOptions::default() };
+        let expected = WriteOptions {
+            pw: Some(Quorum::Count(1)),
+            ..WriteOptions::default()
+        };
         let op = Op::Counter(0);
-        assert_eq!(old, Ok(ClientOp::Update { op, context: None, options: expected }));
+        assert_eq!(
+            old,
+            Ok(ClientOp::Update {
+                op,
+                context: None,
+                options: expected
+            })
+        );
     }
 }

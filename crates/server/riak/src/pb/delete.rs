@@ -71,6 +71,10 @@ impl Delete {
     }
 
     pub fn write_op(&self, context: Context) -> ClientOp {
-        ClientOp::Put { context, value: Value::Tombstone, options: self.write.clone() }
+        ClientOp::Put {
+            context,
+            value: Value::Tombstone,
+            options: self.write.clone(),
+        }
     }
 }

@@ -17,6 +17,9 @@ mod tests {
     #[test]
     fn binaries_are_formatted_like_riaks() {
         let formatted = [&b"bad"[..], b"say \"no\"", b"\x00\xff", b""].map(binary);
-        assert_eq!(formatted, ["<<\"bad\">>", "<<\"say \\\"no\\\"\">>", "<<0,255>>", "<<>>"]);
+        assert_eq!(
+            formatted,
+            ["<<\"bad\">>", "<<\"say \\\"no\\\"\">>", "<<0,255>>", "<<>>"]
+        );
     }
 }

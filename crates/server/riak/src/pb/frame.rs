@@ -43,7 +43,9 @@ pub fn put<M: CodedMessage>(out: &mut BytesMut, message: &M) {
 
 /// Writes a request that asks for error codes.
 pub fn put_request<M: CodedMessage>(out: &mut BytesMut, message: &M) {
-    let options = RpbRequestOptions { return_error_codes: Some(true) };
+    let options = RpbRequestOptions {
+        return_error_codes: Some(true),
+    };
     let length = message.encoded_len() + options.encoded_len();
     out.reserve(LENGTH_BYTES + 1 + length);
     put_head(out, M::CODE, length);
@@ -63,7 +65,9 @@ fn put_head(out: &mut BytesMut, code: u8, length: usize) {
 /// `None` if the length field is still incomplete. Detects an invalid size before the rest of the frame is
 /// received.
 pub fn announced(buffer: &[u8], max: usize) -> Result<Option<usize>, FrameError> {
-    let Some(length) = buffer.first_chunk::<LENGTH_BYTES>() else { return Ok(None) };
+    let Some(length) = buffer.first_chunk::<LENGTH_BYTES>() else {
+        return Ok(None);
+    };
     match u32::from_be_bytes(*length) as usize {
         0 => Err(FrameError::Empty),
         size if size > max => Err(FrameError::TooLarge { size, max }),
@@ -73,7 +77,9 @@ pub fn announced(buffer: &[u8], max: usize) -> Result<Option<usize>, FrameError>
 
 /// Returns `None` if the first frame in `buffer` is still incomplete.
 pub fn take(buffer: &mut BytesMut, max: usize) -> Result<Option<Frame>, FrameError> {
-    let Some(size) = announced(buffer, max)? else { return Ok(None) };
+    let Some(size) = announced(buffer, max)? else {
+        return Ok(None);
+    };
     if buffer.len() < LENGTH_BYTES + size {
         return Ok(None);
     }
@@ -95,7 +101,12 @@ mod tests {
     fn frames_can_arrive_in_chunks_of_any_size() {
         let mut bytes = BytesMut::new();
         put_bare(&mut bytes, code::PING_REQ);
-        put(&mut bytes, &RpbGetClientIdResp { client_id: Bytes::from_static(b"abcd") });
+        put(
+            &mut bytes,
+            &RpbGetClientIdResp {
+                client_id: Bytes::from_static(b"abcd"),
+            },
+        );
         put_bare(&mut bytes, code::PING_RESP);
         assert_eq!(bytes[..5], [0, 0, 0, 1, 1]);
         for step in 1..bytes.len() {
@@ -109,7 +120,11 @@ mod tests {
             }
             assert_eq!(
                 frames,
-                [(1, Bytes::new()), (4, Bytes::from_static(b"\x0a\x04abcd")), (2, Bytes::new())]
+                [
+                    (1, Bytes::new()),
+                    (4, Bytes::from_static(b"\x0a\x04abcd")),
+                    (2, Bytes::new())
+                ]
             );
         }
     }
@@ -118,8 +133,17 @@ mod tests {
     fn invalid_frames_are_detected_by_their_length() {
         let take_frame = |bytes: &[u8]| take(&mut BytesMut::from(bytes), MAX);
         assert_eq!(take_frame(&[0, 0, 0, 0]), Err(FrameError::Empty));
-        assert_eq!(take_frame(&[0, 0, 0, 65]), Err(FrameError::TooLarge { size: 65, max: MAX }));
-        assert_eq!(take_frame(&[0xff; 4]), Err(FrameError::TooLarge { size: 0xffff_ffff, max: MAX }));
+        assert_eq!(
+            take_frame(&[0, 0, 0, 65]),
+            Err(FrameError::TooLarge { size: 65, max: MAX })
+        );
+        assert_eq!(
+            take_frame(&[0xff; 4]),
+            Err(FrameError::TooLarge {
+                size: 0xffff_ffff,
+                max: MAX
+            })
+        );
         assert_eq!(take_frame(&[0, 0, 0, 64]), Ok(None));
         assert_eq!(take_frame(&[0, 0, 0]), Ok(None));
     }

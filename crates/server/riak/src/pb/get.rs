@@ -43,8 +43,16 @@ impl Get {
             key,
             options,
             timeout: timeout(request.timeout)?,
-            known_context: request.if_modified.as_deref().map(versions::context_of).transpose()?,
-            extent: if request.head == Some(true) { Extent::Head } else { Extent::Whole },
+            known_context: request
+                .if_modified
+                .as_deref()
+                .map(versions::context_of)
+                .transpose()?,
+            extent: if request.head == Some(true) {
+                Extent::Head
+            } else {
+                Extent::Whole
+            },
             wants_deleted_vclock: request.deletedvclock == Some(true),
         })
     }
@@ -59,13 +67,23 @@ impl Get {
         if !answer.siblings.is_found() {
             let is_deleted = !answer.siblings.is_empty();
             let vclock: Option<Bytes> = vclock().filter(|_| is_deleted && self.wants_deleted_vclock);
-            return Ok(RpbGetResp { vclock, ..RpbGetResp::default() });
+            return Ok(RpbGetResp {
+                vclock,
+                ..RpbGetResp::default()
+            });
         }
         if self.known_context.as_ref() == Some(&context) {
-            return Ok(RpbGetResp { unchanged: Some(true), ..RpbGetResp::default() });
+            return Ok(RpbGetResp {
+                unchanged: Some(true),
+                ..RpbGetResp::default()
+            });
         }
         let content = versions::contents(answer, self.extent)?;
-        Ok(RpbGetResp { content, vclock: vclock(), ..RpbGetResp::default() })
+        Ok(RpbGetResp {
+            content,
+            vclock: vclock(),
+            ..RpbGetResp::default()
+        })
     }
 }
 

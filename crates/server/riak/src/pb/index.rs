@@ -42,12 +42,17 @@ impl Index {
             return Err(Refusal::Invalid(why.to_owned()));
         }
         if request.max_results == Some(0) {
-            return Err(Refusal::Invalid("Invalid max_results 0: it must be positive".to_owned()));
+            return Err(Refusal::Invalid(
+                "Invalid max_results 0: it must be positive".to_owned(),
+            ));
         }
         let after = request.continuation.as_deref().filter(|token| !token.is_empty());
         let listing = Listing {
             query: index_request.query.clone(),
-            after: after.map(index::decode_continuation).transpose().map_err(invalid)?,
+            after: after
+                .map(index::decode_continuation)
+                .transpose()
+                .map_err(invalid)?,
             limit: request.max_results,
             timeout: timeout(request.timeout.filter(|millis| *millis > 0))?,
         };
@@ -70,17 +75,26 @@ impl Index {
     /// Returns the continuation for the next page, if a page of `entries` entries is full.
     pub fn continuation(&self, entries: usize, last: Option<&Entry>) -> Option<Bytes> {
         let is_full = self.listing.limit.is_some_and(|max| entries >= max as usize);
-        last.filter(|_| is_full).map(|last| index::continuation(last).into())
+        last.filter(|_| is_full)
+            .map(|last| index::continuation(last).into())
     }
 
     pub fn found(&self, entries: &[Entry]) -> RpbIndexResp {
         if self.returns_terms {
-            let pair =
-                |entry: &Entry| Pair { key: self.index_request.term(entry), value: Some(entry.key.clone()) };
-            return RpbIndexResp { results: entries.iter().map(pair).collect(), ..RpbIndexResp::default() };
+            let pair = |entry: &Entry| Pair {
+                key: self.index_request.term(entry),
+                value: Some(entry.key.clone()),
+            };
+            return RpbIndexResp {
+                results: entries.iter().map(pair).collect(),
+                ..RpbIndexResp::default()
+            };
         }
         let keys = entries.iter().map(|entry| entry.key.clone()).collect();
-        RpbIndexResp { keys, ..RpbIndexResp::default() }
+        RpbIndexResp {
+            keys,
+            ..RpbIndexResp::default()
+        }
     }
 
     /// Returns the key of an entry, and the operation that reads its object.
@@ -103,13 +117,19 @@ impl Index {
             vclock: Some(format.encode(&answer.context())),
             ..RpbGetResp::default()
         };
-        Ok(Some(RpbIndexObject { key: Bytes::copy_from_slice(key.key()), object }))
+        Ok(Some(RpbIndexObject {
+            key: Bytes::copy_from_slice(key.key()),
+            object,
+        }))
     }
 }
 
 fn term_selector(request: &RpbIndexReq) -> Result<TermSelector, Refusal> {
     let text = |bytes: &Option<Bytes>| {
-        bytes.as_deref().map_or("undefined".into(), String::from_utf8_lossy).into_owned()
+        bytes
+            .as_deref()
+            .map_or("undefined".into(), String::from_utf8_lossy)
+            .into_owned()
     };
     match IndexQueryType::try_from(request.qtype) {
         Ok(IndexQueryType::Eq) => match &request.key {
@@ -120,9 +140,11 @@ fn term_selector(request: &RpbIndexReq) -> Result<TermSelector, Refusal> {
         },
         Ok(IndexQueryType::Range) => match (&request.range_min, &request.range_max) {
             (Some(min), Some(max)) => Ok(TermSelector::Range(min.clone(), max.clone())),
-            (min, max) => {
-                Err(Refusal::Invalid(format!("Invalid range query: {} -> {}", text(min), text(max))))
-            }
+            (min, max) => Err(Refusal::Invalid(format!(
+                "Invalid range query: {} -> {}",
+                text(min),
+                text(max)
+            ))),
         },
         Err(_) => Err(Refusal::Invalid(format!("Invalid query type {}", request.qtype))),
     }
@@ -145,30 +167,57 @@ mod tests {
 
     #[test]
     fn a_full_page_has_a_continuation_and_decoded_terms() {
-        let paged =
-            RpbIndexReq { return_terms: Some(true), max_results: Some(1), ..request("n_int", "-2", "9") };
+        let paged = RpbIndexReq {
+            return_terms: Some(true),
+            max_results: Some(1),
+            ..request("n_int", "-2", "9")
+        };
         let index = Index::new(&paged).expect("the request is valid");
-        let entry = Entry { term: Kind::Int.encode(b"-2").expect("an integer"), key: "k".into() };
+        let entry = Entry {
+            term: Kind::Int.encode(b"-2").expect("an integer"),
+            key: "k".into(),
+        };
         let found = index.found(std::slice::from_ref(&entry));
         assert_eq!(found.results, [Pair::new(b"-2", b"k")]);
         let continuation = index.continuation(1, Some(&entry)).expect("the page is full");
-        let next = RpbIndexReq { continuation: Some(continuation), ..paged };
-        assert_eq!(Index::new(&next).expect("the request is valid").listing.after, Some(entry));
+        let next = RpbIndexReq {
+            continuation: Some(continuation),
+            ..paged
+        };
+        assert_eq!(
+            Index::new(&next).expect("the request is valid").listing.after,
+            Some(entry)
+        );
     }
 
     #[test]
     fn invalid_queries_are_refused() {
-        let refusal_text =
-            |request: &RpbIndexReq| Index::new(request).expect_err("the request is invalid").to_string();
+        let refusal_text = |request: &RpbIndexReq| {
+            Index::new(request)
+                .expect_err("the request is invalid")
+                .to_string()
+        };
         assert_eq!(
             refusal_text(&request("bad", "1", "2")),
             "Invalid query: {unknown_field_type,<<\"bad\">>}"
         );
-        let half = RpbIndexReq { range_max: None, ..request("f_bin", "1", "2") };
+        let half = RpbIndexReq {
+            range_max: None,
+            ..request("f_bin", "1", "2")
+        };
         assert_eq!(refusal_text(&half), "Invalid range query: 1 -> undefined");
-        let eq = RpbIndexReq { qtype: IndexQueryType::Eq.into(), ..request("f_bin", "1", "2") };
+        let eq = RpbIndexReq {
+            qtype: IndexQueryType::Eq.into(),
+            ..request("f_bin", "1", "2")
+        };
         assert_eq!(refusal_text(&eq), "Invalid equality query undefined");
-        let zero_timeout = RpbIndexReq { timeout: Some(0), ..request("f_bin", "1", "2") };
-        assert_eq!(Index::new(&zero_timeout).map(|index| index.listing.timeout), Ok(None));
+        let zero_timeout = RpbIndexReq {
+            timeout: Some(0),
+            ..request("f_bin", "1", "2")
+        };
+        assert_eq!(
+            Index::new(&zero_timeout).map(|index| index.listing.timeout),
+            Ok(None)
+        );
     }
 }

@@ -13,20 +13,39 @@ pub fn list_keys(request: &RpbListKeysReq) -> Result<Listing, Refusal> {
     if bucket.name.is_empty() {
         return Err(Refusal::EmptyBucket);
     }
-    let query = Query::Keys { bucket, span: Span::default() };
-    Ok(Listing { query, after: None, limit: None, timeout: timeout(request.timeout)? })
+    let query = Query::Keys {
+        bucket,
+        span: Span::default(),
+    };
+    Ok(Listing {
+        query,
+        after: None,
+        limit: None,
+        timeout: timeout(request.timeout)?,
+    })
 }
 
 pub fn list_buckets(request: &RpbListBucketsReq) -> Result<Listing, Refusal> {
-    let bucket_type = request.bucket_type.clone().unwrap_or(Bytes::from_static(Key::DEFAULT_TYPE));
+    let bucket_type = request
+        .bucket_type
+        .clone()
+        .unwrap_or(Bytes::from_static(Key::DEFAULT_TYPE));
     let query = Query::Buckets { bucket_type };
-    Ok(Listing { query, after: None, limit: None, timeout: timeout(request.timeout)? })
+    Ok(Listing {
+        query,
+        after: None,
+        limit: None,
+        timeout: timeout(request.timeout)?,
+    })
 }
 
 pub fn listing_refusal(query: &Query, error: &ListingError) -> Refusal {
     let text = match error {
         ListingError::NoType => {
-            format!("No bucket-type named '{}'", String::from_utf8_lossy(query.bucket_type()))
+            format!(
+                "No bucket-type named '{}'",
+                String::from_utf8_lossy(query.bucket_type())
+            )
         }
         // Clients recognize this text from other requests, and try another node.
         ListingError::NotAMember => error.to_string(),

@@ -45,15 +45,21 @@ impl MessageKind {
     fn list_bytes(self, mut bytes: &[u8], depth: u32) -> usize {
         let mut weight = 0;
         while !bytes.is_empty() && depth <= DEPTH_MAX {
-            let Ok((tag, wire_type)) = decode_key(&mut bytes) else { break };
+            let Ok((tag, wire_type)) = decode_key(&mut bytes) else {
+                break;
+            };
             if wire_type != WireType::LengthDelimited {
                 if skip_field(wire_type, tag, &mut bytes, DecodeContext::default()).is_err() {
                     break;
                 }
                 continue;
             }
-            let length = decode_varint(&mut bytes).ok().and_then(|length| usize::try_from(length).ok());
-            let Some((field, rest)) = length.and_then(|length| bytes.split_at_checked(length)) else { break };
+            let length = decode_varint(&mut bytes)
+                .ok()
+                .and_then(|length| usize::try_from(length).ok());
+            let Some((field, rest)) = length.and_then(|length| bytes.split_at_checked(length)) else {
+                break;
+            };
             bytes = rest;
             let (element, kind) = self.field(tag);
             weight += element + kind.map_or(0, |kind| kind.list_bytes(field, depth + 1));
@@ -82,30 +88,55 @@ mod tests {
     use super::*;
 
     fn weight_of(code: u8, message: &impl Message) -> usize {
-        list_memory(&Frame { code, body: message.encode_to_vec().into() })
+        list_memory(&Frame {
+            code,
+            body: message.encode_to_vec().into(),
+        })
     }
 
     #[test]
     fn nested_list_elements_are_counted() {
         let empty = |elements| vec![Bytes::new(); elements];
-        let inner = MapOp { updates: vec![MapUpdate::default(); 10], ..MapOp::default() };
-        let set = SetOp { adds: empty(3), removes: empty(4) };
+        let inner = MapOp {
+            updates: vec![MapUpdate::default(); 10],
+            ..MapOp::default()
+        };
+        let set = SetOp {
+            adds: empty(3),
+            removes: empty(4),
+        };
         let outer = MapUpdate {
             map_op: Some(inner),
             set_op: Some(set),
             register_op: Some("x".into()),
             ..MapUpdate::default()
         };
-        let op = MapOp { updates: vec![outer], ..MapOp::default() };
-        let op = DtOp { map_op: Some(op), ..DtOp::default() };
-        let update = DtUpdateReq { op, ..DtUpdateReq::default() };
+        let op = MapOp {
+            updates: vec![outer],
+            ..MapOp::default()
+        };
+        let op = DtOp {
+            map_op: Some(op),
+            ..DtOp::default()
+        };
+        let update = DtUpdateReq {
+            op,
+            ..DtUpdateReq::default()
+        };
         let expected = 11 * MESSAGE_BYTES + 7 * STRING_BYTES;
         assert_eq!(weight_of(code::DT_UPDATE_REQ, &update), expected);
         assert!(size_of::<MapUpdate>() <= MESSAGE_BYTES && size_of::<Bytes>() <= STRING_BYTES);
 
         let links = vec![RpbLink::default(); 5];
-        let content = RpbContent { links, value: vec![0x32; 100].into(), ..RpbContent::default() };
-        let put = RpbPutReq { content, ..RpbPutReq::default() };
+        let content = RpbContent {
+            links,
+            value: vec![0x32; 100].into(),
+            ..RpbContent::default()
+        };
+        let put = RpbPutReq {
+            content,
+            ..RpbPutReq::default()
+        };
         assert_eq!(weight_of(code::PUT_REQ, &put), 5 * MESSAGE_BYTES);
         assert!(size_of::<RpbLink>() <= MESSAGE_BYTES);
         assert_eq!(weight_of(code::GET_REQ, &put), 0);
@@ -113,9 +144,17 @@ mod tests {
 
     #[test]
     fn invalid_messages_are_counted_up_to_the_error() {
-        for cut in [&[0x2a][..], &[0x2a, 0x05, 0x1a], &[0x2a, 0x02, 0x1a, 0xff], &[0xff; 40]] {
+        for cut in [
+            &[0x2a][..],
+            &[0x2a, 0x05, 0x1a],
+            &[0x2a, 0x02, 0x1a, 0xff],
+            &[0xff; 40],
+        ] {
             assert_eq!(
-                list_memory(&Frame { code: code::DT_UPDATE_REQ, body: Bytes::copy_from_slice(cut) }),
+                list_memory(&Frame {
+                    code: code::DT_UPDATE_REQ,
+                    body: Bytes::copy_from_slice(cut)
+                }),
                 0
             );
         }

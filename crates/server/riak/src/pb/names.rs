@@ -18,15 +18,26 @@ pub fn key_of(bucket_type: Option<&[u8]>, bucket: &[u8], key: &[u8]) -> Result<K
         return Err(Refusal::EmptyType);
     }
     let key = Key::typed(bucket_type.unwrap_or(Key::DEFAULT_TYPE), bucket, key);
-    if cartwheel_wire::key_fits(&key) { Ok(key) } else { Err(Refusal::KeyTooLong) }
+    if cartwheel_wire::key_fits(&key) {
+        Ok(key)
+    } else {
+        Err(Refusal::KeyTooLong)
+    }
 }
 
 /// Retries of the same `request` get the same key.
 pub(super) fn generate_key(bucket: &Bucket, request: RequestId) -> Result<Key, Refusal> {
-    key_of(Some(&bucket.bucket_type), &bucket.name, vtag::key_for(request).as_bytes())
+    key_of(
+        Some(&bucket.bucket_type),
+        &bucket.name,
+        vtag::key_for(request).as_bytes(),
+    )
 }
 
 /// Does not check the name of the bucket.
 pub fn bucket_of(bucket_type: Option<&[u8]>, bucket: &[u8]) -> Bucket {
-    Bucket { bucket_type: bucket_type.unwrap_or(Key::DEFAULT_TYPE).to_vec(), name: bucket.to_vec() }
+    Bucket {
+        bucket_type: bucket_type.unwrap_or(Key::DEFAULT_TYPE).to_vec(),
+        name: bucket.to_vec(),
+    }
 }

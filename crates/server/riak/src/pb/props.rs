@@ -26,7 +26,9 @@ pub fn render(owner: &Owner, effective: Option<&OwnerProps>) -> Result<RpbGetBuc
             return Err(Refusal::Invalid(format!("{name} is {number}, {why}")));
         }
     }
-    Ok(RpbGetBucketResp { props: props::to_message(&props) })
+    Ok(RpbGetBucketResp {
+        props: props::to_message(&props),
+    })
 }
 
 pub fn to_refusal(owner: &Owner, error: &PlanError) -> Refusal {

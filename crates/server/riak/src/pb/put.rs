@@ -37,12 +37,20 @@ impl Put {
         let n = defaults.n;
         let bucket_type = request.bucket_type.as_deref();
         // If the node generates the key, check the other names with a placeholder.
-        let key_or_placeholder =
-            key_of(bucket_type, &request.bucket, request.key.as_deref().unwrap_or(b"-"))?;
+        let key_or_placeholder = key_of(
+            bucket_type,
+            &request.bucket,
+            request.key.as_deref().unwrap_or(b"-"),
+        )?;
         if request.asis == Some(true) {
             return Err(Refusal::Unsupported("asis"));
         }
-        let context = request.vclock.as_deref().map(versions::context_of).transpose()?.unwrap_or_default();
+        let context = request
+            .vclock
+            .as_deref()
+            .map(versions::context_of)
+            .transpose()?
+            .unwrap_or_default();
         let options = WriteOptions {
             w: quorum::required(request.w, n)?,
             pw: quorum::optional(request.pw, n)?,
@@ -69,7 +77,9 @@ impl Put {
         };
         // Reject entries that are too long for the store before the write starts.
         match index::find_too_long(&put.content, &put.key(RequestId(0))?) {
-            Some(entry) => Err(Refusal::IndexTooLong(String::from_utf8_lossy(&entry.key).into_owned())),
+            Some(entry) => Err(Refusal::IndexTooLong(
+                String::from_utf8_lossy(&entry.key).into_owned(),
+            )),
             None => Ok(put),
         }
     }
@@ -88,12 +98,19 @@ impl Put {
 
     pub fn op(&self) -> ClientOp {
         let value = self.content.to_value();
-        ClientOp::Put { context: self.context.clone(), value, options: self.options.clone() }
+        ClientOp::Put {
+            context: self.context.clone(),
+            value,
+            options: self.options.clone(),
+        }
     }
 
     pub fn answer(&self, key: &Key, answer: &Answer) -> Result<RpbPutResp, Refusal> {
         let generated_key = self.key.is_none().then(|| Bytes::copy_from_slice(key.key()));
-        let mut response = RpbPutResp { key: generated_key, ..RpbPutResp::default() };
+        let mut response = RpbPutResp {
+            key: generated_key,
+            ..RpbPutResp::default()
+        };
         if let Some(extent) = self.response_extent {
             response.content = versions::contents(answer, extent)?;
             response.vclock = Some(self.context_format.encode(&answer.context()));
@@ -114,7 +131,10 @@ fn condition(request: &RpbPutReq, context: &Context) -> Option<Condition> {
 
 /// Omits the fields that the node sets, such as tags and dates.
 fn content(sent: Content) -> Result<Content, Refusal> {
-    let entries = sent.indexes.iter().map(|pair| (&pair.key[..], pair.value.as_deref().unwrap_or_default()));
+    let entries = sent
+        .indexes
+        .iter()
+        .map(|pair| (&pair.key[..], pair.value.as_deref().unwrap_or_default()));
     let indexes = index_entry::normalize(entries)?;
     Ok(Content {
         indexes,

@@ -38,7 +38,10 @@ pub(super) fn homes(n_val: Option<u32>, n: u8) -> Result<Option<u8>, Refusal> {
     match n_val.map(u8::try_from) {
         None => Ok(None),
         Some(Ok(homes)) if (1..=n).contains(&homes) => Ok(Some(homes)),
-        Some(_) => Err(Refusal::Replicas { asked: n_val.unwrap_or_default(), n }),
+        Some(_) => Err(Refusal::Replicas {
+            asked: n_val.unwrap_or_default(),
+            n,
+        }),
     }
 }
 
@@ -49,10 +52,24 @@ mod tests {
 
     #[test]
     fn words_have_riaks_codes() {
-        let codes = [4_294_967_294, 4_294_967_293, 4_294_967_292, 4_294_967_291, 0, 3, 255];
+        let codes = [
+            4_294_967_294,
+            4_294_967_293,
+            4_294_967_292,
+            4_294_967_291,
+            0,
+            3,
+            255,
+        ];
         let quorums = codes.map(|code| quorum_of(code).expect("a quorum"));
-        assert_eq!(quorums[..4], [Quorum::One, Quorum::Majority, Quorum::All, Quorum::Default]);
-        assert_eq!(quorums[4..], [Quorum::Count(0), Quorum::Count(3), Quorum::Count(255)]);
+        assert_eq!(
+            quorums[..4],
+            [Quorum::One, Quorum::Majority, Quorum::All, Quorum::Default]
+        );
+        assert_eq!(
+            quorums[4..],
+            [Quorum::Count(0), Quorum::Count(3), Quorum::Count(255)]
+        );
         assert_eq!(quorums.map(code_of), codes);
         assert_eq!(quorum_of(256), None);
         assert_eq!(quorum_of(u32::MAX), None);

@@ -95,7 +95,10 @@ pub enum Refusal {
 impl Refusal {
     /// Returns the message as Riak sends it.
     pub fn message(&self) -> RpbErrorResp {
-        RpbErrorResp { errmsg: Bytes::from(self.to_string()), ..RpbErrorResp::default() }
+        RpbErrorResp {
+            errmsg: Bytes::from(self.to_string()),
+            ..RpbErrorResp::default()
+        }
     }
 
     /// Returns the message for a client that has asked for error codes. `is_last` is whether the node closes
@@ -191,7 +194,13 @@ mod tests {
 
     #[test]
     fn failures_are_formatted_as_erlang_terms() {
-        let unmet = |quorum| text(ClientError::QuorumUnmet { quorum, needed: 2, got: 1 });
+        let unmet = |quorum| {
+            text(ClientError::QuorumUnmet {
+                quorum,
+                needed: 2,
+                got: 1,
+            })
+        };
         let kinds = [QuorumKind::R, QuorumKind::Pr, QuorumKind::W, QuorumKind::Pw];
         assert_eq!(
             kinds.map(unmet),
@@ -212,7 +221,10 @@ mod tests {
     #[test]
     fn invalid_index_entries_fail_like_a_commit_hook() {
         let bad = IndexEntryError::Field(b"bad".to_vec());
-        assert_eq!(Refusal::from(bad).to_string(), "{precommit_fail,[{unknown_field_type,<<\"bad\">>}]}");
+        assert_eq!(
+            Refusal::from(bad).to_string(),
+            "{precommit_fail,[{unknown_field_type,<<\"bad\">>}]}"
+        );
     }
 
     #[test]

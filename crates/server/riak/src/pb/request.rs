@@ -74,5 +74,8 @@ impl Request {
 }
 
 fn message<M: Message + Default>(code: u8, body: Bytes) -> Result<M, Refusal> {
-    M::decode(body).map_err(|error| Refusal::Undecodable { code, why: error.to_string() })
+    M::decode(body).map_err(|error| Refusal::Undecodable {
+        code,
+        why: error.to_string(),
+    })
 }

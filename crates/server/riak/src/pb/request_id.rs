@@ -26,14 +26,20 @@ mod tests {
     #[test]
     fn a_request_id_is_16_bytes() {
         let id = |bytes: &'static [u8]| request_id(Some(&Bytes::from_static(bytes)));
-        assert_eq!(id(b"\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01\x02"), Ok(Some(RequestId(258))));
+        assert_eq!(
+            id(b"\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01\x02"),
+            Ok(Some(RequestId(258)))
+        );
         assert_eq!(id(b"short"), Err(Refusal::RequestId { bytes: 5 }));
         assert_eq!(request_id(None), Ok(None));
     }
 
     #[test]
     fn the_field_number_is_1000() {
-        let request = RpbPutReq { request_id: Some(Bytes::from_static(&[7; 16])), ..RpbPutReq::default() };
+        let request = RpbPutReq {
+            request_id: Some(Bytes::from_static(&[7; 16])),
+            ..RpbPutReq::default()
+        };
         let bytes = request.encode_to_vec();
         let field = [[0xc2, 0x3e, 16].as_slice(), &[7; 16]].concat();
         assert!(bytes.ends_with(&field), "{bytes:x?}");

@@ -22,7 +22,12 @@ pub(super) fn context_of(vclock: &[u8]) -> Result<Context, Refusal> {
 }
 
 pub(super) fn contents(answer: &Answer, extent: Extent) -> Result<Vec<Content>, Refusal> {
-    answer.siblings.versions().iter().map(|version| content(version, extent)).collect()
+    answer
+        .siblings
+        .versions()
+        .iter()
+        .map(|version| content(version, extent))
+        .collect()
 }
 
 fn content(version: &Version, extent: Extent) -> Result<Content, Refusal> {

@@ -19,15 +19,24 @@ pub enum Problem {
 
 impl PropertyError {
     pub(crate) fn word(name: &str, word: &'static str) -> Self {
-        Self { name: name.to_owned(), problem: Problem::Word(word) }
+        Self {
+            name: name.to_owned(),
+            problem: Problem::Word(word),
+        }
     }
 
     pub(crate) fn sentence(name: &str, sentence: impl Into<String>) -> Self {
-        Self { name: name.to_owned(), problem: Problem::Sentence(sentence.into()) }
+        Self {
+            name: name.to_owned(),
+            problem: Problem::Sentence(sentence.into()),
+        }
     }
 
     pub(crate) fn ours(name: &str, sentence: impl Into<String>) -> Self {
-        Self { name: name.to_owned(), problem: Problem::Ours(sentence.into()) }
+        Self {
+            name: name.to_owned(),
+            problem: Problem::Ours(sentence.into()),
+        }
     }
 
     /// Converts an error from the core. Returns `None` if the bucket type does not exist, which is not a
@@ -47,7 +56,10 @@ impl PropertyError {
     }
 
     pub(super) fn datatype(name: &str) -> Self {
-        Self::sentence("datatype", format!("{name} not supported for bucket datatype property"))
+        Self::sentence(
+            "datatype",
+            format!("{name} not supported for bucket datatype property"),
+        )
     }
 
     pub(super) fn precision(precision: impl std::fmt::Display) -> Self {

@@ -54,7 +54,12 @@ pub fn from_message(m: &RpbBucketProps) -> Map<String, Value> {
 /// `props` is the result of [`render`](super::render()). Properties without a field in the message are
 /// omitted.
 pub fn to_message(props: &Map<String, Value>) -> RpbBucketProps {
-    let number = |name: &str| props.get(name)?.as_u64().and_then(|number| u32::try_from(number).ok());
+    let number = |name: &str| {
+        props
+            .get(name)?
+            .as_u64()
+            .and_then(|number| u32::try_from(number).ok())
+    };
     let quorum = |name: &str| {
         let word = props.get(name)?.as_str().and_then(quorum::from_word);
         word.map(code_of).or_else(|| number(name))
@@ -62,9 +67,15 @@ pub fn to_message(props: &Map<String, Value>) -> RpbBucketProps {
     let switch = |name: &str| props.get(name)?.as_bool();
     let text = |name: &str| Some(Bytes::copy_from_slice(props.get(name)?.as_str()?.as_bytes()));
     let function = |name: &str| {
-        let part =
-            |part: &str| Some(Bytes::copy_from_slice(props.get(name)?.get(part)?.as_str()?.as_bytes()));
-        Some(RpbModFun { module: part("mod")?, function: part("fun")? })
+        let part = |part: &str| {
+            Some(Bytes::copy_from_slice(
+                props.get(name)?.get(part)?.as_str()?.as_bytes(),
+            ))
+        };
+        Some(RpbModFun {
+            module: part("mod")?,
+            function: part("fun")?,
+        })
     };
     RpbBucketProps {
         n_val: number("n_val"),

@@ -15,7 +15,9 @@ pub fn read(values: &Map<String, Value>, n: u8) -> Result<Props, PropertyError> 
         set(&mut props, name, value, n)?;
     }
     // The core checks this too, but the flight recorder could not read back an input with a longer list.
-    props.check_others().map_err(|error| PropertyError::ours("others", error.to_string()))?;
+    props
+        .check_others()
+        .map_err(|error| PropertyError::ours("others", error.to_string()))?;
     Ok(props)
 }
 
@@ -46,7 +48,9 @@ fn set(props: &mut Props, name: &str, value: &Value, n: u8) -> Result<(), Proper
         "precommit" | "postcommit" | "chash_keyfun" | "linkfun" => check_fixed(name, value)?,
         _ => {
             check_stored(name, value)?;
-            props.others.insert(name.as_bytes().to_vec(), value.to_string().into_bytes());
+            props
+                .others
+                .insert(name.as_bytes().to_vec(), value.to_string().into_bytes());
         }
     }
     Ok(())
@@ -55,7 +59,10 @@ fn set(props: &mut Props, name: &str, value: &Value, n: u8) -> Result<(), Proper
 /// Accepts a property that refers to Erlang functions only if it has its fixed value, because Cartwheel
 /// cannot run them.
 fn check_fixed(name: &str, value: &Value) -> Result<(), PropertyError> {
-    if fixed_props().iter().any(|(known, fixed_value)| *known == name && fixed_value == value) {
+    if fixed_props()
+        .iter()
+        .any(|(known, fixed_value)| *known == name && fixed_value == value)
+    {
         return Ok(());
     }
     let why = "it refers to Erlang functions, which Cartwheel does not run; it cannot be changed";
@@ -68,7 +75,10 @@ fn check_stored(name: &str, value: &Value) -> Result<(), PropertyError> {
         "big_vclock" | "small_vclock" | "old_vclock" if value.as_u64().is_none_or(|count| count == 0) => {
             error("not_integer")
         }
-        _ if is_rounded(value) => Err(PropertyError::ours(name, "a number beyond 64 bits would be rounded")),
+        _ if is_rounded(value) => Err(PropertyError::ours(
+            name,
+            "a number beyond 64 bits would be rounded",
+        )),
         "rw" => quorum(name, value, 1).map(drop),
         "sync_on_write" if !["one", "all", "backend"].iter().any(|word| value == word) => {
             error("not_valid_sync_param")
@@ -83,7 +93,12 @@ fn is_rounded(value: &Value) -> bool {
     match value {
         Value::Array(items) => items.iter().any(is_rounded),
         Value::Object(fields) => fields.values().any(is_rounded),
-        _ => value.is_f64() && value.as_f64().is_some_and(|number| number.abs() >= i64::MAX as f64),
+        _ => {
+            value.is_f64()
+                && value
+                    .as_f64()
+                    .is_some_and(|number| number.abs() >= i64::MAX as f64)
+        }
     }
 }
 
@@ -100,7 +115,10 @@ fn n_val(value: &Value, n: u8) -> Result<u8, PropertyError> {
     let requested = value.as_u64().filter(|requested| *requested > 0);
     let requested = requested.ok_or_else(|| PropertyError::word("n_val", "not_integer"))?;
     let beyond = |_| {
-        PropertyError::ours("n_val", format!("n_val = {requested}: must be in 1..={n} (the cluster's n)"))
+        PropertyError::ours(
+            "n_val",
+            format!("n_val = {requested}: must be in 1..={n} (the cluster's n)"),
+        )
     };
     u8::try_from(requested).map_err(beyond)
 }
@@ -129,7 +147,9 @@ fn quorum(name: &str, value: &Value, least: u8) -> Result<Quorum, PropertyError>
 }
 
 fn datatype(value: &Value) -> Result<Datatype, PropertyError> {
-    let known = value.as_str().and_then(|name| Datatype::ALL.into_iter().find(|known| known.name() == name));
+    let known = value
+        .as_str()
+        .and_then(|name| Datatype::ALL.into_iter().find(|known| known.name() == name));
     let name = || value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     known.ok_or_else(|| PropertyError::datatype(&name()))
 }

@@ -25,28 +25,47 @@ impl OwnerProps {
     /// Returns the properties as a node with this `status` knows them, even if the bucket type is not active.
     pub fn of(status: &Status<'_>, owner: &Owner, claimant: String) -> Self {
         let defaults = status.effective_props_of_type(Key::DEFAULT_TYPE);
-        Self { claimant, ..Self::in_cluster(status.cluster(), &defaults, owner) }
+        Self {
+            claimant,
+            ..Self::in_cluster(status.cluster(), &defaults, owner)
+        }
     }
 
     /// Like [`Self::of`], for a cluster state and the properties of its default type.
     pub fn in_cluster(cluster: &Cluster, defaults: &EffectiveProps, owner: &Owner) -> Self {
         let (props, effective_props) = match owner {
-            Owner::Bucket(bucket) => {
-                (cluster.props_with_type(bucket), cluster.effective_props_of(bucket, defaults))
-            }
+            Owner::Bucket(bucket) => (
+                cluster.props_with_type(bucket),
+                cluster.effective_props_of(bucket, defaults),
+            ),
             Owner::Type(name) => {
                 let props = cluster.props_of_type(name).cloned();
-                (props.unwrap_or_else(Props::default), cluster.effective_props_of_type(name, defaults))
+                (
+                    props.unwrap_or_else(Props::default),
+                    cluster.effective_props_of_type(name, defaults),
+                )
             }
         };
         let riak_defaults = defaults.policy == Policy::OneValue;
-        Self { props, effective_props, is_active: true, claimant: String::new(), riak_defaults }
+        Self {
+            props,
+            effective_props,
+            is_active: true,
+            claimant: String::new(),
+            riak_defaults,
+        }
     }
 }
 
 /// Returns all properties of `owner` by name: those that Riak returns, and all others that were set.
 pub fn render(owner: &Owner, effective: &OwnerProps) -> Map<String, Value> {
-    let OwnerProps { props, effective_props, is_active, claimant, riak_defaults } = effective;
+    let OwnerProps {
+        props,
+        effective_props,
+        is_active,
+        claimant,
+        riak_defaults,
+    } = effective;
     let is_untyped = owner.bucket_type() == Key::DEFAULT_TYPE;
     let mut all: Map<String, Value> = Map::new();
     let mut add = |name: &str, value: Value| _ = all.insert(name.to_owned(), value);
@@ -60,9 +79,16 @@ pub fn render(owner: &Owner, effective: &OwnerProps) -> Map<String, Value> {
         add("active", json!(is_active));
         add("claimant", json!(claimant));
     }
-    add("dvv_enabled", json!(stored_switch(props, "dvv_enabled").unwrap_or(!(is_untyped && *riak_defaults))));
+    add(
+        "dvv_enabled",
+        json!(stored_switch(props, "dvv_enabled").unwrap_or(!(is_untyped && *riak_defaults))),
+    );
     // Only durable writes count towards W, so the default of DW is W.
-    let dw = if effective_props.dw == Quorum::Count(0) { effective_props.w } else { effective_props.dw };
+    let dw = if effective_props.dw == Quorum::Count(0) {
+        effective_props.w
+    } else {
+        effective_props.dw
+    };
     let EffectiveProps { r, w, pr, pw, .. } = *effective_props;
     for (name, quorum) in [("r", r), ("w", w), ("pr", pr), ("pw", pw), ("dw", dw)] {
         add(name, quorum::to_json(quorum));
@@ -71,8 +97,18 @@ pub fn render(owner: &Owner, effective: &OwnerProps) -> Map<String, Value> {
     add("node_confirms", json!(effective_props.node_confirms));
     add("notfound_ok", json!(effective_props.notfound_ok));
     add("basic_quorum", json!(effective_props.basic_quorum));
-    add("allow_mult", json!(props.allow_mult.unwrap_or(effective_props.policy != Policy::OneValue)));
-    add("last_write_wins", json!(effective_props.policy == Policy::LastWriteWins));
+    add(
+        "allow_mult",
+        json!(
+            props
+                .allow_mult
+                .unwrap_or(effective_props.policy != Policy::OneValue)
+        ),
+    );
+    add(
+        "last_write_wins",
+        json!(effective_props.policy == Policy::LastWriteWins),
+    );
     if let Some(datatype) = props.datatype {
         add("datatype", json!(datatype.name()));
     }

@@ -24,7 +24,10 @@ fn with_homes(
     let homes = result.as_ref().ok().map(|reply| u16::from(reply.homes));
     let mut response = render(&result.map(|reply| reply.answer).map_err(|failure| failure.error));
     if let Some(homes) = homes {
-        response.headers_mut().insert(const { HeaderName::from_static("x-cartwheel-homes") }, homes.into());
+        response.headers_mut().insert(
+            const { HeaderName::from_static("x-cartwheel-homes") },
+            homes.into(),
+        );
     }
     response
 }
@@ -46,7 +49,9 @@ impl Outcome {
     /// Tells the client if its write has had no effect.
     fn mark(&self, mut response: Response) -> Response {
         if self.needs_mark {
-            response.headers_mut().insert("x-cartwheel-applied", http::HeaderValue::from_static("no"));
+            response
+                .headers_mut()
+                .insert("x-cartwheel-applied", http::HeaderValue::from_static("no"));
         }
         response
     }
@@ -61,7 +66,12 @@ pub async fn put(node: &impl Node, id: RequestId, put: &Put, body: Bytes) -> Res
     let key = put.key(id).map_err(|refusal| boxed(&refusal))?;
     let mut op = put.op(body);
     if let Some(read) = put.read_op() {
-        let found = Outcome::of(Step::new(id, &key, read, put.timeout).without_sloppy_read().run(node).await);
+        let found = Outcome::of(
+            Step::new(id, &key, read, put.timeout)
+                .without_sloppy_read()
+                .run(node)
+                .await,
+        );
         if let Some(response) = put.check_preconditions(id, &found.result) {
             return Ok(found.mark(response));
         }
@@ -74,8 +84,12 @@ pub async fn put(node: &impl Node, id: RequestId, put: &Put, body: Bytes) -> Res
             *context = found.context();
         }
     }
-    let written =
-        Outcome::of(Step::new(id, &key, op, put.timeout).after_attempts(put.attempt).run(node).await);
+    let written = Outcome::of(
+        Step::new(id, &key, op, put.timeout)
+            .after_attempts(put.attempt)
+            .run(node)
+            .await,
+    );
     Ok(written.mark(put.render(&key, &written.result)))
 }
 
@@ -90,7 +104,9 @@ pub async fn delete(node: &impl Node, id: RequestId, delete: &Delete) -> Result<
                 read_for_delete(node, read).await
             };
             let read = Outcome::of(read);
-            delete.context_from_read(id, &read.result).map_err(|response| read.mark(*response))?
+            delete
+                .context_from_read(id, &read.result)
+                .map_err(|response| read.mark(*response))?
         }
     };
     let write = Step::new(id, &delete.key, delete.write_op(context), delete.timeout);
@@ -112,15 +128,23 @@ pub async fn data_type<B: AsRef<Bytes>>(
     let Some(key) = call.key(id).map_err(|refusal| boxed(&refusal))? else {
         return Ok(call.not_found(&admitted));
     };
-    let body = if call.is_change() { Some(body.await.map_err(|refusal| boxed(&refusal))?) } else { None };
+    let body = if call.is_change() {
+        Some(body.await.map_err(|refusal| boxed(&refusal))?)
+    } else {
+        None
+    };
     let op = call.op(&admitted, body.as_ref().map_or(&Bytes::new(), AsRef::as_ref))?;
     if !call.is_change() {
         let result = read(node, Step::new(id, &key, op, call.timeout), call.fill).await;
         return Ok(with_homes(result, |result| call.render(&admitted, &key, result)));
     }
     if let Some(read) = call.read_op() {
-        let found =
-            Outcome::of(Step::new(id, &key, read, call.timeout).without_sloppy_read().run(node).await);
+        let found = Outcome::of(
+            Step::new(id, &key, read, call.timeout)
+                .without_sloppy_read()
+                .run(node)
+                .await,
+        );
         if let Some(response) = call.check_preconditions(id, &found.result) {
             return Ok(found.mark(response));
         }
@@ -146,7 +170,12 @@ pub async fn props(
         }
         (PropsVerb::Reset, Owner::Type(_)) => return Ok(call.render(None)),
         (PropsVerb::Reset, Owner::Bucket(bucket)) => node
-            .change_props(owner, AdminOp::ResetProps { bucket: bucket.clone() })
+            .change_props(
+                owner,
+                AdminOp::ResetProps {
+                    bucket: bucket.clone(),
+                },
+            )
             .await
             .map(|()| call.done()),
         (PropsVerb::Set, _) => {

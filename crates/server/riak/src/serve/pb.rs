@@ -19,27 +19,45 @@ pub async fn get(node: &impl Node, request: &RpbGetReq) -> Result<RpbGetResp, Re
     let get = Get::new(request, node.defaults())?;
     let step = Step::new(node.new_request_id(), &get.key, get.op(), get.timeout);
     let Reply { answer, homes } = read(node, step, request.fill()).await?;
-    Ok(RpbGetResp { homes: request.return_homes().then_some(homes.into()), ..get.answer(&answer)? })
+    Ok(RpbGetResp {
+        homes: request.return_homes().then_some(homes.into()),
+        ..get.answer(&answer)?
+    })
 }
 
 pub async fn put(node: &impl Node, request: RpbPutReq) -> Result<RpbPutResp, Refusal> {
     let id = request_id_or_new(node, request.request_id.as_ref())?;
-    let attempt = if request.request_id.is_some() { request.attempt() } else { 0 };
+    let attempt = if request.request_id.is_some() {
+        request.attempt()
+    } else {
+        0
+    };
     let put = Put::new(request, node.defaults())?;
     let limit = node.value_bytes_max();
     if put.value_bytes() > limit {
         return Err(Refusal::ValueTooLarge { limit });
     }
     let key = put.key(id)?;
-    put.answer(&key, &Step::new(id, &key, put.op(), put.timeout).after_attempts(attempt).run(node).await?)
+    put.answer(
+        &key,
+        &Step::new(id, &key, put.op(), put.timeout)
+            .after_attempts(attempt)
+            .run(node)
+            .await?,
+    )
 }
 
 pub async fn delete(node: &impl Node, request: &RpbDelReq) -> Result<(), Refusal> {
-    let Some(delete) = Delete::new(request, node.defaults())? else { return Ok(()) };
+    let Some(delete) = Delete::new(request, node.defaults())? else {
+        return Ok(());
+    };
     let id = request_id_or_new(node, request.request_id.as_ref())?;
     // Without a context, each attempt may delete different versions.
-    let attempt =
-        if request.request_id.is_some() && delete.context.is_some() { request.attempt() } else { 0 };
+    let attempt = if request.request_id.is_some() && delete.context.is_some() {
+        request.attempt()
+    } else {
+        0
+    };
     let context = match &delete.context {
         Some(context) => Some(context.clone()),
         None => {
@@ -59,15 +77,25 @@ pub async fn delete(node: &impl Node, request: &RpbDelReq) -> Result<(), Refusal
 
 pub async fn fetch(node: &impl Node, request: &DtFetchReq) -> Result<DtFetchResp, Refusal> {
     let fetch = DtFetch::new(request, node.defaults())?;
-    let kind = kind_of(&fetch.bucket, effective_props(node, &fetch.bucket).await?.as_ref())?;
+    let kind = kind_of(
+        &fetch.bucket,
+        effective_props(node, &fetch.bucket).await?.as_ref(),
+    )?;
     let step = Step::new(node.new_request_id(), &fetch.key, fetch.op(), fetch.timeout);
     let Reply { answer, homes } = read(node, step, request.fill()).await?;
-    Ok(DtFetchResp { homes: request.return_homes().then_some(homes.into()), ..fetch.answer(kind, &answer)? })
+    Ok(DtFetchResp {
+        homes: request.return_homes().then_some(homes.into()),
+        ..fetch.answer(kind, &answer)?
+    })
 }
 
 pub async fn update(node: &impl Node, request: DtUpdateReq) -> Result<DtUpdateResp, Refusal> {
     let id = request_id_or_new(node, request.request_id.as_ref())?;
-    let attempt = if request.request_id.is_some() { request.attempt() } else { 0 };
+    let attempt = if request.request_id.is_some() {
+        request.attempt()
+    } else {
+        0
+    };
     let update = DtUpdate::new(request, node.defaults())?;
     let limit = node.value_bytes_max();
     if update.value_bytes() > limit as u64 {
@@ -78,12 +106,17 @@ pub async fn update(node: &impl Node, request: DtUpdateReq) -> Result<DtUpdateRe
     let effective_props = effective_props.ok_or(Refusal::NoDataType)?;
     let key = update.key(id)?;
     let op = super::after_attempts(update.op(kind, &effective_props)?, id, attempt);
-    update.answer(&key, &super::update(node, id, &key, op, update.timeout, update.returns_value).await?)
+    update.answer(
+        &key,
+        &super::update(node, id, &key, op, update.timeout, update.returns_value).await?,
+    )
 }
 
 pub async fn get_counter(node: &impl Node, request: &RpbCounterGetReq) -> Result<RpbCounterGetResp, Refusal> {
     let counter = LegacyCounter::get(request, node.defaults())?;
-    let effective_props = effective_props(node, &counter.bucket).await?.ok_or(Refusal::NoDataType)?;
+    let effective_props = effective_props(node, &counter.bucket)
+        .await?
+        .ok_or(Refusal::NoDataType)?;
     let op = counter.op(&effective_props)?;
     let step = Step::new(node.new_request_id(), &counter.key, op, None);
     let Reply { answer, homes } = read(node, step, request.fill()).await?;
@@ -99,11 +132,19 @@ pub async fn update_counter(
 ) -> Result<RpbCounterUpdateResp, Refusal> {
     let id = request_id_or_new(node, request.request_id.as_ref())?;
     let counter = LegacyCounter::update(request, node.defaults())?;
-    let effective_props = effective_props(node, &counter.bucket).await?.ok_or(Refusal::NoDataType)?;
-    let attempt = if request.request_id.is_some() { request.attempt() } else { 0 };
+    let effective_props = effective_props(node, &counter.bucket)
+        .await?
+        .ok_or(Refusal::NoDataType)?;
+    let attempt = if request.request_id.is_some() {
+        request.attempt()
+    } else {
+        0
+    };
     let op = super::after_attempts(counter.op(&effective_props)?, id, attempt);
     let answer = super::update(node, id, &counter.key, op, None, counter.returns_value).await?;
-    Ok(RpbCounterUpdateResp { value: counter.value(&answer)? })
+    Ok(RpbCounterUpdateResp {
+        value: counter.value(&answer)?,
+    })
 }
 
 pub async fn get_props(node: &impl Node, owner: &Owner) -> Result<RpbGetBucketResp, Refusal> {
@@ -111,24 +152,38 @@ pub async fn get_props(node: &impl Node, owner: &Owner) -> Result<RpbGetBucketRe
 }
 
 pub async fn set_props(node: &impl Node, owner: &Owner, message: &RpbBucketProps) -> Result<(), Refusal> {
-    change_props(node, owner, owner.op_to_set(props::parse(message, node.defaults().n)?)).await
+    change_props(
+        node,
+        owner,
+        owner.op_to_set(props::parse(message, node.defaults().n)?),
+    )
+    .await
 }
 
 /// As in Riak, this succeeds even if the bucket type does not exist.
 pub async fn reset_props(node: &impl Node, bucket: Bucket) -> Result<(), Refusal> {
-    change_props(node, &Owner::Bucket(bucket.clone()), AdminOp::ResetProps { bucket }).await
+    change_props(
+        node,
+        &Owner::Bucket(bucket.clone()),
+        AdminOp::ResetProps { bucket },
+    )
+    .await
 }
 
 /// Returns the error for a listing that exceeds [`UNSTREAMED_BYTES_MAX`].
 pub fn list_too_long() -> Refusal {
-    Refusal::Invalid(format!("the list is longer than {UNSTREAMED_BYTES_MAX} bytes: ask for it as a stream"))
+    Refusal::Invalid(format!(
+        "the list is longer than {UNSTREAMED_BYTES_MAX} bytes: ask for it as a stream"
+    ))
 }
 
 async fn change_props(node: &impl Node, owner: &Owner, op: AdminOp) -> Result<(), Refusal> {
-    node.change_props(owner, op).await.map_err(|error| match error.cause {
-        Some(cause) => props::to_refusal(owner, &cause),
-        None => error.fallback.into(),
-    })
+    node.change_props(owner, op)
+        .await
+        .map_err(|error| match error.cause {
+            Some(cause) => props::to_refusal(owner, &cause),
+            None => error.fallback.into(),
+        })
 }
 
 /// Returns `None` if the bucket type does not exist.

@@ -45,7 +45,10 @@ impl Node for FixedNode {
 
     async fn execute(&self, step: Step) -> Result<Reply, super::Failure> {
         self.steps.borrow_mut().push(step);
-        Ok(Reply { answer: Answer::new(&self.held, Policy::KeepSiblings, None, vec![NodeId(1)]), homes: 1 })
+        Ok(Reply {
+            answer: Answer::new(&self.held, Policy::KeepSiblings, None, vec![NodeId(1)]),
+            homes: 1,
+        })
     }
 
     async fn props(&self, _: &Owner) -> Result<Option<OwnerProps>, Unavailable> {
@@ -64,20 +67,39 @@ fn finish<T>(steps: impl Future<Output = T>) -> T {
 impl FixedNode {
     fn with_values(count: u64) -> Self {
         let version = |counter: u64| Version {
-            dot: Dot { actor: Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 1 }, counter },
+            dot: Dot {
+                actor: Actor {
+                    node: NodeId(1),
+                    store: StoreId(1),
+                    boot: 1,
+                    sequence: 1,
+                },
+                counter,
+            },
             past: VersionVector::EMPTY,
             request: RequestId(counter.into()),
             written_at: WallTime(1),
             value: Content::default().to_value(),
             expiry: Expiry::NEVER,
         };
-        Self { held: Siblings::from_versions((1..=count).map(version).collect()), steps: RefCell::default() }
+        Self {
+            held: Siblings::from_versions((1..=count).map(version).collect()),
+            steps: RefCell::default(),
+        }
     }
 
     fn http(&self, method: &str, query: &str, headers: &[(&str, &str)]) -> Result<Response, Refusal> {
-        let head = ::http::Request::builder().method(method).uri(format!("/buckets/b/keys/k{query}"));
-        let head = headers.iter().fold(head, |head, (name, value)| head.header(*name, *value));
-        let (head, ()) = head.header("content-type", "text/plain").body(()).expect("a request").into_parts();
+        let head = ::http::Request::builder()
+            .method(method)
+            .uri(format!("/buckets/b/keys/k{query}"));
+        let head = headers
+            .iter()
+            .fold(head, |head, (name, value)| head.header(*name, *value));
+        let (head, ()) = head
+            .header("content-type", "text/plain")
+            .body(())
+            .expect("a request")
+            .into_parts();
         Ok(match Call::parse(&head, self.defaults())? {
             Call::Get(get) => finish(http::get(self, ID, &get)),
             Call::Put(put) => finish(http::put(self, ID, &put, Bytes::new())).expect("written"),
@@ -89,7 +111,13 @@ impl FixedNode {
     /// Returns the attempt number of the last write, and asserts that no get before it allowed a sloppy read.
     fn attempt(&self) -> u64 {
         let mut steps = self.steps.take();
-        let Some(Step { op: ClientOp::Put { context, .. }, .. }) = steps.pop() else { panic!("no write") };
+        let Some(Step {
+            op: ClientOp::Put { context, .. },
+            ..
+        }) = steps.pop()
+        else {
+            panic!("no write")
+        };
         assert!(steps.iter().all(|get| get.is_get_for_write), "{steps:?}");
         context.0.attempt_of(ID)
     }
@@ -112,9 +140,11 @@ fn an_attempt_counts_only_with_the_id_and_the_context_of_its_client() {
         assert_eq!(node.attempt(), attempt, "{method} {headers:?}");
     }
     let id = Bytes::copy_from_slice(&ID.0.to_be_bytes());
-    for (request_id, vclock, attempts) in
-        [(Some(&id), Some(&context), [2, 2]), (Some(&id), None, [2, 0]), (None, Some(&context), [0, 0])]
-    {
+    for (request_id, vclock, attempts) in [
+        (Some(&id), Some(&context), [2, 2]),
+        (Some(&id), None, [2, 0]),
+        (None, Some(&context), [0, 0]),
+    ] {
         let put = RpbPutReq {
             bucket: "b".into(),
             request_id: request_id.cloned(),
@@ -124,9 +154,21 @@ fn an_attempt_counts_only_with_the_id_and_the_context_of_its_client() {
         };
         finish(pb::put(&node, put.clone())).expect("written");
         assert_eq!(node.attempt(), attempts[0]);
-        let RpbPutReq { bucket, request_id, vclock, attempt, .. } = put;
-        let delete =
-            RpbDelReq { bucket, key: "k".into(), request_id, vclock, attempt, ..RpbDelReq::default() };
+        let RpbPutReq {
+            bucket,
+            request_id,
+            vclock,
+            attempt,
+            ..
+        } = put;
+        let delete = RpbDelReq {
+            bucket,
+            key: "k".into(),
+            request_id,
+            vclock,
+            attempt,
+            ..RpbDelReq::default()
+        };
         finish(pb::delete(&node, &delete)).expect("deleted");
         assert_eq!(node.attempt(), attempts[1]);
     }
@@ -135,16 +177,27 @@ fn an_attempt_counts_only_with_the_id_and_the_context_of_its_client() {
 #[test]
 fn a_bad_attempt_or_fill_is_refused() {
     let node = FixedNode::with_values(1);
-    assert!(matches!(node.http("PUT", "", &[NAMED, (THIRD.0, "-1")]), Err(Refusal::Parameter { .. })));
-    assert!(matches!(node.http("GET", "?fill=no", &[]), Err(Refusal::Parameter { .. })));
+    assert!(matches!(
+        node.http("PUT", "", &[NAMED, (THIRD.0, "-1")]),
+        Err(Refusal::Parameter { .. })
+    ));
+    assert!(matches!(
+        node.http("GET", "?fill=no", &[]),
+        Err(Refusal::Parameter { .. })
+    ));
 }
 
 #[test]
 fn each_result_of_a_get_reports_how_many_homes_answered() {
-    for (values, headers, status) in
-        [(0, &[][..], 404), (1, &[], 200), (2, &[], 300), (1, &[("if-none-match", "*")], 304)]
-    {
-        let response = FixedNode::with_values(values).http("GET", "", headers).expect("valid");
+    for (values, headers, status) in [
+        (0, &[][..], 404),
+        (1, &[], 200),
+        (2, &[], 300),
+        (1, &[("if-none-match", "*")], 304),
+    ] {
+        let response = FixedNode::with_values(values)
+            .http("GET", "", headers)
+            .expect("valid");
         assert_eq!(response.status(), status);
         assert_eq!(response.headers()["x-cartwheel-homes"], "1");
     }
@@ -153,7 +206,12 @@ fn each_result_of_a_get_reports_how_many_homes_answered() {
 #[test]
 fn not_found_is_an_empty_message_unless_the_client_asks_for_the_homes() {
     let get = |return_homes| {
-        let request = RpbGetReq { bucket: "b".into(), key: "k".into(), return_homes, ..RpbGetReq::default() };
+        let request = RpbGetReq {
+            bucket: "b".into(),
+            key: "k".into(),
+            return_homes,
+            ..RpbGetReq::default()
+        };
         finish(pb::get(&FixedNode::with_values(0), &request)).expect("read")
     };
     assert_eq!(get(None), RpbGetResp::default());

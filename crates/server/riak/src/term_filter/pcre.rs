@@ -20,9 +20,17 @@ pub(super) fn translate(pattern: &[u8]) -> Parsed<String> {
     if pattern.contains(&0) {
         return Err(r"a zero byte must be written as \x00");
     }
-    let mut parser = Parser { rest: pattern, flags: Flags::default(), is_quoting: false };
+    let mut parser = Parser {
+        rest: pattern,
+        flags: Flags::default(),
+        is_quoting: false,
+    };
     let text = parser.alternatives(0)?;
-    if parser.rest.is_empty() { Ok(text) } else { Err("a `)` has no `(`") }
+    if parser.rest.is_empty() {
+        Ok(text)
+    } else {
+        Err("a `)` has no `(`")
+    }
 }
 
 #[derive(Clone, Copy, Default)]
@@ -40,15 +48,25 @@ struct Parser<'a> {
 
 impl Parser<'_> {
     fn eat(&mut self, prefix: &str) -> bool {
-        self.rest.strip_prefix(prefix.as_bytes()).map(|rest| self.rest = rest).is_some()
+        self.rest
+            .strip_prefix(prefix.as_bytes())
+            .map(|rest| self.rest = rest)
+            .is_some()
     }
 
     fn byte(&mut self) -> Parsed<u8> {
-        self.rest.split_off_first().copied().ok_or("the pattern ends unexpectedly")
+        self.rest
+            .split_off_first()
+            .copied()
+            .ok_or("the pattern ends unexpectedly")
     }
 
     fn number(&mut self, radix: u32, digits_max: usize) -> Option<u32> {
-        let digits = self.rest.iter().take(digits_max).map_while(|byte| char::from(*byte).to_digit(radix));
+        let digits = self
+            .rest
+            .iter()
+            .take(digits_max)
+            .map_while(|byte| char::from(*byte).to_digit(radix));
         let (count, number) = digits.fold((0, 0_u32), |(count, number), digit| {
             (count + 1, number.saturating_mul(radix).saturating_add(digit))
         });
@@ -60,7 +78,11 @@ impl Parser<'_> {
     fn alternatives(&mut self, depth: usize) -> Parsed<String> {
         let mut text = String::new();
         let mut has_ended = false;
-        while self.rest.first().is_some_and(|next| self.is_quoting || *next != b')') {
+        while self
+            .rest
+            .first()
+            .is_some_and(|next| self.is_quoting || *next != b')')
+        {
             if self.is_quoting && self.eat(r"\E") {
                 self.is_quoting = false;
             } else if !self.is_quoting && self.eat(r"\Q") {
@@ -95,13 +117,18 @@ impl Parser<'_> {
         {
             return Ok((*anchor).to_owned());
         }
-        let item =
-            if !self.is_quoting && self.eat("(") { self.group(depth)? } else { self.one_byte()?.text() };
+        let item = if !self.is_quoting && self.eat("(") {
+            self.group(depth)?
+        } else {
+            self.one_byte()?.text()
+        };
         self.is_quoting = self.is_quoting && !self.eat(r"\E");
         if self.is_quoting || item.is_empty() {
             return Ok(item);
         }
-        let Some((min, max)) = self.quantifier()? else { return Ok(item) };
+        let Some((min, max)) = self.quantifier()? else {
+            return Ok(item);
+        };
         if self.eat("+") {
             return Err("possessive quantifiers are not supported");
         }
@@ -110,7 +137,10 @@ impl Parser<'_> {
         if min > 1 && item.contains(END) {
             return Err(AFTER_END);
         }
-        Ok(format!("{item}{{{min},{}}}", max.map(|max| max.to_string()).unwrap_or_default()))
+        Ok(format!(
+            "{item}{{{min},{}}}",
+            max.map(|max| max.to_string()).unwrap_or_default()
+        ))
     }
 
     fn quantifier(&mut self) -> Parsed<Option<(u32, Option<u32>)>> {
@@ -119,15 +149,28 @@ impl Parser<'_> {
             return Ok(Some(bounds));
         }
         // Any other brace is a literal.
-        let inner = self.rest.iter().skip(1).take_while(|byte| b"0123456789, \t".contains(byte)).count();
+        let inner = self
+            .rest
+            .iter()
+            .skip(1)
+            .take_while(|byte| b"0123456789, \t".contains(byte))
+            .count();
         if inner == 0 || self.rest.get(inner + 1) != Some(&b'}') || !self.eat("{") {
             return Ok(None);
         }
         let invalid = "a count must be {N}, {N,} or {N,M}, with N <= M <= 65535";
         let min = self.number(10, inner).ok_or(invalid)?;
-        let max = if self.eat(",") { self.number(10, inner) } else { Some(min) };
+        let max = if self.eat(",") {
+            self.number(10, inner)
+        } else {
+            Some(min)
+        };
         let is_valid = self.eat("}") && (min..=REPEATS_MAX).contains(&max.unwrap_or(min));
-        if is_valid { Ok(Some((min, max))) } else { Err(invalid) }
+        if is_valid {
+            Ok(Some((min, max)))
+        } else {
+            Err(invalid)
+        }
     }
 
     /// Parses what follows a `(`. The result is empty if the group only sets flags, which apply until the
@@ -159,7 +202,11 @@ impl Parser<'_> {
         }
         let inner = self.alternatives(depth + 1)?;
         self.flags = outer;
-        if self.eat(")") { Ok(format!("(?:{inner})")) } else { Err("a `(` has no `)`") }
+        if self.eat(")") {
+            Ok(format!("(?:{inner})"))
+        } else {
+            Err("a `(` has no `)`")
+        }
     }
 
     fn one_byte(&mut self) -> Parsed<ByteSet> {
@@ -178,7 +225,13 @@ impl Parser<'_> {
 
     fn with_other_case(&self, set: &ByteSet) -> ByteSet {
         let has_either = |byte: &u8| set.has(byte.to_ascii_lowercase()) || set.has(byte.to_ascii_uppercase());
-        ByteSet::of(|byte| if self.flags.ignores_case { has_either(byte) } else { set.has(*byte) })
+        ByteSet::of(|byte| {
+            if self.flags.ignores_case {
+                has_either(byte)
+            } else {
+                set.has(*byte)
+            }
+        })
     }
 
     /// Parses what follows a `[`.
@@ -192,7 +245,10 @@ impl Parser<'_> {
         loop {
             let mut member = self.member()?;
             if !self.rest.starts_with(b"-]") && self.eat("-") {
-                let ends = member.only().zip(self.member()?.only()).filter(|(from, to)| from <= to);
+                let ends = member
+                    .only()
+                    .zip(self.member()?.only())
+                    .filter(|(from, to)| from <= to);
                 let (from, to) = ends.ok_or("a range must go from one byte to a higher one")?;
                 member = ByteSet::of(|byte| (from..=to).contains(byte));
             }
@@ -213,7 +269,9 @@ impl Parser<'_> {
 
     /// Returns whether what follows a `[` has the form `[:alpha:]`, `[.a.]` or `[=a=]`.
     fn is_at_posix_class(&self) -> bool {
-        let [mark @ (b':' | b'.' | b'='), rest @ ..] = self.rest else { return false };
+        let [mark @ (b':' | b'.' | b'='), rest @ ..] = self.rest else {
+            return false;
+        };
         let end = rest.windows(2).find(|pair| pair[1] == b']' && pair[0] != b'\\');
         rest.first() != Some(&b']') && end.is_some_and(|pair| pair[0] == *mark)
     }
@@ -267,7 +325,8 @@ impl Parser<'_> {
             _ => Some(letter.into()),
         };
         let byte = number.and_then(|number| u8::try_from(number).ok());
-        byte.map(ByteSet::from).ok_or(r"\x must specify a byte, from \x00 to \xff")
+        byte.map(ByteSet::from)
+            .ok_or(r"\x must specify a byte, from \x00 to \xff")
     }
 }
 
@@ -313,6 +372,10 @@ impl ByteSet {
         for run in self.bytes().chunk_by(|byte, next| *byte == next - 1) {
             _ = write!(ranges, r"\x{:02x}-\x{:02x}", run[0], run[run.len() - 1]);
         }
-        if ranges.is_empty() { r"[^\x00-\xff]".to_owned() } else { format!("[{ranges}]") }
+        if ranges.is_empty() {
+            r"[^\x00-\xff]".to_owned()
+        } else {
+            format!("[{ranges}]")
+        }
     }
 }

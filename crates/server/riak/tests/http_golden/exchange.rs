@@ -14,11 +14,16 @@ pub struct ReplacedValues(HashMap<String, String>);
 
 impl ReplacedValues {
     fn add(&mut self, theirs: &str, ours: &str) {
-        self.0.insert(theirs.trim_matches('"').to_owned(), ours.trim_matches('"').to_owned());
+        self.0.insert(
+            theirs.trim_matches('"').to_owned(),
+            ours.trim_matches('"').to_owned(),
+        );
     }
 
     fn translate(&self, text: &str) -> String {
-        self.0.iter().fold(text.to_owned(), |text, (theirs, ours)| text.replace(theirs, ours))
+        self.0
+            .iter()
+            .fold(text.to_owned(), |text, (theirs, ours)| text.replace(theirs, ours))
     }
 }
 
@@ -35,8 +40,13 @@ pub struct Exchange {
 
 pub fn request(method: &str, target: &str, headers: &str) -> Parts {
     let headers: BTreeMap<String, String> = serde_json::from_str(headers).expect("headers are JSON");
-    let builder = Request::builder().method(method).uri(target).header("Accept-Encoding", "identity");
-    let builder = headers.iter().fold(builder, |builder, (name, value)| builder.header(name, value));
+    let builder = Request::builder()
+        .method(method)
+        .uri(target)
+        .header("Accept-Encoding", "identity");
+    let builder = headers
+        .iter()
+        .fold(builder, |builder, (name, value)| builder.header(name, value));
     builder.body(()).expect("a request").into_parts().0
 }
 
@@ -59,11 +69,22 @@ impl Exchange {
             line: line.to_owned(),
             method,
             target,
-            headers: if headers_json.is_empty() { "{}".to_owned() } else { headers_json },
+            headers: if headers_json.is_empty() {
+                "{}".to_owned()
+            } else {
+                headers_json
+            },
             request_body: request_body.trim_end_matches('\'').to_owned(),
-            status: status.split(' ').next().and_then(|code| code.parse().ok()).expect("a status"),
+            status: status
+                .split(' ')
+                .next()
+                .and_then(|code| code.parse().ok())
+                .expect("a status"),
             answer_headers: headers.lines().filter_map(header).collect(),
-            answer: body.strip_suffix("\n\n").expect("a blank line").replace("\\r\\n\n  | ", "\r\n"),
+            answer: body
+                .strip_suffix("\n\n")
+                .expect("a blank line")
+                .replace("\\r\\n\n  | ", "\r\n"),
         }
     }
 
@@ -72,7 +93,11 @@ impl Exchange {
     }
 
     pub fn request(&self, replaced: &ReplacedValues) -> Parts {
-        request(&self.method, &replaced.translate(&self.target), &replaced.translate(&self.headers))
+        request(
+            &self.method,
+            &replaced.translate(&self.target),
+            &replaced.translate(&self.headers),
+        )
     }
 
     pub fn body(&self, replaced: &ReplacedValues) -> String {
@@ -84,14 +109,22 @@ impl Exchange {
         let mut ours: BTreeMap<String, String> = response
             .headers()
             .iter()
-            .map(|(name, value)| (name.to_string(), String::from_utf8_lossy(value.as_bytes()).into_owned()))
+            .map(|(name, value)| {
+                (
+                    name.to_string(),
+                    String::from_utf8_lossy(value.as_bytes()).into_owned(),
+                )
+            })
             .collect();
         // Riak has no error codes. All our error responses have one, and a missing key is not an error.
         let is_missing =
             response.body().starts_with(b"not found") || response.body().ends_with(b"\"notfound\"}");
         let has_code = ours.remove("x-cartwheel-error-code").is_some();
         if self.method != "HEAD" && has_code != (self.status > 300 && self.status != 304 && !is_missing) {
-            return Err(format!("the status is {}, and has_code is {has_code}", self.status));
+            return Err(format!(
+                "the status is {}, and has_code is {has_code}",
+                self.status
+            ));
         }
         for name in ["x-riak-vclock", "etag", "last-modified"] {
             if let (Some(theirs), Some(ours)) = (self.answer_headers.get(name), ours.get(name)) {
@@ -104,20 +137,29 @@ impl Exchange {
         if let (Some(theirs), Some(ours)) = (context(&self.answer), context(&body)) {
             replaced.add(theirs, ours);
         }
-        check_equal(&self.comparable(self.answer_headers.clone()), &self.comparable(ours))?;
+        check_equal(
+            &self.comparable(self.answer_headers.clone()),
+            &self.comparable(ours),
+        )?;
         // The node's HTTP server omits the body for HEAD requests.
         if self.method == "HEAD" || self.is_truncated() {
             return Ok(());
         }
         match (props(&self.answer), props(&body)) {
             (Some(theirs), Some(ours)) => compare_props(theirs, ours),
-            _ => check_equal(&without_variable_values(&self.answer), &without_variable_values(&body)),
+            _ => check_equal(
+                &without_variable_values(&self.answer),
+                &without_variable_values(&body),
+            ),
         }
     }
 
     /// Returns whether the recorded body is truncated.
     fn is_truncated(&self) -> bool {
-        let length = self.answer_headers.get("content-length").and_then(|length| length.parse().ok());
+        let length = self
+            .answer_headers
+            .get("content-length")
+            .and_then(|length| length.parse().ok());
         length.is_some_and(|length: usize| self.answer.len() < length)
     }
 
@@ -146,7 +188,11 @@ impl Exchange {
 }
 
 fn check_equal<T: PartialEq + Debug>(theirs: &T, ours: &T) -> Result<(), String> {
-    if theirs == ours { Ok(()) } else { Err(format!("theirs: {theirs:?}\nours:   {ours:?}\n")) }
+    if theirs == ours {
+        Ok(())
+    } else {
+        Err(format!("theirs: {theirs:?}\nours:   {ours:?}\n"))
+    }
 }
 
 const PROPS: &str = "{\"props\":";
@@ -167,7 +213,9 @@ fn compare_props(
     let dw = ours.remove("dw");
     check_equal(&ours.get("w"), &dw.as_ref())?;
     for props in [&mut theirs, &mut ours] {
-        props.entry("claimant".to_owned()).and_modify(|node| *node = Value::Null);
+        props
+            .entry("claimant".to_owned())
+            .and_modify(|node| *node = Value::Null);
     }
     check_equal(&theirs, &ours)
 }
@@ -184,7 +232,11 @@ fn context(body: &str) -> Option<&str> {
 
 fn add_listed_tags(theirs: &str, ours: &str, replaced: &mut ReplacedValues) {
     if theirs.starts_with("Siblings:") {
-        theirs.lines().zip(ours.lines()).skip(1).for_each(|(theirs, ours)| replaced.add(theirs, ours));
+        theirs
+            .lines()
+            .zip(ours.lines())
+            .skip(1)
+            .for_each(|(theirs, ours)| replaced.add(theirs, ours));
     }
 }
 

@@ -34,22 +34,69 @@ impl Default for InMemoryNode {
     fn default() -> Self {
         let members: Vec<NodeId> = (1..=3).map(NodeId).collect();
         let ring = Ring::new(&members, 8, 3).expect("a ring");
-        let defaults = Config { policy: Policy::OneValue, ..Config::new(ME, ring.clone()) }.effective_props();
+        let defaults = Config {
+            policy: Policy::OneValue,
+            ..Config::new(ME, ring.clone())
+        }
+        .effective_props();
         let mut cluster = Cluster::founded(&members, ring, 3, &BTreeMap::new());
         let types = [
             ("plain", Props::default()),
-            ("counters", Props { datatype: Some(Datatype::Counter), ..Props::default() }),
-            ("sets", Props { datatype: Some(Datatype::Set), ..Props::default() }),
-            ("maps", Props { datatype: Some(Datatype::Map), ..Props::default() }),
-            ("hlls", Props { datatype: Some(Datatype::Hll), ..Props::default() }),
-            ("gsets", Props { datatype: Some(Datatype::Gset), ..Props::default() }),
-            ("write_once", Props { write_once: Some(true), ..Props::default() }),
+            (
+                "counters",
+                Props {
+                    datatype: Some(Datatype::Counter),
+                    ..Props::default()
+                },
+            ),
+            (
+                "sets",
+                Props {
+                    datatype: Some(Datatype::Set),
+                    ..Props::default()
+                },
+            ),
+            (
+                "maps",
+                Props {
+                    datatype: Some(Datatype::Map),
+                    ..Props::default()
+                },
+            ),
+            (
+                "hlls",
+                Props {
+                    datatype: Some(Datatype::Hll),
+                    ..Props::default()
+                },
+            ),
+            (
+                "gsets",
+                Props {
+                    datatype: Some(Datatype::Gset),
+                    ..Props::default()
+                },
+            ),
+            (
+                "write_once",
+                Props {
+                    write_once: Some(true),
+                    ..Props::default()
+                },
+            ),
         ];
         for (name, props) in types {
-            cluster.create_type(ME, name.into(), props).expect("the properties are valid");
+            cluster
+                .create_type(ME, name.into(), props)
+                .expect("the properties are valid");
             cluster.activate_type(name.as_bytes()).expect("was created");
         }
-        Self { keys: HashMap::new(), cluster, defaults, writes: 0 }
+        Self {
+            keys: HashMap::new(),
+            cluster,
+            defaults,
+            writes: 0,
+        }
     }
 }
 
@@ -88,10 +135,15 @@ impl InMemoryNode {
             Ok(Call::List(list)) => match self.run_listing(list.listing()) {
                 _ if list.form == ResponseForm::Nothing => list.nothing(),
                 Ok(entries) => {
-                    let props = list.props.as_ref().and_then(|props| self.effective_props(&props.owner));
+                    let props = list
+                        .props
+                        .as_ref()
+                        .and_then(|props| self.effective_props(&props.owner));
                     list.whole(list.all(props.as_ref(), entries.iter()))
                 }
-                Err(error) => list.refusal(&error).unwrap_or_else(|| list.whole(list.error(&error))),
+                Err(error) => list
+                    .refusal(&error)
+                    .unwrap_or_else(|| list.whole(list.error(&error))),
             },
             Ok(Call::Index(index)) => match self.run_listing(index.listing.clone()) {
                 Ok(entries) => index.whole(&entries),
@@ -112,7 +164,9 @@ impl InMemoryNode {
         if listing.timeout.is_some_and(|timeout| timeout.is_zero()) {
             return Err(ListingError::Timeout);
         }
-        let Listing { query, after, limit, .. } = listing;
+        let Listing {
+            query, after, limit, ..
+        } = listing;
         let partitions: Vec<Partition> = (0..8).map(Partition).collect();
         let scan = Scan::new(query, partitions.into(), after, limit.unwrap_or(u32::MAX));
         Ok(scan.of(self.keys.iter(), 8, index::entries).entries)
@@ -159,10 +213,14 @@ impl InMemoryNode {
 
     pub fn set(&mut self, owner: &Owner, props: Props) -> Result<(), PlanError> {
         match owner {
-            Owner::Bucket(bucket) => {
-                self.cluster.set_props(ME, bucket.clone(), props).map_err(PlanError::Props)
-            }
-            Owner::Type(name) => self.cluster.set_type_props(ME, name, props).map_err(PlanError::Type),
+            Owner::Bucket(bucket) => self
+                .cluster
+                .set_props(ME, bucket.clone(), props)
+                .map_err(PlanError::Props),
+            Owner::Type(name) => self
+                .cluster
+                .set_type_props(ME, name, props)
+                .map_err(PlanError::Type),
         }
     }
 
@@ -175,16 +233,23 @@ impl InMemoryNode {
     pub fn effective_props(&self, owner: &Owner) -> Option<OwnerProps> {
         let cluster = &self.cluster;
         let (props, effective_props) = match owner {
-            Owner::Bucket(bucket) => {
-                (cluster.props_with_type(bucket), cluster.effective_props_of(bucket, &self.defaults))
-            }
+            Owner::Bucket(bucket) => (
+                cluster.props_with_type(bucket),
+                cluster.effective_props_of(bucket, &self.defaults),
+            ),
             Owner::Type(name) => {
                 let props = cluster.props_of_type(name).cloned().unwrap_or_default();
                 (props, cluster.effective_props_of_type(name, &self.defaults))
             }
         };
         let claimant = "riak@127.0.0.1".to_owned();
-        let effective = OwnerProps { props, effective_props, is_active: true, claimant, riak_defaults: true };
+        let effective = OwnerProps {
+            props,
+            effective_props,
+            is_active: true,
+            claimant,
+            riak_defaults: true,
+        };
         cluster.has_type(owner.bucket_type()).then_some(effective)
     }
 
@@ -201,15 +266,28 @@ impl InMemoryNode {
             *siblings = change.siblings;
             return Ok(Answer::new(siblings, Policy::KeepSiblings, change.dot, vec![ME]));
         }
-        if let ClientOp::Put { context, value, options } = op {
+        if let ClientOp::Put {
+            context,
+            value,
+            options,
+        } = op
+        {
             let read = Answer::new(siblings, Policy::KeepSiblings, None, vec![]);
             if let Some(unfit) = options.condition.and_then(|condition| condition.unmet(&read)) {
                 return Err(ClientError::Unfit(unfit));
             }
             self.writes += 1;
-            let actor = Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 1 };
+            let actor = Actor {
+                node: NodeId(1),
+                store: StoreId(1),
+                boot: 1,
+                sequence: 1,
+            };
             let version = Version {
-                dot: Dot { actor, counter: self.writes },
+                dot: Dot {
+                    actor,
+                    counter: self.writes,
+                },
                 past: context.0,
                 request: RequestId(u128::from(self.writes)),
                 // The time is before every date in the recording, so `If-Modified-Since` has the same result
@@ -227,7 +305,10 @@ impl InMemoryNode {
 
 /// Applies a data type update as a real store would.
 fn apply_change(siblings: &Siblings, value: WriteContent, write: u64) -> Result<Change, ClientError> {
-    let record = Record { siblings: siblings.clone(), ..Record::default() };
+    let record = Record {
+        siblings: siblings.clone(),
+        ..Record::default()
+    };
     let request = RequestId(u128::from(write));
     let context = Context::EMPTY;
     let update = Update::Coordinate {
@@ -240,7 +321,12 @@ fn apply_change(siblings: &Siblings, value: WriteContent, write: u64) -> Result<
         }),
         made: None,
         // The store id differs from that of plain writes, so the dots of both kinds of writes never collide.
-        mint: Actor { node: ME, store: StoreId(2), boot: 1, sequence: write },
+        mint: Actor {
+            node: ME,
+            store: StoreId(2),
+            boot: 1,
+            sequence: write,
+        },
         continuous_since: 1,
         past_entries_max: 50,
         owed: None,

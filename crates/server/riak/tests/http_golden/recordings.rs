@@ -23,10 +23,16 @@ pub const OBJECTS: Recording = Recording {
 
 pub const SIBLINGS: Recording = Recording {
     text: include_str!("../golden/http_extra.txt"),
-    before: &[("/buckets/x1/props", JSON, SIBLINGS_KEPT), ("/buckets/x1/keys/s", RICH, "1")],
+    before: &[
+        ("/buckets/x1/props", JSON, SIBLINGS_KEPT),
+        ("/buckets/x1/keys/s", RICH, "1"),
+    ],
 };
 
-pub const LISTINGS: Recording = Recording { text: include_str!("../golden/http_listing.txt"), before: &[] };
+pub const LISTINGS: Recording = Recording {
+    text: include_str!("../golden/http_listing.txt"),
+    before: &[],
+};
 
 pub const DATA_TYPES: Recording = Recording {
     text: include_str!("../golden/http_datatypes.txt"),

@@ -37,7 +37,10 @@ impl ReplacedValues {
             _ => Ok(body.to_vec()),
         };
         // If the body cannot be decoded, the result has an empty body.
-        Frame { code: *code, body: body.map_or_else(|_| Bytes::new(), Bytes::from) }
+        Frame {
+            code: *code,
+            body: body.map_or_else(|_| Bytes::new(), Bytes::from),
+        }
     }
 
     fn replace(&self, name: &mut Option<Bytes>) {
@@ -62,9 +65,9 @@ impl ReplacedValues {
             code::ERROR_RESP => format_each(theirs, ours, |response: &mut RpbErrorResp| {
                 response.errmsg = join_lines(&response.errmsg);
             }),
-            code::GET_SERVER_INFO_RESP => {
-                format_each(theirs, ours, |response: &mut RpbGetServerInfoResp| clear(&mut response.node))
-            }
+            code::GET_SERVER_INFO_RESP => format_each(theirs, ours, |response: &mut RpbGetServerInfoResp| {
+                clear(&mut response.node)
+            }),
             code::GET_RESP => format_both(theirs, ours, |theirs: &mut RpbGetResp, ours| {
                 self.add(&mut theirs.vclock, &mut ours.vclock);
                 clear_variable_fields(&mut theirs.content);
@@ -88,7 +91,10 @@ impl ReplacedValues {
             code::GET_BUCKET_RESP => format_each(theirs, ours, |_: &mut RpbGetBucketResp| ()),
             code::GET_BUCKET_KEY_PREFLIST_RESP => {
                 format_each(theirs, ours, |response: &mut RpbGetBucketKeyPreflistResp| {
-                    response.preflist.iter_mut().for_each(|keeper| keeper.partition = 0);
+                    response
+                        .preflist
+                        .iter_mut()
+                        .for_each(|keeper| keeper.partition = 0);
                 })
             }
             code::DT_FETCH_RESP => format_both(theirs, ours, |theirs: &mut DtFetchResp, ours| {
@@ -124,7 +130,9 @@ fn format_each<M: Message + Default + Debug>(
     ours: &Bytes,
     change: impl Fn(&mut M),
 ) -> (String, String) {
-    format_both(theirs, ours, |theirs, ours| [theirs, ours].into_iter().for_each(&change))
+    format_both(theirs, ours, |theirs, ours| {
+        [theirs, ours].into_iter().for_each(&change)
+    })
 }
 
 /// Empties a value, but preserves whether it is present.
@@ -134,7 +142,11 @@ fn clear(name: &mut Option<Bytes>) {
 
 /// Removes the line breaks and the indentation with which Erlang wraps long terms.
 fn join_lines(text: &Bytes) -> Bytes {
-    String::from_utf8_lossy(text).lines().map(str::trim_start).collect::<String>().into()
+    String::from_utf8_lossy(text)
+        .lines()
+        .map(str::trim_start)
+        .collect::<String>()
+        .into()
 }
 
 fn clear_variable_fields(contents: &mut [RpbContent]) {

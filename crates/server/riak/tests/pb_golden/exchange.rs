@@ -30,9 +30,21 @@ pub fn parse_all(recorded: &str) -> Vec<Exchange> {
 fn parse(text: &str) -> Exchange {
     let mut lines = text.lines();
     let name = lines.next().expect("a name").to_owned();
-    let request = frame(lines.next().and_then(|line| line.strip_prefix("> ")).expect("a request"));
-    let answers = lines.filter_map(|line| line.strip_prefix("< ")).map(parse_part).collect();
-    Exchange { name, request, answers }
+    let request = frame(
+        lines
+            .next()
+            .and_then(|line| line.strip_prefix("> "))
+            .expect("a request"),
+    );
+    let answers = lines
+        .filter_map(|line| line.strip_prefix("< "))
+        .map(parse_part)
+        .collect();
+    Exchange {
+        name,
+        request,
+        answers,
+    }
 }
 
 fn parse_part(line: &str) -> ResponsePart {
@@ -48,7 +60,13 @@ fn parse_part(line: &str) -> ResponsePart {
 
 fn frame(line: &str) -> Frame {
     let (code, hex) = line.split_once(' ').unwrap_or((line, ""));
-    let digits: Vec<u8> = hex.bytes().map(|digit| (digit as char).to_digit(16).expect("hex") as u8).collect();
+    let digits: Vec<u8> = hex
+        .bytes()
+        .map(|digit| (digit as char).to_digit(16).expect("hex") as u8)
+        .collect();
     let body: Bytes = digits.chunks(2).map(|pair| pair[0] << 4 | pair[1]).collect();
-    Frame { code: code.parse().expect("a code"), body }
+    Frame {
+        code: code.parse().expect("a code"),
+        body,
+    }
 }

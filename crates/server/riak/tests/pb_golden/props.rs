@@ -14,21 +14,29 @@ fn answer(node: &mut InMemoryNode, request: &Request) -> Result<Frame, Refusal> 
     let (owner, props) = match request {
         Request::GetBucket(message) => (bucket(message.bucket_type.as_deref(), &message.bucket), None),
         Request::GetBucketType(message) => (Owner::Type(message.bucket_type.to_vec()), None),
-        Request::SetBucket(message) => {
-            (bucket(message.bucket_type.as_deref(), &message.bucket), Some(&message.props))
-        }
+        Request::SetBucket(message) => (
+            bucket(message.bucket_type.as_deref(), &message.bucket),
+            Some(&message.props),
+        ),
         Request::SetBucketType(message) => (Owner::Type(message.bucket_type.to_vec()), Some(&message.props)),
         Request::ResetBucket(message) => {
             node.reset(&bucket(message.bucket_type.as_deref(), &message.bucket));
-            return Ok(Frame { code: code::RESET_BUCKET_RESP, body: Bytes::new() });
+            return Ok(Frame {
+                code: code::RESET_BUCKET_RESP,
+                body: Bytes::new(),
+            });
         }
         other => panic!("{other:?} is not a property request"),
     };
     match props {
         None => Ok(framed(&render(&owner, node.effective_props(&owner).as_ref())?)),
         Some(props) => {
-            node.set(&owner, parse(props, DEFAULTS.n)?).map_err(|error| to_refusal(&owner, &error))?;
-            Ok(Frame { code: code::SET_BUCKET_RESP, body: Bytes::new() })
+            node.set(&owner, parse(props, DEFAULTS.n)?)
+                .map_err(|error| to_refusal(&owner, &error))?;
+            Ok(Frame {
+                code: code::SET_BUCKET_RESP,
+                body: Bytes::new(),
+            })
         }
     }
 }
@@ -37,7 +45,12 @@ fn answer(node: &mut InMemoryNode, request: &Request) -> Result<Frame, Refusal> 
 fn property_requests_match_the_recording() {
     let mut node = InMemoryNode::default();
     let mut compared = 0;
-    for Exchange { name, request, answers } in recording() {
+    for Exchange {
+        name,
+        request,
+        answers,
+    } in recording()
+    {
         // Riak accepts an R that no request can meet. Cartwheel does not.
         let is_about_props = name.contains("props") || name.starts_with("set type");
         if !is_about_props || name == "set props r=9" {

@@ -59,16 +59,27 @@ fn describe(entry: &fs::DirEntry, node: &Identity) -> Option<StoredBackup> {
         return None;
     }
     for file in fs::read_dir(&path).ok()? {
-        file.ok()?.file_name().to_str().filter(|name| *name == "engine" || FILES.contains(name))?;
+        file.ok()?
+            .file_name()
+            .to_str()
+            .filter(|name| *name == "engine" || FILES.contains(name))?;
     }
     let name = entry.file_name().into_string().ok()?;
     let began = fs::metadata(Identity::path(&path)).ok()?.modified().ok()?;
-    Some(StoredBackup { is_finished: !name.ends_with(PARTIAL), name, began, bytes: size_of_tree(&path) })
+    Some(StoredBackup {
+        is_finished: !name.ends_with(PARTIAL),
+        name,
+        began,
+        bytes: size_of_tree(&path),
+    })
 }
 
 /// Verifies the backup `kept`, and then deletes the other `backups` that have one of these `names`.
 pub fn prune(dir: &Path, mut backups: Vec<StoredBackup>, kept: &str, names: &[String]) -> io::Result<()> {
-    if !backups.iter().any(|backup| backup.name == kept && backup.is_finished) {
+    if !backups
+        .iter()
+        .any(|backup| backup.name == kept && backup.is_finished)
+    {
         return Err(io::Error::other(format!("there is no backup {kept:?}")));
     }
     Store::verify(&dir.join(kept), |_| ()).map_err(io::Error::other)?;
@@ -96,21 +107,32 @@ impl Engine {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             entries => entries?,
         };
-        let mut backups: Vec<_> = entries.filter_map(|entry| describe(&entry.ok()?, &node)).collect();
+        let mut backups: Vec<_> = entries
+            .filter_map(|entry| describe(&entry.ok()?, &node))
+            .collect();
         backups.sort_by_key(|backup| std::cmp::Reverse(backup.began));
         Ok(backups)
     }
 
     /// Returns when the last backup of `scope` began, in seconds since the Unix epoch.
     pub fn last_backup(&self, scope: BackupScope) -> Option<u64> {
-        StateFile::read(&self.path().join(scope.file())).ok()??.number("began").ok()
+        StateFile::read(&self.path().join(scope.file()))
+            .ok()??
+            .number("began")
+            .ok()
     }
 
     pub fn record_backup(&self, scope: BackupScope, began: SystemTime) -> Result<(), OpenError> {
         let seconds = |time: SystemTime| time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         // A time in the future comes from a wrong clock.
-        let last = self.last_backup(scope).filter(|last| *last <= seconds(SystemTime::now()));
+        let last = self
+            .last_backup(scope)
+            .filter(|last| *last <= seconds(SystemTime::now()));
         let began = seconds(began).max(last.unwrap_or(0));
-        StateFile::write(&self.path().join(scope.file()), "The last backup.", &[("began", began.to_string())])
+        StateFile::write(
+            &self.path().join(scope.file()),
+            "The last backup.",
+            &[("began", began.to_string())],
+        )
     }
 }

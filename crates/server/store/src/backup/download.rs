@@ -48,7 +48,9 @@ impl Download {
     /// Returns the cluster state in a store's `header`, unless it is missing or damaged.
     pub fn cluster_in(header: &Bytes) -> Option<Cluster> {
         let page = Page::decode(header)?;
-        ["cluster", "cluster.copy"].into_iter().find_map(|name| cluster_file::decode(page.get(name)?).ok())
+        ["cluster", "cluster.copy"]
+            .into_iter()
+            .find_map(|name| cluster_file::decode(page.get(name)?).ok())
     }
 
     /// Starts a backup that will replace the directory `to`.
@@ -65,8 +67,12 @@ impl Download {
         let (owner, store) = Identity::read(&partial)?.ok_or_else(damaged)?;
         let commits = page.get(pages::COMMITS).ok_or_else(damaged)?;
         let mut builder = Builder::new(&engine::directory(&partial))?;
-        builder
-            .add(Keyspace::Meta, engine::meta_without_indexes(&owner, store, commits).into_iter().map(Ok))?;
+        builder.add(
+            Keyspace::Meta,
+            engine::meta_without_indexes(&owner, store, commits)
+                .into_iter()
+                .map(Ok),
+        )?;
         drop(builder);
         sync_directory(&engine::directory(&partial))?;
         // This file comes last, because it shows that the backup can be resumed.
@@ -86,7 +92,13 @@ impl Download {
         let source = pages::source_of(BootFile::read(&partial).ok()??);
         let cluster = cluster_file::read(&partial).ok()??;
         let builder = Builder::resume(&engine::directory(&partial)).ok()?;
-        Some(Self { to: to.to_owned(), partial, builder, source, cluster })
+        Some(Self {
+            to: to.to_owned(),
+            partial,
+            builder,
+            source,
+            cluster,
+        })
     }
 
     /// Deletes the unfinished backup for `to`, if there is one.
@@ -101,7 +113,11 @@ impl Download {
         tokens: &Tokens,
         mut fetch: impl FnMut(&[u8]) -> Result<Bytes, String>,
     ) -> Result<(), DownloadError> {
-        if self.builder.last_key(Keyspace::Records).is_some_and(|last| token_of(&last) >= *tokens.start()) {
+        if self
+            .builder
+            .last_key(Keyspace::Records)
+            .is_some_and(|last| token_of(&last) >= *tokens.start())
+        {
             return Ok(());
         }
         let mut last = Slice::default();
@@ -114,7 +130,9 @@ impl Download {
                 has_more = next.has_more;
                 page = next.entries.into_iter();
             }
-            let Some((key, record)) = page.next() else { return Ok(None) };
+            let Some((key, record)) = page.next() else {
+                return Ok(None);
+            };
             if key[..] <= last[..] || !tokens.contains(&token_of(&key)) {
                 return Err(damaged());
             }
@@ -149,5 +167,13 @@ impl Download {
 fn without_later_stamp(disk_key: &[u8], encoded: &Bytes, fence: u64) -> Option<Bytes> {
     let record = decode_with_checksum(disk_key, encoded).ok()?;
     record.stamp.as_ref().filter(|stamp| stamp.fence > fence)?;
-    encode_with_checksum(disk_key, &Record { stamp: None, ..record }).ok().map(Bytes::from)
+    encode_with_checksum(
+        disk_key,
+        &Record {
+            stamp: None,
+            ..record
+        },
+    )
+    .ok()
+    .map(Bytes::from)
 }

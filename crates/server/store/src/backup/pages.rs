@@ -36,7 +36,10 @@ impl Page {
     /// Returns `None` if the page is damaged.
     pub fn decode(bytes: &Bytes) -> Option<Self> {
         let mut rest = bytes.slice_ref(without_checksum(bytes)?);
-        let mut page = Self { has_more: rest.try_get_u8().ok()? != 0, entries: Vec::new() };
+        let mut page = Self {
+            has_more: rest.try_get_u8().ok()? != 0,
+            entries: Vec::new(),
+        };
         while !rest.is_empty() {
             page.entries.push((take_part(&mut rest)?, take_part(&mut rest)?));
         }
@@ -44,7 +47,10 @@ impl Page {
     }
 
     pub fn get(&self, name: &str) -> Option<&[u8]> {
-        self.entries.iter().find(|(key, _)| key == name).map(|(_, value)| &value[..])
+        self.entries
+            .iter()
+            .find(|(key, _)| key == name)
+            .map(|(_, value)| &value[..])
     }
 }
 

@@ -25,7 +25,11 @@ pub struct Batch<'a> {
 
 impl<'a> Batch<'a> {
     pub fn new(engine: &'a Engine) -> Self {
-        Self { engine, records: RecordChanges::new(), record_bytes: 0 }
+        Self {
+            engine,
+            records: RecordChanges::new(),
+            record_bytes: 0,
+        }
     }
 
     /// Applies an update on top of the earlier updates in this batch.
@@ -42,7 +46,13 @@ impl<'a> Batch<'a> {
                     stored == Err(StorageError::Corrupt) && matches!(update, Update::Salvage { .. });
                 let before = if is_damaged { None } else { stored? };
                 let now = before.clone();
-                let record = RecordChange { key: key.clone(), before, is_damaged, now, encoded: None };
+                let record = RecordChange {
+                    key: key.clone(),
+                    before,
+                    is_damaged,
+                    now,
+                    encoded: None,
+                };
                 self.record_bytes += bytes(&record) + KEY_WEIGHT * disk_key.len() as u64;
                 entry.insert(record)
             }
@@ -52,11 +62,14 @@ impl<'a> Batch<'a> {
             Err(refused) => return Ok(Err(refused)),
         };
         if now != record.now {
-            let encode =
-                |now| match record.before.as_ref().and_then(|before| encode_record_delta(before, now)) {
-                    Some(delta) => Ok(delta.into()),
-                    None => encode_or_log(key, &disk_key, now),
-                };
+            let encode = |now| match record
+                .before
+                .as_ref()
+                .and_then(|before| encode_record_delta(before, now))
+            {
+                Some(delta) => Ok(delta.into()),
+                None => encode_or_log(key, &disk_key, now),
+            };
             let encoded = now.as_ref().map(encode).transpose()?;
             self.record_bytes -= bytes(record);
             record.encoded = encoded;
@@ -76,7 +89,10 @@ impl<'a> Batch<'a> {
 
     /// Returns whether the batch holds just a delta for `key`.
     pub fn has_delta(&self, key: &Key) -> bool {
-        self.records.get(&encode_key(key)).and_then(|record| record.encoded.as_deref()).is_some_and(is_delta)
+        self.records
+            .get(&encode_key(key))
+            .and_then(|record| record.encoded.as_deref())
+            .is_some_and(is_delta)
     }
 
     pub fn record_bytes(&self) -> u64 {
@@ -103,8 +119,10 @@ fn bytes(RecordChange { before, encoded, .. }: &RecordChange) -> u64 {
 }
 
 fn encode_or_log(key: &Key, disk_key: &[u8], record: &Record) -> Result<Bytes, StorageError> {
-    encode_with_checksum(disk_key, record).map(Bytes::from).map_err(|error| {
-        tracing::error!(%key, %error, "refused an update that makes the record too large");
-        StorageError::Failed
-    })
+    encode_with_checksum(disk_key, record)
+        .map(Bytes::from)
+        .map_err(|error| {
+            tracing::error!(%key, %error, "refused an update that makes the record too large");
+            StorageError::Failed
+        })
 }

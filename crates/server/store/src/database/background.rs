@@ -137,12 +137,17 @@ impl Tasks {
     /// Waits until `is_done` returns `true` or the database is closing.
     fn wait(&self, is_done: impl Fn(&State) -> bool) -> MutexGuard<'_, State> {
         let waits = |state: &mut State| !is_done(state) && !state.is_closing;
-        self.changed.wait_while(lock(&self.state), waits).unwrap_or_else(PoisonError::into_inner)
+        self.changed
+            .wait_while(lock(&self.state), waits)
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     fn pause(&self, duration: Duration) {
         let state = lock(&self.state);
-        drop(self.changed.wait_timeout_while(state, duration, |state| !state.is_closing));
+        drop(
+            self.changed
+                .wait_timeout_while(state, duration, |state| !state.is_closing),
+        );
     }
 }
 
@@ -155,12 +160,19 @@ pub struct BackgroundThreads {
 impl BackgroundThreads {
     pub fn start(shared: &Arc<DatabaseState>) -> Result<Self, EngineError> {
         let database = Arc::downgrade(shared);
-        shared.slack.set_time_check(move || database.upgrade().is_some_and(|database| database.has_slack()));
+        shared
+            .slack
+            .set_time_check(move || database.upgrade().is_some_and(|database| database.has_slack()));
         let database = Arc::downgrade(shared);
         shared.slack.set_space_check(move || {
-            database.upgrade().is_none_or(|database| !database.disk_space.is_exhausted())
+            database
+                .upgrade()
+                .is_none_or(|database| !database.disk_space.is_exhausted())
         });
-        let mut upkeep = Self { shared: Arc::clone(shared), threads: Vec::new() };
+        let mut upkeep = Self {
+            shared: Arc::clone(shared),
+            threads: Vec::new(),
+        };
         let jobs = [
             ("store-flush", DatabaseState::flush_all as fn(&DatabaseState)),
             ("store-merge", DatabaseState::merge_all),
@@ -168,7 +180,11 @@ impl BackgroundThreads {
         ];
         for (name, job) in jobs {
             let shared = Arc::clone(shared);
-            upkeep.threads.push(thread::Builder::new().name(name.into()).spawn(move || shared.run_job(job))?);
+            upkeep.threads.push(
+                thread::Builder::new()
+                    .name(name.into())
+                    .spawn(move || shared.run_job(job))?,
+            );
         }
         Ok(upkeep)
     }
@@ -221,17 +237,29 @@ impl DatabaseState {
     /// Returns the number of bytes still to be written for data that the store already has. Data in memory
     /// counts twice: a flush writes it to new tables, and the next merge rewrites them.
     pub fn pending_bytes(&self) -> u64 {
-        let flushed: u64 =
-            self.view().generations.iter().map(|generation| generation.read().table_bytes()).sum();
+        let flushed: u64 = self
+            .view()
+            .generations
+            .iter()
+            .map(|generation| generation.read().table_bytes())
+            .sum();
         2 * flushed + self.tasks.merge_bytes.load(Ordering::Relaxed)
     }
 
     /// Estimates how large the data can grow before the store rejects updates, given `bytes` for all its
     /// files.
     pub fn capacity_bytes(&self, bytes: u64) -> u64 {
-        let Limits { memory_bytes, table_bytes, .. } = self.limits();
+        let Limits {
+            memory_bytes,
+            table_bytes,
+            ..
+        } = self.limits();
         let bytes = bytes.saturating_sub(self.disk_space.reserve());
-        let merge_bytes = self.tasks.merge_bytes.load(Ordering::Relaxed).max(STEP_TABLES_MAX * table_bytes);
+        let merge_bytes = self
+            .tasks
+            .merge_bytes
+            .load(Ordering::Relaxed)
+            .max(STEP_TABLES_MAX * table_bytes);
         // Recent writes need space in the journal. In a small store, no such part is larger than the data.
         bytes.saturating_sub(memory_bytes + merge_bytes).max(bytes / 5)
     }
@@ -240,7 +268,11 @@ impl DatabaseState {
     /// a small disk, which writes can fill before a compaction has ended.
     pub fn is_room_scarce(&self) -> bool {
         let disk_bytes = self.disk_space.disk_bytes();
-        let quarter = if disk_bytes < SMALL_DISK_BYTES { disk_bytes / 4 } else { 0 };
+        let quarter = if disk_bytes < SMALL_DISK_BYTES {
+            disk_bytes / 4
+        } else {
+            0
+        };
         let needed = self.disk_space.reserve().saturating_add(2 * self.pending_bytes());
         !self.disk_space.has_free(needed.max(quarter))
     }
@@ -296,7 +328,9 @@ impl DatabaseState {
 
     pub fn wait_for_merges(&self) {
         let mut state = lock(&self.tasks.state);
-        let Some(deadline) = state.next_batch_at.take() else { return };
+        let Some(deadline) = state.next_batch_at.take() else {
+            return;
+        };
         let pause = deadline.saturating_duration_since(Instant::now());
         let waits = |state: &mut State| {
             state.will_merge() && self.runs() > RUNS_WITHOUT_PAUSE && !state.is_closing && !state.has_failed
@@ -377,12 +411,20 @@ impl DatabaseState {
 
     #[cfg(test)]
     pub fn wait_for_flush(&self) {
-        drop(self.tasks.wait(|state| state.frozen.is_empty() && !state.will_merge()));
+        drop(
+            self.tasks
+                .wait(|state| state.frozen.is_empty() && !state.will_merge()),
+        );
     }
 
     /// Returns the number of unmerged flushes.
     pub fn runs(&self) -> usize {
-        self.view().tables.iter().map(|tables| tables.flushes()).max().unwrap_or(0)
+        self.view()
+            .tables
+            .iter()
+            .map(|tables| tables.flushes())
+            .max()
+            .unwrap_or(0)
     }
 
     fn survey_all(&self) {
@@ -400,7 +442,9 @@ impl DatabaseState {
     fn flush_all(&self) {
         loop {
             let state = self.tasks.wait(|state| !state.frozen.is_empty());
-            let Some(&through) = state.frozen.front().filter(|_| !state.is_closing) else { return };
+            let Some(&through) = state.frozen.front().filter(|_| !state.is_closing) else {
+                return;
+            };
             drop(state);
             let flushed = self.flush(through);
             self.tasks.change(|state| {

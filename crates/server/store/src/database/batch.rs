@@ -53,21 +53,36 @@ pub struct Batch {
 
 impl Batch {
     pub fn with_capacity(changes: usize) -> Self {
-        Self { changes: Vec::with_capacity(changes), ..Self::default() }
+        Self {
+            changes: Vec::with_capacity(changes),
+            ..Self::default()
+        }
     }
 
     /// Sets `key` to `value`. Like `remove` and `push`, panics if the key is empty or longer than
     /// [`KEY_BYTES_MAX`].
     pub fn insert(&mut self, keyspace: Keyspace, key: impl Into<Slice>, value: impl Into<Slice>) {
-        self.push(Change { keyspace, key: key.into(), value: Some(value.into()) });
+        self.push(Change {
+            keyspace,
+            key: key.into(),
+            value: Some(value.into()),
+        });
     }
 
     pub fn remove(&mut self, keyspace: Keyspace, key: impl Into<Slice>) {
-        self.push(Change { keyspace, key: key.into(), value: None });
+        self.push(Change {
+            keyspace,
+            key: key.into(),
+            value: None,
+        });
     }
 
     pub fn push(&mut self, change: Change) {
-        assert!((1..=KEY_BYTES_MAX).contains(&change.key.len()), "a key of {} bytes", change.key.len());
+        assert!(
+            (1..=KEY_BYTES_MAX).contains(&change.key.len()),
+            "a key of {} bytes",
+            change.key.len()
+        );
         self.bytes += HEAD_BYTES + change.key.len() + change.value.as_ref().map_or(0, |value| value.len());
         self.changes.push(change);
     }
@@ -125,7 +140,9 @@ impl Batch {
     }
 
     pub fn removals(&self, sequence: u64) -> impl Iterator<Item = Removal> {
-        self.changes.iter().filter_map(move |change| Removal::of(sequence, change))
+        self.changes
+            .iter()
+            .filter_map(move |change| Removal::of(sequence, change))
     }
 
     pub fn encode(&self, into: &mut Vec<u8>) {
@@ -143,7 +160,11 @@ impl Batch {
             put([LINKS, 1], &links.key, &links.encode());
         }
         for Change { keyspace, key, value } in &self.changes {
-            put([*keyspace as u8, u8::from(value.is_some())], key, value.as_deref().unwrap_or_default());
+            put(
+                [*keyspace as u8, u8::from(value.is_some())],
+                key,
+                value.as_deref().unwrap_or_default(),
+            );
         }
     }
 
@@ -159,7 +180,11 @@ impl Batch {
                 batch.links.push(Links::decode(key, value)?);
             } else {
                 let keyspace = *KEYSPACES.get(usize::from(*keyspace))?;
-                batch.push(Change { keyspace, key: key.into(), value: (*is_set == 1).then(|| value.into()) });
+                batch.push(Change {
+                    keyspace,
+                    key: key.into(),
+                    value: (*is_set == 1).then(|| value.into()),
+                });
             }
             bytes = rest;
         }
@@ -172,7 +197,10 @@ impl Batch {
         let mut keys = BytesMut::with_capacity(self.changes.iter().map(|change| change.key.len()).sum());
         self.changes.into_iter().map(move |change| {
             keys.extend_from_slice(&change.key);
-            Change { key: keys.split().freeze().into(), ..change }
+            Change {
+                key: keys.split().freeze().into(),
+                ..change
+            }
         })
     }
 }
@@ -191,7 +219,11 @@ impl<'a> BatchWriter<'a> {
     pub fn add(&mut self, add: impl FnOnce(&mut Batch)) -> Result<(), EngineError> {
         add(&mut self.batch);
         let is_full = self.batch.bytes() >= WRITER_BATCH_BYTES;
-        if is_full { self.database.write(mem::take(&mut self.batch)) } else { Ok(()) }
+        if is_full {
+            self.database.write(mem::take(&mut self.batch))
+        } else {
+            Ok(())
+        }
     }
 
     pub fn finish(self) -> Result<(), EngineError> {
@@ -206,7 +238,9 @@ mod tests {
     #[test]
     fn the_keys_of_a_batch_share_one_buffer() {
         let mut batch = Batch::default();
-        ["first", "second"].into_iter().for_each(|key| batch.insert(Keyspace::Records, key, []));
+        ["first", "second"]
+            .into_iter()
+            .for_each(|key| batch.insert(Keyspace::Records, key, []));
         let keys: Vec<Slice> = batch.into_changes().map(|change| change.key).collect();
         assert_eq!(keys, [Slice::from("first"), Slice::from("second")]);
         assert_eq!(keys[0].as_ptr_range().end, keys[1].as_ptr());

@@ -49,7 +49,10 @@ impl StoredValue {
     pub fn has_room_for(&self, delta: &[u8]) -> bool {
         let (full, cost) = match self {
             Self::Full(value) => (value, 0),
-            Self::Chain(chain) => (&chain.pieces.full, chain.delta_bytes + chain.deltas * DELTA_COST_BYTES),
+            Self::Chain(chain) => (
+                &chain.pieces.full,
+                chain.delta_bytes + chain.deltas * DELTA_COST_BYTES,
+            ),
         };
         cost + delta.len() <= full.len()
     }
@@ -59,8 +62,16 @@ impl StoredValue {
         let mut chain = match self {
             Self::Chain(chain) => chain.clone(),
             Self::Full(full) => {
-                let pieces = Pieces { key: key.clone(), full: full.clone(), deltas: Mutex::default() };
-                Chain { pieces: Arc::new(pieces), deltas: 0, delta_bytes: 0 }
+                let pieces = Pieces {
+                    key: key.clone(),
+                    full: full.clone(),
+                    deltas: Mutex::default(),
+                };
+                Chain {
+                    pieces: Arc::new(pieces),
+                    deltas: 0,
+                    delta_bytes: 0,
+                }
             }
         };
         chain.deltas += 1;
@@ -80,7 +91,9 @@ impl StoredValue {
         let record = chain
             .decode()
             .inspect_err(|damage| tracing::error!(%damage, "a record's delta chain is corrupt"));
-        let encoded = record.ok().and_then(|record| encode_with_checksum(&chain.pieces.key, &record).ok());
+        let encoded = record
+            .ok()
+            .and_then(|record| encode_with_checksum(&chain.pieces.key, &record).ok());
         Bytes::from(encoded.unwrap_or_default()).into()
     }
 }

@@ -41,14 +41,20 @@ pub struct Activity {
 
 impl Activity {
     pub fn new(now: Instant) -> Self {
-        Self { last_growth: (now, 0), is_at_rest: false }
+        Self {
+            last_growth: (now, 0),
+            is_at_rest: false,
+        }
     }
 
     /// Returns `true` once for each rest.
     pub fn has_come_to_rest(&mut self, now: Instant, written_bytes: u64) -> bool {
         let (since, bytes) = self.last_growth;
         if written_bytes >= bytes + TRICKLE_BYTES {
-            *self = Self { last_growth: (now, written_bytes), is_at_rest: false };
+            *self = Self {
+                last_growth: (now, written_bytes),
+                is_at_rest: false,
+            };
             return false;
         }
         now - since >= QUIET && !std::mem::replace(&mut self.is_at_rest, true)
@@ -67,7 +73,10 @@ pub struct Schedule {
 
 impl Schedule {
     pub fn after_compaction(started: Instant) -> Self {
-        Self { last_start: Some(started), ..Self::default() }
+        Self {
+            last_start: Some(started),
+            ..Self::default()
+        }
     }
 
     pub fn is_first(&self) -> bool {
@@ -75,7 +84,8 @@ impl Schedule {
     }
 
     pub fn may_check(&self, now: Instant) -> bool {
-        self.last_start.is_none_or(|started| now - started >= INTERVAL_MIN)
+        self.last_start
+            .is_none_or(|started| now - started >= INTERVAL_MIN)
     }
 
     pub fn is_due(&mut self, now: Instant, freed_bytes: u64, store_bytes: u64) -> bool {
@@ -96,7 +106,11 @@ impl DatabaseState {
     /// Returns the size of the tables plus the writes in memory.
     pub fn store_bytes(&self) -> u64 {
         let view = self.view();
-        let in_memory: usize = view.generations.iter().map(|generation| generation.read().bytes).sum();
+        let in_memory: usize = view
+            .generations
+            .iter()
+            .map(|generation| generation.read().bytes)
+            .sum();
         view.tables.iter().map(|tables| tables.bytes).sum::<u64>() + in_memory as u64
     }
 
@@ -165,7 +179,9 @@ impl DatabaseState {
         let flushed = tree.last_sequence().unwrap_or(0);
         loop {
             let top_bytes = self.limits().top_level_bytes();
-            let Some(merge) = tree.runs().merge_of_flushes(flushed, top_bytes) else { break };
+            let Some(merge) = tree.runs().merge_of_flushes(flushed, top_bytes) else {
+                break;
+            };
             self.merge_step(tree, merge)?;
         }
         for merge in Merge::of_all_levels() {
@@ -177,7 +193,9 @@ impl DatabaseState {
         let oversized_bytes = STEP_TABLES_MAX / 2 * self.limits().table_bytes;
         loop {
             let bytes_min = if self.is_room_scarce() { oversized_bytes } else { 0 };
-            let Some(merge) = tree.runs().rewrite_before(first_new_table, bytes_min) else { break };
+            let Some(merge) = tree.runs().rewrite_before(first_new_table, bytes_min) else {
+                break;
+            };
             self.merge_between_others(tree, merge)?;
         }
         Ok(())
@@ -211,13 +229,21 @@ impl DatabaseState {
         let has_earlier_value = self.trees[Keyspace::Records as usize].earlier_values();
         let is_needed =
             |Removal { sequence, key }: &Removal| *sequence > retired || has_earlier_value(key, *sequence);
-        let kept_bytes = || self.removals.entries().filter(is_needed).map(|removal| removal.bytes()).sum();
+        let kept_bytes = || {
+            self.removals
+                .entries()
+                .filter(is_needed)
+                .map(|removal| removal.bytes())
+                .sum()
+        };
         if !self.disk_space.has_free(self.removals.header().file_bytes)
             && !self.disk_space.has_free(kept_bytes())
         {
             return Err(EngineError::NoRoom);
         }
-        self.removals.rewrite(u64::MAX, |old| old.filter(is_needed).map(Ok).chain(lost.into_iter().flatten()))
+        self.removals.rewrite(u64::MAX, |old| {
+            old.filter(is_needed).map(Ok).chain(lost.into_iter().flatten())
+        })
     }
 }
 

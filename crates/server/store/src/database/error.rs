@@ -48,7 +48,11 @@ impl EngineError {
 
 impl From<io::Error> for EngineError {
     fn from(error: io::Error) -> Self {
-        if is_disk_full(&error) { Self::NoRoom } else { Self::Io(error) }
+        if is_disk_full(&error) {
+            Self::NoRoom
+        } else {
+            Self::Io(error)
+        }
     }
 }
 

@@ -37,7 +37,10 @@ struct OpenFile {
 impl OpenFile {
     fn new(file: File) -> io::Result<Self> {
         let metadata = file.metadata()?;
-        Ok(Self { file, id: (metadata.dev(), metadata.ino()) })
+        Ok(Self {
+            file,
+            id: (metadata.dev(), metadata.ino()),
+        })
     }
 
     fn check_is_at(&self, path: &Path) -> Result<(), EngineError> {
@@ -55,7 +58,11 @@ impl Directory {
         // A relative path would follow the working directory if that is moved or unmounted.
         let path = std::path::absolute(path)?;
         let directory = OpenFile::new(File::open(&path)?)?;
-        Ok(Self { path, directory, open: BTreeMap::new() })
+        Ok(Self {
+            path,
+            directory,
+            open: BTreeMap::new(),
+        })
     }
 
     /// Checks that the paths of the directory and its open segments still lead to them.
@@ -77,7 +84,10 @@ impl Directory {
             if is_disk_full(&error) {
                 FileError::NoRoom
             } else {
-                FileError::Failed(format!("cannot {action} {}: {error}", self.path.join(name).display()))
+                FileError::Failed(format!(
+                    "cannot {action} {}: {error}",
+                    self.path.join(name).display()
+                ))
             }
         }
     }
@@ -85,7 +95,12 @@ impl Directory {
     fn writable(&mut self, name: &str) -> io::Result<&File> {
         if !self.open.contains_key(name) {
             let path = self.path_to_change(name)?;
-            let file = File::options().write(true).create(true).truncate(false).mode(0o600).open(path)?;
+            let file = File::options()
+                .write(true)
+                .create(true)
+                .truncate(false)
+                .mode(0o600)
+                .open(path)?;
             self.open.insert(name.to_owned(), OpenFile::new(file)?);
         }
         Ok(&self.open[name].file)
@@ -95,7 +110,9 @@ impl Directory {
 impl Files for Directory {
     fn list(&self) -> Result<Vec<String>, FileError> {
         let names = fs::read_dir(&self.path).and_then(|entries| {
-            entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
+            entries
+                .map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()))
+                .collect()
         });
         names.map_err(self.failed("list", ""))
     }
@@ -115,7 +132,9 @@ impl Files for Directory {
     }
 
     fn rename(&mut self, from: &str, to: &str) -> Result<(), FileError> {
-        let renamed = self.path_to_change(from).and_then(|from| fs::rename(from, self.path.join(to)));
+        let renamed = self
+            .path_to_change(from)
+            .and_then(|from| fs::rename(from, self.path.join(to)));
         renamed.map_err(self.failed("rename", from))?;
         self.open.remove(to);
         if let Some(file) = self.open.remove(from) {
@@ -126,7 +145,9 @@ impl Files for Directory {
 
     fn remove(&mut self, name: &str) -> Result<(), FileError> {
         self.open.remove(name);
-        self.path_to_change(name).and_then(fs::remove_file).map_err(self.failed("remove", name))
+        self.path_to_change(name)
+            .and_then(fs::remove_file)
+            .map_err(self.failed("remove", name))
     }
 
     fn sync_directory(&mut self) -> Result<(), FileError> {
@@ -135,7 +156,9 @@ impl Files for Directory {
 }
 
 fn is_segment(name: &str) -> bool {
-    Path::new(name).extension().is_some_and(|extension| extension == "wal")
+    Path::new(name)
+        .extension()
+        .is_some_and(|extension| extension == "wal")
 }
 
 fn read(path: &Path, bytes: Range<u64>) -> io::Result<Vec<u8>> {
@@ -153,7 +176,10 @@ fn read(path: &Path, bytes: Range<u64>) -> io::Result<Vec<u8>> {
 
 /// Reads chunk by chunk, zeroing the unreadable ones.
 fn read_pieces(file: &File, from: u64, content: &mut [u8]) {
-    for (at, piece) in (from..).step_by(PIECE as usize).zip(content.chunks_mut(PIECE as usize)) {
+    for (at, piece) in (from..)
+        .step_by(PIECE as usize)
+        .zip(content.chunks_mut(PIECE as usize))
+    {
         if file.read_exact_at(piece, at).is_err() {
             piece.fill(0);
         }

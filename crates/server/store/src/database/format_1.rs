@@ -52,9 +52,15 @@ pub fn convert(from: &Path, to: &Path) -> Result<bool, EngineError> {
             Err(error) => return Err(error),
         }
     }
-    let mut recent = JournalChanges { in_tables, ..JournalChanges::default() };
+    let mut recent = JournalChanges {
+        in_tables,
+        ..JournalChanges::default()
+    };
     let is_intact = recent.read(from, &numbers)?;
-    for keyspace in KEYSPACES.into_iter().filter(|keyspace| recent.is_cleared[*keyspace as usize]) {
+    for keyspace in KEYSPACES
+        .into_iter()
+        .filter(|keyspace| recent.is_cleared[*keyspace as usize])
+    {
         let path = to.join(keyspace.name());
         fs::remove_dir_all(&path)?;
         drop(files.create(&path)?);
@@ -83,8 +89,12 @@ fn tree(database: &Path, number: u64) -> PathBuf {
 fn numbers(files: &Caches, from: &Path, scratch: &Path) -> Result<BTreeMap<u64, Keyspace>, EngineError> {
     link_tree(&tree(from, 0), scratch)?;
     let names: Result<Vec<_>, _> = files.open(scratch).and_then(|names| {
-        let names = names.snapshot().range((Bound::Included(b"n".to_vec()), Bound::Excluded(b"o".to_vec())));
-        names.filter_map(|entry| entry.map(|(key, _, name)| Some((key, name?))).transpose()).collect()
+        let names = names
+            .snapshot()
+            .range((Bound::Included(b"n".to_vec()), Bound::Excluded(b"o".to_vec())));
+        names
+            .filter_map(|entry| entry.map(|(key, _, name)| Some((key, name?))).transpose())
+            .collect()
     });
     fs::remove_dir_all(scratch)?;
     let names = match names {
@@ -95,8 +105,15 @@ fn numbers(files: &Caches, from: &Path, scratch: &Path) -> Result<BTreeMap<u64, 
         names => names?,
     };
     let number = |key: &[u8]| Some(u64::from_be_bytes(key.get(1..)?.try_into().ok()?));
-    let keyspace = |name: &[u8]| KEYSPACES.into_iter().find(|keyspace| keyspace.name().as_bytes() == name);
-    Ok(names.iter().filter_map(|(key, name)| Some((number(key)?, keyspace(name)?))).collect())
+    let keyspace = |name: &[u8]| {
+        KEYSPACES
+            .into_iter()
+            .find(|keyspace| keyspace.name().as_bytes() == name)
+    };
+    Ok(names
+        .iter()
+        .filter_map(|(key, name)| Some((number(key)?, keyspace(name)?)))
+        .collect())
 }
 
 /// Durably copies a tree. The two trees share their table files, which are immutable.
@@ -148,8 +165,10 @@ impl JournalChanges {
     fn read(&mut self, from: &Path, numbers: &BTreeMap<u64, Keyspace>) -> Result<bool, EngineError> {
         let directory = Directory::new(from)?;
         let names = directory.list()?;
-        let files: BTreeSet<u64> =
-            names.iter().filter_map(|name| name.strip_suffix(".jnl")?.parse().ok()).collect();
+        let files: BTreeSet<u64> = names
+            .iter()
+            .filter_map(|name| name.strip_suffix(".jnl")?.parse().ok())
+            .collect();
         let (Some(oldest), Some(newest)) = (files.first().copied(), files.last().copied()) else {
             tracing::error!(path = %from.display(), "the journal is missing");
             return Ok(false);
@@ -158,10 +177,15 @@ impl JournalChanges {
         let mut last = None;
         for file in files {
             let name = format!("{file}.jnl");
-            let found =
-                journal::read(&directory.read(&name, 0..u64::MAX)?, &mut last, |sequence, entries| {
-                    entries.into_iter().for_each(|entry| self.take(sequence, entry, numbers));
-                });
+            let found = journal::read(
+                &directory.read(&name, 0..u64::MAX)?,
+                &mut last,
+                |sequence, entries| {
+                    entries
+                        .into_iter()
+                        .for_each(|entry| self.take(sequence, entry, numbers));
+                },
+            );
             if found.is_damaged || (found.is_torn && file != newest) {
                 tracing::error!(path = %from.display(), name, "batches of the journal cannot be read");
                 is_intact = false;
@@ -174,7 +198,9 @@ impl JournalChanges {
 
     fn take(&mut self, sequence: u64, entry: Entry, numbers: &BTreeMap<u64, Keyspace>) {
         let (Entry::Change(number, ..) | Entry::Clear(number)) = &entry;
-        let Some(&keyspace) = numbers.get(number) else { return };
+        let Some(&keyspace) = numbers.get(number) else {
+            return;
+        };
         let index = keyspace as usize;
         match entry {
             Entry::Change(_, key, value) if Some(sequence) > self.in_tables[index] => {

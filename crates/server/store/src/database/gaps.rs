@@ -40,16 +40,27 @@ impl Gaps {
             bytes => bytes.unwrap_or_default(),
         };
         let Some([may_hold_reaped, is_repaired, ranges @ ..]) = without_checksum(&bytes) else {
-            return Some(Self { tokens: vec![ALL_TOKENS], may_hold_reaped: true, is_repaired: false });
+            return Some(Self {
+                tokens: vec![ALL_TOKENS],
+                may_hold_reaped: true,
+                is_repaired: false,
+            });
         };
         let range = |[first, last]: &[[u8; 8]; 2]| u64::from_le_bytes(*first)..=u64::from_le_bytes(*last);
         let tokens = ranges.as_chunks().0.as_chunks().0.iter().map(range).collect();
-        Some(Self { tokens, may_hold_reaped: *may_hold_reaped == 1, is_repaired: *is_repaired == 1 })
+        Some(Self {
+            tokens,
+            may_hold_reaped: *may_hold_reaped == 1,
+            is_repaired: *is_repaired == 1,
+        })
     }
 
     /// Durably records new damage. Must be called before anything erases the evidence of it.
     pub fn add(database: &Path, tokens: impl IntoIterator<Item = Tokens>) -> Result<Self, EngineError> {
-        let mut gaps = Self { is_repaired: false, ..Self::read(database).unwrap_or_default() };
+        let mut gaps = Self {
+            is_repaired: false,
+            ..Self::read(database).unwrap_or_default()
+        };
         gaps.tokens.extend(tokens);
         if gaps.tokens.len() > RANGES_MAX || gaps.tokens.contains(&ALL_TOKENS) {
             gaps.tokens = vec![ALL_TOKENS];
@@ -60,7 +71,10 @@ impl Gaps {
     pub fn write(&self, database: &Path) -> Result<(), EngineError> {
         let mut bytes = vec![u8::from(self.may_hold_reaped), u8::from(self.is_repaired)];
         bytes.extend(
-            self.tokens.iter().flat_map(|range| [*range.start(), *range.end()]).flat_map(u64::to_le_bytes),
+            self.tokens
+                .iter()
+                .flat_map(|range| [*range.start(), *range.end()])
+                .flat_map(u64::to_le_bytes),
         );
         Ok(replace(&database.join(FILE), &with_checksum(bytes))?)
     }

@@ -39,7 +39,11 @@ impl Database {
         let shared = &self.shared;
         let compactions = shared.compactions();
         // This includes the tables that flushes and merges are still writing.
-        let tables: u64 = shared.trees.iter().map(|tree| size_of_files(&tree.table_folder())).sum();
+        let tables: u64 = shared
+            .trees
+            .iter()
+            .map(|tree| size_of_files(&tree.table_folder()))
+            .sum();
         let store_bytes = tables + size_of_files(self.path());
         let free_bytes = shared.disk_space.free_bytes();
         DiskUsage {
@@ -95,8 +99,10 @@ impl Database {
         number: u64,
         keep_going: impl FnMut(u64) -> bool,
     ) -> Result<(), EngineError> {
-        let table =
-            self.shared.trees[keyspace as usize].tables().into_iter().find(|table| table.number() == number);
+        let table = self.shared.trees[keyspace as usize]
+            .tables()
+            .into_iter()
+            .find(|table| table.number() == number);
         table.map_or(Ok(()), |table| table.check(keep_going))
     }
 
@@ -121,6 +127,9 @@ impl Database {
 
 /// Returns the total size of the files in `dir`, excluding subdirectories.
 pub fn size_of_files(dir: &Path) -> u64 {
-    let files = fs::read_dir(dir).into_iter().flatten().filter_map(|entry| entry.ok()?.metadata().ok());
+    let files = fs::read_dir(dir)
+        .into_iter()
+        .flatten()
+        .filter_map(|entry| entry.ok()?.metadata().ok());
     files.filter(fs::Metadata::is_file).map(|file| file.len()).sum()
 }

@@ -48,7 +48,11 @@ impl LastLinks {
     /// Records the latest links of a key, and returns the change in memory usage.
     pub fn note(&mut self, sequence: u64, Links { key, links }: Links) -> isize {
         let added = bytes_of(&links).cast_signed();
-        added - self.0.insert(key, (sequence, links)).map_or(0, |(_, old)| bytes_of(&old).cast_signed())
+        added
+            - self
+                .0
+                .insert(key, (sequence, links))
+                .map_or(0, |(_, old)| bytes_of(&old).cast_signed())
     }
 }
 
@@ -62,7 +66,11 @@ impl Links {
         let mut bytes = Vec::new();
         for Link { base, delta } in &self.links {
             bytes.extend(base.to_le_bytes());
-            bytes.extend(u32::try_from(delta.len()).expect("a record is smaller than 4 GiB").to_le_bytes());
+            bytes.extend(
+                u32::try_from(delta.len())
+                    .expect("a record is smaller than 4 GiB")
+                    .to_le_bytes(),
+            );
             bytes.extend_from_slice(delta);
         }
         bytes
@@ -73,9 +81,15 @@ impl Links {
         while let Some((base, rest)) = bytes.split_first_chunk() {
             let (length, rest) = rest.split_first_chunk()?;
             let (delta, rest) = rest.split_at_checked(usize::try_from(u32::from_le_bytes(*length)).ok()?)?;
-            links.push(Link { base: u64::from_le_bytes(*base), delta: delta.into() });
+            links.push(Link {
+                base: u64::from_le_bytes(*base),
+                delta: delta.into(),
+            });
             bytes = rest;
         }
-        bytes.is_empty().then(|| Self { key: key.into(), links })
+        bytes.is_empty().then(|| Self {
+            key: key.into(),
+            links,
+        })
     }
 }

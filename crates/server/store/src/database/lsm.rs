@@ -55,7 +55,11 @@ pub const LOG_FILTER: &str = "lsm_tree=warn,lsm_tree::table::block=off,sfa=warn"
 pub type Entry<V = Option<Slice>> = (Slice, u64, V);
 
 fn to_internal((key, sequence, value): Entry) -> InternalValue {
-    let kind = if value.is_some() { ValueType::Value } else { ValueType::Tombstone };
+    let kind = if value.is_some() {
+        ValueType::Value
+    } else {
+        ValueType::Tombstone
+    };
     InternalValue::from_components(key, value.unwrap_or_default(), sequence, kind)
 }
 

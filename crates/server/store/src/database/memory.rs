@@ -64,8 +64,16 @@ impl Generation {
     /// Creates an empty generation for the writes after batch `sequence`, with capacity for as many keys as
     /// this one.
     pub fn successor(&self, sequence: u64) -> Self {
-        let keyspaces = self.read().keyspaces.each_ref().map(|map| Map::with_capacity(map.len() * 9 / 8));
-        Self(RwLock::new(Maps { keyspaces, sequence, ..Maps::default() }))
+        let keyspaces = self
+            .read()
+            .keyspaces
+            .each_ref()
+            .map(|map| Map::with_capacity(map.len() * 9 / 8));
+        Self(RwLock::new(Maps {
+            keyspaces,
+            sequence,
+            ..Maps::default()
+        }))
     }
 
     pub fn into_garbage(self) -> Garbage {
@@ -74,7 +82,9 @@ impl Generation {
         // Each round frees one entry per keyspace, because the writes allocated them side by side.
         let free_round = move || {
             let entries = entries.iter_mut().filter_map(Iterator::next);
-            entries.map(|(key, versions)| key.len() + versions.latest.bytes()).reduce(usize::saturating_add)
+            entries
+                .map(|(key, versions)| key.len() + versions.latest.bytes())
+                .reduce(usize::saturating_add)
         };
         Garbage(Box::new(iter::from_fn(free_round).fuse()))
     }
@@ -148,7 +158,9 @@ impl Maps {
     }
 
     pub fn note_links(&mut self, sequence: u64, links: Links) {
-        self.bytes = self.bytes.saturating_add_signed(self.last_links.note(sequence, links));
+        self.bytes = self
+            .bytes
+            .saturating_add_signed(self.last_links.note(sequence, links));
     }
 
     /// Applies the links of batch `sequence` that follow the stored record. Returns `false` if none do.
@@ -158,13 +170,31 @@ impl Maps {
         Links { key, links }: Links,
         last_snapshot: Option<u64>,
     ) -> bool {
-        let Some((written, Some(stored))) = self.latest(Keyspace::Records, &key) else { return false };
-        let Some(first) = links.iter().position(|link| link.base == written) else { return false };
+        let Some((written, Some(stored))) = self.latest(Keyspace::Records, &key) else {
+            return false;
+        };
+        let Some(first) = links.iter().position(|link| link.base == written) else {
+            return false;
+        };
         // A snapshot that keeps the earlier value shares it with the new one.
-        let shared_bytes = if last_snapshot >= Some(written) { stored.bytes() } else { 0 };
-        let value =
-            links.into_iter().skip(first).fold(stored, |value, link| value.with_delta(&key, link.delta));
-        self.set(Keyspace::Records, key, Version { sequence, value: Some(value) }, last_snapshot);
+        let shared_bytes = if last_snapshot >= Some(written) {
+            stored.bytes()
+        } else {
+            0
+        };
+        let value = links
+            .into_iter()
+            .skip(first)
+            .fold(stored, |value, link| value.with_delta(&key, link.delta));
+        self.set(
+            Keyspace::Records,
+            key,
+            Version {
+                sequence,
+                value: Some(value),
+            },
+            last_snapshot,
+        );
         self.bytes -= shared_bytes;
         true
     }
@@ -176,7 +206,10 @@ impl Maps {
         match self.keyspaces[keyspace as usize].entry(key) {
             Entry::Vacant(entry) => {
                 self.index_bytes += lsm::index_bytes(entry.key().len(), version.bytes());
-                entry.insert(Versions { latest: version, earlier: Vec::new() });
+                entry.insert(Versions {
+                    latest: version,
+                    earlier: Vec::new(),
+                });
             }
             Entry::Occupied(mut entry) => self.bytes -= entry.get_mut().replace(version, last_snapshot),
         }
@@ -198,13 +231,20 @@ impl Maps {
     pub fn entries(&self, keyspace: Keyspace) -> impl Iterator<Item = lsm::Entry> {
         let entries = self.keyspaces[keyspace as usize].sorted();
         entries.map(|(key, Versions { latest, .. })| {
-            (key.clone(), latest.sequence, latest.value.clone().map(StoredValue::into_full))
+            (
+                key.clone(),
+                latest.sequence,
+                latest.value.clone().map(StoredValue::into_full),
+            )
         })
     }
 
     /// Returns the last batch that changed a keyspace.
     pub fn last_change(&self, keyspace: Keyspace) -> Option<u64> {
-        self.keyspaces[keyspace as usize].values().map(|versions| versions.latest.sequence).max()
+        self.keyspaces[keyspace as usize]
+            .values()
+            .map(|versions| versions.latest.sequence)
+            .max()
     }
 
     /// Returns up to `entries_max` entries from the start of a range, as of batch `sequence`. The generation
@@ -242,7 +282,9 @@ impl Versions {
 
     fn as_of(&self, sequence: u64) -> Option<&Option<StoredValue>> {
         let mut versions = iter::once(&self.latest).chain(&self.earlier);
-        versions.find(|version| version.sequence <= sequence).map(|version| &version.value)
+        versions
+            .find(|version| version.sequence <= sequence)
+            .map(|version| &version.value)
     }
 }
 
@@ -299,7 +341,9 @@ mod tests {
         assert_eq!(sorted_for(Bound::Excluded(vec![0, 0, 9])), 0);
         assert_eq!(sorted_for(Bound::Included(vec![0, 7])), 7);
         assert_eq!(sorted_for(Bound::Unbounded), 1_000);
-        let found = generation.read().range(Keyspace::Index, &(Bound::Unbounded, Bound::Unbounded), 1, 2_000);
+        let found = generation
+            .read()
+            .range(Keyspace::Index, &(Bound::Unbounded, Bound::Unbounded), 1, 2_000);
         assert!(
             found
                 .iter()

@@ -36,8 +36,13 @@ impl Database {
     pub fn open(path: &Path) -> Result<(Self, DamageReport), EngineError> {
         let mut opening = Opening::new(path);
         let trees = try_each(|keyspace| opening.open_tree(keyspace))?;
-        let Replay { recent, mut journal, found, removals: mut recent_removals, has_lost_base } =
-            read_journal(path, in_tables(&trees))?;
+        let Replay {
+            recent,
+            mut journal,
+            found,
+            removals: mut recent_removals,
+            has_lost_base,
+        } = read_journal(path, in_tables(&trees))?;
         let removals = opening.open_removals(&trees)?;
         let through = removals.header().through;
         if found.is_loss() || has_lost_base || journal.last_sequence() < through {
@@ -95,16 +100,27 @@ struct Opening<'a> {
 impl<'a> Opening<'a> {
     fn new(path: &'a Path) -> Self {
         let file = path.join(SUSPECT);
-        let suspects = file.exists().then(|| fs::read_to_string(file).unwrap_or_default());
+        let suspects = file
+            .exists()
+            .then(|| fs::read_to_string(file).unwrap_or_default());
         if suspects.as_deref() == Some("") {
             tracing::warn!(path = %path.display(), "an earlier read failed: checking all tables");
         }
-        Self { path, caches: Caches::default(), suspects, repairs: 0 }
+        Self {
+            path,
+            caches: Caches::default(),
+            suspects,
+            repairs: 0,
+        }
     }
 
     fn open_tree(&mut self, keyspace: Keyspace) -> Result<Tree, EngineError> {
         let path = self.path.join(keyspace.name());
-        match self.caches.open(&path).and_then(|tree| Ok((self.find_damaged(keyspace, &tree)?, tree))) {
+        match self
+            .caches
+            .open(&path)
+            .and_then(|tree| Ok((self.find_damaged(keyspace, &tree)?, tree)))
+        {
             Ok((damaged, tree)) if damaged.is_empty() => Ok(tree),
             Ok((damaged, tree)) if keyspace == Keyspace::Records => {
                 for table in damaged {
@@ -127,7 +143,9 @@ impl<'a> Opening<'a> {
     }
 
     fn find_damaged(&self, keyspace: Keyspace, tree: &Tree) -> Result<Vec<Table>, EngineError> {
-        let Some(suspects) = &self.suspects else { return Ok(Vec::new()) };
+        let Some(suspects) = &self.suspects else {
+            return Ok(Vec::new());
+        };
         let mut damaged = Vec::new();
         for table in tree.tables() {
             let name = keyspace.table_name(table.number());
@@ -147,7 +165,10 @@ impl<'a> Opening<'a> {
 
     /// Replaces a keyspace other than the records with an empty one.
     fn replace_tree(&mut self, keyspace: Keyspace) -> Result<Tree, EngineError> {
-        tracing::error!(keyspace = keyspace.name(), "an index is damaged; rebuilding it from the records");
+        tracing::error!(
+            keyspace = keyspace.name(),
+            "an index is damaged; rebuilding it from the records"
+        );
         self.repairs += 1;
         if keyspace == Keyspace::Meta {
             // The commit count, by which peers recognize this store, is lost.
@@ -177,7 +198,11 @@ impl<'a> Opening<'a> {
         let records = &trees[Keyspace::Records as usize];
         let total = |count: fn(&Table) -> u64| records.tables().iter().map(count).sum::<u64>();
         let freed_bytes = records.bytes() / total(Table::value_count).max(1) * total(Table::removal_count);
-        Removals::create(self.path, Header::new(flushed, freed_bytes), removals_in_tables(trees))
+        Removals::create(
+            self.path,
+            Header::new(flushed, freed_bytes),
+            removals_in_tables(trees),
+        )
     }
 }
 
@@ -186,14 +211,22 @@ impl<'a> Opening<'a> {
 pub fn removals_in_tables(
     trees: &[Tree; KEYSPACES.len()],
 ) -> impl Iterator<Item = Result<Removal, EngineError>> + use<> {
-    let with_removals =
-        trees[Keyspace::Records as usize].tables().into_iter().filter(|table| table.removal_count() > 0);
+    let with_removals = trees[Keyspace::Records as usize]
+        .tables()
+        .into_iter()
+        .filter(|table| table.removal_count() > 0);
     let tombstones = trees[Keyspace::Tombstones as usize].tables();
-    let tables = [(Keyspace::Records, with_removals.collect()), (Keyspace::Tombstones, tombstones)];
+    let tables = [
+        (Keyspace::Records, with_removals.collect()),
+        (Keyspace::Tombstones, tombstones),
+    ];
     let entries = tables.into_iter().flat_map(|(keyspace, tables)| {
-        tables.into_iter().flat_map(|table| table.scan()).map(move |entry| {
-            entry.map(|(key, sequence, value)| Removal::of(sequence, &Change { keyspace, key, value }))
-        })
+        tables
+            .into_iter()
+            .flat_map(|table| table.scan())
+            .map(move |entry| {
+                entry.map(|(key, sequence, value)| Removal::of(sequence, &Change { keyspace, key, value }))
+            })
     });
     entries.filter_map(Result::transpose)
 }
@@ -211,14 +244,18 @@ pub fn read_journal(path: &Path, in_tables: [u64; KEYSPACES.len()]) -> Result<Re
     let mut has_lost_base = false;
     let take = |sequence, payload: &[u8]| match Batch::decode(payload) {
         Some(mut batch) => {
-            for links in
-                batch.take_links().into_iter().filter(|_| sequence > in_tables[Keyspace::Records as usize])
+            for links in batch
+                .take_links()
+                .into_iter()
+                .filter(|_| sequence > in_tables[Keyspace::Records as usize])
             {
                 has_lost_base |= !recent.write().apply_links(sequence, links, None);
             }
             removals.extend(batch.removals(sequence));
             let is_new = |change: &Change| sequence > in_tables[change.keyspace as usize];
-            recent.write().apply(sequence, batch.into_changes().filter(is_new), None);
+            recent
+                .write()
+                .apply(sequence, batch.into_changes().filter(is_new), None);
         }
         None => unreadable = Some(sequence),
     };
@@ -226,9 +263,16 @@ pub fn read_journal(path: &Path, in_tables: [u64; KEYSPACES.len()]) -> Result<Re
     let (journal, found) = Journal::open(Directory::new(path)?, flushed, salt()?, take)?;
     match unreadable {
         // The batch's checksum is valid, so this is not ordinary journal damage.
-        Some(sequence) => {
-            Err(EngineError::damaged(path, format!("batch {sequence} of its journal is malformed")))
-        }
-        None => Ok(Replay { recent, journal, found, removals, has_lost_base }),
+        Some(sequence) => Err(EngineError::damaged(
+            path,
+            format!("batch {sequence} of its journal is malformed"),
+        )),
+        None => Ok(Replay {
+            recent,
+            journal,
+            found,
+            removals,
+            has_lost_base,
+        }),
     }
 }

@@ -15,12 +15,23 @@ impl Database {
     ) -> Result<impl Iterator<Item = Result<Entry<Slice>, EngineError>> + use<>, EngineError> {
         let trees = try_each(|keyspace| CheckedTree::open(&path.join(keyspace.name())))?;
         let in_tables = trees.each_ref().map(|tree| tree.last_sequence().unwrap_or(0));
-        let Replay { recent, found, has_lost_base, .. } = read_journal(path, in_tables)?;
+        let Replay {
+            recent,
+            found,
+            has_lost_base,
+            ..
+        } = read_journal(path, in_tables)?;
         if found.is_loss() || has_lost_base {
-            return Err(EngineError::damaged(path, format!("its journal has lost data ({found})")));
+            return Err(EngineError::damaged(
+                path,
+                format!("its journal has lost data ({found})"),
+            ));
         }
         if path.join(removals::FILE).exists() && Removals::open(path).is_none() {
-            return Err(EngineError::damaged(&path.join(removals::FILE), "it fails its checksum"));
+            return Err(EngineError::damaged(
+                &path.join(removals::FILE),
+                "it fails its checksum",
+            ));
         }
         let recent = recent.read().entries(Keyspace::Records).collect();
         Ok(trees[Keyspace::Records as usize].values(recent))
@@ -38,7 +49,11 @@ impl Remains {
     pub fn open(database: &Path) -> Result<Self, EngineError> {
         let Replay { recent, found, .. } = read_journal(database, [0; KEYSPACES.len()])?;
         let tree = DamagedTree::open(&database.join(Keyspace::Records.name()));
-        Ok(Self { tree, recent, has_lost_batches: found.is_loss() })
+        Ok(Self {
+            tree,
+            recent,
+            has_lost_batches: found.is_loss(),
+        })
     }
 
     /// Returns the number of ranges that [`records`](Self::records) could not read.
@@ -48,6 +63,7 @@ impl Remains {
 
     /// Returns the latest readable version of each key, in key order.
     pub fn records(&self) -> impl Iterator<Item = Result<Entry<Slice>, EngineError>> + use<> {
-        self.tree.values(self.recent.read().entries(Keyspace::Records).collect())
+        self.tree
+            .values(self.recent.read().entries(Keyspace::Records).collect())
     }
 }

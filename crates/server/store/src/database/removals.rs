@@ -36,9 +36,14 @@ pub struct Removal {
 
 impl Removal {
     pub fn of(sequence: u64, Change { keyspace, key, value }: &Change) -> Option<Self> {
-        let is_removal =
-            matches!((keyspace, value), (Keyspace::Records, None) | (Keyspace::Tombstones, Some(_)));
-        is_removal.then(|| Self { sequence, key: key.clone() })
+        let is_removal = matches!(
+            (keyspace, value),
+            (Keyspace::Records, None) | (Keyspace::Tombstones, Some(_))
+        );
+        is_removal.then(|| Self {
+            sequence,
+            key: key.clone(),
+        })
     }
 
     /// Returns the size of the entry in the file.
@@ -57,7 +62,10 @@ impl Removal {
         bytes.resize(14 + usize::from(u16::from_le_bytes([bytes[8], bytes[9]])), 0);
         from.read_exact(&mut bytes[10..]).ok()?;
         let (sequence, rest) = without_checksum(&bytes)?.split_first_chunk()?;
-        Some(Self { sequence: u64::from_le_bytes(*sequence), key: rest[2..].into() })
+        Some(Self {
+            sequence: u64::from_le_bytes(*sequence),
+            key: rest[2..].into(),
+        })
     }
 }
 
@@ -75,7 +83,11 @@ pub struct Header {
 
 impl Header {
     pub fn new(through: u64, freed_bytes: u64) -> Self {
-        Self { through, freed_bytes, ..Self::default() }
+        Self {
+            through,
+            freed_bytes,
+            ..Self::default()
+        }
     }
 
     fn write(&self, file: &File) -> io::Result<()> {
@@ -89,7 +101,12 @@ impl Header {
         from.read_exact(&mut bytes).ok()?;
         let numbers: [[u8; 8]; 4] = without_checksum(&bytes)?.as_chunks().0.try_into().ok()?;
         let [through, fence, freed_bytes, file_bytes] = numbers.map(u64::from_le_bytes);
-        Some(Self { through, fence, freed_bytes, file_bytes })
+        Some(Self {
+            through,
+            fence,
+            freed_bytes,
+            file_bytes,
+        })
     }
 }
 
@@ -170,8 +187,11 @@ impl Removals {
     pub fn secure(&self, needed: u64, fence: u64) -> Result<(), EngineError> {
         let mut header = lock(&self.header);
         let synced = self.synced.load(Ordering::SeqCst).max(needed);
-        let due: Vec<Removal> =
-            lock(&self.waiting).iter().take_while(|removal| removal.sequence <= synced).cloned().collect();
+        let due: Vec<Removal> = lock(&self.waiting)
+            .iter()
+            .take_while(|removal| removal.sequence <= synced)
+            .cloned()
+            .collect();
         if due.is_empty() && needed <= header.through && fence <= header.fence {
             return Ok(());
         }
@@ -208,8 +228,10 @@ impl Removals {
     ) -> Result<(), EngineError> {
         let old_bytes = self.header().file_bytes;
         let entries = entries(Box::new(read_entries(&self.path, old_bytes)));
-        let within =
-            |removal: Removal| Removal { sequence: removal.sequence.min(last.saturating_add(1)), ..removal };
+        let within = |removal: Removal| Removal {
+            sequence: removal.sequence.min(last.saturating_add(1)),
+            ..removal
+        };
         let mut file = write_temporary(&self.path, entries.map(|entry| entry.map(within)))?;
         let mut header = lock(&self.header);
         if header.file_bytes > old_bytes {
@@ -219,15 +241,29 @@ impl Removals {
         }
         let through = header.through.min(last);
         let freed_bytes = self.freed_bytes.load(Ordering::Relaxed);
-        *header = install(&self.path, &file, Header { through, freed_bytes, ..*header })?;
-        self.bytes_after_pruning.store(header.file_bytes, Ordering::Relaxed);
+        *header = install(
+            &self.path,
+            &file,
+            Header {
+                through,
+                freed_bytes,
+                ..*header
+            },
+        )?;
+        self.bytes_after_pruning
+            .store(header.file_bytes, Ordering::Relaxed);
         Ok(())
     }
 }
 
 /// Opens the file, creating it if it has disappeared. Its earlier entries then read as damaged.
 fn open_for_writing(path: &Path) -> io::Result<File> {
-    File::options().write(true).create(true).truncate(false).mode(0o600).open(path)
+    File::options()
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .mode(0o600)
+        .open(path)
 }
 
 fn write_temporary(
@@ -254,7 +290,10 @@ fn write_entries(
 
 /// Writes the header of the temporary `file`, and renames it over the log.
 fn install(path: &Path, file: &File, header: Header) -> io::Result<Header> {
-    let header = Header { file_bytes: file.metadata()?.len(), ..header };
+    let header = Header {
+        file_bytes: file.metadata()?.len(),
+        ..header
+    };
     header.write(file)?;
     fs::rename(with_suffix(path, TEMPORARY), path)?;
     sync_directory(parent_of(path))?;
@@ -286,7 +325,10 @@ mod tests {
     use super::*;
 
     fn removal(sequence: u64) -> Removal {
-        Removal { sequence, key: format!("key {sequence}").as_bytes().into() }
+        Removal {
+            sequence,
+            key: format!("key {sequence}").as_bytes().into(),
+        }
     }
 
     fn log_with_two_entries(dir: &Path) -> Removals {

@@ -54,7 +54,11 @@ impl Snapshot {
         let active = view.generations[0].read();
         let sequence = active.sequence;
         snapshots.add(sequence);
-        Self(Arc::new(SnapshotState { view: view.clone(), sequence, snapshots: Arc::clone(snapshots) }))
+        Self(Arc::new(SnapshotState {
+            view: view.clone(),
+            sequence,
+            snapshots: Arc::clone(snapshots),
+        }))
     }
 
     pub fn get(&self, keyspace: Keyspace, key: &[u8]) -> Result<Option<Slice>, EngineError> {
@@ -76,11 +80,17 @@ impl Snapshot {
         });
         let tables = self.0.view.tables[keyspace as usize].range(range.clone());
         let tables = tables.map(|write| write.map(|(key, _, value)| (key, value.map(StoredValue::Full))));
-        Writes { sources: recent.chain([source(tables)]).collect(), _snapshot: self.clone() }
+        Writes {
+            sources: recent.chain([source(tables)]).collect(),
+            _snapshot: self.clone(),
+        }
     }
 
     pub fn prefix(&self, keyspace: Keyspace, prefix: &[u8]) -> Entries {
-        self.range(keyspace, (Bound::Included(prefix.to_vec()), end_of_prefix(prefix)))
+        self.range(
+            keyspace,
+            (Bound::Included(prefix.to_vec()), end_of_prefix(prefix)),
+        )
     }
 
     pub fn iter(&self, keyspace: Keyspace) -> Entries {
@@ -104,7 +114,11 @@ impl Iterator for Entries {
     type Item = Result<(Slice, Slice), EngineError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.0.find_map(|write| write.map(|(key, value)| Some((key, value?.into_full()))).transpose())
+        self.0.find_map(|write| {
+            write
+                .map(|(key, value)| Some((key, value?.into_full())))
+                .transpose()
+        })
     }
 }
 
@@ -160,7 +174,10 @@ fn read_in_chunks(
         let (range, chunk_max) = remaining.take()?;
         let chunk = generation.read().range(keyspace, &range, sequence, chunk_max);
         if let Some((last, _)) = chunk.last().filter(|_| chunk.len() == chunk_max) {
-            remaining = Some(((Bound::Excluded(last.to_vec()), range.1), (2 * chunk_max).min(CHUNK_MAX)));
+            remaining = Some((
+                (Bound::Excluded(last.to_vec()), range.1),
+                (2 * chunk_max).min(CHUNK_MAX),
+            ));
         }
         Some(chunk)
     };

@@ -43,7 +43,11 @@ pub struct Filter {
 }
 
 impl Filter {
-    const NONE: Self = Self { layer: Layer::Base, expiry: |_| Expiry::NEVER, now: WallTime(u64::MAX) };
+    const NONE: Self = Self {
+        layer: Layer::Base,
+        expiry: |_| Expiry::NEVER,
+        now: WallTime(u64::MAX),
+    };
 }
 
 /// A group of filters that share their vacancies.
@@ -76,8 +80,14 @@ impl Sweeps {
         self.survey.note(changes);
         for Change { keyspace, key, .. } in changes.iter().filter(|change| change.value.is_some()) {
             let state = &mut all[*keyspace as usize];
-            state.layers.iter_mut().for_each(|vacancies| vacancies.divide(key));
-            state.running.values_mut().for_each(|additions| additions.note(key));
+            state
+                .layers
+                .iter_mut()
+                .for_each(|vacancies| vacancies.divide(key));
+            state
+                .running
+                .values_mut()
+                .for_each(|additions| additions.note(key));
         }
         all
     }
@@ -113,7 +123,16 @@ impl DatabaseState {
         drop(all);
         let end = range.1.clone();
         let writes = snapshot.writes(keyspace, range);
-        Sweep { sweeps, id, snapshot, keyspace, end, filter, writes, run: None }
+        Sweep {
+            sweeps,
+            id,
+            snapshot,
+            keyspace,
+            end,
+            filter,
+            writes,
+            run: None,
+        }
     }
 }
 
@@ -157,7 +176,9 @@ impl Iterator for Sweep<'_> {
 impl Sweep<'_> {
     /// Reads one entry. Returns its key, and its value unless it is ignored.
     fn step(&mut self) -> Result<Option<(Slice, Option<Slice>)>, EngineError> {
-        let Some((key, value)) = self.writes.next().transpose()? else { return Ok(None) };
+        let Some((key, value)) = self.writes.next().transpose()? else {
+            return Ok(None);
+        };
         let value = value.map(StoredValue::into_full);
         let expiry = value.as_deref().map_or(Expiry(WallTime(0)), self.filter.expiry);
         if expiry.is_due(self.filter.now) {
@@ -187,7 +208,9 @@ impl Sweep<'_> {
         let layers = &all[self.keyspace as usize].layers[..=self.filter.layer as usize];
         let found = layers.iter().filter_map(|vacancies| vacancies.around(key));
         let valid = found.filter(|vacancy| vacancy.since <= self.filter.now);
-        let Some(vacancy) = valid.max_by_key(|vacancy| &vacancy.end) else { return };
+        let Some(vacancy) = valid.max_by_key(|vacancy| &vacancy.end) else {
+            return;
+        };
         run.since = run.since.max(vacancy.since);
         run.jumped_to.clone_from(&vacancy.end);
         drop(all);
@@ -198,7 +221,9 @@ impl Sweep<'_> {
     /// Records the run as a vacancy if it is long enough, excluding the keys that were set since the
     /// snapshot.
     fn end_run(&mut self) {
-        let Some(run) = self.run.take().filter(|run| run.steps >= RUN_MIN) else { return };
+        let Some(run) = self.run.take().filter(|run| run.steps >= RUN_MIN) else {
+            return;
+        };
         let mut all = lock(&self.sweeps.keyspaces);
         let KeyspaceState { layers, running, .. } = &mut all[self.keyspace as usize];
         let additions = &running[&self.id];
@@ -208,7 +233,11 @@ impl Sweep<'_> {
         }
         let added = additions.within(&run.first, &end);
         let vacancies = &mut layers[self.filter.layer as usize];
-        let vacancy = Vacancy { end: end.clone(), since: run.since, weight: run.steps };
+        let vacancy = Vacancy {
+            end: end.clone(),
+            since: run.since,
+            weight: run.steps,
+        };
         vacancies.add(run.first.to_vec(), vacancy, self.filter.now);
         added.for_each(|key| vacancies.divide(key));
     }
@@ -217,7 +246,9 @@ impl Sweep<'_> {
 impl Drop for Sweep<'_> {
     fn drop(&mut self) {
         self.end_run();
-        lock(&self.sweeps.keyspaces)[self.keyspace as usize].running.remove(&self.id);
+        lock(&self.sweeps.keyspaces)[self.keyspace as usize]
+            .running
+            .remove(&self.id);
     }
 }
 

@@ -30,7 +30,11 @@ impl Default for TokenFilter {
             pages.push(const { [const { AtomicU64::new(0) }; PAGE_WORDS] });
         }
         let large = (0..WORDS / 32).map(|_| AtomicU64::new(0)).collect();
-        Self { words: pages.into_flattened().into(), large, is_complete: AtomicBool::new(false) }
+        Self {
+            words: pages.into_flattened().into(),
+            large,
+            is_complete: AtomicBool::new(false),
+        }
     }
 }
 
@@ -71,7 +75,10 @@ fn contains(words: &[AtomicU64], key: &[u8]) -> bool {
 /// high bits determine the partition.
 fn place<'a>(words: &'a [AtomicU64], key: &[u8]) -> (&'a AtomicU64, u64) {
     let token = token_of(key);
-    (&words[(token >> 12) as usize % words.len()], 1 << (token % 64) | 1 << ((token >> 6) % 64))
+    (
+        &words[(token >> 12) as usize % words.len()],
+        1 << (token % 64) | 1 << ((token >> 6) % 64),
+    )
 }
 
 #[cfg(test)]

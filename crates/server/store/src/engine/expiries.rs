@@ -50,14 +50,20 @@ impl Engine {
         let ranges = [(0, now.0.min(WAITING - 1)), (WAITING, WAITING | stamped_by.0)];
         let entries = ranges.into_iter().flat_map(|(first, last)| {
             self.db
-                .sweep(Keyspace::Index, (Bound::Included(position(first)), end_of_prefix(&position(last))))
+                .sweep(
+                    Keyspace::Index,
+                    (Bound::Included(position(first)), end_of_prefix(&position(last))),
+                )
                 .1
         });
-        let entries =
-            read_ahead(self, entries, |entry| decode_key(record_of_entry(&entry.as_ref().ok()?.0)?).ok());
+        let entries = read_ahead(self, entries, |entry| {
+            decode_key(record_of_entry(&entry.as_ref().ok()?.0)?).ok()
+        });
         let records = entries.map(|entry| {
             let (entry, _) = entry.map_err(|error| self.read_failed(&error))?;
-            let Some(key) = record_of_entry(&entry).and_then(decode_key_or_log) else { return Ok(None) };
+            let Some(key) = record_of_entry(&entry).and_then(decode_key_or_log) else {
+                return Ok(None);
+            };
             // This read fills the cache, so the update that follows does not go to the tables again.
             match self.read(&key) {
                 Err(StorageError::Corrupt) => Ok(None),
@@ -73,8 +79,12 @@ impl Engine {
     pub(super) fn move_waiting_tombstones(&self, writer: &mut BatchWriter<'_>) -> Result<(), EngineError> {
         for entry in self.db.snapshot().prefix(Keyspace::Index, PREFIX) {
             let (entry, _) = entry?;
-            let Some(disk_key) = record_of_entry(&entry) else { continue };
-            let Some(encoded) = self.db.get(Keyspace::Records, disk_key)? else { continue };
+            let Some(disk_key) = record_of_entry(&entry) else {
+                continue;
+            };
+            let Some(encoded) = self.db.get(Keyspace::Records, disk_key)? else {
+                continue;
+            };
             let moved =
                 decode_stored(disk_key, encoded).and_then(|(key, record)| expiry_entry(&key, &record));
             if let Some(moved) = moved.filter(|moved| moved[..] != entry[..]) {

@@ -40,12 +40,15 @@ impl Engine {
         batch: &mut Batch,
         changes: &RecordChanges,
     ) -> Result<(), EngineError> {
-        let mut affected =
-            changes.values().flat_map(|change| hints(&change.before).chain(hints(&change.now)));
+        let mut affected = changes
+            .values()
+            .flat_map(|change| hints(&change.before).chain(hints(&change.now)));
         if affected.next().is_none() {
             return Ok(());
         }
-        let Some(mut totals) = self.stored_totals()? else { return Ok(()) };
+        let Some(mut totals) = self.stored_totals()? else {
+            return Ok(());
+        };
         for RecordChange { before, now, .. } in changes.values() {
             for (home, bytes) in hints(before) {
                 let total = totals.entry(home).or_default();
@@ -64,7 +67,10 @@ impl Engine {
     }
 
     fn stored_totals(&self) -> Result<Option<Totals>, EngineError> {
-        Ok(self.db.get(Keyspace::Meta, TOTALS.as_bytes())?.map(|stored| decode(&stored)))
+        Ok(self
+            .db
+            .get(Keyspace::Meta, TOTALS.as_bytes())?
+            .map(|stored| decode(&stored)))
     }
 
     fn count_hints(&self) -> Result<Totals, StorageError> {
@@ -72,11 +78,16 @@ impl Engine {
         let snapshot = self.db.snapshot();
         for entry in snapshot.iter(Keyspace::Hints) {
             let (hint, _) = entry.map_err(|error| self.read_failed(&error))?;
-            let Some((home, disk_key)) = hint.split_first_chunk::<8>() else { continue };
+            let Some((home, disk_key)) = hint.split_first_chunk::<8>() else {
+                continue;
+            };
             let home = NodeId(u64::from_be_bytes(*home));
-            let encoded =
-                snapshot.get(Keyspace::Records, disk_key).map_err(|error| self.read_failed(&error))?;
-            let Some((_, siblings)) = decode_hint(home, disk_key, encoded) else { continue };
+            let encoded = snapshot
+                .get(Keyspace::Records, disk_key)
+                .map_err(|error| self.read_failed(&error))?;
+            let Some((_, siblings)) = decode_hint(home, disk_key, encoded) else {
+                continue;
+            };
             let total = totals.entry(home).or_default();
             total.keys += 1;
             total.bytes += siblings.value_bytes();
@@ -87,7 +98,12 @@ impl Engine {
 
 /// Returns the target node of each of a record's hints, with the size of the record's values.
 fn hints(record: &Option<Record>) -> impl Iterator<Item = (NodeId, u64)> {
-    record.iter().flat_map(|record| record.hints.iter().map(|home| (*home, record.siblings.value_bytes())))
+    record.iter().flat_map(|record| {
+        record
+            .hints
+            .iter()
+            .map(|home| (*home, record.siblings.value_bytes()))
+    })
 }
 
 fn encode(totals: &Totals) -> Vec<u8> {

@@ -50,7 +50,10 @@ pub struct Indexing {
 impl Default for Indexing {
     /// Returns an indexer that gives values no index entries. Keys can still be listed.
     fn default() -> Self {
-        Self { version: 0, indexer: |_| Vec::new() }
+        Self {
+            version: 0,
+            indexer: |_| Vec::new(),
+        }
     }
 }
 
@@ -62,12 +65,17 @@ impl Indexing {
 
     /// Returns the index entries of `key` as disk keys with their values, in order.
     pub(super) fn entries(self, key: &Key, record: Option<&Record>) -> Vec<(Bytes, Bytes)> {
-        let Some(record @ Record { siblings, .. }) = record else { return Vec::new() };
+        let Some(record @ Record { siblings, .. }) = record else {
+            return Vec::new();
+        };
         let latest = siblings.visible(Policy::OneValue);
         let mut entries = Vec::with_capacity(siblings.versions().len());
         for version in siblings.versions() {
             let is_latest = latest.versions().iter().any(|latest| latest.dot == version.dot);
-            let own = Visibility { of_any: version.expiry, of_latest: is_latest.then_some(version.expiry) };
+            let own = Visibility {
+                of_any: version.expiry,
+                of_latest: is_latest.then_some(version.expiry),
+            };
             entries.extend(self.disk_keys(key, &version.value).map(|entry| (entry, own)));
         }
         entries.sort_by(|(one, _), (other, _)| one.cmp(other));
@@ -79,8 +87,14 @@ impl Indexing {
             }
             is_repeated
         });
-        let of_listings = entries.into_iter().map(|(entry, visibility)| (entry, visibility.encode()));
-        expiry_entry(key, record).map(|entry| (entry, Bytes::new())).into_iter().chain(of_listings).collect()
+        let of_listings = entries
+            .into_iter()
+            .map(|(entry, visibility)| (entry, visibility.encode()));
+        expiry_entry(key, record)
+            .map(|entry| (entry, Bytes::new()))
+            .into_iter()
+            .chain(of_listings)
+            .collect()
     }
 
     /// Returns the disk keys of all index entries for a value of `key`. Entries that are too long for a disk
@@ -91,13 +105,15 @@ impl Indexing {
             Value::DataType(_) | Value::Tombstone => Vec::new(),
         };
         let of_key = (!matches!(value, Value::Tombstone)).then(|| encode_index_key(key, b"", b""));
-        of_key.into_iter().chain(terms.into_iter().filter_map(move |(field, term)| {
-            if field.is_empty() || !index_key_fits(key, &field, &term) {
-                tracing::error!(%key, bytes = term.len(), "skipped an index entry that is too long");
-                return None;
-            }
-            Some(encode_index_key(key, &field, &term))
-        }))
+        of_key
+            .into_iter()
+            .chain(terms.into_iter().filter_map(move |(field, term)| {
+                if field.is_empty() || !index_key_fits(key, &field, &term) {
+                    tracing::error!(%key, bytes = term.len(), "skipped an index entry that is too long");
+                    return None;
+                }
+                Some(encode_index_key(key, &field, &term))
+            }))
     }
 }
 
@@ -119,7 +135,10 @@ impl Engine {
                 batch.remove(Keyspace::Index, entry.clone());
             }
         }
-        for (entry, value) in now.into_iter().filter(|entry| before.binary_search(entry).is_err()) {
+        for (entry, value) in now
+            .into_iter()
+            .filter(|entry| before.binary_search(entry).is_err())
+        {
             batch.insert(Keyspace::Index, entry, value);
         }
     }
@@ -147,7 +166,9 @@ impl Engine {
     pub fn complete_index(&self) -> Result<(), OpenError> {
         self.build_index().map_err(|error| {
             if error.is_damage() {
-                OpenError::Blocks { path: self.path().to_owned() }
+                OpenError::Blocks {
+                    path: self.path().to_owned(),
+                }
             } else {
                 OpenError::engine(self.path())(error)
             }
@@ -157,7 +178,9 @@ impl Engine {
     fn build_index(&self) -> Result<(), EngineError> {
         let marker = self.db.get(Keyspace::Meta, MARKER.as_bytes())?;
         let exact = self.indexing.marker(self.commits());
-        let format = marker.filter(|marker| marker.get(1..) == exact.get(1..)).map(|marker| marker[0]);
+        let format = marker
+            .filter(|marker| marker.get(1..) == exact.get(1..))
+            .map(|marker| marker[0]);
         if format == Some(FORMAT) {
             return Ok(());
         }
@@ -177,11 +200,15 @@ impl Engine {
         self.clear(Keyspace::Index, writer)?;
         for entry in self.db.snapshot().iter(Keyspace::Records) {
             let (disk_key, encoded) = entry?;
-            let Some((key, record)) = decode_stored(&disk_key, encoded) else { continue };
+            let Some((key, record)) = decode_stored(&disk_key, encoded) else {
+                continue;
+            };
             let entries = self.indexing.entries(&key, Some(&record));
             keys += u64::from(!entries.is_empty());
             writer.add(|batch| {
-                entries.into_iter().for_each(|(entry, value)| batch.insert(Keyspace::Index, entry, value));
+                entries
+                    .into_iter()
+                    .for_each(|(entry, value)| batch.insert(Keyspace::Index, entry, value));
             })?;
         }
         if keys > 0 {
@@ -217,15 +244,28 @@ impl Engine {
         let of_field = [&bucket.bucket_type[..], &bucket.name, field];
         let begins = |parts: &[&[u8]]| index_prefix(&[&of_field[..], parts].concat()).to_vec();
         let is_of_keys = field.is_empty();
-        let of_term = |term: &[u8]| if is_of_keys { begins(&[b"", term]) } else { begins(&[term]) };
+        let of_term = |term: &[u8]| {
+            if is_of_keys {
+                begins(&[b"", term])
+            } else {
+                begins(&[term])
+            }
+        };
         let first = of_term(&span.from);
         let last = span.to.as_deref().map_or_else(|| begins(&[]), of_term);
-        let after = scan.after.as_ref().map(|after| begins(&[&after.term, &after.key]));
-        let from = after.filter(|after| *after >= first).map_or(Bound::Included(first), Bound::Excluded);
+        let after = scan
+            .after
+            .as_ref()
+            .map(|after| begins(&[&after.term, &after.key]));
+        let from = after
+            .filter(|after| *after >= first)
+            .map_or(Bound::Included(first), Bound::Excluded);
         let mut page = PageBuilder::new(scan);
         for found in self.visible_entries(&bucket.name, (from, end_of_prefix(&last)), scan) {
             let (found, _) = found.map_err(|error| self.read_failed(&error))?;
-            let Some((key, entry)) = decode_index_entry(&found) else { continue };
+            let Some((key, entry)) = decode_index_entry(&found) else {
+                continue;
+            };
             if page.is_full() {
                 return Ok(page.page);
             }
@@ -237,20 +277,30 @@ impl Engine {
     /// Lists buckets, reading each one's keys only until it finds one that the scan covers.
     fn scan_buckets(&self, bucket_type: &[u8], scan: &Scan) -> Result<EntryPage, StorageError> {
         let of_type = index_prefix(&[bucket_type]);
-        let mut from =
-            scan.after.as_ref().map_or(of_type.to_vec(), |after| end_of_bucket(bucket_type, &after.key));
+        let mut from = scan
+            .after
+            .as_ref()
+            .map_or(of_type.to_vec(), |after| end_of_bucket(bucket_type, &after.key));
         let mut page = PageBuilder::new(scan);
         loop {
             let rest = (Bound::Included(from), end_of_prefix(&of_type));
-            let first = self.db.sweep_with(Keyspace::Index, rest, Visibility::any_version(scan.now)).next();
+            let first = self
+                .db
+                .sweep_with(Keyspace::Index, rest, Visibility::any_version(scan.now))
+                .next();
             let Some(first) = first else { break };
             let (first, _) = first.map_err(|error| self.read_failed(&error))?;
-            let Some((key, _)) = decode_index_entry(&first) else { break };
+            let Some((key, _)) = decode_index_entry(&first) else {
+                break;
+            };
             if page.is_full() {
                 return Ok(page.page);
             }
             let (scanned, is_covered) = self.has_covered_key(&key, scan)?;
-            let entry = Entry { term: Bytes::new(), key: Bytes::copy_from_slice(key.bucket()) };
+            let entry = Entry {
+                term: Bytes::new(),
+                key: Bytes::copy_from_slice(key.bucket()),
+            };
             page.add(scanned, entry, is_covered);
             from = end_of_bucket(bucket_type, key.bucket());
         }
@@ -299,8 +349,16 @@ struct PageBuilder {
 
 impl PageBuilder {
     fn new(scan: &Scan) -> Self {
-        let page = EntryPage { entries: Vec::new(), next: None };
-        Self { page, bytes: 0, limit: scan.most(), scanned: 0 }
+        let page = EntryPage {
+            entries: Vec::new(),
+            next: None,
+        };
+        Self {
+            page,
+            bytes: 0,
+            limit: scan.most(),
+            scanned: 0,
+        }
     }
 
     fn is_full(&self) -> bool {
@@ -317,7 +375,10 @@ impl PageBuilder {
     }
 
     fn finish(self) -> EntryPage {
-        EntryPage { next: None, ..self.page }
+        EntryPage {
+            next: None,
+            ..self.page
+        }
     }
 }
 
@@ -336,7 +397,13 @@ pub(super) fn decode_index_entry(disk_key: &[u8]) -> Option<(Key, Entry)> {
         .inspect_err(|error| tracing::error!(%error, "skipped an unreadable index entry"))
         .ok()?;
     let [bucket_type, bucket, _, term, key] = parts;
-    Some((Key::typed(&bucket_type, &bucket, &key), Entry { term: term.into(), key: key.into() }))
+    Some((
+        Key::typed(&bucket_type, &bucket, &key),
+        Entry {
+            term: term.into(),
+            key: key.into(),
+        },
+    ))
 }
 
 #[cfg(test)]

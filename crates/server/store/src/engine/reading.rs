@@ -82,6 +82,9 @@ impl Engine {
             StoredValue::Chain(chain) => chain.decode().map_err(|damage| log_damage(key, &damage)),
         };
         let stored = self.db.stored_value(Keyspace::Records, disk_key);
-        stored.map_err(|error| self.read_failed(&error))?.map(decode).transpose()
+        stored
+            .map_err(|error| self.read_failed(&error))?
+            .map(decode)
+            .transpose()
     }
 }

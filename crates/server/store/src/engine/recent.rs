@@ -78,7 +78,11 @@ impl Default for RecentRecords {
 impl RecentRecords {
     /// Returns the record of `key`, as of the last commit, if it is cached.
     pub fn get(&self, key: &Key) -> Option<Record> {
-        let State { records, large_records, .. } = &mut *lock(&self.0);
+        let State {
+            records,
+            large_records,
+            ..
+        } = &mut *lock(&self.0);
         records.get(key).or_else(|| large_records.get(key)).cloned()
     }
 
@@ -103,13 +107,25 @@ impl RecentRecords {
         let mut state = lock(&self.0);
         state.commits += 1;
         let mut evicted = Vec::new();
-        for RecordChange { key, now, encoded, .. } in changes.filter(|change| change.before.is_some()) {
+        for RecordChange {
+            key, now, encoded, ..
+        } in changes.filter(|change| change.before.is_some())
+        {
             state.changed_at[stripe(key)] = state.commits;
-            match now.as_ref().zip(encoded.as_ref()).and_then(|(now, encoded)| copy_record(now, encoded)) {
+            match now
+                .as_ref()
+                .zip(encoded.as_ref())
+                .and_then(|(now, encoded)| copy_record(now, encoded))
+            {
                 Some(record) => evicted.extend(state.insert(key, record)),
                 None => {
                     state.records.remove(key);
-                    evicted.extend(state.large_records.remove(key).map(|record| (key.clone(), record)));
+                    evicted.extend(
+                        state
+                            .large_records
+                            .remove(key)
+                            .map(|record| (key.clone(), record)),
+                    );
                 }
             }
         }
@@ -163,10 +179,21 @@ fn copy_record(record: &Record, encoded: &Bytes) -> Option<Record> {
             Value::Tombstone => Value::Tombstone,
             Value::DataType(_) => return None,
         };
-        Some(Version { value, ..version.clone() })
+        Some(Version {
+            value,
+            ..version.clone()
+        })
     };
-    let versions = record.siblings.versions().iter().map(copy).collect::<Option<_>>()?;
-    Some(Record { siblings: Siblings::from_versions(versions), ..record.clone() })
+    let versions = record
+        .siblings
+        .versions()
+        .iter()
+        .map(copy)
+        .collect::<Option<_>>()?;
+    Some(Record {
+        siblings: Siblings::from_versions(versions),
+        ..record.clone()
+    })
 }
 
 #[cfg(test)]
@@ -189,11 +216,17 @@ mod tests {
         let key = Key::new(b"b", b"k");
         let single = record(1, &Bytes::from(vec![7; 1_000]));
         let last_dot = Some(single.siblings.versions()[0].dot);
-        let single = Record { hints: vec![NodeId(2)], last_dot, ..single };
+        let single = Record {
+            hints: vec![NodeId(2)],
+            last_dot,
+            ..single
+        };
         let encoded = note_replaced(&recent, &key, Some(&single)).expect("encoded");
         let cached = recent.get(&key).expect("cached");
         assert_eq!(cached, single);
-        let Value::Data(data) = &cached.siblings.versions()[0].value else { panic!("{cached:?}") };
+        let Value::Data(data) = &cached.siblings.versions()[0].value else {
+            panic!("{cached:?}")
+        };
         assert!(encoded.as_ptr_range().contains(&data.as_ptr()));
     }
 

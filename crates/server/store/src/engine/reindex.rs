@@ -66,10 +66,14 @@ impl Engine {
                 }
             }
         }
-        let ranges = tokens.iter().map(|range| token_range(Token(*range.start()), Token(*range.end())));
+        let ranges = tokens
+            .iter()
+            .map(|range| token_range(Token(*range.start()), Token(*range.end())));
         for entry in ranges.flat_map(|range| snapshot.range(Keyspace::Records, range)) {
             let (disk_key, encoded) = entry?;
-            let Some((key, record)) = decode_stored(&disk_key, encoded.clone()) else { continue };
+            let Some((key, record)) = decode_stored(&disk_key, encoded.clone()) else {
+                continue;
+            };
             writer.add(|batch| {
                 record
                     .hints

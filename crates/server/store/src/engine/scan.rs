@@ -46,7 +46,9 @@ impl Engine {
         let partitions = self.partition_count(partition)?;
         let snapshot = self.db.snapshot();
         let tokens = leaves.iter().map(|leaf| leaf.tokens(partition, partitions));
-        let Some((_, end)) = tokens.clone().max() else { return Ok(Vec::new()) };
+        let Some((_, end)) = tokens.clone().max() else {
+            return Ok(Vec::new());
+        };
         let mut keys = Vec::new();
         let mut previous: Option<(Token, Peekable<Writes>)> = None;
         for (first, last) in yielding(tokens) {
@@ -60,7 +62,11 @@ impl Engine {
                     let is_behind = matches!(records.peek(), Some(Ok((key, _))) if token_of(key) < first.0);
                     (!is_behind).then_some(records)
                 })
-                .unwrap_or_else(|| snapshot.writes(Keyspace::Records, token_range(first, end)).peekable());
+                .unwrap_or_else(|| {
+                    snapshot
+                        .writes(Keyspace::Records, token_range(first, end))
+                        .peekable()
+                });
             while let Some(entry) =
                 records.next_if(|next| !matches!(next, Ok((key, _)) if token_of(key) > last.0))
             {
@@ -96,15 +102,21 @@ impl Engine {
         let (snapshot, entries) = self.db.sweep(Keyspace::Hints, (from, end_of_prefix(&prefix)));
         let mut hints = Vec::new();
         let mut bytes = 0;
-        let entries =
-            read_ahead(self, entries, |entry| decode_key(entry.as_ref().ok()?.0.strip_prefix(&prefix)?).ok());
+        let entries = read_ahead(self, entries, |entry| {
+            decode_key(entry.as_ref().ok()?.0.strip_prefix(&prefix)?).ok()
+        });
         for entry in yielding(entries) {
             let (hint, _) = entry.map_err(|error| self.read_failed(&error))?;
             let has_room = hints.len() < limit as usize && bytes < HINT_PAGE_BYTES_MAX;
-            let Some(disk_key) = hint.strip_prefix(&prefix).filter(|_| has_room) else { break };
-            let encoded =
-                snapshot.get(Keyspace::Records, disk_key).map_err(|error| self.read_failed(&error))?;
-            let Some((key, siblings)) = decode_hint(home, disk_key, encoded) else { continue };
+            let Some(disk_key) = hint.strip_prefix(&prefix).filter(|_| has_room) else {
+                break;
+            };
+            let encoded = snapshot
+                .get(Keyspace::Records, disk_key)
+                .map_err(|error| self.read_failed(&error))?;
+            let Some((key, siblings)) = decode_hint(home, disk_key, encoded) else {
+                continue;
+            };
             bytes += siblings.value_bytes();
             hints.push((key, siblings));
         }
@@ -151,10 +163,15 @@ impl Engine {
         limit: u32,
         is_wanted: impl Fn(&Record) -> bool,
     ) -> Result<Page, StorageError> {
-        let mut page = Page { records: Vec::new(), next: None };
+        let mut page = Page {
+            records: Vec::new(),
+            next: None,
+        };
         let mut bytes = 0;
         for found in yielding(records) {
-            let Some((key, record)) = found?.filter(|(_, record)| is_wanted(record)) else { continue };
+            let Some((key, record)) = found?.filter(|(_, record)| is_wanted(record)) else {
+                continue;
+            };
             if page.records.len() >= limit.max(1) as usize || bytes >= PAGE_BYTES_MAX {
                 page.next = page.records.last().map(|(key, _)| key.clone());
                 break;
@@ -176,7 +193,10 @@ impl Engine {
         let names = yielding(keys)
             .map(|key| Ok(name(self.read(key)?.unwrap_or_default())))
             .collect::<Result<_, _>>()?;
-        self.db.secure_removals(0).map(|()| names).map_err(|_| StorageError::Failed)
+        self.db
+            .secure_removals(0)
+            .map(|()| names)
+            .map_err(|_| StorageError::Failed)
     }
 
     /// Returns the partitions that have any records, in order.
@@ -197,23 +217,44 @@ impl Engine {
         if let Ok(root) = self.tree_hashes(partition, &[TreeNode::ROOT]) {
             return Ok(root != [TreeHash::default()]);
         }
-        let first = self.db.snapshot().range(Keyspace::Records, self.disk_range(partition)?).next();
-        Ok(first.transpose().map_err(|error| self.read_failed(&error))?.is_some())
+        let first = self
+            .db
+            .snapshot()
+            .range(Keyspace::Records, self.disk_range(partition)?)
+            .next();
+        Ok(first
+            .transpose()
+            .map_err(|error| self.read_failed(&error))?
+            .is_some())
     }
 
     /// Reads the entire store, and returns the statistics of each partition in order.
     pub fn partition_stats(&self) -> Result<Vec<PartitionStats>, StorageError> {
         let partitions = self.trees.get().ok_or(StorageError::Failed)?.partitions;
-        (0..partitions).map(|partition| self.stats(Partition(partition))).collect()
+        (0..partitions)
+            .map(|partition| self.stats(Partition(partition)))
+            .collect()
     }
 
     fn stats(&self, partition: Partition) -> Result<PartitionStats, StorageError> {
-        let root = self.tree_hashes(partition, &[TreeNode::ROOT]).ok().map(|hashes| hashes[0]);
-        let mut stats = PartitionStats { root, ..PartitionStats::default() };
-        for entry in yielding(self.db.snapshot().range(Keyspace::Records, self.disk_range(partition)?)) {
+        let root = self
+            .tree_hashes(partition, &[TreeNode::ROOT])
+            .ok()
+            .map(|hashes| hashes[0]);
+        let mut stats = PartitionStats {
+            root,
+            ..PartitionStats::default()
+        };
+        for entry in yielding(
+            self.db
+                .snapshot()
+                .range(Keyspace::Records, self.disk_range(partition)?),
+        ) {
             self.check_not_fenced()?;
             let (disk_key, encoded) = entry.map_err(|error| self.read_failed(&error))?;
-            let Some((_, record)) = decode_stored(&disk_key, encoded) else { continue };
+            let Some((_, record)) = decode_stored(&disk_key, encoded) else {
+                continue;
+            };
             stats.records += 1;
             stats.tombstones += u64::from(!record.siblings.is_found());
             stats.hinted += u64::from(!record.hints.is_empty());
@@ -230,10 +271,16 @@ impl Engine {
     fn partition_count(&self, partition: Partition) -> Result<u32, StorageError> {
         self.check_not_fenced()?;
         let partitions = self.trees.get().map(|trees| trees.partitions);
-        partitions.filter(|partitions| partition.0 < *partitions).ok_or(StorageError::Failed)
+        partitions
+            .filter(|partitions| partition.0 < *partitions)
+            .ok_or(StorageError::Failed)
     }
 
     pub(super) fn check_not_fenced(&self) -> Result<(), StorageError> {
-        if self.is_fenced() { Err(StorageError::Failed) } else { Ok(()) }
+        if self.is_fenced() {
+            Err(StorageError::Failed)
+        } else {
+            Ok(())
+        }
     }
 }

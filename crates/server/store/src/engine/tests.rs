@@ -37,7 +37,12 @@ pub(super) fn record(n: u64) -> Record {
 }
 
 pub(super) fn record_with(n: u64, value: &Bytes) -> Record {
-    let actor = Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: n };
+    let actor = Actor {
+        node: NodeId(1),
+        store: StoreId(1),
+        boot: 1,
+        sequence: n,
+    };
     let siblings = Siblings::from_versions(vec![Version {
         dot: Dot { actor, counter: 1 },
         past: VersionVector::EMPTY,
@@ -46,7 +51,10 @@ pub(super) fn record_with(n: u64, value: &Bytes) -> Record {
         value: Value::Data(value.clone()),
         expiry: Expiry::NEVER,
     }]);
-    Record { siblings, ..Record::default() }
+    Record {
+        siblings,
+        ..Record::default()
+    }
 }
 
 /// Returns a tombstone for even numbers, and a record with a hint for [`HOME`] for odd ones.
@@ -58,12 +66,25 @@ fn hint_or_tombstone(n: u64) -> Record {
     }
     let mut versions = record.siblings.versions().to_vec();
     versions[0].value = Value::Tombstone;
-    Record { siblings: Siblings::from_versions(versions), ..record }
+    Record {
+        siblings: Siblings::from_versions(versions),
+        ..record
+    }
 }
 
 pub(super) fn change(key: &Key, before: Option<Record>, now: Option<Record>) -> RecordChange {
-    let encode = |now| encode_with_checksum(&encode_key(key), now).expect("within the size limit").into();
-    RecordChange { key: key.clone(), before, is_damaged: false, encoded: now.as_ref().map(encode), now }
+    let encode = |now| {
+        encode_with_checksum(&encode_key(key), now)
+            .expect("within the size limit")
+            .into()
+    };
+    RecordChange {
+        key: key.clone(),
+        before,
+        is_damaged: false,
+        encoded: now.as_ref().map(encode),
+        now,
+    }
 }
 
 /// Commits one record, or removes it if `now` is `None`.
@@ -72,8 +93,15 @@ pub(super) fn commit(engine: &Engine, key: &Key, now: Option<&Record>) {
 }
 
 pub(super) fn commit_together(engine: &Engine, records: impl IntoIterator<Item = (Key, Option<Record>)>) {
-    let change = |(key, now)| (encode_key(&key), change(&key, engine.read(&key).expect("readable"), now));
-    engine.commit(&records.into_iter().map(change).collect()).expect("committed");
+    let change = |(key, now)| {
+        (
+            encode_key(&key),
+            change(&key, engine.read(&key).expect("readable"), now),
+        )
+    };
+    engine
+        .commit(&records.into_iter().map(change).collect())
+        .expect("committed");
     engine.sync().expect("synced");
 }
 
@@ -83,9 +111,19 @@ fn fill(engine: &Engine, record: impl Fn(u64) -> Record) {
 }
 
 fn largest_file(dir: PathBuf) -> Option<(u64, PathBuf)> {
-    let entries = fs::read_dir(dir).expect("a directory").map(|entry| entry.expect("an entry").path());
+    let entries = fs::read_dir(dir)
+        .expect("a directory")
+        .map(|entry| entry.expect("an entry").path());
     let size = |path: PathBuf| Some((path.metadata().expect("metadata").len(), path));
-    entries.filter_map(|path| if path.is_dir() { largest_file(path) } else { size(path) }).max()
+    entries
+        .filter_map(|path| {
+            if path.is_dir() {
+                largest_file(path)
+            } else {
+                size(path)
+            }
+        })
+        .max()
 }
 
 /// Creates a directory with [`KEYS`] records, and flips one bit at each of `places` in the largest table of
@@ -124,25 +162,43 @@ fn damaged_blocks_are_found_soon_after_the_start_and_only_their_records_are_lost
         let opened = Store::open(dir.path(), &identity()).expect("opening does not read data blocks");
         let (sender, done) = mpsc::channel();
         let store_that_fails = opened.start(PARTITIONS, move |done| {
-            done.into_iter().for_each(|completion| drop(sender.send(completion)));
+            done.into_iter()
+                .for_each(|completion| drop(sender.send(completion)));
         });
-        let is_reported = done.iter().any(|completion| completion == StorageCompletion::SyncFailed);
+        let is_reported = done
+            .iter()
+            .any(|completion| completion == StorageCompletion::SyncFailed);
         assert!(is_reported, "the scrub finds damage that no request has read");
         drop(store_that_fails);
 
         let opened = Store::open(dir.path(), &identity()).expect("repaired in place");
         assert_ne!(opened.store, store, "the store must get a new id");
-        let gaps = Gaps::read(opened.engine.path()).expect("the gaps are recorded").tokens;
-        assert!((1..=places.len()).contains(&gaps.len()), "{gaps:?} of {} places", places.len());
+        let gaps = Gaps::read(opened.engine.path())
+            .expect("the gaps are recorded")
+            .tokens;
+        assert!(
+            (1..=places.len()).contains(&gaps.len()),
+            "{gaps:?} of {} places",
+            places.len()
+        );
         // A block of the engine contains a few records. Records in adjacent blocks may be lost with it.
         let in_gaps = (0..KEYS).filter(|n| contains(&gaps, key(*n).token().0)).count() as u64;
         let lost = KEYS - count_intact(&opened.engine);
-        assert!(0 < lost && lost <= in_gaps && in_gaps <= 40 * places.len() as u64, "{lost} of {in_gaps}");
+        assert!(
+            0 < lost && lost <= in_gaps && in_gaps <= 40 * places.len() as u64,
+            "{lost} of {in_gaps}"
+        );
         let is_kept =
             |n: u64| contains(&gaps, key(n).token().0) || opened.engine.read(&key(n)) == Ok(Some(record(n)));
         assert!((0..KEYS).all(is_kept));
-        assert_eq!(opened.engine.db.snapshot().iter(Keyspace::Index).count() as u64, KEYS - lost);
-        assert!(!file_names(&dir).iter().any(|name| name.starts_with("engine.")), "no copy is made");
+        assert_eq!(
+            opened.engine.db.snapshot().iter(Keyspace::Index).count() as u64,
+            KEYS - lost
+        );
+        assert!(
+            !file_names(&dir).iter().any(|name| name.starts_with("engine.")),
+            "no copy is made"
+        );
     }
 }
 
@@ -165,22 +221,34 @@ fn check_that_deleted_values_stay_deleted(is_flushed: bool, damage: impl Fn(&Pat
     drop(opened);
     damage(&path);
     let open = || Store::open(dir.path(), &identity());
-    let opened =
-        open().or_else(|_| Store::rebuild(dir.path(), &identity()).and_then(|_| open())).expect("repaired");
+    let opened = open()
+        .or_else(|_| Store::rebuild(dir.path(), &identity()).and_then(|_| open()))
+        .expect("repaired");
     let is_found = |n: &u64| {
-        opened.engine.read(&key(*n)).expect("readable").is_some_and(|record| record.siblings.is_found())
+        opened
+            .engine
+            .read(&key(*n))
+            .expect("readable")
+            .is_some_and(|record| record.siblings.is_found())
     };
     assert_eq!(
         Vec::from_iter((0..40).filter(is_found)),
         Vec::from_iter([11, 13, 15, 17].into_iter().chain(19..40))
     );
-    assert_eq!(opened.engine.read(&key(40)), Ok(None), "a later tombstone had replaced this one");
+    assert_eq!(
+        opened.engine.read(&key(40)),
+        Ok(None),
+        "a later tombstone had replaced this one"
+    );
 
     // The sequence numbers of lost batches are reused, so the old removals must not apply to these writes.
     commit(&opened.engine, &key(9), Some(&record(9)));
     drop(opened);
     fs::remove_file(dir.path().join("boot")).expect("removed");
-    assert_eq!(open().expect("repaired").engine.read(&key(9)), Ok(Some(record(9))));
+    assert_eq!(
+        open().expect("repaired").engine.read(&key(9)),
+        Ok(Some(record(9)))
+    );
 }
 
 #[test]
@@ -189,7 +257,9 @@ fn damage_uncovers_no_deleted_value() {
         fs::remove_file(engine.join("records/tables/2")).expect("removed");
     });
     check_that_deleted_values_stay_deleted(false, |engine| {
-        let files = fs::read_dir(engine).expect("listed").map(|entry| entry.expect("listed").path());
+        let files = fs::read_dir(engine)
+            .expect("listed")
+            .map(|entry| entry.expect("listed").path());
         files
             .filter(|file| file.extension().is_some_and(|extension| extension == "wal"))
             .for_each(|file| fs::write(file, []).expect("cut"));
@@ -208,7 +278,10 @@ fn a_compaction_frees_the_space_of_deleted_values_and_of_their_removals() {
         std::thread::yield_now();
     }
     let now = engine.db.usage();
-    assert!(before.deleted_bytes > 512 * KEYS && now.deleted_bytes == 0, "{before:?} {now:?}");
+    assert!(
+        before.deleted_bytes > 512 * KEYS && now.deleted_bytes == 0,
+        "{before:?} {now:?}"
+    );
     assert!(now.store_bytes < 64 << 10, "{before:?} {now:?}");
     assert_eq!(count_intact(engine), 1);
 }
@@ -259,8 +332,17 @@ fn a_start_completes_an_interrupted_rebuild() {
 
     let opened = Store::open(dir.path(), &identity()).expect("the copy is complete");
     assert_ne!(opened.store, store, "the store must get a new id");
-    let hints = opened.engine.scan_hints(HOME, None, u32::MAX).expect("readable").len();
-    let tombstones = opened.engine.scan_tombstones(None, u32::MAX).expect("readable").records.len();
+    let hints = opened
+        .engine
+        .scan_hints(HOME, None, u32::MAX)
+        .expect("readable")
+        .len();
+    let tombstones = opened
+        .engine
+        .scan_tombstones(None, u32::MAX)
+        .expect("readable")
+        .records
+        .len();
     assert!(hints > 0);
     assert_eq!((hints + tombstones) as u64, records);
     assert!(kept_as.is_dir());
@@ -271,7 +353,10 @@ fn a_copy_is_made_again_if_the_damaged_engine_is_still_in_place() {
     let (dir, _) = create_damaged_directory(record, "records", &[33]);
     let copied = rebuild::make_copy(dir.path()).expect("copied");
     drop(Store::open(dir.path(), &identity()).expect("opening does not read data blocks"));
-    assert!(!file_names(&dir).contains(&"engine.salvaged".into()), "later writes would be missing from it");
+    assert!(
+        !file_names(&dir).contains(&"engine.salvaged".into()),
+        "later writes would be missing from it"
+    );
     let RebuildReport { records, gaps, .. } = Store::rebuild(dir.path(), &identity()).expect("rebuilt");
     assert_eq!((records, gaps), copied);
 }
@@ -283,17 +368,37 @@ fn a_start_looks_for_damage_that_a_commit_has_hit() {
     let (dir, _) = create_damaged_directory(hint_or_tombstone, "hints", &[33]);
     let opened = Store::open(dir.path(), &identity()).expect("opening does not read data blocks");
     let disk_key = encode_key(&key(1)).to_vec();
-    opened.tamper("records", |records| records.get_mut(&disk_key).expect("stored")[20] ^= 1);
+    opened.tamper("records", |records| {
+        records.get_mut(&disk_key).expect("stored")[20] ^= 1
+    });
     let (sender, done) = mpsc::channel();
-    let store = opened
-        .start(PARTITIONS, move |done| done.into_iter().for_each(|completion| drop(sender.send(completion))));
+    let store = opened.start(PARTITIONS, move |done| {
+        done.into_iter()
+            .for_each(|completion| drop(sender.send(completion)))
+    });
     let store = store.expect("threads");
-    let update = Update::Salvage { siblings: Siblings::default(), policy: Policy::KeepSiblings };
-    store.submit(StorageRequest { ticket: Ticket(1), op: StorageOp::Apply { key: key(1), update } });
-    assert!(done.iter().any(|completion| completion == StorageCompletion::SyncFailed));
+    let update = Update::Salvage {
+        siblings: Siblings::default(),
+        policy: Policy::KeepSiblings,
+    };
+    store.submit(StorageRequest {
+        ticket: Ticket(1),
+        op: StorageOp::Apply { key: key(1), update },
+    });
+    assert!(
+        done.iter()
+            .any(|completion| completion == StorageCompletion::SyncFailed)
+    );
     drop(store);
     let opened = Store::open(dir.path(), &identity()).expect("the index is rebuilt");
-    assert!(opened.engine.db.snapshot().iter(Keyspace::Hints).all(|entry| entry.is_ok()));
+    assert!(
+        opened
+            .engine
+            .db
+            .snapshot()
+            .iter(Keyspace::Hints)
+            .all(|entry| entry.is_ok())
+    );
 }
 
 /// A partial copy could use up the space that other programs need.
@@ -303,7 +408,11 @@ fn a_failed_rebuild_leaves_no_partial_copy() {
     // The copy cannot be renamed into place.
     std::os::unix::fs::symlink("nowhere", dir.path().join("engine.salvaged")).expect("created");
     assert!(Store::rebuild(dir.path(), &identity()).is_err());
-    assert!(!file_names(&dir).contains(&"engine.tmp".into()), "{:?}", file_names(&dir));
+    assert!(
+        !file_names(&dir).contains(&"engine.tmp".into()),
+        "{:?}",
+        file_names(&dir)
+    );
 }
 
 /// While a start handles a loss, the engine can flush its memory and free the damaged part of its journal.
@@ -331,7 +440,10 @@ fn a_crash_while_a_loss_is_handled_does_not_hide_the_loss() {
     db.write(batch).expect("written");
     db.flush();
     drop(db);
-    assert!(!Database::open(&path).expect("readable").1.is_loss(), "the journal no longer reports the loss");
+    assert!(
+        !Database::open(&path).expect("readable").1.is_loss(),
+        "the journal no longer reports the loss"
+    );
     fs::remove_dir(dir.path().join("cluster")).expect("removed");
 
     let opened = Store::open(dir.path(), &identity()).expect("readable");
@@ -354,7 +466,15 @@ fn reading_a_damaged_block_fences_the_store() {
 
 fn file_names(dir: &TempDir) -> Vec<String> {
     let entries = fs::read_dir(dir.path()).expect("a directory");
-    entries.map(|entry| entry.expect("an entry").file_name().to_string_lossy().into_owned()).collect()
+    entries
+        .map(|entry| {
+            entry
+                .expect("an entry")
+                .file_name()
+                .to_string_lossy()
+                .into_owned()
+        })
+        .collect()
 }
 
 #[test]
@@ -364,7 +484,16 @@ fn a_backup_without_enough_free_space_fails_and_is_removed() {
     let to = backups.path().join("monday");
     opened.keep_free(u64::MAX);
     let refused = opened.engine.back_up(&to);
-    assert!(matches!(refused, Err(BackupError::NoRoom { free_min: u64::MAX, .. })), "{refused:?}");
+    assert!(
+        matches!(
+            refused,
+            Err(BackupError::NoRoom {
+                free_min: u64::MAX,
+                ..
+            })
+        ),
+        "{refused:?}"
+    );
     assert_eq!(file_names(&backups), [""; 0]);
     opened.keep_free(1);
     opened.engine.back_up(&to).expect("there is enough space");
@@ -389,7 +518,10 @@ fn a_backup_cannot_have_the_suffix_of_incomplete_backups() {
     let refused = opened.engine.back_up(&backups.path().join("monday.partial"));
     assert!(matches!(refused, Err(BackupError::Name { .. })), "{refused:?}");
     assert_eq!(file_names(&backups), [""; 0]);
-    opened.engine.back_up(&backups.path().join("partial")).expect("another name");
+    opened
+        .engine
+        .back_up(&backups.path().join("partial"))
+        .expect("another name");
 }
 
 /// Returns the disk space used by the journal in the data directory `dir`: the size of the engine's files
@@ -397,7 +529,10 @@ fn a_backup_cannot_have_the_suffix_of_incomplete_backups() {
 fn journal_bytes(dir: &Path) -> u64 {
     let entries = fs::read_dir(dir.join("engine")).expect("a directory");
     let sizes = entries.map(|entry| entry.expect("an entry").metadata().expect("metadata"));
-    sizes.filter(Metadata::is_file).map(|file| file.blocks() * 512).sum()
+    sizes
+        .filter(Metadata::is_file)
+        .map(|file| file.blocks() * 512)
+        .sum()
 }
 
 /// The engine keeps in memory everything that is in its journal but not in its tables, so a backup must
@@ -407,7 +542,10 @@ fn a_backup_has_an_empty_journal_and_accepts_later_writes() {
     let (dir, opened) = new_store(testing::directory());
     let backups = testing::directory();
     fill(&opened.engine, record);
-    assert!(journal_bytes(dir.path()) > 1 << 19, "the journal has more than 512 KiB");
+    assert!(
+        journal_bytes(dir.path()) > 1 << 19,
+        "the journal has more than 512 KiB"
+    );
     let to = backups.path().join("monday");
     assert_eq!(opened.engine.back_up(&to).expect("copied").records, KEYS);
     assert!(journal_bytes(&to) < 1 << 16, "{} bytes", journal_bytes(&to));

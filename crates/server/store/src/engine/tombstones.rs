@@ -21,7 +21,9 @@ pub fn index_tombstone(batch: &mut Batch, disk_key: &[u8], RecordChange { before
 }
 
 fn reapable_state(record: Option<&Record>) -> Option<&Siblings> {
-    record.filter(|record| record.is_reapable()).map(|record| &record.siblings)
+    record
+        .filter(|record| record.is_reapable())
+        .map(|record| &record.siblings)
 }
 
 /// Adds a tombstone to the index. This also rewrites the record, because an entry in this index marks all

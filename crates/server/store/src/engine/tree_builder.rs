@@ -31,7 +31,9 @@ impl TreeBuilder {
     /// Reads up to `records_max` records, and returns `true` if there may be more to do. After an error, the
     /// next step moves on to another partition, and comes back to the unreadable one later.
     pub fn step(&mut self, engine: &Engine, records_max: usize) -> Result<bool, StorageError> {
-        let Some(trees) = engine.trees.get().filter(|_| !engine.is_fenced()) else { return Ok(false) };
+        let Some(trees) = engine.trees.get().filter(|_| !engine.is_fenced()) else {
+            return Ok(false);
+        };
         let began = Instant::now();
         self.step_bytes = 0;
         for _ in yielding(0..records_max) {
@@ -50,7 +52,9 @@ impl TreeBuilder {
     /// Reads one record or starts a tree. Returns `false` if all trees are complete.
     fn advance(&mut self, engine: &Engine, trees: &Trees) -> Result<bool, StorageError> {
         let Some((partition, mut remaining)) = self.current.take() else {
-            let Some(partition) = trees.next_missing(Partition(self.next)) else { return Ok(false) };
+            let Some(partition) = trees.next_missing(Partition(self.next)) else {
+                return Ok(false);
+            };
             self.next = partition.0 + 1;
             self.current = Some((partition, begin(engine, trees, partition)?));
             return Ok(true);
@@ -90,7 +94,9 @@ fn begin(engine: &Engine, trees: &Trees, partition: Partition) -> Result<Entries
         let commits = commits_in(&snapshot)?;
         Ok((snapshot, commits))
     };
-    let snapshot = trees.begin(partition, take_snapshot).map_err(|error| engine.read_failed(&error))?;
+    let snapshot = trees
+        .begin(partition, take_snapshot)
+        .map_err(|error| engine.read_failed(&error))?;
     Ok(snapshot.range(Keyspace::Records, partition_range(partition, trees.partitions)))
 }
 

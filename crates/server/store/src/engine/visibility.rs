@@ -20,13 +20,21 @@ pub struct Visibility {
 impl Visibility {
     /// Returns the filter for the entries that any version has at `now`.
     pub fn any_version(now: WallTime) -> Filter {
-        Filter { layer: Layer::Base, expiry: |value| Self::decode(value).of_any, now }
+        Filter {
+            layer: Layer::Base,
+            expiry: |value| Self::decode(value).of_any,
+            now,
+        }
     }
 
     /// Returns the filter for the entries that the latest version of their key has at `now`.
     pub fn latest_version(now: WallTime) -> Filter {
         let expiry = |value: &[u8]| Self::decode(value).of_latest.unwrap_or(Expiry(WallTime(0)));
-        Filter { layer: Layer::Strict, expiry, now }
+        Filter {
+            layer: Layer::Strict,
+            expiry,
+            now,
+        }
     }
 
     /// Encodes the value. An entry without an expiry has the same bytes as in releases that predate expiry.
@@ -34,17 +42,29 @@ impl Visibility {
         match (self.of_any, self.of_latest) {
             (Expiry::NEVER, Some(Expiry::NEVER)) => Bytes::new(),
             (Expiry::NEVER, None) => Bytes::from_static(HIDDEN),
-            (any, latest) => {
-                [any].into_iter().chain(latest).flat_map(|expiry| expiry.0.0.to_be_bytes()).collect()
-            }
+            (any, latest) => [any]
+                .into_iter()
+                .chain(latest)
+                .flat_map(|expiry| expiry.0.0.to_be_bytes())
+                .collect(),
         }
     }
 
     pub fn decode(value: &[u8]) -> Self {
-        let mut times = value.as_chunks().0.iter().map(|time| Expiry(WallTime(u64::from_be_bytes(*time))));
+        let mut times = value
+            .as_chunks()
+            .0
+            .iter()
+            .map(|time| Expiry(WallTime(u64::from_be_bytes(*time))));
         match times.next() {
-            Some(of_any) => Self { of_any, of_latest: times.next() },
-            None => Self { of_any: Expiry::NEVER, of_latest: (value != HIDDEN).then_some(Expiry::NEVER) },
+            Some(of_any) => Self {
+                of_any,
+                of_latest: times.next(),
+            },
+            None => Self {
+                of_any: Expiry::NEVER,
+                of_latest: (value != HIDDEN).then_some(Expiry::NEVER),
+            },
         }
     }
 }

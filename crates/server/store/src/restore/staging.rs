@@ -61,5 +61,9 @@ pub fn abandon(dir: &Path) -> io::Result<()> {
 }
 
 fn remove_entry(path: &Path) -> io::Result<()> {
-    if path.is_dir() { remove_directory(path) } else { fs::remove_file(path) }
+    if path.is_dir() {
+        remove_directory(path)
+    } else {
+        fs::remove_file(path)
+    }
 }

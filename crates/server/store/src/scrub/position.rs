@@ -20,16 +20,25 @@ pub struct Position {
 
 impl Position {
     pub fn of(keyspace: Keyspace, table: u64) -> Self {
-        Self { keyspace: keyspace as u64, table }
+        Self {
+            keyspace: keyspace as u64,
+            table,
+        }
     }
 
     pub fn read(engine: &Path) -> Option<Self> {
         let file = StateFile::read(&engine.join(FILE)).ok()??;
-        Some(Self { keyspace: file.number("keyspace").ok()?, table: file.number("table").ok()? })
+        Some(Self {
+            keyspace: file.number("keyspace").ok()?,
+            table: file.number("table").ok()?,
+        })
     }
 
     pub fn write(self, engine: &Path) {
-        let fields = [("keyspace", self.keyspace.to_string()), ("table", self.table.to_string())];
+        let fields = [
+            ("keyspace", self.keyspace.to_string()),
+            ("table", self.table.to_string()),
+        ];
         if let Err(error) = StateFile::write(&engine.join(FILE), "The scrub goes on at this table.", &fields)
         {
             tracing::warn!(%error, "after a restart, the scrub will read some tables again");

@@ -20,7 +20,10 @@ fn scrub_until(store: &StoreHandle, is_reached: impl Fn(&ScrubProgress) -> bool)
 }
 
 fn start(opened: OpenedStore, interval: Duration, bytes_per_second: u64) -> StoreHandle {
-    opened.scrub_regularly(ScrubSettings { interval: Some(interval), bytes_per_second });
+    opened.scrub_regularly(ScrubSettings {
+        interval: Some(interval),
+        bytes_per_second,
+    });
     opened.start(8, drop).expect("started")
 }
 

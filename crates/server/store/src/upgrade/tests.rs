@@ -17,15 +17,25 @@ fn content(database: &Database) -> Content {
     let snapshot = database.snapshot();
     let entries = |keyspace| {
         let entries = snapshot.iter(keyspace).map(|entry| entry.expect("readable"));
-        entries.map(|(key, value)| (key.to_vec(), value.to_vec())).collect()
+        entries
+            .map(|(key, value)| (key.to_vec(), value.to_vec()))
+            .collect()
     };
-    KEYSPACES.into_iter().map(|keyspace| (keyspace.name(), entries(keyspace))).collect()
+    KEYSPACES
+        .into_iter()
+        .map(|keyspace| (keyspace.name(), entries(keyspace)))
+        .collect()
 }
 
 fn unpack(archive: &str) -> TempDir {
     let dir = TempDir::new().expect("a directory");
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(archive);
-    let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(dir.path()).status();
+    let unpacked = Command::new("tar")
+        .arg("-xzf")
+        .arg(archive)
+        .arg("-C")
+        .arg(dir.path())
+        .status();
     assert!(unpacked.expect("tar").success());
     dir
 }
@@ -36,14 +46,23 @@ fn unpack(archive: &str) -> TempDir {
 fn unpack_fjall_database() -> (TempDir, Content) {
     let dir = unpack("src/upgrade/fjall.tar.gz");
     let journal = fs::File::options().write(true).open(dir.path().join("0.jnl"));
-    journal.and_then(|journal| journal.set_len(1_200_000)).expect("padded");
-    let mut content: Content = KEYSPACES.iter().map(|keyspace| (keyspace.name(), BTreeMap::new())).collect();
+    journal
+        .and_then(|journal| journal.set_len(1_200_000))
+        .expect("padded");
+    let mut content: Content = KEYSPACES
+        .iter()
+        .map(|keyspace| (keyspace.name(), BTreeMap::new()))
+        .collect();
     for round in 0..400_u32 {
         for (number, entries) in (0..).zip(content.values_mut()) {
             let key = (round * 7 % 90 + number).to_be_bytes().to_vec();
             // Some values are long enough to be compressed.
             let value = vec![round.to_le_bytes()[0]; (round % 10 * 900) as usize];
-            _ = if round % 5 == 4 { entries.remove(&key) } else { entries.insert(key, value) };
+            _ = if round % 5 == 4 {
+                entries.remove(&key)
+            } else {
+                entries.insert(key, value)
+            };
         }
         if round == 150 {
             content.insert("index", BTreeMap::new());
@@ -67,16 +86,27 @@ fn tables_and_journal_are_converted() {
     let (dir, written) = unpack_fjall_database();
     assert!(written["records"].len() > 50);
     assert_eq!(convert_and_open(dir.path()), (true, written.clone()));
-    assert_eq!(convert_and_open(dir.path()), (true, written), "the old database is unchanged");
+    assert_eq!(
+        convert_and_open(dir.path()),
+        (true, written),
+        "the old database is unchanged"
+    );
 }
 
 /// Returns the last file of the old journal, and the length of its content.
 fn last_journal_file(database: &Path) -> (PathBuf, usize) {
-    let files = fs::read_dir(database).expect("a directory").map(|entry| entry.expect("an entry").path());
-    let journal =
-        files.filter(|path| path.extension().is_some_and(|extension| extension == "jnl")).max().expect("one");
+    let files = fs::read_dir(database)
+        .expect("a directory")
+        .map(|entry| entry.expect("an entry").path());
+    let journal = files
+        .filter(|path| path.extension().is_some_and(|extension| extension == "jnl"))
+        .max()
+        .expect("one");
     let bytes = fs::read(&journal).expect("readable");
-    (journal, bytes.iter().rposition(|byte| *byte != 0).expect("written") + 1)
+    (
+        journal,
+        bytes.iter().rposition(|byte| *byte != 0).expect("written") + 1,
+    )
 }
 
 /// fjall refuses to open a journal with such a hole, but the upgrade reads it.
@@ -90,8 +120,12 @@ fn a_hole_in_the_last_batch_loses_only_that_batch() {
     fs::write(&path, bytes).expect("written");
     let (is_intact, converted) = convert_and_open(dir.path());
     assert!(is_intact, "the batch was never reported as durable");
-    let changed =
-        |name| converted[name].iter().filter(|(key, value)| written[name].get(*key) != Some(*value)).count();
+    let changed = |name| {
+        converted[name]
+            .iter()
+            .filter(|(key, value)| written[name].get(*key) != Some(*value))
+            .count()
+    };
     assert!(KEYSPACES.iter().all(|keyspace| changed(keyspace.name()) <= 1));
 }
 
@@ -106,16 +140,25 @@ fn a_flipped_bit_in_the_old_journal_loses_one_batch_and_is_reported() {
         bytes[offset] ^= 4;
         fs::write(&path, bytes).expect("written");
         let (is_intact, converted) = convert_and_open(dir.path());
-        let differ = KEYSPACES.iter().any(|keyspace| converted[keyspace.name()] != written[keyspace.name()]);
-        assert!(!is_intact || !differ, "data is missing, but no loss is reported, at {offset} of {end}");
-        let lost =
-            written["records"].iter().filter(|(key, value)| converted["records"].get(*key) != Some(*value));
+        let differ = KEYSPACES
+            .iter()
+            .any(|keyspace| converted[keyspace.name()] != written[keyspace.name()]);
+        assert!(
+            !is_intact || !differ,
+            "data is missing, but no loss is reported, at {offset} of {end}"
+        );
+        let lost = written["records"]
+            .iter()
+            .filter(|(key, value)| converted["records"].get(*key) != Some(*value));
         assert!(lost.count() <= 1, "at {offset} of {end}");
     }
 }
 
 fn identity() -> Identity {
-    Identity { cluster: "shop".into(), node: "n1".into() }
+    Identity {
+        cluster: "shop".into(),
+        node: "n1".into(),
+    }
 }
 
 fn unpack_format_1() -> (TempDir, PathBuf) {
@@ -127,7 +170,9 @@ fn unpack_format_1() -> (TempDir, PathBuf) {
 #[test]
 fn an_interrupted_upgrade_is_completed_by_the_next_start() {
     let (_parent, untouched) = unpack_format_1();
-    let (_, store) = Identity::read(&untouched).expect("readable").expect("the path exists");
+    let (_, store) = Identity::read(&untouched)
+        .expect("readable")
+        .expect("the path exists");
     let records = |dir: &Path| {
         let opened = Store::open(dir, &identity()).expect("the store opens");
         assert_eq!(
@@ -143,24 +188,42 @@ fn an_interrupted_upgrade_is_completed_by_the_next_start() {
     assert!(all.len() > 4);
     for done in 0..=STEPS.len() {
         let (_parent, dir) = unpack_format_1();
-        let upgrade = Upgrade { dir: dir.clone(), identity: identity(), store };
-        STEPS[..done].iter().for_each(|step| step(&upgrade).expect("the step succeeds"));
+        let upgrade = Upgrade {
+            dir: dir.clone(),
+            identity: identity(),
+            store,
+        };
+        STEPS[..done]
+            .iter()
+            .for_each(|step| step(&upgrade).expect("the step succeeds"));
         if done == 1 {
             fs::remove_dir_all(engine::new_directory(&dir).join("records"))
                 .expect("the directory is removed");
         }
         assert_eq!(records(&dir), all, "after {done} steps");
-        let names =
-            fs::read_dir(&dir).expect("a directory").map(|entry| entry.expect("an entry").file_name());
+        let names = fs::read_dir(&dir)
+            .expect("a directory")
+            .map(|entry| entry.expect("an entry").file_name());
         let mut names: Vec<String> = names.map(|name| name.to_string_lossy().into_owned()).collect();
         names.sort();
         assert_eq!(
             names,
-            ["LOCK", "boot", "cluster", "cluster.copy", "engine", "flight", "identity"],
+            [
+                "LOCK",
+                "boot",
+                "cluster",
+                "cluster.copy",
+                "engine",
+                "flight",
+                "identity"
+            ],
             "after {done} steps"
         );
         let text = fs::read_to_string(Identity::path(&dir)).expect("text");
-        assert!(text.contains("\nformat = 3\n"), "the identity file has format 3: {text}");
+        assert!(
+            text.contains("\nformat = 3\n"),
+            "the identity file has format 3: {text}"
+        );
     }
 }
 

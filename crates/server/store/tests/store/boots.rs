@@ -30,7 +30,11 @@ fn clean_stops_are_continuous_and_a_crash_is_not() {
     assert_eq!((number, since), (1, 1));
     assert_eq!(boot_and_close(dir.path()), (store, 2, 1));
     assert_eq!(boot(dir.path()), (store, 3, 1), "the stop before it was clean");
-    assert_eq!(boot_and_close(dir.path()), (store, 4, 4), "its marker had been consumed");
+    assert_eq!(
+        boot_and_close(dir.path()),
+        (store, 4, 4),
+        "its marker had been consumed"
+    );
     assert_eq!(boot(dir.path()), (store, 5, 4));
 }
 

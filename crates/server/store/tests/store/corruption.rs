@@ -14,7 +14,10 @@ use crate::support::{HOME, key, new_store, open, put, put_with_hint, start, valu
 fn tamper(dir: &Path, change: impl FnOnce(&mut Vec<u8>, &Vec<u8>)) {
     open(dir).tamper("records", |records| {
         let bobs = records[&encode_key(&key("bob"))[..]].clone();
-        change(records.get_mut(&encode_key(&key("alice"))[..]).expect("stored"), &bobs);
+        change(
+            records.get_mut(&encode_key(&key("alice"))[..]).expect("stored"),
+            &bobs,
+        );
     });
 }
 
@@ -39,10 +42,21 @@ fn a_corrupt_record_is_reported_and_not_overwritten() {
     let store = start(dir.path());
     assert_eq!(store.read(&key("alice")), Err(StorageError::Corrupt));
     let siblings = store.read(&key("bob")).expect("untouched");
-    let merge = Update::Merge { siblings, owed: None, policy: Policy::KeepSiblings };
+    let merge = Update::Merge {
+        siblings,
+        owed: None,
+        policy: Policy::KeepSiblings,
+    };
     assert_eq!(store.apply(&key("alice"), merge), Err(StorageError::Corrupt));
-    assert_eq!(store.apply(&key("alice"), put(3, "eggs")), Err(StorageError::Corrupt));
-    assert_eq!(store.keys_with_hint_for(HOME), [key("bob")], "the other hint is still delivered");
+    assert_eq!(
+        store.apply(&key("alice"), put(3, "eggs")),
+        Err(StorageError::Corrupt)
+    );
+    assert_eq!(
+        store.keys_with_hint_for(HOME),
+        [key("bob")],
+        "the other hint is still delivered"
+    );
     store.close();
     tamper(dir.path(), |alices, _| assert_eq!(*alices, garbage));
 }
@@ -57,7 +71,10 @@ fn a_corrupt_record_is_replaced_only_by_the_state_of_the_other_homes() {
             let (_dir, elsewhere) = new_store();
             elsewhere.write(&key("alice"), put(7, value)).siblings
         });
-        let update = Update::Salvage { siblings: siblings.unwrap_or_default(), policy: Policy::KeepSiblings };
+        let update = Update::Salvage {
+            siblings: siblings.unwrap_or_default(),
+            policy: Policy::KeepSiblings,
+        };
         store.write(&key("alice"), update);
         let held = store.read(&key("alice")).expect("readable again");
         assert_eq!(values(&held), found.into_iter().collect::<Vec<_>>());
@@ -68,7 +85,11 @@ fn a_corrupt_record_is_replaced_only_by_the_state_of_the_other_homes() {
         );
         let roots = store.roots();
         store.close();
-        assert_eq!(start(dir.path()).roots(), roots, "the tree matches the stored records");
+        assert_eq!(
+            start(dir.path()).roots(),
+            roots,
+            "the tree matches the stored records"
+        );
     }
 }
 

@@ -35,7 +35,10 @@ impl RandomSource {
 }
 
 fn require_strace() {
-    assert!(Command::new("strace").arg("-V").output().is_ok(), "this test needs strace; install it");
+    assert!(
+        Command::new("strace").arg("-V").output().is_ok(),
+        "this test needs strace; install it"
+    );
 }
 
 fn write_image(image: &Image) -> TempDir {
@@ -79,7 +82,10 @@ fn try_images(
 ) {
     require_strace();
     // If the test fails, its log shows what damage the store found.
-    _ = tracing_subscriber::fmt().with_test_writer().with_max_level(tracing::Level::WARN).try_init();
+    _ = tracing_subscriber::fmt()
+        .with_test_writer()
+        .with_max_level(tracing::Level::WARN)
+        .try_init();
     let images =
         std::env::var("CARTWHEEL_CRASH_IMAGES").map_or(IMAGES, |value| value.parse().expect("a number"));
     let mut last: Option<Image> = None;

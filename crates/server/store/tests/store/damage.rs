@@ -45,7 +45,9 @@ fn create_filled_directory() -> (TempDir, u64, BTreeMap<Key, Siblings>) {
             };
             held.insert(key.clone(), store.write(&key, update).siblings);
         }
-        store.save_cluster(save(cluster(3))).expect("the cluster's state is saved");
+        store
+            .save_cluster(save(cluster(3)))
+            .expect("the cluster's state is saved");
     }
     let store = open(dir.path()).store.0;
     (dir, store, held)
@@ -81,24 +83,44 @@ fn count_missing(store: &TestStore, held: &BTreeMap<Key, Siblings>) -> Result<us
     let mut missing = 0;
     for (key, siblings) in held {
         match submit_one(store, StorageOp::Read { key: key.clone() }) {
-            StorageCompletion::Read { result: Ok(found), .. } => missing += usize::from(found != *siblings),
-            StorageCompletion::Read { result: Err(StorageError::Corrupt), .. } => missing += 1,
+            StorageCompletion::Read {
+                result: Ok(found), ..
+            } => missing += usize::from(found != *siblings),
+            StorageCompletion::Read {
+                result: Err(StorageError::Corrupt),
+                ..
+            } => missing += 1,
             _ => return Err(StorageError::Failed),
         }
     }
-    let StorageCompletion::Hints { result: hints, .. } =
-        submit_one(store, StorageOp::ScanHints { home: HOME, after: None, limit: u32::MAX })
-    else {
+    let StorageCompletion::Hints { result: hints, .. } = submit_one(
+        store,
+        StorageOp::ScanHints {
+            home: HOME,
+            after: None,
+            limit: u32::MAX,
+        },
+    ) else {
         return Err(StorageError::Failed);
     };
-    let StorageCompletion::Page { result: dead, .. } =
-        submit_one(store, StorageOp::ScanTombstones { after: None, limit: u32::MAX })
-    else {
+    let StorageCompletion::Page { result: dead, .. } = submit_one(
+        store,
+        StorageOp::ScanTombstones {
+            after: None,
+            limit: u32::MAX,
+        },
+    ) else {
         return Err(StorageError::Failed);
     };
     let query = Query::Keys {
-        bucket: Bucket { bucket_type: b"default".to_vec(), name: b"carts".to_vec() },
-        span: Span { from: Bytes::new(), to: None },
+        bucket: Bucket {
+            bucket_type: b"default".to_vec(),
+            name: b"carts".to_vec(),
+        },
+        span: Span {
+            from: Bytes::new(),
+            to: None,
+        },
     };
     let partitions = (0..PARTITIONS).map(Partition).collect();
     let scan = Box::new(Scan::new(query, partitions, None, 1_000));
@@ -109,9 +131,16 @@ fn count_missing(store: &TestStore, held: &BTreeMap<Key, Siblings>) -> Result<us
     let all = [
         (hints?.len(), of(1)),
         (dead?.records.len(), of(0)),
-        (listed?.entries.len(), held.values().filter(|siblings| siblings.is_found()).count()),
+        (
+            listed?.entries.len(),
+            held.values().filter(|siblings| siblings.is_found()).count(),
+        ),
     ];
-    Ok(missing + all.into_iter().map(|(found, wanted)| wanted.abs_diff(found)).sum::<usize>())
+    Ok(missing
+        + all
+            .into_iter()
+            .map(|(found, wanted)| wanted.abs_diff(found))
+            .sum::<usize>())
 }
 
 /// Submits a request, and returns its completion. The store may report a failure after that, which is ignored
@@ -131,13 +160,20 @@ fn damage_each_file(name: &str, damages: impl Fn(&[u8]) -> Vec<Vec<u8>>) {
     let (original, store, held) = create_filled_directory();
     let mut all = files(original.path());
     all.retain(|path, _| !path.ends_with("LOCK"));
-    assert!(all.len() > 20, "tables of all keyspaces, table lists, a journal, and metadata files");
+    assert!(
+        all.len() > 20,
+        "tables of all keyspaces, table lists, a journal, and metadata files"
+    );
     for (path, intact) in all {
         for (number, damaged) in damages(&intact).iter().enumerate() {
             let dir = temporary_directory();
             copy(original.path(), dir.path());
             fs::write(dir.path().join(&path), damaged).expect("written");
-            print_damage(&format!("{name} {number} in {} ({} bytes)", path.display(), intact.len()));
+            print_damage(&format!(
+                "{name} {number} in {} ({} bytes)",
+                path.display(),
+                intact.len()
+            ));
             let found = restart(dir.path(), &held);
             assert!(
                 found.missing == 0 || found.store != store,
@@ -165,7 +201,11 @@ fn a_flipped_bit_is_reported_or_harmless() {
     let flips: usize =
         std::env::var("CARTWHEEL_FLIPS_PER_FILE").map_or(10, |value| value.parse().expect("a number"));
     damage_each_file("bit", |intact| {
-        let step = if intact.len() < 160 { 3 } else { (intact.len() / flips).max(3) };
+        let step = if intact.len() < 160 {
+            3
+        } else {
+            (intact.len() / flips).max(3)
+        };
         let flipped = |at: usize| {
             let mut damaged = intact.to_vec();
             damaged[at] ^= 1 << (at / step % 8);
@@ -192,7 +232,11 @@ fn a_page_of_zeros_is_reported_or_harmless() {
 #[test]
 #[ignore = "second tier: slow"]
 fn a_truncated_file_is_reported_or_harmless() {
-    damage_each_file("end", |intact| [0, 1, 2].map(|part| intact[..intact.len() * part / 3].to_vec()).into());
+    damage_each_file("end", |intact| {
+        [0, 1, 2]
+            .map(|part| intact[..intact.len() * part / 3].to_vec())
+            .into()
+    });
 }
 
 #[test]

@@ -32,20 +32,34 @@ fn a_missing_directory_is_created() {
 #[test]
 fn the_data_of_another_cluster_is_refused() {
     let dir = create_store();
-    let error = open_error(dir.path(), &Identity { cluster: "bank".into(), ..identity() });
+    let error = open_error(
+        dir.path(),
+        &Identity {
+            cluster: "bank".into(),
+            ..identity()
+        },
+    );
     assert!(
         matches!(&error, OpenError::OtherCluster { expected, found, .. } if expected == "bank" && found == "shop")
     );
     let path = dir.path().join("identity");
-    let message =
-        format!("the data in {} belongs to the cluster \"shop\"; expected \"bank\"", path.display());
+    let message = format!(
+        "the data in {} belongs to the cluster \"shop\"; expected \"bank\"",
+        path.display()
+    );
     assert_eq!(error.to_string(), message);
 }
 
 #[test]
 fn the_data_of_another_node_is_refused() {
     let dir = create_store();
-    let error = open_error(dir.path(), &Identity { node: "beta".into(), ..identity() });
+    let error = open_error(
+        dir.path(),
+        &Identity {
+            node: "beta".into(),
+            ..identity()
+        },
+    );
     assert!(
         matches!(&error, OpenError::OtherNode { expected, found, .. } if expected == "beta" && found == "alpha")
     );
@@ -54,7 +68,13 @@ fn the_data_of_another_node_is_refused() {
 #[test]
 fn a_refusal_consumes_no_boot_number() {
     let dir = create_store();
-    open_error(dir.path(), &Identity { node: "beta".into(), ..identity() });
+    open_error(
+        dir.path(),
+        &Identity {
+            node: "beta".into(),
+            ..identity()
+        },
+    );
     let opened = open(dir.path());
     assert_eq!((opened.number, opened.continuous_since), (2, 1));
 }
@@ -63,7 +83,10 @@ fn a_refusal_consumes_no_boot_number() {
 fn the_engine_of_another_node_is_refused() {
     let dir = create_store();
     let other = TempDir::new().expect("a directory");
-    let beta = Identity { node: "beta".into(), ..identity() };
+    let beta = Identity {
+        node: "beta".into(),
+        ..identity()
+    };
     drop(Store::open(other.path(), &beta).expect("a fresh directory"));
     fs::remove_dir_all(dir.path().join("engine")).expect("removed");
     fs::rename(other.path().join("engine"), dir.path().join("engine")).expect("moved");
@@ -77,7 +100,10 @@ fn the_engine_of_another_node_is_refused() {
 fn a_directory_in_use_is_refused_until_it_is_released() {
     let (dir, store) = new_store();
     let error = open_error(dir.path(), &identity());
-    assert!(matches!(&error, OpenError::InUse { path } if path == dir.path()), "{error}");
+    assert!(
+        matches!(&error, OpenError::InUse { path } if path == dir.path()),
+        "{error}"
+    );
     store.close();
     drop(open(dir.path()));
 }
@@ -87,8 +113,15 @@ fn a_foreign_directory_is_refused_and_not_changed() {
     let dir = TempDir::new().expect("a directory");
     fs::write(dir.path().join("thesis.tex"), "").expect("written");
     let error = open_error(dir.path(), &identity());
-    assert!(matches!(&error, OpenError::Foreign { found, .. } if found == "thesis.tex"), "{error}");
-    assert_eq!(fs::read_dir(dir.path()).expect("listed").count(), 1, "not even a lock file was created");
+    assert!(
+        matches!(&error, OpenError::Foreign { found, .. } if found == "thesis.tex"),
+        "{error}"
+    );
+    assert_eq!(
+        fs::read_dir(dir.path()).expect("listed").count(),
+        1,
+        "not even a lock file was created"
+    );
 }
 
 #[test]
@@ -98,8 +131,14 @@ fn a_lost_or_edited_identity_is_taken_from_the_engine() {
     let before = open(dir.path()).store;
     let text = fs::read_to_string(&path).expect("text");
     fs::remove_file(&path).expect("removed");
-    let other = cartwheel_store::Identity { node: "beta".into(), ..identity() };
-    assert!(matches!(open_error(dir.path(), &other), OpenError::OtherNode { .. }));
+    let other = cartwheel_store::Identity {
+        node: "beta".into(),
+        ..identity()
+    };
+    assert!(matches!(
+        open_error(dir.path(), &other),
+        OpenError::OtherNode { .. }
+    ));
     assert_eq!(open(dir.path()).store, before);
     fs::write(&path, text.replace("node = alpha", "node = alphb")).expect("written");
     assert_eq!(open(dir.path()).store, before);
@@ -118,11 +157,23 @@ fn a_file_is_not_a_directory() {
 fn a_later_format_is_refused() {
     let dir = create_store();
     let path = dir.path().join("identity");
-    let text = fs::read_to_string(&path).expect("text").replace("format = 3", "format = 4");
+    let text = fs::read_to_string(&path)
+        .expect("text")
+        .replace("format = 3", "format = 4");
     // A later format may have another checksum.
     fs::write(&path, text.replace("crc32c = ", "sha1 = ")).expect("written");
     let error = open_error(dir.path(), &identity());
-    assert!(matches!(error, OpenError::NewerFormat { found: 4, known: 3, .. }), "{error}");
+    assert!(
+        matches!(
+            error,
+            OpenError::NewerFormat {
+                found: 4,
+                known: 3,
+                ..
+            }
+        ),
+        "{error}"
+    );
 }
 
 /// With a lower boot count, the store would reissue the same dots.
@@ -141,7 +192,10 @@ fn an_engine_without_a_list_of_tables_is_not_treated_as_empty() {
     let dir = create_store();
     fs::remove_file(dir.path().join("engine/records/current")).expect("removed");
     let error = open_error(dir.path(), &identity());
-    assert!(matches!(&error, OpenError::Blocks { path } if path.ends_with("engine")), "{error}");
+    assert!(
+        matches!(&error, OpenError::Blocks { path } if path.ends_with("engine")),
+        "{error}"
+    );
 }
 
 #[test]
@@ -149,7 +203,10 @@ fn a_damaged_engine_can_be_rebuilt_although_the_identity_file_is_damaged_too() {
     let dir = create_store();
     fs::remove_file(dir.path().join("engine/records/current")).expect("removed");
     fs::write(dir.path().join("identity"), "").expect("written");
-    assert!(matches!(open_error(dir.path(), &identity()), OpenError::Blocks { .. }));
+    assert!(matches!(
+        open_error(dir.path(), &identity()),
+        OpenError::Blocks { .. }
+    ));
     Store::rebuild(dir.path(), &identity()).expect("rebuilt");
     drop(open(dir.path()));
 }
@@ -162,7 +219,10 @@ fn a_journal_that_cannot_be_written_counts_as_a_disk_error() {
     let next = dir.path().join("engine/next");
     fs::create_dir(&next).expect("created");
     let error = open_error(dir.path(), &identity());
-    assert!(matches!(error, OpenError::Engine { .. }) && error.is_disk_problem(), "{error}");
+    assert!(
+        matches!(error, OpenError::Engine { .. }) && error.is_disk_problem(),
+        "{error}"
+    );
     fs::remove_dir(next).expect("removed");
     drop(open(dir.path()));
 }
@@ -172,7 +232,11 @@ fn a_backup_can_be_restored_to_a_path_with_a_trailing_slash() {
     let dir = TempDir::new().expect("a directory");
     let parent = TempDir::new().expect("a directory");
     let backup = parent.path().join("monday");
-    start(dir.path()).into_handle().inspector().back_up(&backup).expect("copied");
+    start(dir.path())
+        .into_handle()
+        .inspector()
+        .back_up(&backup)
+        .expect("copied");
     let restored = parent.path().join("data/");
     fs::create_dir(&restored).expect("created");
     Store::restore(&backup, &restored, &identity(), |cluster| cluster).expect("restored");
@@ -197,7 +261,13 @@ fn files_from_a_crash_during_the_first_open_are_accepted() {
 fn a_name_that_is_not_a_line_of_text_is_refused() {
     let dir = TempDir::new().expect("a directory");
     for node in ["", "a\nb", " a"] {
-        let error = open_error(dir.path(), &Identity { node: node.into(), ..identity() });
+        let error = open_error(
+            dir.path(),
+            &Identity {
+                node: node.into(),
+                ..identity()
+            },
+        );
         assert!(matches!(error, OpenError::Name { what: "node", .. }), "{error}");
     }
 }

@@ -16,7 +16,12 @@ fn delete(data: &Path) {
 fn empty(data: &Path) {
     for entry in fs::read_dir(data).expect("listed") {
         let path = entry.expect("listed").path();
-        if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }.expect("removed");
+        if path.is_dir() {
+            fs::remove_dir_all(path)
+        } else {
+            fs::remove_file(path)
+        }
+        .expect("removed");
     }
 }
 
@@ -30,7 +35,9 @@ fn replace_by_copy(data: &Path) {
 }
 
 fn delete_journal(data: &Path) {
-    for file in files(data).keys().filter(|file| file.extension().is_some_and(|extension| extension == "wal"))
+    for file in files(data)
+        .keys()
+        .filter(|file| file.extension().is_some_and(|extension| extension == "wal"))
     {
         fs::remove_file(data.join(file)).expect("removed");
     }
@@ -50,7 +57,10 @@ fn after_each_displacement(check: impl Fn(TestStore)) {
 }
 
 fn assert_is_not_synced(store: &TestStore, request: u64) {
-    store.submit(StorageOp::Apply { key: key("alice"), update: put(request, "milk") });
+    store.submit(StorageOp::Apply {
+        key: key("alice"),
+        update: put(request, "milk"),
+    });
     assert!(matches!(store.receive()[..], [StorageCompletion::Applied { .. }]));
     assert_eq!(store.receive(), [StorageCompletion::SyncFailed]);
     assert_eq!(store.read(&key("alice")), Err(StorageError::Failed));

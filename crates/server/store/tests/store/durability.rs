@@ -20,8 +20,14 @@ fn a_write_survives_clean_and_unclean_stops() {
     store.write(&key("alice"), put(2, "bread"));
     drop(store);
     let store = start(dir.path());
-    assert_eq!(values(&store.read(&key("alice")).expect("readable")), ["bread", "milk"]);
-    assert!(store.read(&key("bob")).expect("readable").is_empty(), "nothing was ever written there");
+    assert_eq!(
+        values(&store.read(&key("alice")).expect("readable")),
+        ["bread", "milk"]
+    );
+    assert!(
+        store.read(&key("bob")).expect("readable").is_empty(),
+        "nothing was ever written there"
+    );
 }
 
 /// Checks point 1 of the storage contract. The test needs many rounds, because the threads race.
@@ -31,7 +37,10 @@ fn a_read_sees_every_completed_update() {
     for n in 1..=200 {
         let cart = key("alice");
         let before = usize::try_from(n).expect("the number fits");
-        let ticket = store.submit(StorageOp::Apply { key: cart.clone(), update: put(n, &n.to_string()) });
+        let ticket = store.submit(StorageOp::Apply {
+            key: cart.clone(),
+            update: put(n, &n.to_string()),
+        });
         // The `Applied` completion comes first. The test does not wait for the sync.
         let applied = store.receive();
         assert!(matches!(applied[..], [StorageCompletion::Applied { ticket: of, .. }] if of == ticket));
@@ -47,7 +56,10 @@ fn a_read_sees_every_completed_update() {
                 }
             }
         }
-        assert_eq!(seen.expect("answered").expect("readable").versions().len(), before);
+        assert_eq!(
+            seen.expect("answered").expect("readable").versions().len(),
+            before
+        );
     }
 }
 
@@ -56,7 +68,12 @@ fn a_read_sees_every_completed_update() {
 fn each_update_completes_once_and_synced_tickets_rise_to_the_last() {
     let (_dir, store) = new_store();
     let last = (1..=2_000)
-        .map(|n| store.submit(StorageOp::Apply { key: key(&(n % 300).to_string()), update: put(n, "milk") }))
+        .map(|n| {
+            store.submit(StorageOp::Apply {
+                key: key(&(n % 300).to_string()),
+                update: put(n, "milk"),
+            })
+        })
         .last();
     let mut applied: Vec<Ticket> = Vec::new();
     let mut through = Ticket(0);
@@ -76,26 +93,43 @@ fn each_update_completes_once_and_synced_tickets_rise_to_the_last() {
             }
         }
     }
-    assert!(applied.iter().copied().eq((1..=2_000).map(Ticket)), "each once, in order");
+    assert!(
+        applied.iter().copied().eq((1..=2_000).map(Ticket)),
+        "each once, in order"
+    );
 }
 
 #[test]
 fn a_clean_stop_executes_all_queued_updates() {
     let (dir, store) = new_store();
     for n in 1..=1_000 {
-        store.submit(StorageOp::Apply { key: key(&n.to_string()), update: put(n, "milk") });
+        store.submit(StorageOp::Apply {
+            key: key(&n.to_string()),
+            update: put(n, "milk"),
+        });
     }
     store.close();
     let store = start(dir.path());
     for n in 1..=1_000 {
-        assert!(store.read(&key(&n.to_string())).expect("readable").is_found(), "{n}");
+        assert!(
+            store.read(&key(&n.to_string())).expect("readable").is_found(),
+            "{n}"
+        );
     }
 }
 
 /// Returns as many siblings as the coordinator `node` accepts.
 fn siblings_of(node: u64) -> Siblings {
     let version = |counter| Version {
-        dot: Dot { actor: Actor { node: NodeId(node), store: StoreId(1), boot: 1, sequence: 1 }, counter },
+        dot: Dot {
+            actor: Actor {
+                node: NodeId(node),
+                store: StoreId(1),
+                boot: 1,
+                sequence: 1,
+            },
+            counter,
+        },
         past: VersionVector::EMPTY,
         request: RequestId(u128::from(node) << 64 | u128::from(counter)),
         written_at: WallTime(0),
@@ -116,7 +150,14 @@ fn the_siblings_of_many_coordinators_fit_into_one_record() {
         let owed = None;
         let policy = Policy::KeepSiblings;
         store
-            .apply(&key("alice"), Update::Merge { siblings, owed, policy })
+            .apply(
+                &key("alice"),
+                Update::Merge {
+                    siblings,
+                    owed,
+                    policy,
+                },
+            )
             .expect("stored")
             .expect("merged");
     }

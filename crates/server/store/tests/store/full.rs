@@ -18,7 +18,11 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 fn bytes_in(dir: &Path) -> u64 {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let size = |path: &Path| {
-        if path.is_dir() { bytes_in(path) } else { fs::metadata(path).map_or(0, |file| file.len()) }
+        if path.is_dir() {
+            bytes_in(path)
+        } else {
+            fs::metadata(path).map_or(0, |file| file.len())
+        }
     };
     entries.map(|entry| size(&entry.path())).sum()
 }
@@ -51,7 +55,10 @@ fn a_full_disk_accepts_deletes_which_free_space() {
     let before = bytes_in(&tables);
 
     let store = start_on_full_disk(dir.path());
-    assert_eq!(store.apply(&key("new"), put(KEYS, "milk")), Err(StorageError::Failed));
+    assert_eq!(
+        store.apply(&key("new"), put(KEYS, "milk")),
+        Err(StorageError::Failed)
+    );
     for n in 0..KEYS {
         let key = key(&n.to_string());
         let seen = store.read(&key).expect("readable");
@@ -59,8 +66,15 @@ fn a_full_disk_accepts_deletes_which_free_space() {
     }
     let began = Instant::now();
     while bytes_in(&tables) > before / 4 {
-        assert!(began.elapsed() < TIMEOUT, "{} of {before} bytes are left", bytes_in(&tables));
-        assert_eq!(store.apply(&key("new"), put(KEYS, "milk")), Err(StorageError::Failed));
+        assert!(
+            began.elapsed() < TIMEOUT,
+            "{} of {before} bytes are left",
+            bytes_in(&tables)
+        );
+        assert_eq!(
+            store.apply(&key("new"), put(KEYS, "milk")),
+            Err(StorageError::Failed)
+        );
     }
     assert_eq!(store.tombstones().len() as u64, KEYS);
 }
@@ -86,28 +100,49 @@ fn the_last_write_before_a_start_on_a_full_disk_does_not_count_as_durable() {
     let written = store.write(&key("alice"), put(1, "milk")).siblings;
     drop(store);
     let engine = dir.path().join("engine");
-    let merge = Update::Merge { siblings: written, owed: None, policy: Policy::KeepSiblings };
+    let merge = Update::Merge {
+        siblings: written,
+        owed: None,
+        policy: Policy::KeepSiblings,
+    };
     // The journal writes each new segment under this name first.
     symlink("/dev/full", engine.join("next")).expect("created");
     let (sender, completions) = mpsc::channel();
-    let handle = open(dir.path()).start(PARTITIONS, move |done| drop(sender.send(done))).expect("threads");
+    let handle = open(dir.path())
+        .start(PARTITIONS, move |done| drop(sender.send(done)))
+        .expect("threads");
     let at_start = completions.recv().expect("sent at the start");
-    let [StorageCompletion::Holds { commits: found }, StorageCompletion::Holds { commits: durable }] =
-        at_start[..]
+    let [
+        StorageCompletion::Holds { commits: found },
+        StorageCompletion::Holds { commits: durable },
+    ] = at_start[..]
     else {
         panic!("{at_start:?}")
     };
-    assert_eq!(durable + 1, found, "the store has found everything, so it is not a stale copy");
+    assert_eq!(
+        durable + 1,
+        found,
+        "the store has found everything, so it is not a stale copy"
+    );
     drop(handle);
     let store = start(dir.path());
     assert!(store.read(&key("alice")).expect("readable").is_found());
-    assert_eq!(store.apply(&key("alice"), merge.clone()), Err(StorageError::Failed), "it changes nothing");
+    assert_eq!(
+        store.apply(&key("alice"), merge.clone()),
+        Err(StorageError::Failed),
+        "it changes nothing"
+    );
     assert!(store.into_handle().close().is_err(), "not everything is durable");
     fs::remove_file(engine.join("next")).expect("removed");
 
     // Simulate a power cut. The write and the seal after it take one page each.
-    let journal = File::options().write(true).open(engine.join("2.wal")).expect("the last segment");
-    journal.set_len(journal.metadata().expect("metadata").len() - 2 * 4096).expect("truncated");
+    let journal = File::options()
+        .write(true)
+        .open(engine.join("2.wal"))
+        .expect("the last segment");
+    journal
+        .set_len(journal.metadata().expect("metadata").len() - 2 * 4096)
+        .expect("truncated");
     let opened = open(dir.path());
     assert_eq!(opened.store, id, "nothing durable is lost");
     let store = TestStore::start(opened);

@@ -13,7 +13,11 @@ const HOME: NodeId = NodeId(0x0aff_ffff_ffff_ffff);
 const OTHER: NodeId = NodeId(0x0b00_0000_0000_0000);
 
 fn delete_hint(home: NodeId, siblings: &Siblings, settled: LastHintAction) -> Update {
-    Update::Settle { home, delivered: siblings.digest(), settled }
+    Update::Settle {
+        home,
+        delivered: siblings.digest(),
+        settled,
+    }
 }
 
 #[test]
@@ -38,7 +42,10 @@ fn a_hint_survives_restarts_until_it_is_deleted() {
     let now = store.read(&cart).expect("readable");
     store.write(&cart, delete_hint(HOME, &now, LastHintAction::DropRecord));
     assert!(store.keys_with_hint_for(HOME).is_empty());
-    assert!(store.read(&cart).expect("readable").is_empty(), "this node was only a fallback");
+    assert!(
+        store.read(&cart).expect("readable").is_empty(),
+        "this node was only a fallback"
+    );
     store.close();
     assert!(start(dir.path()).keys_with_hint_for(HOME).is_empty());
 }
@@ -49,21 +56,31 @@ fn a_record_with_two_hints_stays_until_both_are_deleted() {
     let cart = key("alice");
     let store = start(dir.path());
     let written = store.write(&cart, put_with_hint(1, "milk", Some(HOME))).siblings;
-    store.apply(&cart, Update::Owe { home: OTHER }).expect("stored").expect("applied");
+    store
+        .apply(&cart, Update::Owe { home: OTHER })
+        .expect("stored")
+        .expect("applied");
     store.write(&cart, delete_hint(HOME, &written, LastHintAction::DropRecord));
     assert!(store.keys_with_hint_for(HOME).is_empty());
     assert_eq!(store.keys_with_hint_for(OTHER), std::slice::from_ref(&cart));
     assert!(store.read(&cart).expect("readable").is_found());
     store.write(&cart, delete_hint(OTHER, &written, LastHintAction::KeepRecord));
     assert!(store.keys_with_hint_for(OTHER).is_empty());
-    assert!(store.read(&cart).expect("readable").is_found(), "this node is itself a primary replica");
+    assert!(
+        store.read(&cart).expect("readable").is_found(),
+        "this node is itself a primary replica"
+    );
 }
 
 #[test]
 fn a_merge_can_add_a_hint() {
     let (_dir, store) = new_store();
     let siblings = store.write(&key("alice"), put(1, "milk")).siblings;
-    let merge = Update::Merge { siblings, owed: Some(HOME), policy: Policy::KeepSiblings };
+    let merge = Update::Merge {
+        siblings,
+        owed: Some(HOME),
+        policy: Policy::KeepSiblings,
+    };
     store.write(&key("bob"), merge);
     assert_eq!(store.keys_with_hint_for(HOME), [key("bob")]);
 }
@@ -74,7 +91,10 @@ fn a_scan_returns_the_hints_of_one_home_in_key_order() {
     let mut keys: Vec<_> = (0..25).map(|n| key(&n.to_string())).collect();
     for (n, key) in (1..).zip(&keys) {
         store.write(key, put_with_hint(n, "milk", Some(HOME)));
-        store.apply(key, Update::Owe { home: OTHER }).expect("stored").expect("applied");
+        store
+            .apply(key, Update::Owe { home: OTHER })
+            .expect("stored")
+            .expect("applied");
     }
     keys.sort();
     let mut scanned = Vec::new();
@@ -113,8 +133,14 @@ fn a_scan_ends_when_it_has_read_enough_bytes() {
 fn a_missing_record_gets_no_hint() {
     let (_dir, store) = new_store();
     let nothing = store.read(&key("alice")).expect("readable");
-    assert_eq!(store.apply(&key("alice"), Update::Owe { home: HOME }), Ok(Err(UpdateError::NotFound)));
+    assert_eq!(
+        store.apply(&key("alice"), Update::Owe { home: HOME }),
+        Ok(Err(UpdateError::NotFound))
+    );
     let deletion = delete_hint(HOME, &nothing, LastHintAction::DropRecord);
-    assert_eq!(store.apply(&key("alice"), deletion), Ok(Err(UpdateError::NotFound)));
+    assert_eq!(
+        store.apply(&key("alice"), deletion),
+        Ok(Err(UpdateError::NotFound))
+    );
     assert!(store.keys_with_hint_for(HOME).is_empty());
 }

@@ -26,11 +26,16 @@ const NOW: WallTime = WallTime(2);
 fn index_entries(value: &Bytes) -> Vec<(Bytes, Bytes)> {
     let text = String::from_utf8_lossy(value).into_owned();
     let entries = text.split(' ').filter_map(|word| word.split_once('='));
-    entries.map(|(field, term)| (field.to_owned().into(), term.to_owned().into())).collect()
+    entries
+        .map(|(field, term)| (field.to_owned().into(), term.to_owned().into()))
+        .collect()
 }
 
 fn indexing(version: u32) -> Indexing {
-    Indexing { version, indexer: index_entries }
+    Indexing {
+        version,
+        indexer: index_entries,
+    }
 }
 
 fn open_with(dir: &Path, indexing: Indexing) -> OpenedStore {
@@ -46,11 +51,17 @@ fn typed(bucket: &str, key: &str) -> Key {
 }
 
 fn bucket(name: &str) -> Bucket {
-    Bucket { bucket_type: b"t".to_vec(), name: name.into() }
+    Bucket {
+        bucket_type: b"t".to_vec(),
+        name: name.into(),
+    }
 }
 
 fn span(from: &str, to: Option<&str>) -> Span {
-    Span { from: Bytes::copy_from_slice(from.as_bytes()), to: to.map(|to| to.to_owned().into()) }
+    Span {
+        from: Bytes::copy_from_slice(from.as_bytes()),
+        to: to.map(|to| to.to_owned().into()),
+    }
 }
 
 fn queries() -> Vec<Query> {
@@ -59,11 +70,17 @@ fn queries() -> Vec<Query> {
         field: "f".into(),
         span: span(from, to),
     };
-    let keys =
-        |name: &str, from: &str, to: Option<&str>| Query::Keys { bucket: bucket(name), span: span(from, to) };
+    let keys = |name: &str, from: &str, to: Option<&str>| Query::Keys {
+        bucket: bucket(name),
+        span: span(from, to),
+    };
     vec![
-        Query::Buckets { bucket_type: "t".into() },
-        Query::Buckets { bucket_type: "default".into() },
+        Query::Buckets {
+            bucket_type: "t".into(),
+        },
+        Query::Buckets {
+            bucket_type: "default".into(),
+        },
         keys("b", "", None),
         keys("b", "3", Some("7")),
         keys("b\0", "", None),
@@ -99,8 +116,18 @@ fn read_all_pages(store: &TestStore, query: &Query, partitions: &[Partition], li
 
 /// Returns a scan in which only the bucket `b` has a single visible value per key.
 fn scan(query: &Query, partitions: &[Partition], after: Option<Entry>, limit: u32) -> Scan {
-    let one_value = OneValueBuckets { are_all_others: false, names: vec![b"b".to_vec()] };
-    Scan { query: query.clone(), partitions: partitions.into(), after, limit, one_value, now: NOW }
+    let one_value = OneValueBuckets {
+        are_all_others: false,
+        names: vec![b"b".to_vec()],
+    };
+    Scan {
+        query: query.clone(),
+        partitions: partitions.into(),
+        after,
+        limit,
+        one_value,
+        now: NOW,
+    }
 }
 
 fn expected(records: &BTreeMap<Key, Siblings>, query: &Query, partitions: &[Partition]) -> Vec<Entry> {
@@ -115,9 +142,11 @@ fn check_expiries(store: &TestStore, records: &BTreeMap<Key, Siblings>) {
     due.retain(|(_, state)| state.next_expiry().is_due(NOW));
     due.sort_by_key(|(_, state)| state.next_expiry());
     for limit in [1, 1_000] {
-        let StorageCompletion::Page { result: Ok(page), .. } =
-            store.execute(StorageOp::ScanExpired { now: NOW, stamped_by: NOW, limit })
-        else {
+        let StorageCompletion::Page { result: Ok(page), .. } = store.execute(StorageOp::ScanExpired {
+            now: NOW,
+            stamped_by: NOW,
+            limit,
+        }) else {
             panic!("a page");
         };
         assert_eq!(page.records, due[..due.len().min(limit as usize)]);
@@ -147,7 +176,10 @@ fn apply_changes(store: &TestStore, records: &mut BTreeMap<Key, Siblings>, from:
         let key = typed(buckets[(random % 4) as usize], &(random / 4 % 9).to_string());
         let held = records.get(&key).cloned().unwrap_or_default();
         let mut update = match random / 64 % 7 {
-            6 => Update::Expire { now: WallTime(1), policy: Policy::KeepSiblings },
+            6 => Update::Expire {
+                now: WallTime(1),
+                policy: Policy::KeepSiblings,
+            },
             0 => delete(step, &held, None),
             1 => Update::Drop { held: held.digest() },
             3 => delete(step, &Siblings::default(), None),
@@ -163,7 +195,11 @@ fn apply_changes(store: &TestStore, records: &mut BTreeMap<Key, Siblings>, from:
         if let Ok(change) = store.apply(&key, update.clone()).expect("applied") {
             records.insert(
                 key,
-                if let Update::Drop { .. } = update { Siblings::default() } else { change.siblings },
+                if let Update::Drop { .. } = update {
+                    Siblings::default()
+                } else {
+                    change.siblings
+                },
             );
         }
     }
@@ -190,7 +226,9 @@ fn a_directory_of_a_release_without_the_index_gets_one() {
     apply_changes(&store, &mut records, 1, 100);
     store.close();
     let opened = open_with(dir.path(), indexing(1));
-    opened.tamper("meta", |meta| drop(meta.remove(&b"index"[..]).expect("the key exists")));
+    opened.tamper("meta", |meta| {
+        drop(meta.remove(&b"index"[..]).expect("the key exists"))
+    });
     opened.tamper("index", |index| index.clear());
     drop(opened);
     let store = start(dir.path());
@@ -229,15 +267,21 @@ fn retained_tombstones_are_found_by_the_start_of_their_retention() {
     let store = start(dir.path());
     let keys = ["of 803ff86f", "earlier", "later"].map(|name| typed("b", name));
     for (key, since) in keys.iter().zip([None, Some(WallTime(10)), Some(WallTime(20))]) {
-        let digest = store.write(key, delete(1, &Siblings::default(), None)).siblings.digest();
+        let digest = store
+            .write(key, delete(1, &Siblings::default(), None))
+            .siblings
+            .digest();
         let mut stamp = Stamp::new(digest, 1, WallTime(0), Duration::from_micros(1_000));
         stamp.since = since;
         store.write(key, Update::Stamp { stamp, valid_from: 1 });
     }
     let check = |store: &TestStore| {
         for (stamped_by, count) in [(9, 1), (10, 2), (20, 3)] {
-            let scan =
-                StorageOp::ScanExpired { now: WallTime(30), stamped_by: WallTime(stamped_by), limit: 9 };
+            let scan = StorageOp::ScanExpired {
+                now: WallTime(30),
+                stamped_by: WallTime(stamped_by),
+                limit: 9,
+            };
             let due: Vec<Key> = store.page(scan).records.into_iter().map(|(key, _)| key).collect();
             assert_eq!(due, keys[..count]);
         }
@@ -247,7 +291,9 @@ fn retained_tombstones_are_found_by_the_start_of_their_retention() {
 
     // Release 803ff86f uses index format 2, which lists tombstones by the end of their retention.
     let opened = open_with(dir.path(), indexing(1));
-    opened.tamper("meta", |meta| meta.get_mut(&b"index"[..]).expect("the key exists")[0] = 2);
+    opened.tamper("meta", |meta| {
+        meta.get_mut(&b"index"[..]).expect("the key exists")[0] = 2
+    });
     opened.tamper("index", |index| {
         let by_end = |entry: &Vec<u8>| [&entry[..2], &1_000_u64.to_be_bytes(), &entry[10..]].concat();
         *index = index.keys().map(|entry| (by_end(entry), Vec::new())).collect();
@@ -269,7 +315,11 @@ fn a_different_indexer_rebuilds_the_index() {
         [],
         "without an index function, values have no index entries"
     );
-    assert_ne!(read_all_pages(&store, &queries()[2], &all, 10), [], "keys are still listed");
+    assert_ne!(
+        read_all_pages(&store, &queries()[2], &all, 10),
+        [],
+        "keys are still listed"
+    );
     store.close();
     check_index(&start(dir.path()), &records);
 }
@@ -284,15 +334,19 @@ fn a_rebuilt_record_has_exactly_its_new_index_entries() {
     let other = store.write(&typed("b", "2"), put(2, "f=1")).siblings;
     store.close();
     open_with(dir.path(), indexing(1)).tamper("records", |records| {
-        let sealed = records.get_mut(&cartwheel_wire::encode_key(&key)[..]).expect("the key exists");
+        let sealed = records
+            .get_mut(&cartwheel_wire::encode_key(&key)[..])
+            .expect("the key exists");
         *sealed.last_mut().expect("not empty") ^= 1;
     });
     let store = start(dir.path());
     assert!(store.read(&key).is_err());
     let elsewhere = TempDir::new().expect("a directory");
     let copy = start(elsewhere.path()).write(&key, put(3, "f=2 f=3")).siblings;
-    let rebuild =
-        Update::Salvage { siblings: copy.clone(), policy: cartwheel_core::version::Policy::KeepSiblings };
+    let rebuild = Update::Salvage {
+        siblings: copy.clone(),
+        policy: cartwheel_core::version::Policy::KeepSiblings,
+    };
     store.write(&key, rebuild);
     records.extend([(key, copy), (typed("b", "2"), other)]);
     check_index(&store, &records);

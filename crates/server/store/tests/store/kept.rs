@@ -21,7 +21,9 @@ pub fn cluster(members: u64) -> Cluster {
 }
 
 pub fn save(cluster: Cluster) -> StorageOp {
-    StorageOp::SaveCluster { cluster: Arc::new(cluster) }
+    StorageOp::SaveCluster {
+        cluster: Arc::new(cluster),
+    }
 }
 
 fn file(dir: &Path) -> PathBuf {
@@ -33,8 +35,12 @@ fn the_last_saved_state_is_there_at_the_next_start() {
     let dir = TempDir::new().expect("a directory");
     assert_eq!(open(dir.path()).cluster, None);
     let store = start(dir.path());
-    store.save_cluster(save(cluster(3))).expect("the cluster's state is saved");
-    store.save_cluster(save(cluster(4))).expect("the cluster's state is saved");
+    store
+        .save_cluster(save(cluster(3)))
+        .expect("the cluster's state is saved");
+    store
+        .save_cluster(save(cluster(4)))
+        .expect("the cluster's state is saved");
     drop(store);
     assert_eq!(open(dir.path()).cluster, Some(cluster(4)));
 }
@@ -43,7 +49,9 @@ fn the_last_saved_state_is_there_at_the_next_start() {
 #[ignore = "second tier: slow"]
 fn a_damaged_state_is_replaced_by_its_copy() {
     let dir = TempDir::new().expect("a directory");
-    start(dir.path()).save_cluster(save(cluster(3))).expect("the cluster's state is saved");
+    start(dir.path())
+        .save_cluster(save(cluster(3)))
+        .expect("the cluster's state is saved");
     let good = fs::read(file(dir.path())).expect("a file");
     for bit in (0..good.len() * 8).step_by(7).filter(|bit| bit / 8 > 0) {
         let mut bad = good.clone();
@@ -57,7 +65,9 @@ fn a_damaged_state_is_replaced_by_its_copy() {
         assert_eq!(open(dir.path()).cluster, None, "cut to {len} bytes");
     }
     let store = start(dir.path());
-    store.save_cluster(save(cluster(5))).expect("the cluster's state is saved");
+    store
+        .save_cluster(save(cluster(5)))
+        .expect("the cluster's state is saved");
     drop(store);
     assert_eq!(open(dir.path()).cluster, Some(cluster(5)));
 }
@@ -65,10 +75,22 @@ fn a_damaged_state_is_replaced_by_its_copy() {
 #[test]
 fn a_state_of_a_later_release_is_not_overwritten() {
     let dir = TempDir::new().expect("a directory");
-    start(dir.path()).save_cluster(save(cluster(3))).expect("the cluster's state is saved");
+    start(dir.path())
+        .save_cluster(save(cluster(3)))
+        .expect("the cluster's state is saved");
     fs::write(file(dir.path()), b"\x02whatever").expect("written");
     let refused = Store::open(dir.path(), &identity()).map(|_| ());
-    assert!(matches!(refused, Err(OpenError::NewerFormat { found: 2, known: 1, .. })), "{refused:?}");
+    assert!(
+        matches!(
+            refused,
+            Err(OpenError::NewerFormat {
+                found: 2,
+                known: 1,
+                ..
+            })
+        ),
+        "{refused:?}"
+    );
 }
 
 #[test]
@@ -77,9 +99,14 @@ fn a_failed_store_saves_no_state() {
     let opened = open(dir.path());
     let faults = opened.faults();
     let store = TestStore::start(opened);
-    store.save_cluster(save(cluster(3))).expect("the cluster's state is saved");
+    store
+        .save_cluster(save(cluster(3)))
+        .expect("the cluster's state is saved");
     faults.fail_syncs();
-    store.submit(StorageOp::Apply { key: key("alice"), update: put(1, "milk") });
+    store.submit(StorageOp::Apply {
+        key: key("alice"),
+        update: put(1, "milk"),
+    });
     // The completions are `Applied`, and then the failure of the sync.
     store.receive();
     store.receive();
@@ -92,28 +119,45 @@ fn a_failed_store_saves_no_state() {
 fn a_store_that_lost_data_keeps_the_cluster_state_and_reports_the_loss_until_the_state_lists_its_new_id() {
     for lost in ["engine", "boot"] {
         let dir = TempDir::new().expect("a directory");
-        start(dir.path()).save_cluster(save(cluster(3))).expect("the cluster's state is saved");
+        start(dir.path())
+            .save_cluster(save(cluster(3)))
+            .expect("the cluster's state is saved");
         let path = dir.path().join(lost);
-        if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }.expect("removed");
+        if path.is_dir() {
+            fs::remove_dir_all(path)
+        } else {
+            fs::remove_file(path)
+        }
+        .expect("removed");
         let reports_loss = || {
             let (sender, done) = std::sync::mpsc::channel();
             drop(open(dir.path()).start_stepped(8, move |completions| drop(sender.send(completions)), || ()));
             let partitions = (0..8).map(cartwheel_core::ring::Partition).collect();
             done.recv()
                 .expect("the store sends a completion")
-                .contains(&StorageCompletion::Damaged { partitions, may_hold_reaped: false })
+                .contains(&StorageCompletion::Damaged {
+                    partitions,
+                    may_hold_reaped: false,
+                })
         };
         assert!(reports_loss() && reports_loss(), "{lost}");
         if lost == "boot" {
             fs::remove_file(dir.path().join("engine/gaps")).expect("removed");
             drop(open(dir.path()));
-            assert!(dir.path().join("engine/gaps").exists(), "the loss is not forgotten with its file");
+            assert!(
+                dir.path().join("engine/gaps").exists(),
+                "the loss is not forgotten with its file"
+            );
         }
         let mut opened = open(dir.path());
         let mut state = opened.cluster.take().expect("the state outlives the data");
         let node = *state.members.keys().next().expect("a member");
-        state.members.update(node, |member| _ = member.boots.entry(opened.store).or_default());
-        TestStore::start(opened).save_cluster(save(state)).expect("the cluster's state is saved");
+        state
+            .members
+            .update(node, |member| _ = member.boots.entry(opened.store).or_default());
+        TestStore::start(opened)
+            .save_cluster(save(state))
+            .expect("the cluster's state is saved");
         assert!(!reports_loss(), "{lost}");
     }
 }
@@ -166,7 +210,9 @@ fn a_crashed_first_start_is_not_reported_as_a_loss_later() {
     let opened = open(dir.path());
     let id = opened.store;
     let store = TestStore::start(opened);
-    store.save_cluster(save(cluster(3))).expect("the cluster's state is saved");
+    store
+        .save_cluster(save(cluster(3)))
+        .expect("the cluster's state is saved");
     store.close();
     assert_eq!(open(dir.path()).store, id);
 }

@@ -31,7 +31,10 @@ fn kill_after_each(tickets: &[u64]) {
         assert!(promises.through() >= kill_after, "the program wrote");
         let opened = open(dir.path());
         assert_eq!(opened.number, boot + 1);
-        assert_eq!(opened.continuous_since, opened.number, "a kill is not a clean stop");
+        assert_eq!(
+            opened.continuous_since, opened.number,
+            "a kill is not a clean stop"
+        );
         promises.check(opened);
     }
 }
@@ -40,8 +43,11 @@ fn kill_after_each(tickets: &[u64]) {
 fn run(dir: &Path, kill_after: u64, promises: &mut Promises) {
     promises.begin_boot();
     let mut program = program(dir, &[], u64::MAX);
-    let mut child =
-        program.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("the writer process starts");
+    let mut child = program
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()
+        .expect("the writer process starts");
     // After the kill, the pipe still holds earlier reports, and they all count.
     for line in BufReader::new(child.stdout.take().expect("piped")).lines() {
         promises.read_line(&line.expect("text"));

@@ -18,17 +18,25 @@ fn fill(store: &TestStore) -> Siblings {
 }
 
 fn add_later(store: &TestStore, number: u64) -> Siblings {
-    store.apply(&key("set"), add(2 + number, [format!("later {number:04}")])).unwrap().unwrap().siblings
+    store
+        .apply(&key("set"), add(2 + number, [format!("later {number:04}")]))
+        .unwrap()
+        .unwrap()
+        .siblings
 }
 
 /// Returns the journal segment and offset of each occurrence of `text`, in order.
 fn find_in_journal(dir: &Path, text: &str) -> Vec<(PathBuf, usize)> {
-    let files = fs::read_dir(dir.join("engine")).expect("listed").map(|entry| entry.expect("listed").path());
+    let files = fs::read_dir(dir.join("engine"))
+        .expect("listed")
+        .map(|entry| entry.expect("listed").path());
     let mut found = Vec::new();
     for file in files.filter(|file| file.extension().is_some_and(|extension| extension == "wal")) {
         let bytes = fs::read(&file).expect("readable");
-        let positions =
-            bytes.windows(text.len()).enumerate().filter(|(_, window)| *window == text.as_bytes());
+        let positions = bytes
+            .windows(text.len())
+            .enumerate()
+            .filter(|(_, window)| *window == text.as_bytes());
         found.extend(positions.map(|(at, _)| (file.clone(), at)));
     }
     found.sort();
@@ -40,7 +48,10 @@ fn the_journal_has_only_the_deltas_of_a_large_set_after_its_first_writes() {
     let dir = temporary_directory();
     let store = start(dir.path());
     fill(&store);
-    let mut last = (100..120).map(|number| add_later(&store, number)).last().expect("a state");
+    let mut last = (100..120)
+        .map(|number| add_later(&store, number))
+        .last()
+        .expect("a state");
     drop(store);
     assert_eq!(find_in_journal(dir.path(), "first 4999").len(), 2);
     for boot in 0..3 {
@@ -51,8 +62,15 @@ fn the_journal_has_only_the_deltas_of_a_large_set_after_its_first_writes() {
         }
     }
     assert_eq!(elements(&last).len(), ELEMENTS + 50);
-    assert_eq!(find_in_journal(dir.path(), "first 4999").len(), 2 + 3, "each start writes it once");
-    assert_eq!(Store::verify(dir.path(), |_| {}).expect("intact").damaged_records, 0);
+    assert_eq!(
+        find_in_journal(dir.path(), "first 4999").len(),
+        2 + 3,
+        "each start writes it once"
+    );
+    assert_eq!(
+        Store::verify(dir.path(), |_| {}).expect("intact").damaged_records,
+        0
+    );
 }
 
 #[test]
@@ -71,13 +89,19 @@ fn scans_and_tables_have_the_full_set() {
     let store = start(dir.path());
     fill(&store);
     let last = add_later(&store, 0);
-    store.apply(&key("set"), Update::Owe { home: HOME }).unwrap().unwrap();
+    store
+        .apply(&key("set"), Update::Owe { home: HOME })
+        .unwrap()
+        .unwrap();
     assert!(store.hints_for(HOME, None, 10) == [(key("set"), last)]);
     drop(store);
     let opened = open(dir.path());
     opened.set_memory_max(1);
     let store = TestStore::start(opened);
-    let last = (1..5).map(|number| add_later(&store, number)).last().expect("a state");
+    let last = (1..5)
+        .map(|number| add_later(&store, number))
+        .last()
+        .expect("a state");
     store.close();
     let store = start(dir.path());
     assert!(store.hints_for(HOME, None, 10) == [(key("set"), last.clone())]);
@@ -102,14 +126,20 @@ fn elements_after_damage(choose: impl Fn(&Path) -> Vec<(PathBuf, usize)>) -> usi
     }
     let repaired = open(dir.path());
     let new_id = repaired.store;
-    assert_ne!(new_id, id, "the node must compare its data with that of the others");
+    assert_ne!(
+        new_id, id,
+        "the node must compare its data with that of the others"
+    );
     let store = TestStore::start(repaired);
     let left = elements(&store.read(&key("set")).expect("readable")).len();
     add_later(&store, 1_000);
     drop(store);
     let again = open(dir.path());
     assert_eq!(again.store, new_id, "the loss is reported once");
-    assert_eq!(elements(&TestStore::start(again).read(&key("set")).expect("readable")).len(), left + 1);
+    assert_eq!(
+        elements(&TestStore::start(again).read(&key("set")).expect("readable")).len(),
+        left + 1
+    );
     left
 }
 

@@ -22,7 +22,11 @@ fn start_with_records(dir: &TempDir, value: &str) -> TestStore {
 }
 
 fn scan(partition: u32) -> impl Fn(Option<Key>, u32) -> StorageOp {
-    move |after, limit| StorageOp::ScanPartition { partition: Partition(partition), after, limit }
+    move |after, limit| StorageOp::ScanPartition {
+        partition: Partition(partition),
+        after,
+        limit,
+    }
 }
 
 #[test]
@@ -32,7 +36,10 @@ fn the_pages_of_all_partitions_contain_all_records_in_key_order() {
     let mut all = Vec::new();
     for partition in 0..PARTITIONS {
         let (keys, pages) = store.read_pages(3, scan(partition));
-        assert!(keys.iter().all(|key| key.token().partition(PARTITIONS) == Partition(partition)));
+        assert!(
+            keys.iter()
+                .all(|key| key.token().partition(PARTITIONS) == Partition(partition))
+        );
         assert_eq!(pages, keys.len().div_ceil(3).max(1), "no page is empty");
         all.extend(keys);
     }
@@ -66,7 +73,11 @@ fn a_page_is_limited_in_bytes_but_has_at_least_one_record() {
     let store = start_with_records(&dir, &"x".repeat(700 << 10));
     for partition in 0..PARTITIONS {
         let page = store.page(scan(partition)(None, 100));
-        assert!((1..=2).contains(&page.records.len()), "{} of 700 KiB", page.records.len());
+        assert!(
+            (1..=2).contains(&page.records.len()),
+            "{} of 700 KiB",
+            page.records.len()
+        );
     }
     drop(store);
     let (_dir, store) = new_store();
@@ -83,7 +94,16 @@ fn records_with_hints_are_in_no_page() {
     store.write(&hinted, put_with_hint(1, "milk", Some(HOME)));
     let partition = hinted.token().partition(PARTITIONS).0;
     assert_eq!(store.read_pages(10, scan(partition)), (vec![], 1));
-    store.apply(&hinted, Update::Redirect { home: HOME, to: vec![] }).unwrap().unwrap();
+    store
+        .apply(
+            &hinted,
+            Update::Redirect {
+                home: HOME,
+                to: vec![],
+            },
+        )
+        .unwrap()
+        .unwrap();
     assert_eq!(store.read_pages(10, scan(partition)).0, [hinted]);
 }
 
@@ -95,7 +115,12 @@ fn a_record_that_all_homes_hold_is_dropped_durably() {
     store.apply(&stray, Update::Drop { held }).unwrap().unwrap();
     drop(store);
     let store = start(dir.path());
-    assert_eq!(store.read_pages(10, scan(stray.token().partition(PARTITIONS).0)).0, []);
+    assert_eq!(
+        store
+            .read_pages(10, scan(stray.token().partition(PARTITIONS).0))
+            .0,
+        []
+    );
 }
 
 #[test]
@@ -103,7 +128,13 @@ fn a_partition_that_the_ring_does_not_have_is_an_error() {
     let (_dir, store) = new_store();
     let answer = store.execute(scan(PARTITIONS)(None, 1));
     assert!(
-        matches!(answer, StorageCompletion::Page { result: Err(StorageError::Failed), .. }),
+        matches!(
+            answer,
+            StorageCompletion::Page {
+                result: Err(StorageError::Failed),
+                ..
+            }
+        ),
         "{answer:?}"
     );
 }
@@ -112,13 +143,23 @@ fn a_partition_that_the_ring_does_not_have_is_an_error() {
 fn names_contain_the_digest_and_whether_there_are_hints() {
     let (_dir, store) = new_store();
     let held = store.write(&key("held"), put(1, "milk")).siblings.digest();
-    let hinted = store.write(&key("hinted"), put_with_hint(2, "milk", Some(HOME))).siblings.digest();
+    let hinted = store
+        .write(&key("hinted"), put_with_hint(2, "milk", Some(HOME)))
+        .siblings
+        .digest();
     let keys = vec![key("hinted"), key("nothing"), key("held")];
     let StorageCompletion::Names { result, .. } = store.execute(StorageOp::Names { keys }) else {
         panic!("no names")
     };
     let name = |digest, is_owed| RecordSummary { digest, is_owed };
-    assert_eq!(result, Ok(vec![name(Some(hinted), true), name(None, false), name(Some(held), false)]));
+    assert_eq!(
+        result,
+        Ok(vec![
+            name(Some(hinted), true),
+            name(None, false),
+            name(Some(held), false)
+        ])
+    );
 }
 
 #[test]
@@ -132,7 +173,11 @@ fn partition_stats_count_the_records_of_each_partition() {
     assert_eq!(partition_stats.len(), PARTITIONS as usize);
     let total = |of: fn(&PartitionStats) -> u64| partition_stats.iter().map(of).sum::<u64>();
     assert_eq!(
-        [total(|stats| stats.records), total(|stats| stats.hinted), total(|stats| stats.bytes)],
+        [
+            total(|stats| stats.records),
+            total(|stats| stats.hinted),
+            total(|stats| stats.bytes)
+        ],
         [41, 1, 164]
     );
     handle.close().expect("a clean stop");

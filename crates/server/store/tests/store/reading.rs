@@ -26,7 +26,10 @@ fn a_check_and_a_comparison_change_no_file() {
         fs::write(dir.path().join("engine/records").join(name), "new").expect("written");
     }
     let before = [dir.path(), old.path()].map(files);
-    assert_eq!(Store::verify(dir.path(), |_| ()).expect("intact").records, Some(3));
+    assert_eq!(
+        Store::verify(dir.path(), |_| ()).expect("intact").records,
+        Some(3)
+    );
     let mut missing = Vec::new();
     let compared = Store::compare(
         (dir.path(), &identity()),
@@ -44,5 +47,8 @@ fn a_check_and_a_comparison_change_no_file() {
 fn the_directory_of_a_running_store_is_not_checked() {
     let dir = TempDir::new().expect("a directory");
     let _store = start(dir.path());
-    assert!(matches!(Store::verify(dir.path(), |_| ()), Err(OpenError::InUse { .. })));
+    assert!(matches!(
+        Store::verify(dir.path(), |_| ()),
+        Err(OpenError::InUse { .. })
+    ));
 }

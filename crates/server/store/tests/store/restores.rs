@@ -20,11 +20,21 @@ impl Machine {
     fn with_backup() -> Self {
         let root = TempDir::new().expect("a directory");
         let backup = root.path().join("monday");
-        start(&root.path().join("original")).into_handle().inspector().back_up(&backup).expect("copied");
+        start(&root.path().join("original"))
+            .into_handle()
+            .inspector()
+            .back_up(&backup)
+            .expect("copied");
 
         let data = root.path().join("data");
         let inside = data.join("restore.partial");
-        Self { backup, data, inside, beside: root.path().join("data.partial"), _root: root }
+        Self {
+            backup,
+            data,
+            inside,
+            beside: root.path().join("data.partial"),
+            _root: root,
+        }
     }
 
     fn restore_to(&self, dir: &Path) -> Result<(), RestoreError> {
@@ -76,7 +86,9 @@ fn a_restore_that_was_killed_while_moving_its_entries_can_be_repeated() {
 fn a_failed_restore_frees_its_space_and_blocks_the_start_until_it_is_given_up() {
     let machine = Machine::with_backup();
     std::os::unix::fs::symlink("nowhere", machine.backup.join("unreadable")).expect("linked");
-    machine.restore_to(&machine.data).expect_err("a file cannot be copied");
+    machine
+        .restore_to(&machine.data)
+        .expect_err("a file cannot be copied");
 
     for leftover in machine.assert_refuses_to_open() {
         fs::remove_dir(leftover).expect("it is empty");
@@ -91,7 +103,10 @@ fn data_that_was_put_back_is_kept_and_can_be_quarantined() {
     machine.restore_to(&machine.inside).expect("copied");
     machine.restore_to(&machine.beside).expect("copied");
 
-    assert!(matches!(machine.restore_to(&machine.data), Err(RestoreError::Occupied { .. })));
+    assert!(matches!(
+        machine.restore_to(&machine.data),
+        Err(RestoreError::Occupied { .. })
+    ));
     assert_eq!(open(&machine.data).store, store);
 
     Store::set_aside(&machine.data).expect("moved");
@@ -103,8 +118,14 @@ fn a_restore_deletes_neither_foreign_files_nor_its_source() {
     let mut machine = Machine::with_backup();
     machine.restore_to(&machine.inside).expect("copied");
     fs::write(machine.data.join("notes"), "").expect("written");
-    assert!(matches!(machine.restore_to(&machine.data), Err(RestoreError::Occupied { .. })));
+    assert!(matches!(
+        machine.restore_to(&machine.data),
+        Err(RestoreError::Occupied { .. })
+    ));
 
     machine.backup = machine.inside.clone();
-    assert!(matches!(machine.restore_to(&machine.data), Err(RestoreError::Staged { .. })));
+    assert!(matches!(
+        machine.restore_to(&machine.data),
+        Err(RestoreError::Staged { .. })
+    ));
 }

@@ -28,16 +28,29 @@ impl SteppedStore {
                 wake_count.fetch_add(1, Ordering::SeqCst);
             },
         );
-        Self { handle, workers, completions, wakes }
+        Self {
+            handle,
+            workers,
+            completions,
+            wakes,
+        }
     }
 
     fn submit(&self, ticket: u64, op: StorageOp) {
-        self.handle.submit(StorageRequest { ticket: Ticket(ticket), op });
+        self.handle.submit(StorageRequest {
+            ticket: Ticket(ticket),
+            op,
+        });
     }
 
     /// Steps every worker once, and returns whether any of them did something.
     fn step(&self) -> bool {
-        self.workers.iter().map(Worker::step).filter(|step| *step == Step::Done).count() > 0
+        self.workers
+            .iter()
+            .map(Worker::step)
+            .filter(|step| *step == Step::Done)
+            .count()
+            > 0
     }
 
     fn done(&self) -> Vec<StorageCompletion> {
@@ -46,7 +59,10 @@ impl SteppedStore {
 }
 
 fn apply(request: u64) -> StorageOp {
-    StorageOp::Apply { key: key("alice"), update: put(request, "milk") }
+    StorageOp::Apply {
+        key: key("alice"),
+        update: put(request, "milk"),
+    }
 }
 
 #[test]
@@ -59,7 +75,12 @@ fn nothing_happens_before_a_step_and_one_sync_covers_all_queued_updates() {
 
     assert!(store.step());
     let applied = store.done();
-    assert!(applied.iter().all(|done| matches!(done, StorageCompletion::Applied { .. })), "{applied:?}");
+    assert!(
+        applied
+            .iter()
+            .all(|done| matches!(done, StorageCompletion::Applied { .. })),
+        "{applied:?}"
+    );
     assert_eq!(applied.len(), 3);
     // This update is queued after the commit, so it is not in the same batch and is applied only after the
     // sync.
@@ -68,19 +89,33 @@ fn nothing_happens_before_a_step_and_one_sync_covers_all_queued_updates() {
     assert_eq!(store.done(), [StorageCompletion::Synced { through: Ticket(3) }]);
     assert!(store.step());
     assert!(store.step());
-    assert_eq!(store.done().last(), Some(&StorageCompletion::Synced { through: Ticket(4) }));
+    assert_eq!(
+        store.done().last(),
+        Some(&StorageCompletion::Synced { through: Ticket(4) })
+    );
     assert!(!store.step());
 }
 
 #[test]
 fn close_executes_queued_requests_and_releases_the_directory() {
     let dir = TempDir::new().expect("a directory");
-    let SteppedStore { handle, workers, completions, .. } = SteppedStore::start(&dir);
-    let queued = StorageRequest { ticket: Ticket(1), op: apply(1) };
+    let SteppedStore {
+        handle,
+        workers,
+        completions,
+        ..
+    } = SteppedStore::start(&dir);
+    let queued = StorageRequest {
+        ticket: Ticket(1),
+        op: apply(1),
+    };
     handle.submit(queued);
     handle.close().expect("closed cleanly");
     let done = completions.lock().expect("no panic").clone();
-    assert_eq!(done.last(), Some(&StorageCompletion::Synced { through: Ticket(1) }));
+    assert_eq!(
+        done.last(),
+        Some(&StorageCompletion::Synced { through: Ticket(1) })
+    );
     assert!(workers.iter().all(|worker| worker.step() == Step::Ended));
     // The workers still exist, but the directory is released.
     let again = start(dir.path());

@@ -27,16 +27,25 @@ pub const HOME: NodeId = NodeId(9);
 
 /// Creates a directory on a RAM disk if possible, where syncs are instant.
 pub fn temporary_directory() -> TempDir {
-    TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).expect("a directory")
+    TempDir::new_in("/dev/shm")
+        .or_else(|_| TempDir::new())
+        .expect("a directory")
 }
 
 /// Returns the content of all files below `dir`, by their relative paths.
 pub fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut all = BTreeMap::new();
-    for entry in fs::read_dir(dir).expect("a directory").map(|entry| entry.expect("listed")) {
+    for entry in fs::read_dir(dir)
+        .expect("a directory")
+        .map(|entry| entry.expect("listed"))
+    {
         let name = PathBuf::from(entry.file_name());
         if entry.path().is_dir() {
-            all.extend(files(&entry.path()).into_iter().map(|(path, bytes)| (name.join(path), bytes)));
+            all.extend(
+                files(&entry.path())
+                    .into_iter()
+                    .map(|(path, bytes)| (name.join(path), bytes)),
+            );
         } else {
             all.insert(name, fs::read(entry.path()).expect("a file"));
         }
@@ -58,7 +67,10 @@ pub fn copy(from: &Path, to: &Path) {
 }
 
 pub fn identity() -> Identity {
-    Identity { cluster: "shop".into(), node: "alpha".into() }
+    Identity {
+        cluster: "shop".into(),
+        node: "alpha".into(),
+    }
 }
 
 pub fn open(dir: &Path) -> OpenedStore {
@@ -80,7 +92,12 @@ pub fn put_with_hint(request: u64, value: &str, hint_home: Option<NodeId>) -> Up
             expiry: Expiry::NEVER,
         }),
         made: None,
-        mint: Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: request },
+        mint: Actor {
+            node: NodeId(1),
+            store: StoreId(1),
+            boot: 1,
+            sequence: request,
+        },
         continuous_since: 1,
         past_entries_max: 10,
         owed: hint_home,
@@ -106,7 +123,10 @@ pub fn delete(request: u64, seen: &Siblings, hint_home: Option<NodeId>) -> Updat
 
 /// Returns a change that adds `elements` to a set.
 pub fn add(request: u64, elements: impl IntoIterator<Item = String>) -> Update {
-    let op = Op::Set(SetOp { adds: elements.into_iter().map(Into::into).collect(), removes: Vec::new() });
+    let op = Op::Set(SetOp {
+        adds: elements.into_iter().map(Into::into).collect(),
+        removes: Vec::new(),
+    });
     let mut update = put(request, "");
     if let Update::Coordinate { write, .. } = &mut update {
         Arc::make_mut(write).value = WriteContent::Changed(Arc::new(Mutation { op, context: None }));
@@ -116,19 +136,23 @@ pub fn add(request: u64, elements: impl IntoIterator<Item = String>) -> Update {
 
 pub fn elements(siblings: &Siblings) -> BTreeSet<String> {
     match MergedValue::of_any(siblings).as_ref().map(|value| value.state()) {
-        Some(State::Set(set)) => {
-            set.elements().map(|element| String::from_utf8_lossy(element).into_owned()).collect()
-        }
+        Some(State::Set(set)) => set
+            .elements()
+            .map(|element| String::from_utf8_lossy(element).into_owned())
+            .collect(),
         _ => BTreeSet::new(),
     }
 }
 
 /// Returns the values as sorted strings.
 pub fn values(siblings: &Siblings) -> Vec<String> {
-    let data = siblings.versions().iter().filter_map(|version| match &version.value {
-        Value::Data(data) => Some(String::from_utf8_lossy(data).into_owned()),
-        Value::Tombstone | Value::DataType(_) => None,
-    });
+    let data = siblings
+        .versions()
+        .iter()
+        .filter_map(|version| match &version.value {
+            Value::Data(data) => Some(String::from_utf8_lossy(data).into_owned()),
+            Value::Tombstone | Value::DataType(_) => None,
+        });
     let mut values: Vec<String> = data.collect();
     values.sort();
     values
@@ -137,7 +161,10 @@ pub fn values(siblings: &Siblings) -> Vec<String> {
 /// Removes the unsolicited completions.
 pub fn without_holds(mut done: Vec<StorageCompletion>) -> Vec<StorageCompletion> {
     done.retain(|completion| {
-        !matches!(completion, StorageCompletion::Holds { .. } | StorageCompletion::Damaged { .. })
+        !matches!(
+            completion,
+            StorageCompletion::Holds { .. } | StorageCompletion::Damaged { .. }
+        )
     });
     done
 }
@@ -168,7 +195,11 @@ impl TestStore {
                 drop(sender.send(done));
             }
         });
-        Self { handle: handle.expect("threads"), completions, next: Cell::new(1) }
+        Self {
+            handle: handle.expect("threads"),
+            completions,
+            next: Cell::new(1),
+        }
     }
 
     pub fn submit(&self, op: StorageOp) -> Ticket {
@@ -183,7 +214,10 @@ impl TestStore {
 
     /// Applies an update, and waits until it is durable.
     pub fn apply(&self, key: &Key, update: Update) -> Result<Result<Change, UpdateError>, StorageError> {
-        let ticket = self.submit(StorageOp::Apply { key: key.clone(), update });
+        let ticket = self.submit(StorageOp::Apply {
+            key: key.clone(),
+            update,
+        });
         let mut outcome = None;
         loop {
             for completion in self.receive() {
@@ -218,7 +252,11 @@ impl TestStore {
     }
 
     pub fn hints_for(&self, home: NodeId, after: Option<&Key>, limit: u32) -> Vec<(Key, Siblings)> {
-        let ticket = self.submit(StorageOp::ScanHints { home, after: after.cloned(), limit });
+        let ticket = self.submit(StorageOp::ScanHints {
+            home,
+            after: after.cloned(),
+            limit,
+        });
         match self.receive().as_slice() {
             [StorageCompletion::Hints { ticket: of, result }] if *of == ticket => {
                 result.clone().expect("readable")
@@ -228,7 +266,10 @@ impl TestStore {
     }
 
     pub fn keys_with_hint_for(&self, home: NodeId) -> Vec<Key> {
-        self.hints_for(home, None, u32::MAX).into_iter().map(|(key, _)| key).collect()
+        self.hints_for(home, None, u32::MAX)
+            .into_iter()
+            .map(|(key, _)| key)
+            .collect()
     }
 
     /// Executes a request that has a single completion.
@@ -253,8 +294,15 @@ impl TestStore {
         let mut after = None;
         loop {
             let page = self.page(scan(after, limit));
-            assert!(page.records.len() <= limit as usize, "{} records", page.records.len());
-            assert!(page.next.is_none() || !page.records.is_empty(), "only the last page may be empty");
+            assert!(
+                page.records.len() <= limit as usize,
+                "{} records",
+                page.records.len()
+            );
+            assert!(
+                page.next.is_none() || !page.records.is_empty(),
+                "only the last page may be empty"
+            );
             keys.extend(page.records.into_iter().map(|(key, _)| key));
             after = page.next;
             pages += 1;
@@ -265,7 +313,8 @@ impl TestStore {
     }
 
     pub fn tombstones(&self) -> Vec<Key> {
-        self.read_pages(3, |after, limit| StorageOp::ScanTombstones { after, limit }).0
+        self.read_pages(3, |after, limit| StorageOp::ScanTombstones { after, limit })
+            .0
     }
 
     /// Saves a cluster state, and waits until it is durable.

@@ -30,7 +30,11 @@ fn the_scan_finds_exactly_the_tombstones() {
     store.apply(&deleted[1], Update::Drop { held }).unwrap().unwrap();
     assert_eq!(store.tombstones(), deleted[2..]);
     drop(store);
-    assert_eq!(start(dir.path()).tombstones(), deleted[2..], "exact after a crash");
+    assert_eq!(
+        start(dir.path()).tombstones(),
+        deleted[2..],
+        "exact after a crash"
+    );
 }
 
 #[test]
@@ -39,10 +43,17 @@ fn a_tombstone_with_a_hint_is_left_out_until_the_hint_is_settled() {
     write_and_delete(&store, &key("alice"), 1, Some(HOME));
     assert_eq!(store.tombstones(), []);
     let delivered = store.read(&key("alice")).expect("readable").digest();
-    let deletion = Update::Settle { home: HOME, delivered, settled: LastHintAction::KeepRecord };
+    let deletion = Update::Settle {
+        home: HOME,
+        delivered,
+        settled: LastHintAction::KeepRecord,
+    };
     store.write(&key("alice"), deletion);
     assert_eq!(store.tombstones(), [key("alice")]);
-    store.apply(&key("alice"), Update::Owe { home: HOME }).unwrap().unwrap();
+    store
+        .apply(&key("alice"), Update::Owe { home: HOME })
+        .unwrap()
+        .unwrap();
     assert_eq!(store.tombstones(), []);
 }
 
@@ -55,10 +66,16 @@ fn a_directory_of_a_release_without_the_index_gets_one() {
     store.close();
 
     let opened = open(dir.path());
-    opened.tamper("meta", |meta| drop(meta.remove(&b"tombstones_indexed"[..]).expect("the key exists")));
+    opened.tamper("meta", |meta| {
+        drop(meta.remove(&b"tombstones_indexed"[..]).expect("the key exists"))
+    });
     opened.tamper("tombstones", |index| index.clear());
     drop(opened);
 
     assert_eq!(start(dir.path()).tombstones(), [key("alice")]);
-    assert_eq!(start(dir.path()).tombstones(), [key("alice")], "built once, maintained since");
+    assert_eq!(
+        start(dir.path()).tombstones(),
+        [key("alice")],
+        "built once, maintained since"
+    );
 }

@@ -15,16 +15,26 @@ impl TestStore {
     /// Returns the root of a tree, retrying until the tree is complete.
     fn root(&self, partition: Partition) -> TreeHash {
         loop {
-            match self.execute(StorageOp::TreeHashes { partition, nodes: vec![TreeNode::ROOT] }) {
-                StorageCompletion::TreeHashes { result: Ok(hashes), .. } => return hashes[0],
-                StorageCompletion::TreeHashes { result: Err(StorageError::Failed), .. } => {}
+            match self.execute(StorageOp::TreeHashes {
+                partition,
+                nodes: vec![TreeNode::ROOT],
+            }) {
+                StorageCompletion::TreeHashes {
+                    result: Ok(hashes), ..
+                } => return hashes[0],
+                StorageCompletion::TreeHashes {
+                    result: Err(StorageError::Failed),
+                    ..
+                } => {}
                 other => panic!("unexpected {other:?}"),
             }
         }
     }
 
     pub fn roots(&self) -> Vec<TreeHash> {
-        (0..PARTITIONS).map(|partition| self.root(Partition(partition))).collect()
+        (0..PARTITIONS)
+            .map(|partition| self.root(Partition(partition)))
+            .collect()
     }
 
     fn leaf(&self, partition: Partition, leaf: Leaf) -> Vec<(Key, Digest)> {
@@ -73,14 +83,22 @@ fn several_leaves_have_the_keys_of_each_one_in_any_order_and_with_gaps() {
         let mut tokens: Vec<_> = keys().iter().map(Key::token).collect();
         tokens.retain(|token| token.partition(PARTITIONS) == partition);
         tokens.sort();
-        let all: Vec<Leaf> = tokens.into_iter().map(|token| Leaf::of(token, PARTITIONS)).collect();
+        let all: Vec<Leaf> = tokens
+            .into_iter()
+            .map(|token| Leaf::of(token, PARTITIONS))
+            .collect();
         found += store.leaves(partition, all.clone()).len();
         for leaves in [
             all.iter().copied().step_by(2).collect::<Vec<_>>(),
             all.iter().copied().rev().collect(),
-            all.iter().flat_map(|&leaf| [Leaf(leaf.0.saturating_sub(1)), leaf, leaf]).collect(),
+            all.iter()
+                .flat_map(|&leaf| [Leaf(leaf.0.saturating_sub(1)), leaf, leaf])
+                .collect(),
         ] {
-            let one_by_one: Vec<_> = leaves.iter().flat_map(|&leaf| store.leaf(partition, leaf)).collect();
+            let one_by_one: Vec<_> = leaves
+                .iter()
+                .flat_map(|&leaf| store.leaf(partition, leaf))
+                .collect();
             assert_eq!(store.leaves(partition, leaves), one_by_one);
         }
     }
@@ -106,7 +124,11 @@ fn a_dropped_record_is_removed_from_its_tree() {
     let change = store.write(&key("alice"), put_with_hint(1, "milk", Some(HOME)));
     assert_ne!(store.roots(), empty);
     let delivered = change.siblings.digest();
-    let deletion = Update::Settle { home: HOME, delivered, settled: LastHintAction::DropRecord };
+    let deletion = Update::Settle {
+        home: HOME,
+        delivered,
+        settled: LastHintAction::DropRecord,
+    };
     store.write(&key("alice"), deletion);
     assert_eq!(store.roots(), empty);
 }
@@ -115,11 +137,23 @@ fn a_dropped_record_is_removed_from_its_tree() {
 fn the_first_and_the_last_leaf_of_the_ring_are_scanned() {
     let dir = TempDir::new().expect("a directory");
     let ends = [key("266333"), key("114156")];
-    let places =
-        ends.each_ref().map(|key| (key.token().partition(PARTITIONS), Leaf::of(key.token(), PARTITIONS)));
-    assert_eq!(places, [(Partition(0), Leaf(0)), (Partition(PARTITIONS - 1), Leaf(u16::MAX))]);
+    let places = ends.each_ref().map(|key| {
+        (
+            key.token().partition(PARTITIONS),
+            Leaf::of(key.token(), PARTITIONS),
+        )
+    });
+    assert_eq!(
+        places,
+        [
+            (Partition(0), Leaf(0)),
+            (Partition(PARTITIONS - 1), Leaf(u16::MAX))
+        ]
+    );
     let store = start(dir.path());
-    ends.iter().zip(1..).for_each(|(key, n)| drop(store.write(key, put(n, "milk"))));
+    ends.iter()
+        .zip(1..)
+        .for_each(|(key, n)| drop(store.write(key, put(n, "milk"))));
     drop(store);
     let store = start(dir.path());
     assert_eq!(store.roots(), store.expected(&ends));
@@ -133,10 +167,22 @@ fn a_partition_that_the_ring_does_not_have_has_no_tree() {
     let dir = TempDir::new().expect("a directory");
     let store = start_with_records(&dir);
     let partition = Partition(PARTITIONS);
-    store.submit(StorageOp::TreeHashes { partition, nodes: vec![TreeNode::ROOT] });
-    assert!(matches!(store.receive()[0], StorageCompletion::TreeHashes { result: Err(_), .. }));
-    store.submit(StorageOp::LeafKeys { partition, leaves: vec![Leaf(0)] });
-    assert!(matches!(store.receive()[0], StorageCompletion::LeafKeys { result: Err(_), .. }));
+    store.submit(StorageOp::TreeHashes {
+        partition,
+        nodes: vec![TreeNode::ROOT],
+    });
+    assert!(matches!(
+        store.receive()[0],
+        StorageCompletion::TreeHashes { result: Err(_), .. }
+    ));
+    store.submit(StorageOp::LeafKeys {
+        partition,
+        leaves: vec![Leaf(0)],
+    });
+    assert!(matches!(
+        store.receive()[0],
+        StorageCompletion::LeafKeys { result: Err(_), .. }
+    ));
 }
 
 #[test]

@@ -42,7 +42,12 @@ const MEMORY_MAX: u64 = 64 << 10;
 /// The program exits after `last` tickets have been synced.
 pub fn program(dir: &Path, tracer: &[&OsStr], last: u64) -> Command {
     let this = std::env::current_exe().expect("this binary");
-    let arguments = [this.as_os_str(), "--exact".as_ref(), TEST.as_ref(), "--nocapture".as_ref()];
+    let arguments = [
+        this.as_os_str(),
+        "--exact".as_ref(),
+        TEST.as_ref(),
+        "--nocapture".as_ref(),
+    ];
     let mut all = tracer.iter().copied().chain(arguments);
     let mut command = Command::new(all.next().expect("a program"));
     command.args(all).env(DIRECTORY, dir).env(LAST, last.to_string());
@@ -53,7 +58,10 @@ pub fn program(dir: &Path, tracer: &[&OsStr], last: u64) -> Command {
 #[test]
 fn writes_until_it_is_killed() {
     if let Some(dir) = std::env::var_os(DIRECTORY) {
-        let last = std::env::var(LAST).expect("the parent sets this variable too").parse().expect("a number");
+        let last = std::env::var(LAST)
+            .expect("the parent sets this variable too")
+            .parse()
+            .expect("a number");
         write(&PathBuf::from(dir), last);
     }
 }
@@ -78,11 +86,15 @@ impl Promises {
     }
 
     pub fn read_line(&mut self, line: &str) {
-        let number = |prefix| line.strip_prefix(prefix).and_then(|number: &str| number.parse().ok());
+        let number = |prefix| {
+            line.strip_prefix(prefix)
+                .and_then(|number: &str| number.parse().ok())
+        };
         if let Some(through) = number(SYNCED) {
             self.through.insert(self.boot, through);
         }
-        self.refused.extend(number(REFUSED).map(|ticket| (self.boot, ticket)));
+        self.refused
+            .extend(number(REFUSED).map(|ticket| (self.boot, ticket)));
         self.boot = number(BOOT).unwrap_or(self.boot);
         self.store = number(STORE).or(self.store);
         self.kept = number(KEPT).unwrap_or(self.kept);
@@ -100,7 +112,11 @@ impl Promises {
             "nothing is lost, so it is the same store"
         );
         let state = opened.cluster.as_ref().map_or(0, |cluster| cluster.staged.count);
-        assert!(state >= self.kept, "state {state}, although {} was saved", self.kept);
+        assert!(
+            state >= self.kept,
+            "state {state}, although {} was saved",
+            self.kept
+        );
         let store = TestStore::start(opened);
         let mut tombstones: Vec<Key> = Vec::new();
         for (boot, through) in &self.through {
@@ -109,11 +125,18 @@ impl Promises {
                 let name = name(*boot, ticket);
                 if is_addition(ticket) {
                     let set = store.read(&set_key(*boot, ticket)).expect("readable");
-                    assert!(elements(&set).contains(&name), "the element {name} of {through} is missing");
+                    assert!(
+                        elements(&set).contains(&name),
+                        "the element {name} of {through} is missing"
+                    );
                     continue;
                 }
                 let siblings = store.read(&key(&name)).expect("readable");
-                let expected = if is_delete(ticket) { vec![] } else { vec![name.clone()] };
+                let expected = if is_delete(ticket) {
+                    vec![]
+                } else {
+                    vec![name.clone()]
+                };
                 assert!(
                     !siblings.is_empty() && values(&siblings) == expected,
                     "{name} of {through} is missing"
@@ -121,13 +144,22 @@ impl Promises {
             }
             let candidates = (1..=through + IN_FLIGHT).map(|ticket| key(&name(*boot, ticket)));
             tombstones.extend(candidates.filter(|key| {
-                store.read(key).is_ok_and(|siblings| !siblings.is_empty() && !siblings.is_found())
+                store
+                    .read(key)
+                    .is_ok_and(|siblings| !siblings.is_empty() && !siblings.is_found())
             }));
         }
         tombstones.sort();
         let all_tombstones = store.tombstones();
-        assert!(all_tombstones.iter().all(|key| store.read(key).is_ok_and(|siblings| !siblings.is_found())));
-        let indexed: Vec<Key> = all_tombstones.into_iter().filter(|key| tombstones.contains(key)).collect();
+        assert!(
+            all_tombstones
+                .iter()
+                .all(|key| store.read(key).is_ok_and(|siblings| !siblings.is_found()))
+        );
+        let indexed: Vec<Key> = all_tombstones
+            .into_iter()
+            .filter(|key| tombstones.contains(key))
+            .collect();
         assert_eq!(indexed, tombstones);
     }
 }
@@ -164,7 +196,9 @@ fn name(boot: u64, ticket: u64) -> String {
 /// Keeps writes in flight and reports each synced ticket up to `last`, then exits as if killed. Also exits if
 /// the store fails or cannot be opened, because a node would then reopen it.
 fn write(dir: &Path, last: u64) -> ! {
-    let Ok(opened) = Store::open(dir, &identity()) else { std::process::exit(0) };
+    let Ok(opened) = Store::open(dir, &identity()) else {
+        std::process::exit(0)
+    };
     opened.set_memory_max(MEMORY_MAX);
     let boot = opened.number;
     if boot.is_multiple_of(2) {
@@ -193,13 +227,22 @@ fn write(dir: &Path, last: u64) -> ! {
                 let padding =
                     (submitted % TICKETS_PER_SET < 12).then(|| "x".repeat(SMALL_BYTES_MAX as usize));
                 let update = add(submitted, padding.into_iter().chain([name]));
-                store.submit(StorageOp::Apply { key: set_key(boot, submitted), update });
+                store.submit(StorageOp::Apply {
+                    key: set_key(boot, submitted),
+                    update,
+                });
                 continue;
             }
             let write = put(submitted, &name);
-            let update =
-                if is_delete(submitted) { delete(submitted, &Siblings::default(), None) } else { write };
-            store.submit(StorageOp::Apply { key: key(&name), update });
+            let update = if is_delete(submitted) {
+                delete(submitted, &Siblings::default(), None)
+            } else {
+                write
+            };
+            store.submit(StorageOp::Apply {
+                key: key(&name),
+                update,
+            });
         }
         for completion in store.receive() {
             match completion {
@@ -207,7 +250,10 @@ fn write(dir: &Path, last: u64) -> ! {
                     completed = completed.max(now.0);
                     report(&format!("{SYNCED}{}", now.0));
                 }
-                StorageCompletion::Applied { ticket, result: Err(_) } => {
+                StorageCompletion::Applied {
+                    ticket,
+                    result: Err(_),
+                } => {
                     completed = completed.max(ticket.0);
                     report(&format!("{REFUSED}{}", ticket.0));
                 }

@@ -56,7 +56,11 @@ pub struct BitReader<'a> {
 
 impl<'a> BitReader<'a> {
     pub fn new(bytes: &'a [u8]) -> Self {
-        Self { bytes, pending: 0, pending_width: 0 }
+        Self {
+            bytes,
+            pending: 0,
+            pending_width: 0,
+        }
     }
 
     pub fn is_at_end(&self) -> bool {
@@ -66,8 +70,9 @@ impl<'a> BitReader<'a> {
     /// Reads a number of `width` bits, at most 64.
     pub fn fixed(&mut self, width: u32) -> Result<u64, DecodeError> {
         while self.pending_width < width {
-            let byte =
-                self.bytes.split_off_first().ok_or(DecodeError::Missing { field: "the end of a context" })?;
+            let byte = self.bytes.split_off_first().ok_or(DecodeError::Missing {
+                field: "the end of a context",
+            })?;
             self.pending |= u128::from(*byte) << self.pending_width;
             self.pending_width += 8;
         }
@@ -87,6 +92,9 @@ impl<'a> BitReader<'a> {
                 });
             }
         }
-        Err(DecodeError::TooMany { what: "bits of a number in a context", max: 64 })
+        Err(DecodeError::TooMany {
+            what: "bits of a number in a context",
+            max: 64,
+        })
     }
 }

@@ -34,14 +34,21 @@ pub fn encode(vector: &VersionVector) -> Vec<u8> {
         out.variable(dots.len() as u64, USUAL_COUNT_WIDTH);
         let mut boot = 0;
         let numbers = |&Dot { actor, counter }| {
-            [actor.boot - std::mem::replace(&mut boot, actor.boot), actor.sequence, counter]
+            [
+                actor.boot - std::mem::replace(&mut boot, actor.boot),
+                actor.sequence,
+                counter,
+            ]
         };
         let entries: Vec<[u64; 3]> = dots.iter().map(numbers).collect();
         let widths = [0, 1, 2].map(|column| median_width(&entries, column).clamp(WIDTHS_MIN[column], 63));
         for (width, min) in widths.into_iter().zip(WIDTHS_MIN) {
             out.fixed((width - min).into(), WIDTH_BITS);
         }
-        for (number, width) in entries.into_iter().flat_map(|entry| entry.into_iter().zip(widths)) {
+        for (number, width) in entries
+            .into_iter()
+            .flat_map(|entry| entry.into_iter().zip(widths))
+        {
             out.variable(number, width);
         }
     }
@@ -68,12 +75,19 @@ pub fn decode(body: &[u8]) -> Result<VersionVector, DecodeError> {
         let mut boot = 0_u64;
         for _ in 0..count {
             let step = bits.variable(widths[0])?;
-            boot = boot
-                .checked_add(step)
-                .ok_or(DecodeError::OutOfRange { field: "boot of a dot", got: step })?;
+            boot = boot.checked_add(step).ok_or(DecodeError::OutOfRange {
+                field: "boot of a dot",
+                got: step,
+            })?;
             let sequence = bits.variable(widths[1])?;
             let counter = bits.variable(widths[2])?;
-            dots.push(Dot::try_from(proto::Dot { node, store, boot, sequence, counter })?);
+            dots.push(Dot::try_from(proto::Dot {
+                node,
+                store,
+                boot,
+                sequence,
+                counter,
+            })?);
         }
     }
     // In a sorted vector, each insertion is an append.

@@ -19,7 +19,17 @@ use crate::proto::{self, staged_change};
 
 impl From<&Cluster> for proto::Cluster {
     fn from(cluster: &Cluster) -> Self {
-        let Cluster { members, ring, staged, fence, n, founding, props, types, metadata } = cluster;
+        let Cluster {
+            members,
+            ring,
+            staged,
+            fence,
+            n,
+            founding,
+            props,
+            types,
+            metadata,
+        } = cluster;
         Self {
             members: Some(members.iter().map(encode_member).collect()),
             ring: Some(ring.into()),
@@ -37,7 +47,17 @@ impl From<&Cluster> for proto::Cluster {
 impl TryFrom<proto::Cluster> for Cluster {
     type Error = DecodeError;
     fn try_from(cluster: proto::Cluster) -> Result<Self> {
-        let proto::Cluster { members, ring, staged, n, founding, fence, props, types, metadata } = cluster;
+        let proto::Cluster {
+            members,
+            ring,
+            staged,
+            n,
+            founding,
+            fence,
+            props,
+            types,
+            metadata,
+        } = cluster;
         let ring = required("cluster.ring", ring)?;
         let staged = required("cluster.staged", staged)?;
         let members = decode_list("members", present("cluster.members", members)?, decode_member)?;
@@ -45,21 +65,46 @@ impl TryFrom<proto::Cluster> for Cluster {
         let ring = Ring::with_founding_n(&ring, n);
         let metadata: Metadata = decode_list("metadata entries", metadata.unwrap_or_default(), decode_entry)?;
         // Properties may have been set under a higher N that has since been reverted.
-        let n_max = if metadata.contains_key(&b"cluster-n"[..]) { u8::MAX } else { n };
+        let n_max = if metadata.contains_key(&b"cluster-n"[..]) {
+            u8::MAX
+        } else {
+            n
+        };
         let decode_props = |written| props::decode_checked(written, n_max);
         let props = decode_list("buckets with properties", props.unwrap_or_default(), decode_props)?;
         let types = decode_list("bucket types", types.unwrap_or_default(), |written| {
             props::decode_type(written, n_max)
         })?;
-        Ok(Self { members, ring, staged, fence, n, founding, props, types, metadata })
+        Ok(Self {
+            members,
+            ring,
+            staged,
+            fence,
+            n,
+            founding,
+            props,
+            types,
+            metadata,
+        })
     }
 }
 
 codes!(STATUSES: MemberStatus => proto::MemberStatus { Joining, Member, Leaving, Left, Removed });
 
 fn encode_member((node, member): (&NodeId, &Member)) -> proto::Member {
-    let Member { status, contact, share, progress, boots, lost } = member;
-    let Register { count, by, value: is_lost } = *lost;
+    let Member {
+        status,
+        contact,
+        share,
+        progress,
+        boots,
+        lost,
+    } = member;
+    let Register {
+        count,
+        by,
+        value: is_lost,
+    } = *lost;
     proto::Member {
         node: node.0,
         status: to_code(STATUSES, *status),
@@ -67,12 +112,24 @@ fn encode_member((node, member): (&NodeId, &Member)) -> proto::Member {
         share: Some(share.into()),
         progress: Some(progress.into()),
         boots: Some(boots.iter().map(encode_boot).collect()),
-        lost: Some(proto::LossRegister { count, by: by.0, is_lost }),
+        lost: Some(proto::LossRegister {
+            count,
+            by: by.0,
+            is_lost,
+        }),
     }
 }
 
 fn decode_member(member: proto::Member) -> Result<(NodeId, Member)> {
-    let proto::Member { node, status, contact, share, progress, boots, lost } = member;
+    let proto::Member {
+        node,
+        status,
+        contact,
+        share,
+        progress,
+        boots,
+        lost,
+    } = member;
     let proto::LossRegister { count, by, is_lost } = lost.unwrap_or_default();
     let member = Member {
         contact: required("member.contact", contact)?,
@@ -80,51 +137,98 @@ fn decode_member(member: proto::Member) -> Result<(NodeId, Member)> {
         status: from_code("member status", STATUSES, status)?,
         progress: required("member.progress", progress)?,
         boots: decode_list("stores of a member", present("member.boots", boots)?, decode_boot)?,
-        lost: Register { count, by: NodeId(by), value: is_lost },
+        lost: Register {
+            count,
+            by: NodeId(by),
+            value: is_lost,
+        },
     };
     Ok((NodeId(node), member))
 }
 
 fn encode_boot((store, LastBoot { number, lives }): (&StoreId, &LastBoot)) -> proto::LastBoot {
-    proto::LastBoot { store: store.0, number: *number, lives: lives.iter().copied().collect() }
+    proto::LastBoot {
+        store: store.0,
+        number: *number,
+        lives: lives.iter().copied().collect(),
+    }
 }
 
 fn decode_boot(proto::LastBoot { store, number, lives }: proto::LastBoot) -> Result<(StoreId, LastBoot)> {
     check_limit("boots of one number", lives.len(), LIVES_MAX)?;
-    Ok((StoreId(store), LastBoot { number, lives: lives.into_iter().collect() }))
+    Ok((
+        StoreId(store),
+        LastBoot {
+            number,
+            lives: lives.into_iter().collect(),
+        },
+    ))
 }
 
 impl From<&Register<Contact>> for proto::Contact {
-    fn from(Register { count, by, value: Contact { name, address } }: &Register<Contact>) -> Self {
-        Self { count: *count, by: by.0, name: name.clone(), address: address.clone() }
+    fn from(
+        Register {
+            count,
+            by,
+            value: Contact { name, address },
+        }: &Register<Contact>,
+    ) -> Self {
+        Self {
+            count: *count,
+            by: by.0,
+            name: name.clone(),
+            address: address.clone(),
+        }
     }
 }
 
 impl TryFrom<proto::Contact> for Register<Contact> {
     type Error = DecodeError;
-    fn try_from(proto::Contact { count, by, name, address }: proto::Contact) -> Result<Self> {
+    fn try_from(
+        proto::Contact {
+            count,
+            by,
+            name,
+            address,
+        }: proto::Contact,
+    ) -> Result<Self> {
         check_limit("bytes of a member's name", name.len(), NAME_BYTES_MAX)?;
         check_limit("bytes of a member's address", address.len(), ADDRESS_BYTES_MAX)?;
-        Ok(Self { count, by: NodeId(by), value: Contact { name, address } })
+        Ok(Self {
+            count,
+            by: NodeId(by),
+            value: Contact { name, address },
+        })
     }
 }
 
 impl From<&Register<Share>> for proto::WrittenShare {
     fn from(Register { count, by, value }: &Register<Share>) -> Self {
-        Self { count: *count, by: by.0, share: Some(value.into()) }
+        Self {
+            count: *count,
+            by: by.0,
+            share: Some(value.into()),
+        }
     }
 }
 
 impl TryFrom<proto::WrittenShare> for Register<Share> {
     type Error = DecodeError;
     fn try_from(proto::WrittenShare { count, by, share }: proto::WrittenShare) -> Result<Self> {
-        Ok(Self { count, by: NodeId(by), value: required("member.share.share", share)? })
+        Ok(Self {
+            count,
+            by: NodeId(by),
+            value: required("member.share.share", share)?,
+        })
     }
 }
 
 impl From<&Share> for proto::Share {
     fn from(Share { weight, zone }: &Share) -> Self {
-        Self { weight: u32::from(*weight), zone: zone.clone() }
+        Self {
+            weight: u32::from(*weight),
+            zone: zone.clone(),
+        }
     }
 }
 
@@ -132,17 +236,30 @@ impl TryFrom<proto::Share> for Share {
     type Error = DecodeError;
     fn try_from(proto::Share { weight, zone }: proto::Share) -> Result<Self> {
         check_limit("bytes of a zone", zone.len(), NAME_BYTES_MAX)?;
-        Ok(Self { weight: narrow("weight", weight)?, zone })
+        Ok(Self {
+            weight: narrow("weight", weight)?,
+            zone,
+        })
     }
 }
 
-const _: () =
-    assert!(PARTITIONS_MAX == Ring::PARTITIONS_MAX as usize, "the limit must equal that of the ring");
+const _: () = assert!(
+    PARTITIONS_MAX == Ring::PARTITIONS_MAX as usize,
+    "the limit must equal that of the ring"
+);
 
 impl From<&Progress> for proto::Progress {
-    fn from(Progress { seen: RingVersion { epoch, fingerprint }, received }: &Progress) -> Self {
+    fn from(
+        Progress {
+            seen: RingVersion { epoch, fingerprint },
+            received,
+        }: &Progress,
+    ) -> Self {
         Self {
-            seen: Some(proto::RingVersion { epoch: epoch.0, fingerprint: *fingerprint }),
+            seen: Some(proto::RingVersion {
+                epoch: epoch.0,
+                fingerprint: *fingerprint,
+            }),
             received: received.iter().map(|partition| partition.0).collect(),
         }
     }
@@ -154,7 +271,13 @@ impl TryFrom<proto::Progress> for Progress {
         let proto::RingVersion { epoch, fingerprint } = present("progress.seen", seen)?;
         check_limit("partitions", received.len(), PARTITIONS_MAX)?;
         let received = received.into_iter().map(Partition).collect();
-        Ok(Self { seen: RingVersion { epoch: RingEpoch(epoch), fingerprint }, received })
+        Ok(Self {
+            seen: RingVersion {
+                epoch: RingEpoch(epoch),
+                fingerprint,
+            },
+            received,
+        })
     }
 }
 
@@ -163,8 +286,13 @@ codes!(PHASES: Phase => proto::Phase { Copying, Switching });
 impl From<&Ring> for proto::Ring {
     fn from(ring: &Ring) -> Self {
         let position: BTreeMap<NodeId, u32> = ring.members().iter().copied().zip(0..).collect();
-        let positions =
-            |owners: &[NodeId]| owners.iter().filter_map(|owner| position.get(owner)).copied().collect();
+        let positions = |owners: &[NodeId]| {
+            owners
+                .iter()
+                .filter_map(|owner| position.get(owner))
+                .copied()
+                .collect()
+        };
         let next = ring.phase().zip(ring.next_homes());
         let len = ring.owners().len();
         let has_one_home_each =
@@ -185,12 +313,21 @@ impl From<&Ring> for proto::Ring {
 impl TryFrom<proto::Ring> for Ring {
     type Error = DecodeError;
     fn try_from(
-        proto::Ring { epoch, nodes, owners: positions, next, partitions }: proto::Ring,
+        proto::Ring {
+            epoch,
+            nodes,
+            owners: positions,
+            next,
+            partitions,
+        }: proto::Ring,
     ) -> Result<Self> {
         let nodes = decode_nodes(nodes)?;
         let owners = decode_owners(&nodes, &positions)?;
         let decode_next = |proto::NextOwners { phase, owners }| {
-            Ok::<_, DecodeError>((from_code("phase", PHASES, phase)?, decode_owners(&nodes, &owners)?))
+            Ok::<_, DecodeError>((
+                from_code("phase", PHASES, phase)?,
+                decode_owners(&nodes, &owners)?,
+            ))
         };
         let refused = |_| out_of_range("ring.owners", positions.len());
         let epoch = RingEpoch(epoch);
@@ -206,7 +343,9 @@ impl TryFrom<proto::Ring> for Ring {
 fn decode_owners(nodes: &[NodeId], positions: &[u32]) -> Result<Vec<NodeId>> {
     check_limit("homes", positions.len(), HOMES_MAX)?;
     let owner = |&position: &u32| {
-        let node = usize::try_from(position).ok().and_then(|position| nodes.get(position));
+        let node = usize::try_from(position)
+            .ok()
+            .and_then(|position| nodes.get(position));
         node.copied().ok_or_else(|| out_of_range("owner", position))
     };
     positions.iter().map(owner).collect()
@@ -214,15 +353,27 @@ fn decode_owners(nodes: &[NodeId], positions: &[u32]) -> Result<Vec<NodeId>> {
 
 impl From<&Register<BTreeMap<NodeId, Change>>> for proto::StagedChanges {
     fn from(Register { count, by, value }: &Register<BTreeMap<NodeId, Change>>) -> Self {
-        Self { count: *count, by: by.0, changes: Some(value.iter().map(encode_staged).collect()) }
+        Self {
+            count: *count,
+            by: by.0,
+            changes: Some(value.iter().map(encode_staged).collect()),
+        }
     }
 }
 
 impl TryFrom<proto::StagedChanges> for Register<BTreeMap<NodeId, Change>> {
     type Error = DecodeError;
     fn try_from(proto::StagedChanges { count, by, changes }: proto::StagedChanges) -> Result<Self> {
-        let value = decode_list("staged changes", present("staged.changes", changes)?, decode_staged)?;
-        Ok(Self { count, by: NodeId(by), value })
+        let value = decode_list(
+            "staged changes",
+            present("staged.changes", changes)?,
+            decode_staged,
+        )?;
+        Ok(Self {
+            count,
+            by: NodeId(by),
+            value,
+        })
     }
 }
 
@@ -239,7 +390,10 @@ pub fn encode_staged((node, change): (&NodeId, &Change)) -> proto::StagedChange 
             departure: to_code(DEPARTURES, *departure),
         }),
     };
-    proto::StagedChange { node: node.0, change: Some(change) }
+    proto::StagedChange {
+        node: node.0,
+        change: Some(change),
+    }
 }
 
 pub fn decode_staged(proto::StagedChange { node, change }: proto::StagedChange) -> Result<(NodeId, Change)> {
@@ -248,9 +402,10 @@ pub fn decode_staged(proto::StagedChange { node, change }: proto::StagedChange) 
         staged_change::Change::Reshare(share) => Change::Reshare(share.try_into()?),
         staged_change::Change::Leave(()) => Change::Leave,
         staged_change::Change::Remove(()) => Change::Remove,
-        staged_change::Change::Replace(proto::Replacement { with, departure }) => {
-            Change::Replace { with: NodeId(with), departure: from_code("departure", DEPARTURES, departure)? }
-        }
+        staged_change::Change::Replace(proto::Replacement { with, departure }) => Change::Replace {
+            with: NodeId(with),
+            departure: from_code("departure", DEPARTURES, departure)?,
+        },
     };
     Ok((NodeId(node), change))
 }
@@ -258,12 +413,29 @@ pub fn decode_staged(proto::StagedChange { node, change }: proto::StagedChange) 
 pub fn encode_entry((name, entry): (&Vec<u8>, &Register<Option<MetadataValue>>)) -> proto::MetadataEntry {
     let Register { count, by, value } = entry;
     let value = value.as_ref().map(|value| copy(&value.0));
-    proto::MetadataEntry { name: copy(name), count: *count, by: by.0, value }
+    proto::MetadataEntry {
+        name: copy(name),
+        count: *count,
+        by: by.0,
+        value,
+    }
 }
 
 fn decode_entry(entry: proto::MetadataEntry) -> Result<(Vec<u8>, Register<Option<MetadataValue>>)> {
-    let proto::MetadataEntry { name, count, by, value } = entry;
+    let proto::MetadataEntry {
+        name,
+        count,
+        by,
+        value,
+    } = entry;
     check_limit("bytes of an entry's name", name.len(), METADATA_NAME_BYTES_MAX)?;
     let value = value.map(|value| MetadataValue(value.into()));
-    Ok((name.into(), Register { count, by: NodeId(by), value }))
+    Ok((
+        name.into(),
+        Register {
+            count,
+            by: NodeId(by),
+            value,
+        },
+    ))
 }

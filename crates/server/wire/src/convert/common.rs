@@ -15,13 +15,23 @@ impl From<&Key> for proto::Key {
         // Sharing one buffer between all names saves allocations.
         let mut names = Bytes::from([bucket_type.unwrap_or_default(), key.bucket(), key.key()].concat());
         let bucket_type = bucket_type.map(|name| names.split_to(name.len()));
-        Self { bucket_type, bucket: names.split_to(key.bucket().len()), key: names }
+        Self {
+            bucket_type,
+            bucket: names.split_to(key.bucket().len()),
+            key: names,
+        }
     }
 }
 
 impl TryFrom<proto::Key> for Key {
     type Error = DecodeError;
-    fn try_from(proto::Key { bucket_type, bucket, key }: proto::Key) -> Result<Self> {
+    fn try_from(
+        proto::Key {
+            bucket_type,
+            bucket,
+            key,
+        }: proto::Key,
+    ) -> Result<Self> {
         let bucket_type = bucket_type.as_deref().unwrap_or(Self::DEFAULT_TYPE);
         check_parts([bucket_type, &bucket, &key])?;
         Ok(Self::typed(bucket_type, &bucket, &key))
@@ -29,27 +39,63 @@ impl TryFrom<proto::Key> for Key {
 }
 
 impl From<&Dot> for proto::Dot {
-    fn from(&Dot { actor: Actor { node, store, boot, sequence }, counter }: &Dot) -> Self {
-        Self { node: node.0, store: store.0, boot, sequence, counter }
+    fn from(
+        &Dot {
+            actor:
+                Actor {
+                    node,
+                    store,
+                    boot,
+                    sequence,
+                },
+            counter,
+        }: &Dot,
+    ) -> Self {
+        Self {
+            node: node.0,
+            store: store.0,
+            boot,
+            sequence,
+            counter,
+        }
     }
 }
 
 impl TryFrom<proto::Dot> for Dot {
     type Error = DecodeError;
-    fn try_from(proto::Dot { node, store, boot, sequence, counter }: proto::Dot) -> Result<Self> {
+    fn try_from(
+        proto::Dot {
+            node,
+            store,
+            boot,
+            sequence,
+            counter,
+        }: proto::Dot,
+    ) -> Result<Self> {
         if counter == 0 {
             return Err(DecodeError::ZeroCounter);
         }
         if counter > Self::COUNTER_MAX {
             return Err(out_of_range("counter of a dot", counter));
         }
-        Ok(Self { actor: Actor { node: NodeId(node), store: StoreId(store), boot, sequence }, counter })
+        Ok(Self {
+            actor: Actor {
+                node: NodeId(node),
+                store: StoreId(store),
+                boot,
+                sequence,
+            },
+            counter,
+        })
     }
 }
 
 impl From<&VersionVector> for proto::VersionVector {
     fn from(vector: &VersionVector) -> Self {
-        Self { dots: encode_all(vector.entries()), latest: vector.latest().0 }
+        Self {
+            dots: encode_all(vector.entries()),
+            latest: vector.latest().0,
+        }
     }
 }
 

@@ -43,7 +43,13 @@ impl From<&DataType> for proto::DataType {
 
 impl TryFrom<proto::DataType> for DataType {
     type Error = DecodeError;
-    fn try_from(proto::DataType { clock, state, deferred }: proto::DataType) -> Result<Self> {
+    fn try_from(
+        proto::DataType {
+            clock,
+            state,
+            deferred,
+        }: proto::DataType,
+    ) -> Result<Self> {
         let clock: VersionVector = required("data_type.clock", clock)?;
         let positions = ClockPositions(&clock);
         let state = match choice("data_type.state", state)? {
@@ -71,7 +77,8 @@ impl ClockPositions<'_> {
     }
 
     fn numbers(&self, dots: &[Dot]) -> impl Iterator<Item = u64> + Clone {
-        dots.iter().flat_map(|dot| [u64::from(self.position(dot.actor)), dot.counter])
+        dots.iter()
+            .flat_map(|dot| [u64::from(self.position(dot.actor)), dot.counter])
     }
 
     fn encode_dots(&self, dots: &[Dot]) -> Vec<u64> {
@@ -79,7 +86,9 @@ impl ClockPositions<'_> {
     }
 
     fn decode_dot(&self, position: u64, counter: u64) -> Result<Dot> {
-        let entry = usize::try_from(position).ok().and_then(|position| self.0.entries().get(position));
+        let entry = usize::try_from(position)
+            .ok()
+            .and_then(|position| self.0.entries().get(position));
         let last = *entry.ok_or_else(|| out_of_range("position of an actor", position))?;
         match counter {
             0 => Err(DecodeError::ZeroCounter),
@@ -93,15 +102,26 @@ impl ClockPositions<'_> {
         if !rest.is_empty() {
             return Err(out_of_range("numbers of dots", numbers.len()));
         }
-        pairs.iter().map(|&[position, counter]| self.decode_dot(position, counter)).collect()
+        pairs
+            .iter()
+            .map(|&[position, counter]| self.decode_dot(position, counter))
+            .collect()
     }
 
     fn encode_counter(&self, Counter(counts): &Counter) -> proto::CountList {
-        counts.iter().map(|(&actor, count)| self.encode_count(actor, count)).collect()
+        counts
+            .iter()
+            .map(|(&actor, count)| self.encode_count(actor, count))
+            .collect()
     }
 
     fn encode_count(&self, actor: Actor, count: &Count) -> proto::Count {
-        let Count { counter, increments, decrements, ref recent } = *count;
+        let Count {
+            counter,
+            increments,
+            decrements,
+            ref recent,
+        } = *count;
         let (increments_high, increments_low) = to_halves(increments);
         let (decrements_high, decrements_low) = to_halves(decrements);
         proto::Count {
@@ -138,7 +158,9 @@ impl ClockPositions<'_> {
                 counter: dot.counter,
                 increments: from_halves(increments_high, increments_low),
                 decrements: from_halves(decrements_high, decrements_low),
-                recent: recent.map(|(request, amount)| RecentRequest { request, amount }).collect(),
+                recent: recent
+                    .map(|(request, amount)| RecentRequest { request, amount })
+                    .collect(),
             };
             Ok((dot.actor, count))
         };
@@ -164,7 +186,11 @@ impl ClockPositions<'_> {
     }
 
     fn encode_register(&self, Register(values): &Register) -> proto::ElementList {
-        self.encode_elements(values.iter().map(|(dot, value)| (&value[..], std::slice::from_ref(dot))))
+        self.encode_elements(
+            values
+                .iter()
+                .map(|(dot, value)| (&value[..], std::slice::from_ref(dot))),
+        )
     }
 
     fn decode_register(&self, register: proto::ElementList) -> Result<Register> {
@@ -185,9 +211,9 @@ impl ClockPositions<'_> {
                 FieldValue::Counter(counter) => map_entry::Value::Counter(self.encode_counter(counter)),
                 FieldValue::Register(values) => map_entry::Value::Register(self.encode_register(values)),
                 FieldValue::Map(map) => map_entry::Value::Map(self.encode_map(map)),
-                FieldValue::Flag(Flag(dots)) => {
-                    map_entry::Value::Flag(proto::Dots { dots: self.encode_dots(dots.dots()) })
-                }
+                FieldValue::Flag(Flag(dots)) => map_entry::Value::Flag(proto::Dots {
+                    dots: self.encode_dots(dots.dots()),
+                }),
                 FieldValue::Set(set) => map_entry::Value::Set(self.encode_set(set)),
             }),
         };
@@ -196,7 +222,11 @@ impl ClockPositions<'_> {
 
     fn decode_map(&self, map: proto::MapEntryList, depth: usize) -> Result<Map> {
         check_limit("maps within maps", depth, DEPTH_MAX)?;
-        let entry = |proto::MapEntry { name, presence, value }| {
+        let entry = |proto::MapEntry {
+                         name,
+                         presence,
+                         value,
+                     }| {
             let presence = self.decode_dots(&presence)?;
             let value = match choice("entry.value", value)? {
                 map_entry::Value::Counter(counter) => FieldValue::Counter(self.decode_counter(counter)?),
@@ -205,7 +235,13 @@ impl ClockPositions<'_> {
                 map_entry::Value::Flag(flag) => FieldValue::Flag(Flag(self.decode_dots(&flag.dots)?)),
                 map_entry::Value::Set(set) => FieldValue::Set(self.decode_set(set)?),
             };
-            Ok((Field { name, kind: value.kind() }, Entry { presence, value }))
+            Ok((
+                Field {
+                    name,
+                    kind: value.kind(),
+                },
+                Entry { presence, value },
+            ))
         };
         decode_list("fields", map, entry).map(Map)
     }
@@ -222,7 +258,11 @@ impl From<&Hll> for proto::Hll {
         });
         Self {
             precision: hll.precision().into(),
-            dense: if few { Bytes::new() } else { Bytes::copy_from_slice(registers) },
+            dense: if few {
+                Bytes::new()
+            } else {
+                Bytes::copy_from_slice(registers)
+            },
             sparse: if few { sparse.collect() } else { Bytes::new() },
         }
     }
@@ -230,7 +270,13 @@ impl From<&Hll> for proto::Hll {
 
 impl TryFrom<proto::Hll> for Hll {
     type Error = DecodeError;
-    fn try_from(proto::Hll { precision, dense, sparse }: proto::Hll) -> Result<Self> {
+    fn try_from(
+        proto::Hll {
+            precision,
+            dense,
+            sparse,
+        }: proto::Hll,
+    ) -> Result<Self> {
         if !(u32::from(PRECISION_MIN)..=u32::from(PRECISION_MAX)).contains(&precision) {
             return Err(out_of_range("hll.precision", precision));
         }
@@ -249,14 +295,19 @@ impl TryFrom<proto::Hll> for Hll {
         }
         let len = registers.len();
         let is_precise = len == 1 << precision;
-        Self::from_registers(registers).filter(|_| is_precise).ok_or_else(|| bad(len))
+        Self::from_registers(registers)
+            .filter(|_| is_precise)
+            .ok_or_else(|| bad(len))
     }
 }
 
 impl From<&DeferredRemovals> for proto::RemovalGroupList {
     fn from(DeferredRemovals(waiting): &DeferredRemovals) -> Self {
         let group = |(seen, removals): (&Vec<Dot>, &BTreeSet<Removal>)| proto::RemovalGroup {
-            seen: Some(proto::VersionVector { dots: encode_all(seen), latest: 0 }),
+            seen: Some(proto::VersionVector {
+                dots: encode_all(seen),
+                latest: 0,
+            }),
             removals: Some(removals.iter().map(Into::into).collect()),
         };
         waiting.iter().map(group).collect()
@@ -283,7 +334,10 @@ impl From<&Removal> for proto::Removal {
             RemovalTarget::Flag => Removed::Flag(()),
             RemovalTarget::Element(element) => Removed::Element(element.clone()),
         };
-        Self { path: encode_all(path), removed: Some(removed) }
+        Self {
+            path: encode_all(path),
+            removed: Some(removed),
+        }
     }
 }
 
@@ -305,13 +359,19 @@ codes!(FIELD_KINDS: FieldKind => proto::FieldKind { Counter, Register, Map, Flag
 
 impl From<&Field> for proto::Field {
     fn from(Field { name, kind }: &Field) -> Self {
-        Self { name: name.clone(), kind: to_code(FIELD_KINDS, *kind) }
+        Self {
+            name: name.clone(),
+            kind: to_code(FIELD_KINDS, *kind),
+        }
     }
 }
 
 impl TryFrom<proto::Field> for Field {
     type Error = DecodeError;
     fn try_from(proto::Field { name, kind }: proto::Field) -> Result<Self> {
-        Ok(Self { name, kind: from_code("kind of field", FIELD_KINDS, kind)? })
+        Ok(Self {
+            name,
+            kind: from_code("kind of field", FIELD_KINDS, kind)?,
+        })
     }
 }

@@ -29,6 +29,10 @@ impl TryFrom<proto::Difference> for Difference {
         ];
         let removed = present("difference.removed", difference.removed)?;
         let removed = decode_list("removed parts", removed, Removal::try_from)?;
-        Ok(Self::new(digests, required("difference.changed", difference.changed)?, removed))
+        Ok(Self::new(
+            digests,
+            required("difference.changed", difference.changed)?,
+            removed,
+        ))
     }
 }

@@ -20,10 +20,33 @@ use crate::proto::{self, forward_reply, forwarded_put};
 impl From<&ForwardMessage> for proto::Forward {
     fn from(message: &ForwardMessage) -> Self {
         let (op, body) = match message {
-            ForwardMessage::Request { op, request, key, context, value, needs, time_left, expiry }
-            | ForwardMessage::Offer { op, request, key, context, value, needs, time_left, expiry } => {
+            ForwardMessage::Request {
+                op,
+                request,
+                key,
+                context,
+                value,
+                needs,
+                time_left,
+                expiry,
+            }
+            | ForwardMessage::Offer {
+                op,
+                request,
+                key,
+                context,
+                value,
+                needs,
+                time_left,
+                expiry,
+            } => {
                 let (request_high, request_low) = to_halves(request.0);
-                let Needs { n, total, homes, sloppy } = *needs;
+                let Needs {
+                    n,
+                    total,
+                    homes,
+                    sloppy,
+                } = *needs;
                 let put = proto::ForwardedPut {
                     request_high,
                     request_low,
@@ -43,12 +66,19 @@ impl From<&ForwardMessage> for proto::Forward {
             ForwardMessage::Ready { op, ticket } => (op, Body::Ready(ticket.0)),
             ForwardMessage::Withdraw { op, ticket } => (op, Body::Withdraw(ticket.0)),
             ForwardMessage::Declined { op, error } => (op, Body::Declined(error.into())),
-            ForwardMessage::Proceed { op, ticket, key } => {
-                (op, Body::Proceed(proto::Proceed { key: Some(key.into()), ticket: ticket.0 }))
-            }
-            ForwardMessage::Ended { op, dot } => {
-                (op, Body::Ended(proto::Ended { dot: dot.as_ref().map(Into::into) }))
-            }
+            ForwardMessage::Proceed { op, ticket, key } => (
+                op,
+                Body::Proceed(proto::Proceed {
+                    key: Some(key.into()),
+                    ticket: ticket.0,
+                }),
+            ),
+            ForwardMessage::Ended { op, dot } => (
+                op,
+                Body::Ended(proto::Ended {
+                    dot: dot.as_ref().map(Into::into),
+                }),
+            ),
             ForwardMessage::Accepted { op } => (op, Body::Accepted(())),
             ForwardMessage::Reply { op, result } => {
                 let result = match result {
@@ -58,7 +88,10 @@ impl From<&ForwardMessage> for proto::Forward {
                 (op, Body::Reply(proto::ForwardReply { result: Some(result) }))
             }
         };
-        Self { op: op.0, body: Some(body) }
+        Self {
+            op: op.0,
+            body: Some(body),
+        }
     }
 }
 
@@ -68,17 +101,37 @@ impl TryFrom<proto::Forward> for ForwardMessage {
         let op = OpId(op);
         Ok(match choice("forward.body", body)? {
             Body::Request(put) => decode_put(op, put)?,
-            Body::Ready(ticket) => Self::Ready { op, ticket: OpId(ticket) },
-            Body::Withdraw(ticket) => Self::Withdraw { op, ticket: OpId(ticket) },
-            Body::Declined(error) => Self::Declined { op, error: error.try_into()? },
-            Body::Proceed(proto::Proceed { key, ticket }) => {
-                Self::Proceed { op, ticket: OpId(ticket), key: required("proceed.key", key)? }
-            }
-            Body::Ended(proto::Ended { dot }) => Self::Ended { op, dot: optional(dot)? },
+            Body::Ready(ticket) => Self::Ready {
+                op,
+                ticket: OpId(ticket),
+            },
+            Body::Withdraw(ticket) => Self::Withdraw {
+                op,
+                ticket: OpId(ticket),
+            },
+            Body::Declined(error) => Self::Declined {
+                op,
+                error: error.try_into()?,
+            },
+            Body::Proceed(proto::Proceed { key, ticket }) => Self::Proceed {
+                op,
+                ticket: OpId(ticket),
+                key: required("proceed.key", key)?,
+            },
+            Body::Ended(proto::Ended { dot }) => Self::Ended {
+                op,
+                dot: optional(dot)?,
+            },
             Body::Accepted(()) => Self::Accepted { op },
             Body::Reply(proto::ForwardReply { result }) => match choice("reply.result", result)? {
-                forward_reply::Result::Answer(answer) => Self::Reply { op, result: Ok(answer.try_into()?) },
-                forward_reply::Result::Error(error) => Self::Reply { op, result: Err(error.try_into()?) },
+                forward_reply::Result::Answer(answer) => Self::Reply {
+                    op,
+                    result: Ok(answer.try_into()?),
+                },
+                forward_reply::Result::Error(error) => Self::Reply {
+                    op,
+                    result: Err(error.try_into()?),
+                },
             },
         })
     }
@@ -112,9 +165,27 @@ fn decode_put(op: OpId, put: proto::ForwardedPut) -> Result<ForwardMessage> {
     let time_left = Duration::from_nanos(time_left_ns);
     let expiry = decode_expiry(expiry);
     Ok(if is_offer {
-        ForwardMessage::Offer { op, request, key, context, value, needs, time_left, expiry }
+        ForwardMessage::Offer {
+            op,
+            request,
+            key,
+            context,
+            value,
+            needs,
+            time_left,
+            expiry,
+        }
     } else {
-        ForwardMessage::Request { op, request, key, context, value, needs, time_left, expiry }
+        ForwardMessage::Request {
+            op,
+            request,
+            key,
+            context,
+            value,
+            needs,
+            time_left,
+            expiry,
+        }
     })
 }
 
@@ -144,7 +215,14 @@ impl TryFrom<forwarded_put::Value> for WriteContent {
 }
 
 impl From<&Answer> for proto::Answer {
-    fn from(Answer { siblings, dot, seen, by }: &Answer) -> Self {
+    fn from(
+        Answer {
+            siblings,
+            dot,
+            seen,
+            by,
+        }: &Answer,
+    ) -> Self {
         Self {
             siblings: Some(siblings.into()),
             dot: dot.as_ref().map(Into::into),
@@ -156,9 +234,21 @@ impl From<&Answer> for proto::Answer {
 
 impl TryFrom<proto::Answer> for Answer {
     type Error = DecodeError;
-    fn try_from(proto::Answer { siblings, dot, seen, by }: proto::Answer) -> Result<Self> {
+    fn try_from(
+        proto::Answer {
+            siblings,
+            dot,
+            seen,
+            by,
+        }: proto::Answer,
+    ) -> Result<Self> {
         let siblings = required("answer.siblings", siblings)?;
-        Ok(Self { siblings, dot: optional(dot)?, seen: optional(seen)?, by: decode_nodes(by)? })
+        Ok(Self {
+            siblings,
+            dot: optional(dot)?,
+            seen: optional(seen)?,
+            by: decode_nodes(by)?,
+        })
     }
 }
 
@@ -170,41 +260,68 @@ impl From<&ClientError> for proto::ClientError {
     fn from(error: &ClientError) -> Self {
         let unmet = |quorum, needed: u8, got: u8| {
             let quorum = to_code(QUORUMS, quorum);
-            Kind::QuorumUnmet(proto::UnmetQuorum { quorum, needed: needed.into(), got: got.into() })
+            Kind::QuorumUnmet(proto::UnmetQuorum {
+                quorum,
+                needed: needed.into(),
+                got: got.into(),
+            })
         };
         let mut siblings_too_large = None;
         let kind = match *error {
             ClientError::Invalid(InvalidRequest::Quorum { asked, n }) => {
-                Kind::InvalidQuorum(proto::InvalidCount { asked: asked.into(), n: n.into() })
+                Kind::InvalidQuorum(proto::InvalidCount {
+                    asked: asked.into(),
+                    n: n.into(),
+                })
             }
             ClientError::Invalid(InvalidRequest::Replicas { asked, n }) => {
-                Kind::InvalidReplicas(proto::InvalidCount { asked: asked.into(), n: n.into() })
+                Kind::InvalidReplicas(proto::InvalidCount {
+                    asked: asked.into(),
+                    n: n.into(),
+                })
             }
             ClientError::Invalid(InvalidRequest::OneValue) => Kind::OneValue(()),
             ClientError::Overloaded { limit } => Kind::Overloaded(limit),
-            ClientError::Timeout { needed, got } => {
-                Kind::Timeout(proto::Tally { needed: needed.into(), got: got.into() })
-            }
+            ClientError::Timeout { needed, got } => Kind::Timeout(proto::Tally {
+                needed: needed.into(),
+                got: got.into(),
+            }),
             ClientError::QuorumUnmet { quorum, needed, got } => unmet(quorum, needed, got),
             ClientError::Unfit(condition) => Kind::Unfit(to_code(CONDITIONS, condition)),
             ClientError::StorageFailed => Kind::StorageFailed(()),
             ClientError::NotAMember => Kind::NotAMember(()),
             ClientError::NoType => Kind::NoType(()),
             ClientError::Refused(ref refusal) => Kind::Refused(refusal.into()),
-            ClientError::SiblingsTooLarge { ref key, bytes, limit } => {
-                siblings_too_large = Some(proto::SiblingsOverflow { key: Some(key.into()), bytes, limit });
+            ClientError::SiblingsTooLarge {
+                ref key,
+                bytes,
+                limit,
+            } => {
+                siblings_too_large = Some(proto::SiblingsOverflow {
+                    key: Some(key.into()),
+                    bytes,
+                    limit,
+                });
                 // Older releases do not know this error, so they get one with the same effect: they do not
                 // try another coordinator, and they tell the client that no replica stored the write.
                 unmet(QuorumKind::W, 1, 0)
             }
         };
-        Self { kind: Some(kind), siblings_too_large }
+        Self {
+            kind: Some(kind),
+            siblings_too_large,
+        }
     }
 }
 
 impl TryFrom<proto::ClientError> for ClientError {
     type Error = DecodeError;
-    fn try_from(proto::ClientError { kind, siblings_too_large }: proto::ClientError) -> Result<Self> {
+    fn try_from(
+        proto::ClientError {
+            kind,
+            siblings_too_large,
+        }: proto::ClientError,
+    ) -> Result<Self> {
         if let Some(proto::SiblingsOverflow { key, bytes, limit }) = siblings_too_large {
             return Ok(Self::SiblingsTooLarge {
                 key: required("siblings_too_large.key", key)?,
@@ -213,17 +330,22 @@ impl TryFrom<proto::ClientError> for ClientError {
             });
         }
         Ok(match choice("client_error.kind", kind)? {
-            Kind::InvalidQuorum(proto::InvalidCount { asked, n }) => {
-                Self::Invalid(InvalidRequest::Quorum { asked: narrow("asked", asked)?, n: narrow("n", n)? })
-            }
+            Kind::InvalidQuorum(proto::InvalidCount { asked, n }) => Self::Invalid(InvalidRequest::Quorum {
+                asked: narrow("asked", asked)?,
+                n: narrow("n", n)?,
+            }),
             Kind::InvalidReplicas(proto::InvalidCount { asked, n }) => {
-                Self::Invalid(InvalidRequest::Replicas { asked: narrow("asked", asked)?, n: narrow("n", n)? })
+                Self::Invalid(InvalidRequest::Replicas {
+                    asked: narrow("asked", asked)?,
+                    n: narrow("n", n)?,
+                })
             }
             Kind::OneValue(()) => Self::Invalid(InvalidRequest::OneValue),
             Kind::Overloaded(limit) => Self::Overloaded { limit },
-            Kind::Timeout(proto::Tally { needed, got }) => {
-                Self::Timeout { needed: narrow("needed", needed)?, got: narrow("got", got)? }
-            }
+            Kind::Timeout(proto::Tally { needed, got }) => Self::Timeout {
+                needed: narrow("needed", needed)?,
+                got: narrow("got", got)?,
+            },
             Kind::QuorumUnmet(proto::UnmetQuorum { needed, got, quorum }) => Self::QuorumUnmet {
                 needed: narrow("needed", needed)?,
                 got: narrow("got", got)?,

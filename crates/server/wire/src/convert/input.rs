@@ -24,9 +24,10 @@ impl From<&Input> for proto::Input {
             Input::Client(request) => Kind::Client(request.into()),
             Input::Admin(request) => Kind::Admin(request.into()),
             Input::Coverage(request) => Kind::Listing(request.into()),
-            Input::Peer { from, message } => {
-                Kind::Peer(proto::Peer { from: from.0, message: Some(message.into()) })
-            }
+            Input::Peer { from, message } => Kind::Peer(proto::Peer {
+                from: from.0,
+                message: Some(message.into()),
+            }),
             Input::Storage(completion) => Kind::Storage(completion.into()),
             Input::Timeout => Kind::Timeout(()),
             Input::GetForWrite(request) => Kind::GetForWrite(request.into()),
@@ -48,14 +49,23 @@ impl TryFrom<proto::Input> for Input {
             Kind::Client(request) => Input::Client(request.try_into()?),
             Kind::Admin(request) => Input::Admin(request.try_into()?),
             Kind::Listing(request) => Input::Coverage(request.try_into()?),
-            Kind::Peer(proto::Peer { from, message }) => {
-                Input::Peer { from: NodeId(from), message: required("peer.message", message)? }
-            }
+            Kind::Peer(proto::Peer { from, message }) => Input::Peer {
+                from: NodeId(from),
+                message: required("peer.message", message)?,
+            },
             Kind::Storage(completion) => Input::Storage(completion.try_into()?),
             Kind::Timeout(()) => Input::Timeout,
             Kind::GetForWrite(request) => Input::GetForWrite(request.try_into()?),
-            Kind::Clock(proto::ClockReading { peer, asked_monotonic_ns, asked_wall_us, shown_us }) => {
-                let asked = Now { monotonic: Instant(asked_monotonic_ns), wall: WallTime(asked_wall_us) };
+            Kind::Clock(proto::ClockReading {
+                peer,
+                asked_monotonic_ns,
+                asked_wall_us,
+                shown_us,
+            }) => {
+                let asked = Now {
+                    monotonic: Instant(asked_monotonic_ns),
+                    wall: WallTime(asked_wall_us),
+                };
                 Input::Clock(ClockReading::new(NodeId(peer), asked, WallTime(shown_us)))
             }
         })
@@ -63,18 +73,40 @@ impl TryFrom<proto::Input> for Input {
 }
 
 impl From<&ClientRequest> for proto::ClientRequest {
-    fn from(ClientRequest { call, request, key, op, timeout }: &ClientRequest) -> Self {
+    fn from(
+        ClientRequest {
+            call,
+            request,
+            key,
+            op,
+            timeout,
+        }: &ClientRequest,
+    ) -> Self {
         let (request_high, request_low) = to_halves(request.0);
         let key = Some(key.into());
         let op = Some(op.into());
-        Self { call: call.0, request_high, request_low, key, op, timeout_ns: timeout.map(to_nanos) }
+        Self {
+            call: call.0,
+            request_high,
+            request_low,
+            key,
+            op,
+            timeout_ns: timeout.map(to_nanos),
+        }
     }
 }
 
 impl TryFrom<proto::ClientRequest> for ClientRequest {
     type Error = DecodeError;
     fn try_from(request: proto::ClientRequest) -> Result<Self> {
-        let proto::ClientRequest { call, request_high, request_low, key, op, timeout_ns } = request;
+        let proto::ClientRequest {
+            call,
+            request_high,
+            request_low,
+            key,
+            op,
+            timeout_ns,
+        } = request;
         Ok(Self {
             call: CallId(call),
             request: RequestId(from_halves(request_high, request_low)),
@@ -89,21 +121,36 @@ impl From<&ClientOp> for Op {
     fn from(op: &ClientOp) -> Self {
         match op {
             ClientOp::Get(options) => Self::Get(options.into()),
-            ClientOp::Put { context, value, options } => {
+            ClientOp::Put {
+                context,
+                value,
+                options,
+            } => {
                 let value = match value {
                     Value::Data(data) => put::Value::Data(data.clone()),
                     Value::Tombstone => put::Value::Tombstone(()),
                     Value::DataType(value) => put::Value::DataType(value.as_ref().into()),
                 };
-                Self::Put(proto::Put { context: Some(context.into()), value: Some(value), ..options.into() })
+                Self::Put(proto::Put {
+                    context: Some(context.into()),
+                    value: Some(value),
+                    ..options.into()
+                })
             }
             ClientOp::Update { op, context, options } => {
-                let mutation = &Mutation { op: op.clone(), context: context.clone() };
-                Self::Update(proto::Update { mutation: Some(mutation.into()), options: Some(options.into()) })
+                let mutation = &Mutation {
+                    op: op.clone(),
+                    context: context.clone(),
+                };
+                Self::Update(proto::Update {
+                    mutation: Some(mutation.into()),
+                    options: Some(options.into()),
+                })
             }
-            ClientOp::Merge { siblings, options } => {
-                Self::Merge(proto::Merge { siblings: Some(siblings.into()), options: Some(options.into()) })
-            }
+            ClientOp::Merge { siblings, options } => Self::Merge(proto::Merge {
+                siblings: Some(siblings.into()),
+                options: Some(options.into()),
+            }),
         }
     }
 }
@@ -123,7 +170,11 @@ impl TryFrom<Op> for ClientOp {
                         return Err(DecodeError::UnknownMessage { choice: "put.value" });
                     }
                 };
-                Self::Put { context, value, options: put.try_into()? }
+                Self::Put {
+                    context,
+                    value,
+                    options: put.try_into()?,
+                }
             }
             Op::Update(proto::Update { mutation, options }) => {
                 let options = required("update.options", options)?;
@@ -140,7 +191,15 @@ impl TryFrom<Op> for ClientOp {
 
 impl From<&ReadOptions> for proto::ReadOptions {
     fn from(options: &ReadOptions) -> Self {
-        let ReadOptions { r, pr, node_confirms, notfound_ok, basic_quorum, sloppy, n } = *options;
+        let ReadOptions {
+            r,
+            pr,
+            node_confirms,
+            notfound_ok,
+            basic_quorum,
+            sloppy,
+            n,
+        } = *options;
         Self {
             r: encode_quorum(r),
             pr: pr.map(encode_quorum),
@@ -156,7 +215,15 @@ impl From<&ReadOptions> for proto::ReadOptions {
 impl TryFrom<proto::ReadOptions> for ReadOptions {
     type Error = DecodeError;
     fn try_from(options: proto::ReadOptions) -> Result<Self> {
-        let proto::ReadOptions { r, pr, node_confirms, notfound_ok, basic_quorum, strict, n } = options;
+        let proto::ReadOptions {
+            r,
+            pr,
+            node_confirms,
+            notfound_ok,
+            basic_quorum,
+            strict,
+            n,
+        } = options;
         Ok(Self {
             r: decode_quorum("get.r", r)?,
             pr: optional_quorum("get.pr", pr)?,
@@ -170,7 +237,18 @@ impl TryFrom<proto::ReadOptions> for ReadOptions {
 }
 
 impl From<&WriteOptions> for proto::Put {
-    fn from(WriteOptions { w, pw, dw, node_confirms, sloppy, n, condition, ttl }: &WriteOptions) -> Self {
+    fn from(
+        WriteOptions {
+            w,
+            pw,
+            dw,
+            node_confirms,
+            sloppy,
+            n,
+            condition,
+            ttl,
+        }: &WriteOptions,
+    ) -> Self {
         Self {
             context: None,
             value: None,
@@ -189,7 +267,18 @@ impl From<&WriteOptions> for proto::Put {
 impl TryFrom<proto::Put> for WriteOptions {
     type Error = DecodeError;
     fn try_from(put: proto::Put) -> Result<Self> {
-        let proto::Put { context: _, value: _, w, pw, dw, node_confirms, n, strict, condition, ttl } = put;
+        let proto::Put {
+            context: _,
+            value: _,
+            w,
+            pw,
+            dw,
+            node_confirms,
+            n,
+            strict,
+            condition,
+            ttl,
+        } = put;
         Ok(Self {
             w: decode_quorum("put.w", w)?,
             pw: optional_quorum("put.pw", pw)?,

@@ -25,7 +25,14 @@ impl From<&ListingMessage> for proto::Listing {
     fn from(message: &ListingMessage) -> Self {
         let (op, body) = match message {
             ListingMessage::Ask { op, n, scan } => {
-                let Scan { query, partitions, after, limit, one_value: _, now: _ } = scan.as_ref();
+                let Scan {
+                    query,
+                    partitions,
+                    after,
+                    limit,
+                    one_value: _,
+                    now: _,
+                } = scan.as_ref();
                 let request = proto::ScanRequest {
                     n: u32::from(*n),
                     query: Some(query.into()),
@@ -42,7 +49,10 @@ impl From<&ListingMessage> for proto::Listing {
                 Err(Refusal::StorageFailed) => (op, Body::StorageFailed(())),
             },
         };
-        Self { op: op.0, body: Some(body) }
+        Self {
+            op: op.0,
+            body: Some(body),
+        }
     }
 }
 
@@ -50,15 +60,31 @@ impl TryFrom<proto::Listing> for ListingMessage {
     type Error = DecodeError;
     fn try_from(proto::Listing { op, body }: proto::Listing) -> Result<Self> {
         let op = OpId(op);
-        let refused = |refusal| Self::Answer { op, result: Err(refusal) };
+        let refused = |refusal| Self::Answer {
+            op,
+            result: Err(refusal),
+        };
         Ok(match choice("listing.body", body)? {
-            Body::Ask(proto::ScanRequest { n, query, partitions, after, limit }) => {
+            Body::Ask(proto::ScanRequest {
+                n,
+                query,
+                partitions,
+                after,
+                limit,
+            }) => {
                 let n = narrow("listing.n", n)?;
                 let query = required("listing.query", query)?;
                 let partitions = decode_partitions(&partitions.unwrap_or_default())?.into();
-                Self::Ask { op, n, scan: Box::new(Scan::new(query, partitions, optional(after)?, limit)) }
+                Self::Ask {
+                    op,
+                    n,
+                    scan: Box::new(Scan::new(query, partitions, optional(after)?, limit)),
+                }
             }
-            Body::Found(page) => Self::Answer { op, result: Ok(page.try_into()?) },
+            Body::Found(page) => Self::Answer {
+                op,
+                result: Ok(page.try_into()?),
+            },
             Body::NotHere(partitions) => refused(Refusal::NotHere(decode_partitions(&partitions)?)),
             Body::Overloaded(()) => refused(Refusal::Overloaded),
             Body::StorageFailed(()) => refused(Refusal::StorageFailed),
@@ -73,7 +99,9 @@ fn encode_partitions(partitions: &[Partition]) -> proto::PartitionSet {
         encode_varint(u64::from(partition.saturating_sub(next)), &mut varints);
         next = partition.saturating_add(1);
     }
-    proto::PartitionSet { varints: varints.freeze() }
+    proto::PartitionSet {
+        varints: varints.freeze(),
+    }
 }
 
 fn decode_partitions(partitions: &proto::PartitionSet) -> Result<Vec<Partition>> {
@@ -84,8 +112,9 @@ fn decode_partitions(partitions: &proto::PartitionSet) -> Result<Vec<Partition>>
         check_limit("partitions", all.len() + 1, PARTITIONS_MAX)?;
         let gap = decode_varint(&mut varints)?;
         let partition = u32::try_from(gap).ok().and_then(|gap| gap.checked_add(next));
-        let partition =
-            partition.filter(|partition| *partition < u32::MAX).ok_or(out_of_range("partitions", gap))?;
+        let partition = partition
+            .filter(|partition| *partition < u32::MAX)
+            .ok_or(out_of_range("partitions", gap))?;
         all.push(Partition(partition));
         next = partition + 1;
     }
@@ -134,11 +163,19 @@ fn encode_range(Bucket { bucket_type, name }: &Bucket, Span { from, to }: &Span)
 }
 
 fn decode_range(keys: proto::BucketRange) -> Result<(Bucket, Span)> {
-    let proto::BucketRange { bucket_type, bucket, from, to } = keys;
+    let proto::BucketRange {
+        bucket_type,
+        bucket,
+        from,
+        to,
+    } = keys;
     check_parts([&bucket_type, &bucket, &[]])?;
     check_term(&from)?;
     check_term(to.as_deref().unwrap_or_default())?;
-    let bucket = Bucket { bucket_type: bucket_type.into(), name: bucket.into() };
+    let bucket = Bucket {
+        bucket_type: bucket_type.into(),
+        name: bucket.into(),
+    };
     Ok((bucket, Span { from, to }))
 }
 
@@ -148,7 +185,10 @@ fn check_term(term: &[u8]) -> Result<()> {
 
 impl From<&Entry> for proto::IndexEntry {
     fn from(Entry { term, key }: &Entry) -> Self {
-        Self { term: term.clone(), key: key.clone() }
+        Self {
+            term: term.clone(),
+            key: key.clone(),
+        }
     }
 }
 
@@ -163,7 +203,10 @@ impl TryFrom<proto::IndexEntry> for Entry {
 
 impl From<&EntryPage> for proto::EntryPage {
     fn from(EntryPage { entries, next }: &EntryPage) -> Self {
-        Self { entries: Some(encode_all(entries)), next: next.as_ref().map(Into::into) }
+        Self {
+            entries: Some(encode_all(entries)),
+            next: next.as_ref().map(Into::into),
+        }
     }
 }
 
@@ -171,7 +214,10 @@ impl TryFrom<proto::EntryPage> for EntryPage {
     type Error = DecodeError;
     fn try_from(proto::EntryPage { entries, next }: proto::EntryPage) -> Result<Self> {
         let entries = decode_list("entries of a page", entries.unwrap_or_default(), Entry::try_from)?;
-        Ok(Self { entries, next: optional(next)? })
+        Ok(Self {
+            entries,
+            next: optional(next)?,
+        })
     }
 }
 
@@ -179,7 +225,12 @@ impl From<&ListingRequest> for proto::ListingRequest {
     fn from(ListingRequest { call, op }: &ListingRequest) -> Self {
         let op = match op {
             ListingOp::Begin(listing) => {
-                let Listing { query, after, limit, timeout } = listing.as_ref();
+                let Listing {
+                    query,
+                    after,
+                    limit,
+                    timeout,
+                } = listing.as_ref();
                 Op::Begin(proto::ListingStart {
                     query: Some(query.into()),
                     after: after.as_ref().map(Into::into),
@@ -190,7 +241,10 @@ impl From<&ListingRequest> for proto::ListingRequest {
             ListingOp::Next => Op::Next(()),
             ListingOp::Cancel => Op::Cancel(()),
         };
-        Self { call: call.0, op: Some(op) }
+        Self {
+            call: call.0,
+            op: Some(op),
+        }
     }
 }
 
@@ -198,17 +252,23 @@ impl TryFrom<proto::ListingRequest> for ListingRequest {
     type Error = DecodeError;
     fn try_from(proto::ListingRequest { call, op }: proto::ListingRequest) -> Result<Self> {
         let op = match choice("listing_request.op", op)? {
-            Op::Begin(proto::ListingStart { query, after, limit, timeout_ns }) => {
-                ListingOp::Begin(Box::new(Listing {
-                    query: required("listing.query", query)?,
-                    after: optional(after)?,
-                    limit,
-                    timeout: timeout_ns.map(Duration::from_nanos),
-                }))
-            }
+            Op::Begin(proto::ListingStart {
+                query,
+                after,
+                limit,
+                timeout_ns,
+            }) => ListingOp::Begin(Box::new(Listing {
+                query: required("listing.query", query)?,
+                after: optional(after)?,
+                limit,
+                timeout: timeout_ns.map(Duration::from_nanos),
+            })),
             Op::Next(()) => ListingOp::Next,
             Op::Cancel(()) => ListingOp::Cancel,
         };
-        Ok(Self { call: CallId(call), op })
+        Ok(Self {
+            call: CallId(call),
+            op,
+        })
     }
 }

@@ -39,7 +39,9 @@ impl From<&Message> for proto::Envelope {
             Message::Link(message) => Conversation::Link(message.into()),
             Message::Swim(payload) => Conversation::Swim(payload.clone()),
         };
-        Self { conversation: Some(conversation) }
+        Self {
+            conversation: Some(conversation),
+        }
     }
 }
 
@@ -58,7 +60,11 @@ impl TryFrom<proto::Envelope> for Message {
             Conversation::Lease(message) => Self::Report(message.try_into()?),
             Conversation::Link(message) => Self::Link(message.try_into()?),
             Conversation::Swim(payload) => {
-                check_limit("bytes of a failure-detection message", payload.len(), SWIM_BYTES_MAX)?;
+                check_limit(
+                    "bytes of a failure-detection message",
+                    payload.len(),
+                    SWIM_BYTES_MAX,
+                )?;
                 Self::Swim(payload)
             }
         })
@@ -68,9 +74,9 @@ impl TryFrom<proto::Envelope> for Message {
 impl From<&LinkMessage> for proto::Link {
     fn from(message: &LinkMessage) -> Self {
         let body = match message {
-            LinkMessage::InTransit { ops } => {
-                proto::link::Body::InTransit(proto::InTransit { ops: ops.iter().map(|op| op.0).collect() })
-            }
+            LinkMessage::InTransit { ops } => proto::link::Body::InTransit(proto::InTransit {
+                ops: ops.iter().map(|op| op.0).collect(),
+            }),
             LinkMessage::RoundTrip(time) => proto::link::Body::RoundTripNs(to_nanos(*time)),
             LinkMessage::Connected(is_connected) => proto::link::Body::Connected(*is_connected),
             LinkMessage::Refused => proto::link::Body::Refused(()),
@@ -85,7 +91,9 @@ impl TryFrom<proto::Link> for LinkMessage {
         Ok(match choice("link.body", body)? {
             proto::link::Body::InTransit(proto::InTransit { ops }) => {
                 check_limit("operations in transit", ops.len(), OPS_IN_TRANSIT_MAX)?;
-                Self::InTransit { ops: ops.into_iter().map(OpId).collect() }
+                Self::InTransit {
+                    ops: ops.into_iter().map(OpId).collect(),
+                }
             }
             proto::link::Body::RoundTripNs(nanos) => Self::RoundTrip(Duration::from_nanos(nanos)),
             proto::link::Body::Connected(is_connected) => Self::Connected(is_connected),
@@ -102,7 +110,10 @@ impl From<&DotsMessage> for proto::CopyCheck {
             DotsMessage::Reply { op, dots: Some(dots) } => (op, Body::Held(dots.into())),
             DotsMessage::Reply { op, dots: None } => (op, Body::Unknown(())),
         };
-        Self { op: op.0, body: Some(body) }
+        Self {
+            op: op.0,
+            body: Some(body),
+        }
     }
 }
 
@@ -112,8 +123,14 @@ impl TryFrom<proto::CopyCheck> for DotsMessage {
         use proto::copy_check::Body;
         let op = OpId(op);
         Ok(match choice("dots.body", body)? {
-            Body::Ask(key) => Self::Ask { op, key: key.try_into()? },
-            Body::Held(dots) => Self::Reply { op, dots: Some(dots.try_into()?) },
+            Body::Ask(key) => Self::Ask {
+                op,
+                key: key.try_into()?,
+            },
+            Body::Held(dots) => Self::Reply {
+                op,
+                dots: Some(dots.try_into()?),
+            },
             Body::Unknown(()) => Self::Reply { op, dots: None },
         })
     }
@@ -122,14 +139,32 @@ impl TryFrom<proto::CopyCheck> for DotsMessage {
 impl From<&ReportMessage> for proto::Lease {
     fn from(message: &ReportMessage) -> Self {
         match *message {
-            ReportMessage::Ask { op } => Self { op: op.0, body: Some(proto::lease::Body::Ask(())) },
-            ReportMessage::Grant { op } => Self { op: op.0, body: Some(proto::lease::Body::Grant(())) },
-            ReportMessage::Report { op, has_open_delete, ref lags, put_time } => {
+            ReportMessage::Ask { op } => Self {
+                op: op.0,
+                body: Some(proto::lease::Body::Ask(())),
+            },
+            ReportMessage::Grant { op } => Self {
+                op: op.0,
+                body: Some(proto::lease::Body::Grant(())),
+            },
+            ReportMessage::Report {
+                op,
+                has_open_delete,
+                ref lags,
+                put_time,
+            } => {
                 let nodes = lags.keys().map(|node| node.0).collect();
                 let lags_ns = lags.values().copied().map(to_nanos).collect();
-                let report =
-                    proto::LagReport { has_open_delete, nodes, lags_ns, put_time_ns: to_nanos(put_time) };
-                Self { op: op.0, body: Some(proto::lease::Body::Report(report)) }
+                let report = proto::LagReport {
+                    has_open_delete,
+                    nodes,
+                    lags_ns,
+                    put_time_ns: to_nanos(put_time),
+                };
+                Self {
+                    op: op.0,
+                    body: Some(proto::lease::Body::Report(report)),
+                }
             }
         }
     }
@@ -141,9 +176,17 @@ impl TryFrom<proto::Lease> for ReportMessage {
         Ok(match choice("lease.body", body)? {
             proto::lease::Body::Ask(()) => Self::Ask { op: OpId(op) },
             proto::lease::Body::Grant(()) => Self::Grant { op: OpId(op) },
-            proto::lease::Body::Report(proto::LagReport { has_open_delete, nodes, lags_ns, put_time_ns }) => {
+            proto::lease::Body::Report(proto::LagReport {
+                has_open_delete,
+                nodes,
+                lags_ns,
+                put_time_ns,
+            }) => {
                 check_limit("nodes that lag", nodes.len(), crate::limits::NODES_MAX)?;
-                let lags = nodes.into_iter().map(NodeId).zip(lags_ns.into_iter().map(Duration::from_nanos));
+                let lags = nodes
+                    .into_iter()
+                    .map(NodeId)
+                    .zip(lags_ns.into_iter().map(Duration::from_nanos));
                 Self::Report {
                     op: OpId(op),
                     has_open_delete,
@@ -159,15 +202,26 @@ impl From<&ReplicaMessage> for proto::Replica {
     fn from(message: &ReplicaMessage) -> Self {
         use proto::replica::Body;
         let read = |key: &Key, digest_reply_bytes_min| {
-            let proto::Key { bucket_type, bucket, key } = key.into();
-            Body::Read(proto::Read { bucket_type, bucket, key, digest_reply_bytes_min })
+            let proto::Key {
+                bucket_type,
+                bucket,
+                key,
+            } = key.into();
+            Body::Read(proto::Read {
+                bucket_type,
+                bucket,
+                key,
+                digest_reply_bytes_min,
+            })
         };
         let write_reply = |result| Body::WriteReply(proto::WriteReply { result: Some(result) });
         let (op, body) = match message {
             ReplicaMessage::Read { op, key } => (op, read(key, None)),
-            ReplicaMessage::ReadDigest { op, key, digest_reply_bytes_min } => {
-                (op, read(key, Some(*digest_reply_bytes_min)))
-            }
+            ReplicaMessage::ReadDigest {
+                op,
+                key,
+                digest_reply_bytes_min,
+            } => (op, read(key, Some(*digest_reply_bytes_min))),
             ReplicaMessage::ReadReply { op, result } => {
                 let result = match result {
                     Ok(siblings) => read_reply::Result::Siblings(siblings.into()),
@@ -179,12 +233,23 @@ impl From<&ReplicaMessage> for proto::Replica {
                 let (high, low) = to_halves(digest.0);
                 (op, Body::DigestReply(proto::Digest { high, low }))
             }
-            ReplicaMessage::Write { op, key, siblings, owed: hint, fence } => {
+            ReplicaMessage::Write {
+                op,
+                key,
+                siblings,
+                owed: hint,
+                fence,
+            } => {
                 let key = Some(key.into());
                 let siblings = Some(siblings.into());
                 (
                     op,
-                    Body::Write(proto::Write { key, siblings, hint: hint.map(|home| home.0), fence: *fence }),
+                    Body::Write(proto::Write {
+                        key,
+                        siblings,
+                        hint: hint.map(|home| home.0),
+                        fence: *fence,
+                    }),
                 )
             }
             ReplicaMessage::Confirm { op, key, digest } => {
@@ -200,7 +265,10 @@ impl From<&ReplicaMessage> for proto::Replica {
                 (op, write_reply(result))
             }
         };
-        Self { op: op.0, body: Some(body) }
+        Self {
+            op: op.0,
+            body: Some(body),
+        }
     }
 }
 
@@ -210,11 +278,25 @@ impl TryFrom<proto::Replica> for ReplicaMessage {
         use proto::replica::Body;
         let op = OpId(op);
         Ok(match choice("replica.body", body)? {
-            Body::Read(proto::Read { bucket_type, bucket, key, digest_reply_bytes_min }) => {
-                let key = proto::Key { bucket_type, bucket, key }.try_into()?;
+            Body::Read(proto::Read {
+                bucket_type,
+                bucket,
+                key,
+                digest_reply_bytes_min,
+            }) => {
+                let key = proto::Key {
+                    bucket_type,
+                    bucket,
+                    key,
+                }
+                .try_into()?;
                 match digest_reply_bytes_min {
                     None => Self::Read { op, key },
-                    Some(digest_reply_bytes_min) => Self::ReadDigest { op, key, digest_reply_bytes_min },
+                    Some(digest_reply_bytes_min) => Self::ReadDigest {
+                        op,
+                        key,
+                        digest_reply_bytes_min,
+                    },
                 }
             }
             Body::ReadReply(proto::ReadReply { result }) => {
@@ -224,10 +306,16 @@ impl TryFrom<proto::Replica> for ReplicaMessage {
                 };
                 Self::ReadReply { op, result }
             }
-            Body::DigestReply(proto::Digest { high, low }) => {
-                Self::DigestReply { op, digest: Digest(from_halves(high, low)) }
-            }
-            Body::Write(proto::Write { key, siblings, hint, fence }) => Self::Write {
+            Body::DigestReply(proto::Digest { high, low }) => Self::DigestReply {
+                op,
+                digest: Digest(from_halves(high, low)),
+            },
+            Body::Write(proto::Write {
+                key,
+                siblings,
+                hint,
+                fence,
+            }) => Self::Write {
                 op,
                 key: required("write.key", key)?,
                 siblings: required("write.siblings", siblings)?,
@@ -240,11 +328,18 @@ impl TryFrom<proto::Replica> for ReplicaMessage {
             }
             Body::WriteReply(proto::WriteReply { result }) => match choice("write_reply.result", result)? {
                 write_reply::Result::Held(mark) if mark.boot == 0 => Self::WriteReply { op, result: Ok(()) },
-                write_reply::Result::Held(mark) => Self::Held { op, mark: mark.into() },
-                write_reply::Result::Fenced(fence) => {
-                    Self::WriteReply { op, result: Err(ReplicaError::Fenced(fence)) }
-                }
-                write_reply::Result::Error(code) => Self::WriteReply { op, result: Err(decode_error(code)?) },
+                write_reply::Result::Held(mark) => Self::Held {
+                    op,
+                    mark: mark.into(),
+                },
+                write_reply::Result::Fenced(fence) => Self::WriteReply {
+                    op,
+                    result: Err(ReplicaError::Fenced(fence)),
+                },
+                write_reply::Result::Error(code) => Self::WriteReply {
+                    op,
+                    result: Err(decode_error(code)?),
+                },
             },
         })
     }
@@ -274,7 +369,11 @@ fn decode_error(code: i32) -> Result<ReplicaError> {
 
 fn encode_named_key(key: &Key, digest: Digest) -> proto::NamedKey {
     let (digest_high, digest_low) = to_halves(digest.0);
-    proto::NamedKey { key: Some(key.into()), digest_high, digest_low }
+    proto::NamedKey {
+        key: Some(key.into()),
+        digest_high,
+        digest_low,
+    }
 }
 
 impl From<&(Key, Digest)> for proto::NamedKey {
@@ -285,8 +384,17 @@ impl From<&(Key, Digest)> for proto::NamedKey {
 
 impl TryFrom<proto::NamedKey> for (Key, Digest) {
     type Error = DecodeError;
-    fn try_from(proto::NamedKey { key, digest_high, digest_low }: proto::NamedKey) -> Result<Self> {
-        Ok((required("named_key.key", key)?, Digest(from_halves(digest_high, digest_low))))
+    fn try_from(
+        proto::NamedKey {
+            key,
+            digest_high,
+            digest_low,
+        }: proto::NamedKey,
+    ) -> Result<Self> {
+        Ok((
+            required("named_key.key", key)?,
+            Digest(from_halves(digest_high, digest_low)),
+        ))
     }
 }
 
@@ -310,7 +418,10 @@ impl TryFrom<proto::Liveness> for LivenessMessage {
     }
 }
 
-const _: () = assert!(KEYS_PER_STEP_MAX >= LEAVES_PER_STEP, "a step lists at least a key for each leaf");
+const _: () = assert!(
+    KEYS_PER_STEP_MAX >= LEAVES_PER_STEP,
+    "a step lists at least a key for each leaf"
+);
 
 impl From<&AntiEntropyMessage> for proto::AntiEntropy {
     fn from(message: &AntiEntropyMessage) -> Self {
@@ -318,17 +429,38 @@ impl From<&AntiEntropyMessage> for proto::AntiEntropy {
         let (op, body) = match message {
             AntiEntropyMessage::Compare { op, partition, nodes } => {
                 let nodes = Some(encode_all(nodes));
-                (op, Body::Compare(proto::Comparison { partition: partition.0, nodes }))
+                (
+                    op,
+                    Body::Compare(proto::Comparison {
+                        partition: partition.0,
+                        nodes,
+                    }),
+                )
             }
             AntiEntropyMessage::Differ { op, nodes } => (op, Body::Differ(encode_all(nodes))),
-            AntiEntropyMessage::Keys { op, partition, leaves, keys } => {
+            AntiEntropyMessage::Keys {
+                op,
+                partition,
+                leaves,
+                keys,
+            } => {
                 let leaves = leaves.iter().map(|leaf| leaf.0.into()).collect();
                 let keys = Some(encode_all(keys));
-                (op, Body::Keys(proto::KeyComparison { partition: partition.0, leaves, keys }))
+                (
+                    op,
+                    Body::Keys(proto::KeyComparison {
+                        partition: partition.0,
+                        leaves,
+                        keys,
+                    }),
+                )
             }
             AntiEntropyMessage::KeysDiffer { op, keys } => (op, Body::KeysDiffer(encode_all(keys))),
         };
-        Self { op: op.0, body: Some(body) }
+        Self {
+            op: op.0,
+            body: Some(body),
+        }
     }
 }
 
@@ -340,21 +472,38 @@ impl TryFrom<proto::AntiEntropy> for AntiEntropyMessage {
         Ok(match choice("anti_entropy.body", body)? {
             Body::Compare(proto::Comparison { partition, nodes }) => {
                 let nodes = checked_items("nodes of a comparison", present("compare.nodes", nodes)?)?;
-                Self::Compare { op, partition: Partition(partition), nodes: decode_all(nodes)? }
+                Self::Compare {
+                    op,
+                    partition: Partition(partition),
+                    nodes: decode_all(nodes)?,
+                }
             }
-            Body::Differ(nodes) => {
-                Self::Differ { op, nodes: decode_list("nodes that differ", nodes, TreeNode::try_from)? }
-            }
-            Body::Keys(proto::KeyComparison { partition, leaves, keys }) => {
+            Body::Differ(nodes) => Self::Differ {
+                op,
+                nodes: decode_list("nodes that differ", nodes, TreeNode::try_from)?,
+            },
+            Body::Keys(proto::KeyComparison {
+                partition,
+                leaves,
+                keys,
+            }) => {
                 let keys = checked_items("keys of an exchange", present("keys.keys", keys)?)?;
                 check_limit("leaves of an exchange", leaves.len(), LEAVES_PER_STEP)?;
-                let leaves =
-                    leaves.into_iter().map(|leaf| narrow("leaf", leaf).map(Leaf)).collect::<Result<_>>()?;
-                Self::Keys { op, partition: Partition(partition), leaves, keys: decode_all(keys)? }
+                let leaves = leaves
+                    .into_iter()
+                    .map(|leaf| narrow("leaf", leaf).map(Leaf))
+                    .collect::<Result<_>>()?;
+                Self::Keys {
+                    op,
+                    partition: Partition(partition),
+                    leaves,
+                    keys: decode_all(keys)?,
+                }
             }
-            Body::KeysDiffer(keys) => {
-                Self::KeysDiffer { op, keys: decode_list("keys that differ", keys, Key::try_from)? }
-            }
+            Body::KeysDiffer(keys) => Self::KeysDiffer {
+                op,
+                keys: decode_list("keys that differ", keys, Key::try_from)?,
+            },
         })
     }
 }
@@ -362,20 +511,36 @@ impl TryFrom<proto::AntiEntropy> for AntiEntropyMessage {
 impl From<&(TreeNode, TreeHash)> for proto::HashedNode {
     fn from((node, hash): &(TreeNode, TreeHash)) -> Self {
         let (hash_high, hash_low) = to_halves(hash.0);
-        Self { node: Some(node.into()), hash_high, hash_low }
+        Self {
+            node: Some(node.into()),
+            hash_high,
+            hash_low,
+        }
     }
 }
 
 impl TryFrom<proto::HashedNode> for (TreeNode, TreeHash) {
     type Error = DecodeError;
-    fn try_from(proto::HashedNode { node, hash_high, hash_low }: proto::HashedNode) -> Result<Self> {
-        Ok((required("hashed_node.node", node)?, TreeHash(from_halves(hash_high, hash_low))))
+    fn try_from(
+        proto::HashedNode {
+            node,
+            hash_high,
+            hash_low,
+        }: proto::HashedNode,
+    ) -> Result<Self> {
+        Ok((
+            required("hashed_node.node", node)?,
+            TreeHash(from_halves(hash_high, hash_low)),
+        ))
     }
 }
 
 impl From<&TreeNode> for proto::TreeNode {
     fn from(node: &TreeNode) -> Self {
-        Self { level: node.level().into(), index: node.index().into() }
+        Self {
+            level: node.level().into(),
+            index: node.index().into(),
+        }
     }
 }
 
@@ -396,20 +561,48 @@ impl From<&MembershipMessage> for proto::Membership {
                 let whole = false;
                 let mine = None;
                 let yours = None;
-                Body::Digest(proto::ClusterDigest { digest_high, digest_low, ready, whole, mine, yours })
+                Body::Digest(proto::ClusterDigest {
+                    digest_high,
+                    digest_low,
+                    ready,
+                    whole,
+                    mine,
+                    yours,
+                })
             }
-            &MembershipMessage::Greeting { digest, ready, whole, ref mine, ref yours } => {
+            &MembershipMessage::Greeting {
+                digest,
+                ready,
+                whole,
+                ref mine,
+                ref yours,
+            } => {
                 let (digest_high, digest_low) = to_halves(digest.0);
                 let mine = Some(mine.into());
                 let yours = yours.as_ref().map(Into::into);
-                Body::Digest(proto::ClusterDigest { digest_high, digest_low, ready, whole, mine, yours })
+                Body::Digest(proto::ClusterDigest {
+                    digest_high,
+                    digest_low,
+                    ready,
+                    whole,
+                    mine,
+                    yours,
+                })
             }
-            &MembershipMessage::Occupied(BootConflict { by: BootId { store, life }, is_proven }) => {
-                Body::Occupied(proto::BootConflict { store: store.0, life, is_proven })
-            }
+            &MembershipMessage::Occupied(BootConflict {
+                by: BootId { store, life },
+                is_proven,
+            }) => Body::Occupied(proto::BootConflict {
+                store: store.0,
+                life,
+                is_proven,
+            }),
             MembershipMessage::State { cluster, ready } => {
                 let cluster = proto::Cluster::from(cluster.as_ref()).encode_to_vec().into();
-                Body::State(proto::ClusterState { cluster, ready: *ready })
+                Body::State(proto::ClusterState {
+                    cluster,
+                    ready: *ready,
+                })
             }
         };
         Self { body: Some(body) }
@@ -421,32 +614,62 @@ impl TryFrom<proto::Membership> for MembershipMessage {
     fn try_from(proto::Membership { body }: proto::Membership) -> Result<Self> {
         use proto::membership::Body;
         Ok(match choice("membership.body", body)? {
-            Body::Digest(proto::ClusterDigest { digest_high, digest_low, ready, whole, mine, yours }) => {
+            Body::Digest(proto::ClusterDigest {
+                digest_high,
+                digest_low,
+                ready,
+                whole,
+                mine,
+                yours,
+            }) => {
                 let digest = ClusterDigest(from_halves(digest_high, digest_low));
                 match mine.map(Into::into) {
                     None => Self::Digest { digest, ready },
-                    Some(mine) => Self::Greeting { digest, ready, whole, mine, yours: yours.map(Into::into) },
+                    Some(mine) => Self::Greeting {
+                        digest,
+                        ready,
+                        whole,
+                        mine,
+                        yours: yours.map(Into::into),
+                    },
                 }
             }
-            Body::Occupied(proto::BootConflict { store, life, is_proven }) => {
-                Self::Occupied(BootConflict { by: BootId { store: StoreId(store), life }, is_proven })
-            }
-            Body::State(proto::ClusterState { cluster, ready }) => {
-                Self::State { cluster: Arc::new(decode_cluster(&cluster)?), ready }
-            }
+            Body::Occupied(proto::BootConflict {
+                store,
+                life,
+                is_proven,
+            }) => Self::Occupied(BootConflict {
+                by: BootId {
+                    store: StoreId(store),
+                    life,
+                },
+                is_proven,
+            }),
+            Body::State(proto::ClusterState { cluster, ready }) => Self::State {
+                cluster: Arc::new(decode_cluster(&cluster)?),
+                ready,
+            },
         })
     }
 }
 
 impl From<&StoreMark> for proto::StoreMark {
     fn from(&StoreMark { store, boot, commits }: &StoreMark) -> Self {
-        Self { store: store.0, boot, commits }
+        Self {
+            store: store.0,
+            boot,
+            commits,
+        }
     }
 }
 
 impl From<proto::StoreMark> for StoreMark {
     fn from(proto::StoreMark { store, boot, commits }: proto::StoreMark) -> Self {
-        Self { store: StoreId(store), boot, commits }
+        Self {
+            store: StoreId(store),
+            boot,
+            commits,
+        }
     }
 }
 
@@ -458,7 +681,11 @@ impl From<&ReapMessage> for proto::Reap {
             ReapMessage::Agree { op, keys, fence } => (op.0, *fence, Body::Agree(encode_all(keys))),
             ReapMessage::Drop { keys } => (0, 0, Body::Drop(encode_all(keys))),
         };
-        Self { op, fence, body: Some(body) }
+        Self {
+            op,
+            fence,
+            body: Some(body),
+        }
     }
 }
 
@@ -469,9 +696,19 @@ impl TryFrom<proto::Reap> for ReapMessage {
         let op = OpId(op);
         let what = "keys to reap";
         Ok(match choice("reap.body", body)? {
-            Body::Ask(keys) => Self::Ask { op, keys: decode_list(what, keys, TryInto::try_into)?, fence },
-            Body::Agree(keys) => Self::Agree { op, keys: decode_list(what, keys, TryInto::try_into)?, fence },
-            Body::Drop(keys) => Self::Drop { keys: decode_list(what, keys, TryInto::try_into)? },
+            Body::Ask(keys) => Self::Ask {
+                op,
+                keys: decode_list(what, keys, TryInto::try_into)?,
+                fence,
+            },
+            Body::Agree(keys) => Self::Agree {
+                op,
+                keys: decode_list(what, keys, TryInto::try_into)?,
+                fence,
+            },
+            Body::Drop(keys) => Self::Drop {
+                keys: decode_list(what, keys, TryInto::try_into)?,
+            },
         })
     }
 }

@@ -19,7 +19,9 @@ impl proto::Record {
         let stamped_at = stamp.as_mut().and_then(|stamp| stamp.since.take());
         Self {
             siblings: None,
-            last_dot: join_dot_and_stamp(record.last_dot, stamp).as_ref().map(Into::into),
+            last_dot: join_dot_and_stamp(record.last_dot, stamp)
+                .as_ref()
+                .map(Into::into),
             hints: encode_nodes(&record.hints),
             dot_beside_stamp: stamp.and(record.last_dot).as_ref().map(Into::into),
             stamped_at: stamped_at.map(|time| time.0),
@@ -29,14 +31,23 @@ impl proto::Record {
 
 impl From<&Record> for proto::Record {
     fn from(record: &Record) -> Self {
-        Self { siblings: Some((&record.siblings).into()), ..Self::without_siblings(record) }
+        Self {
+            siblings: Some((&record.siblings).into()),
+            ..Self::without_siblings(record)
+        }
     }
 }
 
 impl TryFrom<proto::Record> for Record {
     type Error = DecodeError;
     fn try_from(record: proto::Record) -> Result<Self> {
-        let proto::Record { siblings, last_dot, hints, dot_beside_stamp, stamped_at } = record;
+        let proto::Record {
+            siblings,
+            last_dot,
+            hints,
+            dot_beside_stamp,
+            stamped_at,
+        } = record;
         let siblings = required("record.siblings", siblings)?;
         let (mut last_dot, mut stamp) = split_dot_and_stamp(optional(last_dot)?);
         if let Some(stamp) = &mut stamp {
@@ -46,7 +57,12 @@ impl TryFrom<proto::Record> for Record {
         let mut hints = decode_nodes(hints)?;
         hints.sort_unstable();
         hints.dedup();
-        Ok(Self { siblings, last_dot, stamp, hints })
+        Ok(Self {
+            siblings,
+            last_dot,
+            stamp,
+            hints,
+        })
     }
 }
 
@@ -64,7 +80,16 @@ impl TryFrom<proto::VersionList> for Siblings {
 }
 
 impl From<&Version> for proto::Version {
-    fn from(Version { dot, past, request, written_at, value, expiry }: &Version) -> Self {
+    fn from(
+        Version {
+            dot,
+            past,
+            request,
+            written_at,
+            value,
+            expiry,
+        }: &Version,
+    ) -> Self {
         let (request_high, request_low) = to_halves(request.0);
         let value = match value {
             Value::Data(data) => version::Value::Data(data.clone()),
@@ -86,7 +111,15 @@ impl From<&Version> for proto::Version {
 impl TryFrom<proto::Version> for Version {
     type Error = DecodeError;
     fn try_from(version: proto::Version) -> Result<Self> {
-        let proto::Version { dot, past, request_high, request_low, written_at, value, expiry } = version;
+        let proto::Version {
+            dot,
+            past,
+            request_high,
+            request_low,
+            written_at,
+            value,
+            expiry,
+        } = version;
         let dot = required("version.dot", dot)?;
         let past: VersionVector = required("version.past", past)?;
         let value = match choice("version.value", value)? {

@@ -22,10 +22,10 @@ codes!(POLICIES: Policy => proto::Policy { KeepSiblings, LastWriteWins, OneValue
 // one is constructed.
 impl From<&NodeConfig> for proto::Config {
     fn from(config: &NodeConfig) -> Self {
-        let shares = config
-            .shares
-            .iter()
-            .map(|(node, share)| proto::NodeShare { node: node.0, share: Some(share.into()) });
+        let shares = config.shares.iter().map(|(node, share)| proto::NodeShare {
+            node: node.0,
+            share: Some(share.into()),
+        });
         Self {
             node: config.node.0,
             name: config.contact.name.clone(),
@@ -85,10 +85,15 @@ impl TryFrom<proto::Config> for NodeConfig {
     type Error = DecodeError;
     fn try_from(config: proto::Config) -> Result<Self> {
         let share = |proto::NodeShare { node, share }| Ok((NodeId(node), required("share.share", share)?));
-        let hedged = |ns: u64| ReadPolicy::Hedged { after: (ns > 0).then(|| Duration::from_nanos(ns)) };
+        let hedged = |ns: u64| ReadPolicy::Hedged {
+            after: (ns > 0).then(|| Duration::from_nanos(ns)),
+        };
         let mut decoded = Self::of_former_driver(Config {
             node: NodeId(config.node),
-            contact: Contact { name: config.name, address: config.address },
+            contact: Contact {
+                name: config.name,
+                address: config.address,
+            },
             founders: config.founders.into_iter().map(NodeId).collect(),
             ring: required("config.ring", config.ring)?,
             n: narrow("config.n", config.n)?,
@@ -143,9 +148,22 @@ const NO_ANTI_ENTROPY: u32 = 1;
 const NO_READ_REPAIR: u32 = 2;
 const NO_HINTS: u32 = 4;
 
-fn encode_repairs(RepairMechanisms { anti_entropy, read_repair, hints }: RepairMechanisms) -> u32 {
-    let bits = [(anti_entropy, NO_ANTI_ENTROPY), (read_repair, NO_READ_REPAIR), (hints, NO_HINTS)];
-    bits.into_iter().filter(|(is_on, _)| !is_on).map(|(_, bit)| bit).sum()
+fn encode_repairs(
+    RepairMechanisms {
+        anti_entropy,
+        read_repair,
+        hints,
+    }: RepairMechanisms,
+) -> u32 {
+    let bits = [
+        (anti_entropy, NO_ANTI_ENTROPY),
+        (read_repair, NO_READ_REPAIR),
+        (hints, NO_HINTS),
+    ];
+    bits.into_iter()
+        .filter(|(is_on, _)| !is_on)
+        .map(|(_, bit)| bit)
+        .sum()
 }
 
 fn decode_repairs(off: u32) -> RepairMechanisms {
@@ -157,7 +175,16 @@ fn decode_repairs(off: u32) -> RepairMechanisms {
 }
 
 impl From<&Boot> for proto::Boot {
-    fn from(Boot { store, number, continuous_since, owed: hints, cluster, seed }: &Boot) -> Self {
+    fn from(
+        Boot {
+            store,
+            number,
+            continuous_since,
+            owed: hints,
+            cluster,
+            seed,
+        }: &Boot,
+    ) -> Self {
         let total = |&(NodeId(home), HintTotal { keys, bytes })| proto::HintTotal { home, keys, bytes };
         Self {
             store: store.0,
@@ -173,7 +200,14 @@ impl From<&Boot> for proto::Boot {
 impl TryFrom<proto::Boot> for Boot {
     type Error = DecodeError;
     fn try_from(boot: proto::Boot) -> Result<Self> {
-        let proto::Boot { store, number, continuous_since, hints, cluster, seed } = boot;
+        let proto::Boot {
+            store,
+            number,
+            continuous_since,
+            hints,
+            cluster,
+            seed,
+        } = boot;
         let total = |proto::HintTotal { home, keys, bytes }| (NodeId(home), HintTotal { keys, bytes });
         Ok(Self {
             store: StoreId(store),
@@ -181,7 +215,10 @@ impl TryFrom<proto::Boot> for Boot {
             continuous_since,
             owed: hints.into_iter().map(total).collect(),
             cluster: optional(cluster)?.map(Arc::new),
-            seed: seed.as_ref().try_into().map_err(|_| out_of_range("bytes of a seed", seed.len()))?,
+            seed: seed
+                .as_ref()
+                .try_into()
+                .map_err(|_| out_of_range("bytes of a seed", seed.len()))?,
         })
     }
 }

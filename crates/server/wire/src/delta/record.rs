@@ -25,7 +25,9 @@ pub fn encode_record_delta(before: &Record, now: &Record) -> Option<Vec<u8>> {
         ..now.clone()
     })
     .ok()?;
-    let bytes: u64 = large_values(&now.siblings).map(|(_, value)| value.memory_bytes()).sum();
+    let bytes: u64 = large_values(&now.siblings)
+        .map(|(_, value)| value.memory_bytes())
+        .sum();
     if rest.len() as u64 + bytes > RECORD_BYTES_MAX as u64 {
         return None;
     }
@@ -38,9 +40,16 @@ pub fn encode_record_delta(before: &Record, now: &Record) -> Option<Vec<u8>> {
         bases.sort_by_key(|(other, _)| (*other != dot, other.actor != dot.actor));
         let difference = bases.iter().find_map(|(_, base)| encode_difference(value, base));
         let form = difference.unwrap_or_else(|| large_value::Form::Whole(value.as_ref().into()));
-        values.push(proto::LargeValue { dot: Some((&dot).into()), form: Some(form), ..Default::default() });
+        values.push(proto::LargeValue {
+            dot: Some((&dot).into()),
+            form: Some(form),
+            ..Default::default()
+        });
     }
-    if !values.iter().any(|value| matches!(value.form, Some(large_value::Form::Difference(_)))) {
+    if !values
+        .iter()
+        .any(|value| matches!(value.form, Some(large_value::Form::Difference(_))))
+    {
         return None;
     }
     let mut bytes = Vec::new();
@@ -51,8 +60,13 @@ pub fn encode_record_delta(before: &Record, now: &Record) -> Option<Vec<u8>> {
 pub fn decode_record_with_delta(before: &Record, delta: &Bytes) -> Result<Record, DecodeError> {
     let (rest, values) = decode_delta(delta)?;
     let bases = || large_values(&before.siblings).map(|(_, base)| base);
-    let values: Vec<_> =
-        values.into_iter().map(|value| decode_value(value, bases())).collect::<Result<_, _>>()?;
+    let values: Vec<_> = values
+        .into_iter()
+        .map(|value| decode_value(value, bases()))
+        .collect::<Result<_, _>>()?;
     let record = decode_record(rest)?;
-    Ok(Record { siblings: with_large_values(&record.siblings, &values), ..record })
+    Ok(Record {
+        siblings: with_large_values(&record.siblings, &values),
+        ..record
+    })
 }

@@ -59,8 +59,10 @@ fn ids_of(base: &DataType) -> Vec<RecentRequest> {
 }
 
 fn checksum(ids: &[RecentRequest]) -> u64 {
-    ids.iter()
-        .fold(0, |sum: u64, id| sum.wrapping_mul(31).wrapping_add(id.request ^ id.amount.cast_unsigned()))
+    ids.iter().fold(0, |sum: u64, id| {
+        sum.wrapping_mul(31)
+            .wrapping_add(id.request ^ id.amount.cast_unsigned())
+    })
 }
 
 fn with_state(value: &DataType, state: State) -> DataType {
@@ -92,7 +94,11 @@ fn encode(value: &DataType, base: &DataType) -> (proto::SharedIds, u64) {
         while let Some(next) = count.recent.get(shared)
             && let Some(skipped) = rest.iter().position(|id| id == next)
         {
-            let len = rest[skipped..].iter().zip(&count.recent[shared..]).take_while(|(a, b)| a == b).count();
+            let len = rest[skipped..]
+                .iter()
+                .zip(&count.recent[shared..])
+                .take_while(|(a, b)| a == b)
+                .count();
             runs.extend([index, skipped, len].map(|number| number as u32));
             rest = &rest[skipped + len..];
             shared += len;
@@ -105,7 +111,10 @@ fn encode(value: &DataType, base: &DataType) -> (proto::SharedIds, u64) {
         base_checksum: checksum(&known),
         runs,
     };
-    (encoded, value.size_bytes().saturating_sub(ID_BYTES * shared_total))
+    (
+        encoded,
+        value.size_bytes().saturating_sub(ID_BYTES * shared_total),
+    )
 }
 
 pub(super) fn decode(encoded: proto::SharedIds, base: &DataType) -> Result<DataType, DecodeError> {
@@ -115,20 +124,32 @@ pub(super) fn decode(encoded: proto::SharedIds, base: &DataType) -> Result<DataT
     }
     let value: DataType = super::required("shared_ids.rest", encoded.rest)?;
     let mut state = value.to_state().into_owned();
-    let mut runs =
-        encoded.runs.as_chunks().0.iter().map(|run: &[u32; 3]| run.map(|number| number as usize)).peekable();
+    let mut runs = encoded
+        .runs
+        .as_chunks()
+        .0
+        .iter()
+        .map(|run: &[u32; 3]| run.map(|number| number as usize))
+        .peekable();
     let mut rest = &known[..];
     for (index, count) in counts(&mut state).into_iter().enumerate() {
         let mut ids = Vec::new();
         while let Some([_, skipped, len]) = runs.next_if(|run| run[0] == index) {
-            let (run, after) =
-                rest.get(skipped..).and_then(|ids| ids.split_at_checked(len)).ok_or(DecodeError::NoBase)?;
+            let (run, after) = rest
+                .get(skipped..)
+                .and_then(|ids| ids.split_at_checked(len))
+                .ok_or(DecodeError::NoBase)?;
             ids.extend_from_slice(run);
             rest = after;
         }
         ids.append(&mut count.recent);
-        super::check_limit("requests of a count", ids.len(), crate::limits::RECENT_REQUESTS_MAX)?;
+        super::check_limit(
+            "requests of a count",
+            ids.len(),
+            crate::limits::RECENT_REQUESTS_MAX,
+        )?;
         count.recent = ids;
     }
-    runs.next().map_or_else(|| Ok(with_state(&value, state)), |_| Err(DecodeError::NoBase))
+    runs.next()
+        .map_or_else(|| Ok(with_state(&value, state)), |_| Err(DecodeError::NoBase))
 }

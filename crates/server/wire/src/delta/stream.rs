@@ -28,7 +28,11 @@ pub const BASES_BYTES_MAX: u64 = 64 << 20;
 const SLOT_BYTES_MIN: u64 = 64 << 10;
 
 fn slot_bytes(value: &DataType) -> u64 {
-    if value.is_large() { value.memory_bytes() } else { value.memory_bytes().max(SLOT_BYTES_MIN) }
+    if value.is_large() {
+        value.memory_bytes()
+    } else {
+        value.memory_bytes().max(SLOT_BYTES_MIN)
+    }
 }
 
 fn is_large_or_has_ids(value: &DataType) -> bool {
@@ -40,7 +44,10 @@ macro_rules! message_with {
     ($state:ident) => {
         Message::Replica(
             ReplicaMessage::Write { siblings: $state, .. }
-                | ReplicaMessage::ReadReply { result: Ok($state), .. },
+                | ReplicaMessage::ReadReply {
+                    result: Ok($state),
+                    ..
+                },
         ) | Message::Forward(ForwardMessage::Reply {
             result: Ok(cartwheel_core::Answer { siblings: $state, .. }),
             ..
@@ -50,14 +57,18 @@ macro_rules! message_with {
 
 macro_rules! input_with {
     ($state:ident) => {
-        Input::Peer { message: message_with!($state), .. }
-            | Input::Storage(
-                StorageCompletion::Read { result: Ok($state), .. }
-                    | StorageCompletion::Applied {
-                        result: Ok(Ok(cartwheel_core::internal::Change { siblings: $state, .. })),
-                        ..
-                    },
-            )
+        Input::Peer {
+            message: message_with!($state),
+            ..
+        } | Input::Storage(
+            StorageCompletion::Read {
+                result: Ok($state),
+                ..
+            } | StorageCompletion::Applied {
+                result: Ok(Ok(cartwheel_core::internal::Change { siblings: $state, .. })),
+                ..
+            },
+        )
     };
 }
 
@@ -90,17 +101,29 @@ impl Default for DeltaWriter {
 impl DeltaWriter {
     /// `bytes_max` must not exceed [`BASES_BYTES_MAX`].
     pub fn with_limit(bytes_max: u64) -> Self {
-        Self { slots: LargeCache::new(bytes_max), next_slot: 0, evicted: Vec::new(), shares_ids: false }
+        Self {
+            slots: LargeCache::new(bytes_max),
+            next_slot: 0,
+            evicted: Vec::new(),
+            shares_ids: false,
+        }
     }
 
     /// Also encodes the request IDs of counters as deltas, which releases before 0.1.3 cannot read.
     #[must_use]
     pub fn sharing_request_ids(self) -> Self {
-        Self { shares_ids: true, ..self }
+        Self {
+            shares_ids: true,
+            ..self
+        }
     }
 
     fn selector(&self) -> Selector {
-        if self.shares_ids { is_large_or_has_ids } else { DataType::is_large }
+        if self.shares_ids {
+            is_large_or_has_ids
+        } else {
+            DataType::is_large
+        }
     }
 
     /// Returns the memory used by the bases. If there are none, the next delta does not depend on earlier
@@ -116,7 +139,11 @@ impl DeltaWriter {
 
     /// Returns the state that `message` carries, if it is a kind of message that can be delta-encoded.
     pub fn state_of(message: &Message) -> Option<&Siblings> {
-        if let message_with!(state) = message { Some(state) } else { None }
+        if let message_with!(state) = message {
+            Some(state)
+        } else {
+            None
+        }
     }
 
     /// Returns whether [`put_message`](Self::put_message) would delta-encode `message`.
@@ -137,15 +164,19 @@ impl DeltaWriter {
     /// Returns what the large values of `message` would cost if it were written now.
     pub fn plan(&mut self, message: &Message) -> DeltaPlan {
         let mut plan = DeltaPlan::default();
-        let message_with!(state) = message else { return plan };
+        let message_with!(state) = message else {
+            return plan;
+        };
         plan.bytes = state.value_bytes();
         for (dot, value) in values(state, self.selector()) {
             plan.bytes -= value.value_bytes();
             let actor = self.actor_of_slot(dot, value);
             match self.slots.get(&actor) {
                 Some((slot, base)) => {
-                    let shared =
-                        self.shares_ids.then(|| request_ids::encode_if_smaller(value, base)).flatten();
+                    let shared = self
+                        .shares_ids
+                        .then(|| request_ids::encode_if_smaller(value, base))
+                        .flatten();
                     plan.bytes += shared.map_or_else(|| value.differing_bytes(base), |(_, bytes)| bytes);
                     plan.slots.push(*slot);
                 }
@@ -171,7 +202,9 @@ impl DeltaWriter {
             return Vec::new();
         }
         let mut rest = message.clone();
-        let message_with!(state) = &mut rest else { unreachable!("a delta has a state") };
+        let message_with!(state) = &mut rest else {
+            unreachable!("a delta has a state")
+        };
         let values = self.take_values(state, is_busy);
         let slots = values.iter().map(|value| value.slot).collect();
         put_delta(out, encode_message(&rest), values);
@@ -182,7 +215,9 @@ impl DeltaWriter {
     pub fn encode_input(&mut self, input: &Input) -> Option<Vec<u8>> {
         let mut rest =
             matches!(input, input_with!(state) if has_large_value(state)).then(|| input.clone())?;
-        let input_with!(state) = &mut rest else { return None };
+        let input_with!(state) = &mut rest else {
+            return None;
+        };
         let values = self.take_values(state, |_| false);
         let mut bytes = Vec::new();
         put_delta(&mut bytes, encode_input(&rest).into(), values);
@@ -199,7 +234,9 @@ impl DeltaWriter {
 
     fn actor_of_slot(&mut self, dot: Dot, value: &DataType) -> Actor {
         let mut actors = value.clock().entries().iter().map(|dot| dot.actor);
-        actors.find(|actor| self.slots.get(actor).is_some()).unwrap_or(dot.actor)
+        actors
+            .find(|actor| self.slots.get(actor).is_some())
+            .unwrap_or(dot.actor)
     }
 
     fn encode_value(
@@ -211,7 +248,11 @@ impl DeltaWriter {
         let actor = self.actor_of_slot(dot, value);
         let (slot, difference) = match self.slots.get(&actor) {
             Some((slot, base)) => {
-                match self.shares_ids.then(|| request_ids::encode_if_smaller(value, base)).flatten() {
+                match self
+                    .shares_ids
+                    .then(|| request_ids::encode_if_smaller(value, base))
+                    .flatten()
+                {
                     Some((shared, _)) => (*slot, Some(large_value::Form::SharedIds(shared))),
                     None => (*slot, encode_difference(value, base)),
                 }
@@ -221,8 +262,11 @@ impl DeltaWriter {
                 (self.next_slot, None)
             }
         };
-        let evicted = self.slots.insert(actor, (slot, Arc::clone(value)), slot_bytes(value));
-        self.evicted.extend(evicted.into_iter().map(|(_, (slot, _))| slot));
+        let evicted = self
+            .slots
+            .insert(actor, (slot, Arc::clone(value)), slot_bytes(value));
+        self.evicted
+            .extend(evicted.into_iter().map(|(_, (slot, _))| slot));
         proto::LargeValue {
             dot: Some((&dot).into()),
             form: Some(difference.unwrap_or_else(|| large_value::Form::Whole(value.as_ref().into()))),
@@ -240,7 +284,9 @@ pub struct DeltaReader {
 impl Default for DeltaReader {
     /// The writer normally frees the slots. This limit only matters if the reader has missed that.
     fn default() -> Self {
-        Self { slots: LargeCache::new(2 * BASES_BYTES_MAX) }
+        Self {
+            slots: LargeCache::new(2 * BASES_BYTES_MAX),
+        }
     }
 }
 
@@ -257,7 +303,9 @@ impl DeltaReader {
         }
         let (rest, values) = self.decode(&bytes)?;
         let mut message = decode_message(rest)?;
-        let message_with!(state) = &mut message else { return Err(NO_STATE) };
+        let message_with!(state) = &mut message else {
+            return Err(NO_STATE);
+        };
         *state = with_large_values(state, &values);
         Ok(message)
     }
@@ -268,7 +316,9 @@ impl DeltaReader {
         }
         let (rest, values) = self.decode(&bytes)?;
         let mut input = decode_input(rest)?;
-        let input_with!(state) = &mut input else { return Err(NO_STATE) };
+        let input_with!(state) = &mut input else {
+            return Err(NO_STATE);
+        };
         *state = with_large_values(state, &values);
         Ok(input)
     }
@@ -283,10 +333,15 @@ impl DeltaReader {
             self.slots.insert(slot, Arc::clone(&value), value.memory_bytes());
             Ok((dot, value))
         };
-        Ok((rest, values.into_iter().map(read).collect::<Result<_, DecodeError>>()?))
+        Ok((
+            rest,
+            values.into_iter().map(read).collect::<Result<_, DecodeError>>()?,
+        ))
     }
 }
 
 type Values = Vec<(Dot, Arc<DataType>)>;
 
-const NO_STATE: DecodeError = DecodeError::Missing { field: "the state of a delta" };
+const NO_STATE: DecodeError = DecodeError::Missing {
+    field: "the state of a delta",
+};

@@ -50,13 +50,19 @@ const ITEMS: u32 = 1;
 
 impl<T, const MAX: usize> Default for BoundedList<T, MAX> {
     fn default() -> Self {
-        Self { items: Vec::new(), overflow: false }
+        Self {
+            items: Vec::new(),
+            overflow: false,
+        }
     }
 }
 
 impl<T, const MAX: usize> FromIterator<T> for BoundedList<T, MAX> {
     fn from_iter<I: IntoIterator<Item = T>>(items: I) -> Self {
-        Self { items: items.into_iter().collect(), overflow: false }
+        Self {
+            items: items.into_iter().collect(),
+            overflow: false,
+        }
     }
 }
 
@@ -122,7 +128,12 @@ impl prost::Message for VersionVector {
 
     fn encoded_len(&self) -> usize {
         let Self { dots, latest } = self;
-        dots.encoded_len() + if *latest == 0 { 0 } else { encoding::uint64::encoded_len(LATEST, latest) }
+        dots.encoded_len()
+            + if *latest == 0 {
+                0
+            } else {
+                encoding::uint64::encoded_len(LATEST, latest)
+            }
     }
 
     fn clear(&mut self) {

@@ -19,8 +19,13 @@ impl ElementList {
     /// Appends the encoding of an [`Element`] with these fields.
     pub fn push(&mut self, value: &[u8], dots: impl Iterator<Item = u64> + Clone) {
         let dots_bytes = dots.clone().map(encoded_len_varint).sum();
-        let field_bytes =
-            |bytes: usize| if bytes == 0 { 0 } else { 1 + encoded_len_varint(bytes as u64) + bytes };
+        let field_bytes = |bytes: usize| {
+            if bytes == 0 {
+                0
+            } else {
+                1 + encoded_len_varint(bytes as u64) + bytes
+            }
+        };
         self.begin_field(1, field_bytes(value.len()) + field_bytes(dots_bytes));
         if !value.is_empty() {
             self.begin_field(1, value.len());

@@ -93,7 +93,11 @@ fn option<T>(g: &mut Gen, make: fn(&mut Gen) -> T) -> Option<T> {
 fn key(g: &mut Gen) -> Key {
     let bucket = any::<Vec<u8>>(g);
     let key = any::<Vec<u8>>(g);
-    if any(g) { Key::new(&bucket, &key) } else { Key::typed(&any::<Vec<u8>>(g), &bucket, &key) }
+    if any(g) {
+        Key::new(&bucket, &key)
+    } else {
+        Key::typed(&any::<Vec<u8>>(g), &bucket, &key)
+    }
 }
 
 fn node(g: &mut Gen) -> NodeId {
@@ -105,8 +109,16 @@ fn request(g: &mut Gen) -> RequestId {
 }
 
 fn dot(g: &mut Gen) -> Dot {
-    let actor = Actor { node: node(g), store: StoreId(number(g)), boot: number(g), sequence: number(g) };
-    Dot { actor, counter: number(g).clamp(1, Dot::COUNTER_MAX) }
+    let actor = Actor {
+        node: node(g),
+        store: StoreId(number(g)),
+        boot: number(g),
+        sequence: number(g),
+    };
+    Dot {
+        actor,
+        counter: number(g).clamp(1, Dot::COUNTER_MAX),
+    }
 }
 
 fn vector(g: &mut Gen) -> VersionVector {
@@ -122,7 +134,10 @@ fn value(g: &mut Gen) -> Value {
         0 => Value::Tombstone,
         1 => Value::Data(Bytes::from(any::<Vec<u8>>(g))),
         // Large values take a different path through the flight recorder.
-        2 => Value::Data(Bytes::from(vec![any::<u8>(g); 250 + usize::from(any::<u8>(g) % 16)])),
+        2 => Value::Data(Bytes::from(vec![
+            any::<u8>(g);
+            250 + usize::from(any::<u8>(g) % 16)
+        ])),
         _ => Value::DataType(Arc::new(data_type(g))),
     }
 }
@@ -133,7 +148,12 @@ fn expiry(g: &mut Gen) -> Expiry {
 
 fn version(g: &mut Gen) -> Version {
     let dot = dot(g);
-    let past = vector(g).entries().iter().copied().filter(|seen| seen.actor != dot.actor).collect();
+    let past = vector(g)
+        .entries()
+        .iter()
+        .copied()
+        .filter(|seen| seen.actor != dot.actor)
+        .collect();
     Version {
         dot,
         past,
@@ -163,14 +183,23 @@ fn dot_of_member(g: &mut Gen) -> Dot {
 }
 
 fn dot_or_stamp(g: &mut Gen) -> (Option<Dot>, Option<Stamp>) {
-    if below(g, 4) == 0 { (None, Some(stamp(g))) } else { (option(g, dot_of_member), None) }
+    if below(g, 4) == 0 {
+        (None, Some(stamp(g)))
+    } else {
+        (option(g, dot_of_member), None)
+    }
 }
 
 fn record(g: &mut Gen) -> Record {
     let mut hints = list(g, node);
     hints.sort_unstable();
     hints.dedup();
-    Record { siblings: siblings(g), last_dot: option(g, dot_of_member), stamp: option(g, stamp), hints }
+    Record {
+        siblings: siblings(g),
+        last_dot: option(g, dot_of_member),
+        stamp: option(g, stamp),
+        hints,
+    }
 }
 
 fn replica_error(g: &mut Gen) -> ReplicaError {
@@ -187,12 +216,27 @@ fn replica_error(g: &mut Gen) -> ReplicaError {
 fn replica(g: &mut Gen) -> ReplicaMessage {
     let op = OpId(number(g));
     match below(g, 7) {
-        3 => ReplicaMessage::Confirm { op, key: key(g), digest: Digest(any(g)) },
-        4 => ReplicaMessage::DigestReply { op, digest: Digest(any(g)) },
-        5 => ReplicaMessage::ReadDigest { op, key: key(g), digest_reply_bytes_min: any(g) },
+        3 => ReplicaMessage::Confirm {
+            op,
+            key: key(g),
+            digest: Digest(any(g)),
+        },
+        4 => ReplicaMessage::DigestReply {
+            op,
+            digest: Digest(any(g)),
+        },
+        5 => ReplicaMessage::ReadDigest {
+            op,
+            key: key(g),
+            digest_reply_bytes_min: any(g),
+        },
         0 => ReplicaMessage::Read { op, key: key(g) },
         1 => {
-            let result = if any(g) { Ok(siblings(g)) } else { Err(replica_error(g)) };
+            let result = if any(g) {
+                Ok(siblings(g))
+            } else {
+                Err(replica_error(g))
+            };
             ReplicaMessage::ReadReply { op, result }
         }
         2 => ReplicaMessage::Write {
@@ -210,14 +254,23 @@ fn replica(g: &mut Gen) -> ReplicaMessage {
 }
 
 fn answer(g: &mut Gen) -> Answer {
-    Answer { siblings: siblings(g), seen: option(g, context), dot: option(g, dot), by: list(g, node) }
+    Answer {
+        siblings: siblings(g),
+        seen: option(g, context),
+        dot: option(g, dot),
+        by: list(g, node),
+    }
 }
 
 fn client_error(g: &mut Gen) -> ClientError {
     let a = any(g);
     let b = any(g);
     match below(g, 12) {
-        10 => ClientError::SiblingsTooLarge { key: key(g), bytes: any(g), limit: any(g) },
+        10 => ClientError::SiblingsTooLarge {
+            key: key(g),
+            bytes: any(g),
+            limit: any(g),
+        },
         9 => ClientError::NoType,
         6 => ClientError::NotAMember,
         0 => ClientError::Invalid(InvalidRequest::Quorum { asked: a, n: b }),
@@ -233,7 +286,11 @@ fn client_error(g: &mut Gen) -> ClientError {
             }
         }
         5 => {
-            let unfit = [UnmetCondition::Found, UnmetCondition::NotFound, UnmetCondition::Modified];
+            let unfit = [
+                UnmetCondition::Found,
+                UnmetCondition::NotFound,
+                UnmetCondition::Modified,
+            ];
             ClientError::Unfit(*g.choose(&unfit).expect("the list is not empty"))
         }
         7 => ClientError::Refused(refusal(g)),
@@ -245,18 +302,39 @@ fn client_error(g: &mut Gen) -> ClientError {
 fn forward(g: &mut Gen) -> ForwardMessage {
     let op = OpId(number(g));
     match below(g, 9) {
-        2 => ForwardMessage::Ready { op, ticket: OpId(number(g)) },
-        3 => ForwardMessage::Declined { op, error: client_error(g) },
-        4 => ForwardMessage::Proceed { op, ticket: OpId(number(g)), key: key(g) },
-        5 => ForwardMessage::Withdraw { op, ticket: OpId(number(g)) },
-        6 => ForwardMessage::Ended { op, dot: answer(g).dot },
+        2 => ForwardMessage::Ready {
+            op,
+            ticket: OpId(number(g)),
+        },
+        3 => ForwardMessage::Declined {
+            op,
+            error: client_error(g),
+        },
+        4 => ForwardMessage::Proceed {
+            op,
+            ticket: OpId(number(g)),
+            key: key(g),
+        },
+        5 => ForwardMessage::Withdraw {
+            op,
+            ticket: OpId(number(g)),
+        },
+        6 => ForwardMessage::Ended {
+            op,
+            dot: answer(g).dot,
+        },
         7 => ForwardMessage::Offer {
             op,
             request: request(g),
             key: key(g),
             context: context(g),
             value: value(g).into(),
-            needs: Needs { n: any(g), total: any(g), homes: any(g), sloppy: any(g) },
+            needs: Needs {
+                n: any(g),
+                total: any(g),
+                homes: any(g),
+                sloppy: any(g),
+            },
             time_left: Duration::from_nanos(any(g)),
             expiry: expiry(g),
         },
@@ -265,14 +343,27 @@ fn forward(g: &mut Gen) -> ForwardMessage {
             request: request(g),
             key: key(g),
             context: context(g),
-            value: if any(g) { value(g).into() } else { WriteContent::Changed(Arc::new(mutation(g))) },
-            needs: Needs { n: any(g), total: any(g), homes: any(g), sloppy: any(g) },
+            value: if any(g) {
+                value(g).into()
+            } else {
+                WriteContent::Changed(Arc::new(mutation(g)))
+            },
+            needs: Needs {
+                n: any(g),
+                total: any(g),
+                homes: any(g),
+                sloppy: any(g),
+            },
             time_left: Duration::from_nanos(any(g)),
             expiry: expiry(g),
         },
         1 => ForwardMessage::Accepted { op },
         _ => {
-            let result = if any(g) { Ok(answer(g)) } else { Err(client_error(g)) };
+            let result = if any(g) {
+                Ok(answer(g))
+            } else {
+                Err(client_error(g))
+            };
             ForwardMessage::Reply { op, result }
         }
     }
@@ -296,26 +387,50 @@ fn anti_entropy(g: &mut Gen) -> AntiEntropyMessage {
             let nodes = list(g, |g| (tree_node(g), TreeHash(any(g))));
             AntiEntropyMessage::Compare { op, partition, nodes }
         }
-        1 => AntiEntropyMessage::Differ { op, nodes: list(g, tree_node) },
+        1 => AntiEntropyMessage::Differ {
+            op,
+            nodes: list(g, tree_node),
+        },
         2 => {
             let leaves = list(g, |g| Leaf(any(g)));
-            AntiEntropyMessage::Keys { op, partition, leaves, keys: list(g, named_key) }
+            AntiEntropyMessage::Keys {
+                op,
+                partition,
+                leaves,
+                keys: list(g, named_key),
+            }
         }
-        _ => AntiEntropyMessage::KeysDiffer { op, keys: list(g, key) },
+        _ => AntiEntropyMessage::KeysDiffer {
+            op,
+            keys: list(g, key),
+        },
     }
 }
 
 fn reap(g: &mut Gen) -> ReapMessage {
     let op = OpId(number(g));
     match below(g, 3) {
-        0 => ReapMessage::Ask { op, keys: list(g, named_key), fence: u64::arbitrary(g) },
-        1 => ReapMessage::Agree { op, keys: list(g, key), fence: u64::arbitrary(g) },
-        _ => ReapMessage::Drop { keys: list(g, named_key) },
+        0 => ReapMessage::Ask {
+            op,
+            keys: list(g, named_key),
+            fence: u64::arbitrary(g),
+        },
+        1 => ReapMessage::Agree {
+            op,
+            keys: list(g, key),
+            fence: u64::arbitrary(g),
+        },
+        _ => ReapMessage::Drop {
+            keys: list(g, named_key),
+        },
     }
 }
 
 fn share(g: &mut Gen) -> Share {
-    Share { weight: any(g), zone: text(g) }
+    Share {
+        weight: any(g),
+        zone: text(g),
+    }
 }
 
 fn text(g: &mut Gen) -> String {
@@ -323,11 +438,18 @@ fn text(g: &mut Gen) -> String {
 }
 
 fn contact(g: &mut Gen) -> Contact {
-    Contact { name: text(g), address: text(g) }
+    Contact {
+        name: text(g),
+        address: text(g),
+    }
 }
 
 fn register<T>(g: &mut Gen, value: fn(&mut Gen) -> T) -> Register<T> {
-    Register { count: number(g), by: node(g), value: value(g) }
+    Register {
+        count: number(g),
+        by: node(g),
+        value: value(g),
+    }
 }
 
 fn member(g: &mut Gen) -> (NodeId, Member) {
@@ -338,21 +460,29 @@ fn member(g: &mut Gen) -> (NodeId, Member) {
         MemberStatus::Left,
         MemberStatus::Removed,
     ];
-    let seen = RingVersion { epoch: RingEpoch(number(g)), fingerprint: any(g) };
+    let seen = RingVersion {
+        epoch: RingEpoch(number(g)),
+        fingerprint: any(g),
+    };
     let received = list(g, |g| Partition(any(g))).into_iter().collect();
     let member = Member {
         status: *g.choose(&statuses).expect("the list is not empty"),
         contact: register(g, contact),
         share: register(g, share),
         progress: Progress { seen, received },
-        boots: list(g, |g| (StoreId(number(g)), last_boot(g))).into_iter().collect(),
+        boots: list(g, |g| (StoreId(number(g)), last_boot(g)))
+            .into_iter()
+            .collect(),
         lost: register(g, any),
     };
     (node(g), member)
 }
 
 fn last_boot(g: &mut Gen) -> LastBoot {
-    LastBoot { number: number(g), lives: list(g, any).into_iter().collect() }
+    LastBoot {
+        number: number(g),
+        lives: list(g, any).into_iter().collect(),
+    }
 }
 
 fn change(g: &mut Gen) -> (NodeId, Change) {
@@ -362,7 +492,10 @@ fn change(g: &mut Gen) -> (NodeId, Change) {
         2 => Change::Leave,
         3 => {
             let departure = if any(g) { Departure::Alive } else { Departure::Dead };
-            Change::Replace { with: node(g), departure }
+            Change::Replace {
+                with: node(g),
+                departure,
+            }
         }
         _ => Change::Remove,
     };
@@ -392,14 +525,26 @@ fn cluster(g: &mut Gen) -> Cluster {
         fence: any(g),
         props: if n == 0 { BTreeMap::new() } else { props(g, n) },
         types: if n == 0 { BTreeMap::new() } else { types(g, n) },
-        metadata: list(g, |g| (any(g), register(g, |g| option(g, opaque)))).into_iter().collect(),
+        metadata: list(g, |g| (any(g), register(g, |g| option(g, opaque))))
+            .into_iter()
+            .collect(),
     }
 }
 
 fn types(g: &mut Gen, n: u8) -> BTreeMap<Vec<u8>, BucketType> {
     let one = |g: &mut Gen| {
-        let props = Register { count: number(g), by: node(g), value: props_of_bucket(g, n) };
-        (any(g), BucketType { is_active: any(g), props })
+        let props = Register {
+            count: number(g),
+            by: node(g),
+            value: props_of_bucket(g, n),
+        };
+        (
+            any(g),
+            BucketType {
+                is_active: any(g),
+                props,
+            },
+        )
     };
     (0..below(g, 4)).map(|_| one(g)).collect()
 }
@@ -410,9 +555,23 @@ fn opaque(g: &mut Gen) -> MetadataValue {
 
 fn props(g: &mut Gen, n: u8) -> BTreeMap<Bucket, Register<Props>> {
     let one = |g: &mut Gen| {
-        let bucket_type = if any(g) { Key::DEFAULT_TYPE.to_vec() } else { any(g) };
-        let bucket = Bucket { bucket_type, name: any(g) };
-        (bucket, Register { count: number(g), by: node(g), value: props_of_bucket(g, n) })
+        let bucket_type = if any(g) {
+            Key::DEFAULT_TYPE.to_vec()
+        } else {
+            any(g)
+        };
+        let bucket = Bucket {
+            bucket_type,
+            name: any(g),
+        };
+        (
+            bucket,
+            Register {
+                count: number(g),
+                by: node(g),
+                value: props_of_bucket(g, n),
+            },
+        )
     };
     (0..below(g, 4)).map(|_| one(g)).collect()
 }
@@ -441,7 +600,9 @@ fn props_of_bucket(g: &mut Gen, n: u8) -> Props {
         datatype: option(g, |g| *g.choose(&Datatype::ALL).expect("five")),
         hll_precision: option(g, any),
         write_once: option(g, any),
-        others: (0..below(g, 4)).map(|index| (vec![index as u8], any(g))).collect(),
+        others: (0..below(g, 4))
+            .map(|index| (vec![index as u8], any(g)))
+            .collect(),
         ttl: option(g, any),
     }
 }
@@ -449,18 +610,32 @@ fn props_of_bucket(g: &mut Gen, n: u8) -> Props {
 fn membership(g: &mut Gen) -> MembershipMessage {
     let ready = any(g);
     if any(g) {
-        MembershipMessage::Digest { digest: ClusterDigest(any(g)), ready }
+        MembershipMessage::Digest {
+            digest: ClusterDigest(any(g)),
+            ready,
+        }
     } else {
-        MembershipMessage::State { cluster: Arc::new(cluster(g)), ready }
+        MembershipMessage::State {
+            cluster: Arc::new(cluster(g)),
+            ready,
+        }
     }
 }
 
 fn message(g: &mut Gen) -> Message {
     match below(g, 15) {
-        14 if any(g) => Message::Dots(DotsMessage::Ask { op: OpId(any(g)), key: key(g) }),
-        14 => Message::Dots(DotsMessage::Reply { op: OpId(any(g)), dots: any::<bool>(g).then(|| vector(g)) }),
+        14 if any(g) => Message::Dots(DotsMessage::Ask {
+            op: OpId(any(g)),
+            key: key(g),
+        }),
+        14 => Message::Dots(DotsMessage::Reply {
+            op: OpId(any(g)),
+            dots: any::<bool>(g).then(|| vector(g)),
+        }),
         13 if any(g) => Message::Report(ReportMessage::Ask { op: OpId(any(g)) }),
-        13 if any(g) => Message::Link(LinkMessage::InTransit { ops: vec![OpId(any(g)), OpId(any(g))] }),
+        13 if any(g) => Message::Link(LinkMessage::InTransit {
+            ops: vec![OpId(any(g)), OpId(any(g))],
+        }),
         13 if any(g) => Message::Link(LinkMessage::Connected(any(g))),
         13 if any(g) => Message::Link(LinkMessage::Refused),
         13 if any(g) => Message::Link(LinkMessage::RoundTrip(Duration::from_nanos(any(g)))),
@@ -478,22 +653,41 @@ fn message(g: &mut Gen) -> Message {
         5 | 6 => Message::AntiEntropy(anti_entropy(g)),
         0 | 1 => Message::Replica(replica(g)),
         2 | 3 => Message::Forward(forward(g)),
-        _ => Message::Liveness(if any(g) { LivenessMessage::Ping } else { LivenessMessage::Pong }),
+        _ => Message::Liveness(if any(g) {
+            LivenessMessage::Ping
+        } else {
+            LivenessMessage::Pong
+        }),
     }
 }
 
 fn entry(g: &mut Gen) -> Entry {
-    Entry { term: Bytes::from(any::<Vec<u8>>(g)), key: Bytes::from(any::<Vec<u8>>(g)) }
+    Entry {
+        term: Bytes::from(any::<Vec<u8>>(g)),
+        key: Bytes::from(any::<Vec<u8>>(g)),
+    }
 }
 
 fn query(g: &mut Gen) -> Query {
     let bytes = |g: &mut Gen| Bytes::from(any::<Vec<u8>>(g));
-    let bucket = Bucket { bucket_type: any(g), name: any(g) };
-    let span = Span { from: bytes(g), to: option(g, bytes) };
+    let bucket = Bucket {
+        bucket_type: any(g),
+        name: any(g),
+    };
+    let span = Span {
+        from: bytes(g),
+        to: option(g, bytes),
+    };
     match below(g, 3) {
-        0 => Query::Buckets { bucket_type: bytes(g) },
+        0 => Query::Buckets {
+            bucket_type: bytes(g),
+        },
         1 => Query::Keys { bucket, span },
-        _ => Query::Index { bucket, field: bytes(g), span },
+        _ => Query::Index {
+            bucket,
+            field: bytes(g),
+            span,
+        },
     }
 }
 
@@ -503,7 +697,10 @@ fn partitions(g: &mut Gen) -> Vec<Partition> {
 }
 
 fn found(g: &mut Gen) -> EntryPage {
-    EntryPage { entries: list(g, entry), next: option(g, entry) }
+    EntryPage {
+        entries: list(g, entry),
+        next: option(g, entry),
+    }
 }
 
 fn listing(g: &mut Gen) -> ListingMessage {
@@ -511,7 +708,11 @@ fn listing(g: &mut Gen) -> ListingMessage {
     let result = match below(g, 6) {
         0..2 => {
             let scan = Scan::new(query(g), partitions(g).into(), option(g, entry), any(g));
-            return ListingMessage::Ask { op, n: any(g), scan: Box::new(scan) };
+            return ListingMessage::Ask {
+                op,
+                n: any(g),
+                scan: Box::new(scan),
+            };
         }
         2 => Err(ListingRefusal::NotHere(partitions(g))),
         3 => Err(ListingRefusal::Overloaded),
@@ -535,8 +736,14 @@ fn listing_op(g: &mut Gen) -> ListingOp {
 }
 
 fn any_quorum(g: &mut Gen) -> Quorum {
-    *g.choose(&[Quorum::Default, Quorum::One, Quorum::Majority, Quorum::All, Quorum::Count(3)])
-        .expect("the list is not empty")
+    *g.choose(&[
+        Quorum::Default,
+        Quorum::One,
+        Quorum::Majority,
+        Quorum::All,
+        Quorum::Count(3),
+    ])
+    .expect("the list is not empty")
 }
 
 fn client_op(g: &mut Gen) -> ClientOp {
@@ -552,7 +759,11 @@ fn client_op(g: &mut Gen) -> ClientOp {
         });
     }
     let condition = |g: &mut Gen| {
-        if any(g) { Condition::NoneMatch } else { Condition::NotModified(context(g)) }
+        if any(g) {
+            Condition::NoneMatch
+        } else {
+            Condition::NotModified(context(g))
+        }
     };
     let options = WriteOptions {
         w: any_quorum(g),
@@ -569,13 +780,23 @@ fn client_op(g: &mut Gen) -> ClientOp {
         return ClientOp::Update { op, context, options };
     }
     if any(g) {
-        return ClientOp::Merge { siblings: siblings(g), options };
+        return ClientOp::Merge {
+            siblings: siblings(g),
+            options,
+        };
     }
-    ClientOp::Put { context: context(g), value: value(g), options }
+    ClientOp::Put {
+        context: context(g),
+        value: value(g),
+        options,
+    }
 }
 
 fn admin_op(g: &mut Gen) -> AdminOp {
-    let bucket = |g: &mut Gen| Bucket { bucket_type: any(g), name: any(g) };
+    let bucket = |g: &mut Gen| Bucket {
+        bucket_type: any(g),
+        name: any(g),
+    };
     let plan = |g: &mut Gen| Plan {
         changes: list(g, change).into_iter().collect(),
         before: list(g, node),
@@ -583,23 +804,46 @@ fn admin_op(g: &mut Gen) -> AdminOp {
         ring: ring(g),
     };
     match below(g, 10) {
-        6 => AdminOp::CreateType { name: any(g), props: props_of_bucket(g, 3) },
+        6 => AdminOp::CreateType {
+            name: any(g),
+            props: props_of_bucket(g, 3),
+        },
         7 => AdminOp::ActivateType { name: any(g) },
-        8 => AdminOp::SetTypeProps { name: any(g), props: props_of_bucket(g, 3) },
-        9 => AdminOp::SetMetadata { changes: list(g, |g| (any(g), option(g, opaque))) },
+        8 => AdminOp::SetTypeProps {
+            name: any(g),
+            props: props_of_bucket(g, 3),
+        },
+        9 => AdminOp::SetMetadata {
+            changes: list(g, |g| (any(g), option(g, opaque))),
+        },
         0 => {
             let (node, change) = change(g);
             AdminOp::Stage { node, change }
         }
         1 => AdminOp::Clear,
         2 => AdminOp::Plan,
-        3 => AdminOp::Commit { shown: option(g, plan) },
+        3 => AdminOp::Commit {
+            shown: option(g, plan),
+        },
         4 => {
             let n = any::<u8>(g).max(1);
-            let bucket_type = if any(g) { Key::DEFAULT_TYPE.to_vec() } else { any(g) };
-            let bucket = Bucket { bucket_type, name: any(g) };
+            let bucket_type = if any(g) {
+                Key::DEFAULT_TYPE.to_vec()
+            } else {
+                any(g)
+            };
+            let bucket = Bucket {
+                bucket_type,
+                name: any(g),
+            };
             // Operators can request anything, including properties that the core rejects.
-            AdminOp::SetProps { bucket, props: Props { n_val: option(g, any), ..props_of_bucket(g, n) } }
+            AdminOp::SetProps {
+                bucket,
+                props: Props {
+                    n_val: option(g, any),
+                    ..props_of_bucket(g, n)
+                },
+            }
         }
         _ => AdminOp::ResetProps { bucket: bucket(g) },
     }
@@ -624,24 +868,65 @@ fn completion(g: &mut Gen) -> StorageCompletion {
         4 => Err(UpdateError::SiblingsTooLarge { bytes: any(g) }),
         _ => {
             let (dot, stamp) = dot_or_stamp(g);
-            Ok(RecordChange { siblings: siblings(g), dot, stamp, newly_owed: list(g, node) })
+            Ok(RecordChange {
+                siblings: siblings(g),
+                dot,
+                stamp,
+                newly_owed: list(g, node),
+            })
         }
     };
-    let name = |g: &mut Gen| RecordSummary { digest: option(g, |g| Digest(any(g))), is_owed: any(g) };
+    let name = |g: &mut Gen| RecordSummary {
+        digest: option(g, |g| Digest(any(g))),
+        is_owed: any(g),
+    };
     match below(g, 12) {
-        10 => StorageCompletion::Found { ticket, result: result(g, found) },
-        0 => StorageCompletion::Read { ticket, result: result(g, siblings) },
-        1 | 2 => StorageCompletion::Applied { ticket, result: result(g, applied) },
-        3 => StorageCompletion::Hints { ticket, result: result(g, |g| list(g, held)) },
-        4 => StorageCompletion::TreeHashes { ticket, result: result(g, |g| list(g, |g| TreeHash(any(g)))) },
-        5 => StorageCompletion::LeafKeys { ticket, result: result(g, |g| list(g, named_key)) },
+        10 => StorageCompletion::Found {
+            ticket,
+            result: result(g, found),
+        },
+        0 => StorageCompletion::Read {
+            ticket,
+            result: result(g, siblings),
+        },
+        1 | 2 => StorageCompletion::Applied {
+            ticket,
+            result: result(g, applied),
+        },
+        3 => StorageCompletion::Hints {
+            ticket,
+            result: result(g, |g| list(g, held)),
+        },
+        4 => StorageCompletion::TreeHashes {
+            ticket,
+            result: result(g, |g| list(g, |g| TreeHash(any(g)))),
+        },
+        5 => StorageCompletion::LeafKeys {
+            ticket,
+            result: result(g, |g| list(g, named_key)),
+        },
         6 => {
-            let page = |g: &mut Gen| Page { records: list(g, held), next: option(g, key) };
-            StorageCompletion::Page { ticket, result: result(g, page) }
+            let page = |g: &mut Gen| Page {
+                records: list(g, held),
+                next: option(g, key),
+            };
+            StorageCompletion::Page {
+                ticket,
+                result: result(g, page),
+            }
         }
-        7 => StorageCompletion::Names { ticket, result: result(g, |g| list(g, name)) },
-        8 => StorageCompletion::Saved { ticket, result: result(g, |_| ()) },
-        9 => StorageCompletion::Occupied { ticket, result: result(g, |g| list(g, |g| Partition(any(g)))) },
+        7 => StorageCompletion::Names {
+            ticket,
+            result: result(g, |g| list(g, name)),
+        },
+        8 => StorageCompletion::Saved {
+            ticket,
+            result: result(g, |_| ()),
+        },
+        9 => StorageCompletion::Occupied {
+            ticket,
+            result: result(g, |g| list(g, |g| Partition(any(g)))),
+        },
         _ if any(g) => StorageCompletion::SyncFailed,
         _ => StorageCompletion::Synced { through: ticket },
     }
@@ -650,7 +935,10 @@ fn completion(g: &mut Gen) -> StorageCompletion {
 fn input(g: &mut Gen) -> Input {
     let call = CallId(number(g));
     match below(g, 11) {
-        10 => Input::Coverage(ListingRequest { call, op: listing_op(g) }),
+        10 => Input::Coverage(ListingRequest {
+            call,
+            op: listing_op(g),
+        }),
         0..3 => Input::Client(ClientRequest {
             call,
             request: request(g),
@@ -658,10 +946,16 @@ fn input(g: &mut Gen) -> Input {
             op: client_op(g),
             timeout: option(g, |g| Duration::from_nanos(any(g))),
         }),
-        3..5 => Input::Peer { from: node(g), message: message(g) },
+        3..5 => Input::Peer {
+            from: node(g),
+            message: message(g),
+        },
         5..8 => Input::Storage(completion(g)),
         8 => Input::Timeout,
-        _ => Input::Admin(AdminRequest { call, op: admin_op(g) }),
+        _ => Input::Admin(AdminRequest {
+            call,
+            op: admin_op(g),
+        }),
     }
 }
 
@@ -669,7 +963,10 @@ fn node_input(g: &mut Gen) -> Input {
     match input(g) {
         Input::Client(request) if below(g, 4) == 0 => Input::GetForWrite(request),
         Input::Timeout if any(g) => {
-            let asked = Now { monotonic: Instant(any(g)), wall: WallTime(any(g)) };
+            let asked = Now {
+                monotonic: Instant(any(g)),
+                wall: WallTime(any(g)),
+            };
             Input::Clock(ClockReading::new(node(g), asked, WallTime(any(g))))
         }
         input => input,
@@ -733,14 +1030,26 @@ fn config(g: &mut Gen) -> Config {
         siblings_bytes_max: option(g, any),
         data_type_bytes_max: option(g, any),
         digest_reply_bytes_min: option(g, any),
-        healing: RepairMechanisms { anti_entropy: any(g), read_repair: any(g), hints: any(g) },
+        healing: RepairMechanisms {
+            anti_entropy: any(g),
+            read_repair: any(g),
+            hints: any(g),
+        },
         flaw: None,
         expiry_interval: option(g, any).map(Duration::from_nanos),
     }
 }
 
 fn boot(g: &mut Gen) -> Boot {
-    let hint = |g: &mut Gen| (node(g), HintTotal { keys: any(g), bytes: any(g) });
+    let hint = |g: &mut Gen| {
+        (
+            node(g),
+            HintTotal {
+                keys: any(g),
+                bytes: any(g),
+            },
+        )
+    };
     Boot {
         store: StoreId(any(g)),
         number: any(g),

@@ -21,13 +21,29 @@ const SMALL_BYTES: usize = 500;
 fn with_elements(record: &Record, node: u64, numbers: std::ops::Range<u32>) -> Record {
     let request = RequestId(u128::from(node) << 32 | u128::from(numbers.start));
     let adds = numbers.map(|number| Bytes::from(number.to_string())).collect();
-    changed(record, node, request, Op::Set(SetOp { adds, removes: Vec::new() }))
+    changed(
+        record,
+        node,
+        request,
+        Op::Set(SetOp {
+            adds,
+            removes: Vec::new(),
+        }),
+    )
 }
 
 fn changed(record: &Record, node: u64, request: RequestId, op: Op) -> Record {
     let mutation = Mutation { op, context: None };
-    let actor = Actor { node: NodeId(node), store: StoreId(node), boot: 1, sequence: 1 };
-    let dot = Dot { actor, counter: record.siblings.counter(actor) + 1 };
+    let actor = Actor {
+        node: NodeId(node),
+        store: StoreId(node),
+        boot: 1,
+        sequence: 1,
+    };
+    let dot = Dot {
+        actor,
+        counter: record.siblings.counter(actor) + 1,
+    };
     let held = MergedValue::of_any(&record.siblings);
     let mut value = held.map_or_else(|| DataType::new(mutation.op.kind()), Arc::unwrap_or_clone);
     value.apply(&mutation, dot, request).expect("accepted");
@@ -53,7 +69,13 @@ fn large_set(node: u64) -> Record {
 fn message(record: &Record) -> Message {
     let key = Key::new(b"b", b"k");
     let siblings = record.siblings.clone();
-    Message::Replica(ReplicaMessage::Write { op: OpId(1), key, siblings, owed: None, fence: 0 })
+    Message::Replica(ReplicaMessage::Write {
+        op: OpId(1),
+        key,
+        siblings,
+        owed: None,
+        fence: 0,
+    })
 }
 
 fn encode(writer: &mut DeltaWriter, record: &Record) -> Bytes {
@@ -78,9 +100,14 @@ fn a_connection_carries_a_large_value_in_full_only_once() {
     let first = large_set(1);
     let [left, right] =
         [2, 3].map(|node| with_elements(&first, node, 1_000 * node as u32..1_000 * node as u32 + 1));
-    let both =
-        Record { siblings: left.siblings.merge(&right.siblings, Policy::KeepSiblings), ..left.clone() };
-    let sent = send(DeltaWriter::default(), &[&first, &large_set(9), &left, &right, &first, &both]);
+    let both = Record {
+        siblings: left.siblings.merge(&right.siblings, Policy::KeepSiblings),
+        ..left.clone()
+    };
+    let sent = send(
+        DeltaWriter::default(),
+        &[&first, &large_set(9), &left, &right, &first, &both],
+    );
     assert_eq!(sent[..5], [false, false, true, true, true]);
     assert!(encode_record_delta(&left, &both).is_some_and(|bytes| bytes.len() < 2 * SMALL_BYTES));
 }
@@ -89,7 +116,9 @@ fn a_connection_carries_a_large_value_in_full_only_once() {
 fn a_connection_carries_each_request_id_of_a_counter_only_once() {
     let in_map = |fields: u8| {
         Op::Map(MapOp {
-            updates: (0..fields).map(|name| (vec![name].into(), FieldOp::Counter(1))).collect(),
+            updates: (0..fields)
+                .map(|name| (vec![name].into(), FieldOp::Counter(1)))
+                .collect(),
             ..MapOp::default()
         })
     };
@@ -101,7 +130,11 @@ fn a_connection_carries_each_request_id_of_a_counter_only_once() {
         let second = increment(&first, 600);
         let third = increment(&second, 601);
         let writer = DeltaWriter::default().sharing_request_ids();
-        assert_eq!(send(writer.clone(), &[&first, &second, &third]), [false, true, true], "{op:?}");
+        assert_eq!(
+            send(writer.clone(), &[&first, &second, &third]),
+            [false, true, true],
+            "{op:?}"
+        );
         assert_eq!(send(DeltaWriter::default(), &[&first, &second]), [false, false]);
 
         let mut writer = writer;
@@ -115,7 +148,10 @@ fn a_connection_carries_each_request_id_of_a_counter_only_once() {
 #[test]
 fn a_value_whose_base_was_evicted_is_sent_in_full() {
     let [a, b] = [1, 2].map(large_set);
-    assert_eq!(send(DeltaWriter::with_limit(0), &[&a, &a, &b, &a]), [false, true, false, false]);
+    assert_eq!(
+        send(DeltaWriter::with_limit(0), &[&a, &a, &b, &a]),
+        [false, true, false, false]
+    );
 }
 
 #[test]
@@ -147,9 +183,14 @@ fn a_flipped_bit_never_gives_other_elements() {
     for bit in 0..delta.len() * 8 {
         let mut flipped = delta.clone();
         flipped[bit / 8] ^= 1 << (bit % 8);
-        let Ok(read) = decode_record_with_delta(&before, &flipped.into()) else { continue };
+        let Ok(read) = decode_record_with_delta(&before, &flipped.into()) else {
+            continue;
+        };
         let expected = &now.siblings.versions()[0].value;
-        assert!(!read.siblings.is_found() || read.siblings.versions()[0].value == *expected, "bit {bit}");
+        assert!(
+            !read.siblings.is_found() || read.siblings.versions()[0].value == *expected,
+            "bit {bit}"
+        );
     }
 }
 
@@ -166,6 +207,9 @@ fn the_format_does_not_change() {
     let before = decode_record(encode_record(&large_set(1)).expect("small").into()).expect("valid");
     let now = with_elements(&before, 1, 1_000..1_001);
     let delta = encode_record_delta(&before, &now).expect("a delta");
-    assert_eq!(delta.iter().map(|byte| format!("{byte:02x}")).collect::<String>(), GOLDEN);
+    assert_eq!(
+        delta.iter().map(|byte| format!("{byte:02x}")).collect::<String>(),
+        GOLDEN
+    );
     assert!(decode_record_with_delta(&before, &delta.into()) == Ok(now));
 }

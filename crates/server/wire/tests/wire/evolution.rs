@@ -55,7 +55,12 @@ struct OlderContext {
 
 #[test]
 fn older_nodes_ignore_the_time_in_a_context() {
-    let context = Context(siblings().context().0.with_latest(WallTime(1_767_225_600_000_000)));
+    let context = Context(
+        siblings()
+            .context()
+            .0
+            .with_latest(WallTime(1_767_225_600_000_000)),
+    );
     let bytes = encode_context(&context);
     let decoded = decode_context(&bytes).expect("encoded bytes can be decoded");
     assert_eq!((decoded.0.latest(), &decoded), (context.0.latest(), &context));
@@ -63,8 +68,17 @@ fn older_nodes_ignore_the_time_in_a_context() {
     let older = OlderContext::decode(body).expect("readable");
     assert_eq!(older.dots.len(), context.0.entries().len());
     let from_older = encode_context(&Context(context.0.with_latest(WallTime(0))));
-    assert_eq!(decode_context(&from_older).expect("encoded bytes can be decoded").0.latest(), WallTime(0));
-    assert!(bytes[5..].starts_with(&from_older[5..]), "the time is the last field");
+    assert_eq!(
+        decode_context(&from_older)
+            .expect("encoded bytes can be decoded")
+            .0
+            .latest(),
+        WallTime(0)
+    );
+    assert!(
+        bytes[5..].starts_with(&from_older[5..]),
+        "the time is the last field"
+    );
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -96,44 +110,94 @@ fn older_nodes_read_a_request_for_a_digest_as_a_read() {
     let op = OpId(5);
     let key = Key::new(b"carts", b"alice");
     let read = ReplicaMessage::Read { op, key: key.clone() };
-    let read_digest = ReplicaMessage::ReadDigest { op, key, digest_reply_bytes_min: 1 };
+    let read_digest = ReplicaMessage::ReadDigest {
+        op,
+        key,
+        digest_reply_bytes_min: 1,
+    };
     let [read, read_digest] = [read, read_digest]
         .map(|message| OlderEnvelope::decode(encode_message(&Message::Replica(message))).expect("readable"));
-    assert!(read.replica.as_ref().is_some_and(|replica| replica.read.is_some()));
+    assert!(
+        read.replica
+            .as_ref()
+            .is_some_and(|replica| replica.read.is_some())
+    );
     assert_eq!(read, read_digest);
 }
 
 fn newer(write_reply: NewerWriteReply) -> Bytes {
-    let replica = NewerReplica { op: 5, write_reply: Some(write_reply), queue_len: 12 };
-    NewerEnvelope { replica: Some(replica), trace: "t-1".into() }.encode_to_vec().into()
+    let replica = NewerReplica {
+        op: 5,
+        write_reply: Some(write_reply),
+        queue_len: 12,
+    };
+    NewerEnvelope {
+        replica: Some(replica),
+        trace: "t-1".into(),
+    }
+    .encode_to_vec()
+    .into()
 }
 
 #[test]
 fn added_fields_are_ignored() {
-    let bytes = newer(NewerWriteReply { held: Some(EmptyMessage {}), ..Default::default() });
-    let expected = Message::Replica(ReplicaMessage::WriteReply { op: OpId(5), result: Ok(()) });
+    let bytes = newer(NewerWriteReply {
+        held: Some(EmptyMessage {}),
+        ..Default::default()
+    });
+    let expected = Message::Replica(ReplicaMessage::WriteReply {
+        op: OpId(5),
+        result: Ok(()),
+    });
     assert_eq!(decode_message(bytes), Ok(expected));
 }
 
 #[test]
 fn an_unknown_result_is_not_mistaken_for_an_acknowledgement() {
-    let bytes = newer(NewerWriteReply { disk_full: Some(EmptyMessage {}), ..Default::default() });
-    assert_eq!(decode_message(bytes), Err(DecodeError::UnknownMessage { choice: "write_reply.result" }));
+    let bytes = newer(NewerWriteReply {
+        disk_full: Some(EmptyMessage {}),
+        ..Default::default()
+    });
+    assert_eq!(
+        decode_message(bytes),
+        Err(DecodeError::UnknownMessage {
+            choice: "write_reply.result"
+        })
+    );
 }
 
 #[test]
 fn an_unknown_error_code_is_refused() {
-    let bytes = newer(NewerWriteReply { error: Some(99), ..Default::default() });
-    assert_eq!(decode_message(bytes), Err(DecodeError::UnknownCode { what: "replica error", code: 99 }));
+    let bytes = newer(NewerWriteReply {
+        error: Some(99),
+        ..Default::default()
+    });
+    assert_eq!(
+        decode_message(bytes),
+        Err(DecodeError::UnknownCode {
+            what: "replica error",
+            code: 99
+        })
+    );
 }
 
 #[test]
 fn an_unknown_conversation_is_refused() {
     // The bytes are an empty, length-delimited field with the number 15.
     let unknown = decode_message(Bytes::from_static(&[0x7a, 0]));
-    assert_eq!(unknown, Err(DecodeError::UnknownMessage { choice: "envelope.conversation" }));
+    assert_eq!(
+        unknown,
+        Err(DecodeError::UnknownMessage {
+            choice: "envelope.conversation"
+        })
+    );
     let none = decode_message(Bytes::new());
-    assert_eq!(none, Err(DecodeError::UnknownMessage { choice: "envelope.conversation" }));
+    assert_eq!(
+        none,
+        Err(DecodeError::UnknownMessage {
+            choice: "envelope.conversation"
+        })
+    );
 }
 
 /// Adds an unknown field deep inside a message. The reader must ignore it at every depth.
@@ -159,11 +223,17 @@ fn a_field_added_within_a_version_is_ignored() {
         #[prost(bytes = "bytes", repeated, tag = "1")]
         versions: Vec<Bytes>,
     }
-    let reply = Message::Replica(ReplicaMessage::ReadReply { op: OpId(0), result: Ok(siblings()) });
+    let reply = Message::Replica(ReplicaMessage::ReadReply {
+        op: OpId(0),
+        result: Ok(siblings()),
+    });
     let mut envelope =
         Envelope::decode(encode_message(&reply)).expect("both releases use the same field numbers");
-    let versions =
-        envelope.replica.as_mut().and_then(|r| r.read_reply.as_mut()).and_then(|r| r.siblings.as_mut());
+    let versions = envelope
+        .replica
+        .as_mut()
+        .and_then(|r| r.read_reply.as_mut())
+        .and_then(|r| r.siblings.as_mut());
     for version in &mut versions.expect("the message is a read reply").versions {
         // Insert the length-delimited field 60 with the content "new" before the known fields.
         *version = [&[0xe2, 0x03, 3][..], b"new", version].concat().into();
@@ -175,9 +245,15 @@ fn a_field_added_within_a_version_is_ignored() {
 fn a_request_without_its_required_parts_is_refused() {
     // The bytes are a forward (field 2) with an empty request (field 2).
     let bytes = Bytes::from_static(&[0x12, 2, 0x12, 0]);
-    assert_eq!(decode_message(bytes), Err(DecodeError::Missing { field: "request.key" }));
+    assert_eq!(
+        decode_message(bytes),
+        Err(DecodeError::Missing { field: "request.key" })
+    );
     let accepted = Message::Forward(ForwardMessage::Accepted { op: OpId(0) });
-    assert_eq!(decode_message(Bytes::from_static(&[0x12, 2, 0x1a, 0])), Ok(accepted));
+    assert_eq!(
+        decode_message(Bytes::from_static(&[0x12, 2, 0x1a, 0])),
+        Ok(accepted)
+    );
 }
 
 /// Adds unknown fields to a member and to the end of the cluster state. The reader must ignore them, because

@@ -31,7 +31,15 @@ use cartwheel_wire::{
 };
 
 pub fn dot(node: u64, counter: u64) -> Dot {
-    Dot { actor: Actor { node: NodeId(node), store: StoreId(0xabc), boot: 3, sequence: 1 }, counter }
+    Dot {
+        actor: Actor {
+            node: NodeId(node),
+            store: StoreId(0xabc),
+            boot: 3,
+            sequence: 1,
+        },
+        counter,
+    }
 }
 
 fn version(dot: Dot, past: &[Dot], value: Value) -> Version {
@@ -96,7 +104,10 @@ fn a_record() {
 #[test]
 fn a_disk_key() {
     let bytes = encode_key(&key());
-    assert_eq!(hex(&bytes), "f92601927449585364656661756c740001636172747300016100ff620001");
+    assert_eq!(
+        hex(&bytes),
+        "f92601927449585364656661756c740001636172747300016100ff620001"
+    );
     assert_eq!(decode_key(&bytes), Ok(key()));
 }
 
@@ -114,8 +125,14 @@ fn a_context() {
 
 #[test]
 fn a_packed_context() {
-    let of_boot =
-        |boot| Dot { actor: Actor { boot, sequence: boot << 42, ..dot(1, 1).actor }, counter: boot };
+    let of_boot = |boot| Dot {
+        actor: Actor {
+            boot,
+            sequence: boot << 42,
+            ..dot(1, 1).actor
+        },
+        counter: boot,
+    };
     let vector: VersionVector = (1..=32).map(of_boot).chain([dot(2, 300)]).collect();
     let context = Context(vector.with_latest(WallTime(1_700_000_000_000_000)));
     let bytes = cartwheel_wire::ContextFormat::Packed.encode(&context);
@@ -139,24 +156,42 @@ fn replica_messages() {
         "0a17090500000000000000120c120563617274731a03610062",
     );
     assert_message(
-        Message::Replica(ReplicaMessage::ReadDigest { op, key: key(), digest_reply_bytes_min: 4_096 }),
+        Message::Replica(ReplicaMessage::ReadDigest {
+            op,
+            key: key(),
+            digest_reply_bytes_min: 4_096,
+        }),
         "0a1a090500000000000000120f120563617274731a03610062208020",
     );
     assert_message(
-        Message::Replica(ReplicaMessage::DigestReply { op, digest: Digest(0x0102 << 64 | 3) }),
+        Message::Replica(ReplicaMessage::DigestReply {
+            op,
+            digest: Digest(0x0102 << 64 | 3),
+        }),
         "0a1d0905000000000000003a12090201000000000000110300000000000000",
     );
     assert_message(
-        Message::Replica(ReplicaMessage::ReadReply { op, result: Ok(siblings()) }),
+        Message::Replica(ReplicaMessage::ReadReply {
+            op,
+            result: Ok(siblings()),
+        }),
         &format!("0a84010905000000000000001a790a77{SIBLINGS}"),
     );
     assert_message(
-        Message::Replica(ReplicaMessage::ReadReply { op, result: Err(ReplicaError::Overloaded) }),
+        Message::Replica(ReplicaMessage::ReadReply {
+            op,
+            result: Err(ReplicaError::Overloaded),
+        }),
         "0a0d0905000000000000001a021001",
     );
     let key = Key::typed(b"t", b"b", b"k");
-    let write =
-        ReplicaMessage::Write { op, key, siblings: Siblings::default(), owed: Some(NodeId(9)), fence: 0 };
+    let write = ReplicaMessage::Write {
+        op,
+        key,
+        siblings: Siblings::default(),
+        owed: Some(NodeId(9)),
+        fence: 0,
+    };
     assert_message(
         Message::Replica(write),
         "0a2109050000000000000022160a090a01741201621a016b1200190900000000000000",
@@ -181,10 +216,21 @@ fn data_types() {
         assert_eq!(hex(&bytes), format!("{CLOCK}{golden}"));
         assert_eq!(decode_data_type(bytes), Ok(value));
     };
-    let recent = vec![RecentRequest { request: 0x0102, amount: 5 }];
-    let count = Count { counter: 2, increments: 5, decrements: 0, recent };
+    let recent = vec![RecentRequest {
+        request: 0x0102,
+        amount: 5,
+    }];
+    let count = Count {
+        counter: 2,
+        increments: 5,
+        decrements: 0,
+        recent,
+    };
     let counter = Counter([(dot(1, 2).actor, count)].into());
-    is(State::Counter(counter), "12130a11100220053a08020100000000000042010a");
+    is(
+        State::Counter(counter),
+        "12130a11100220053a08020100000000000042010a",
+    );
     let milk = Bytes::from_static(b"milk");
     let set = Set([(milk, [dot(1, 2)].into_iter().collect())].into());
     is(State::Set(set), "1a0c0a0a0a046d696c6b12020002");
@@ -205,7 +251,12 @@ fn handshake_of_a_forward() {
         key: key(),
         context: Context(VersionVector::from_iter([dot(1, 2)])),
         value: Value::Data(Bytes::from_static(b"milk")).into(),
-        needs: Needs { n: 3, total: 2, homes: 0, sloppy: true },
+        needs: Needs {
+            n: 3,
+            total: 2,
+            homes: 0,
+            sloppy: true,
+        },
         time_left: Duration::from_millis(250),
         expiry: Expiry::NEVER,
     };
@@ -214,17 +265,33 @@ fn handshake_of_a_forward() {
             offer,
             "124f09050000000000000012441102010000000000001a0c120563617274731a036100622080e59a772a1a0a1809010000000000000011bc0a0000000000001803200128023002380342046d696c6b7001",
         ),
-        (ForwardMessage::Ready { op, ticket }, "1212090500000000000000290600000000000000"),
         (
-            ForwardMessage::Declined { op, error: ClientError::StorageFailed },
+            ForwardMessage::Ready { op, ticket },
+            "1212090500000000000000290600000000000000",
+        ),
+        (
+            ForwardMessage::Declined {
+                op,
+                error: ClientError::StorageFailed,
+            },
             "120d09050000000000000032023200",
         ),
         (
-            ForwardMessage::Proceed { op, ticket, key: key() },
+            ForwardMessage::Proceed {
+                op,
+                ticket,
+                key: key(),
+            },
             "12220905000000000000003a171a0c120563617274731a03610062210600000000000000",
         ),
-        (ForwardMessage::Withdraw { op, ticket }, "1212090500000000000000410600000000000000"),
-        (ForwardMessage::Ended { op, dot: None }, "120b0905000000000000004a00"),
+        (
+            ForwardMessage::Withdraw { op, ticket },
+            "1212090500000000000000410600000000000000",
+        ),
+        (
+            ForwardMessage::Ended { op, dot: None },
+            "120b0905000000000000004a00",
+        ),
     ] {
         assert_message(Message::Forward(message), bytes);
     }
@@ -239,7 +306,12 @@ fn forward_messages() {
         key: key(),
         context: Context(VersionVector::from_iter([dot(1, 2)])),
         value: Value::Data(Bytes::from_static(b"milk")).into(),
-        needs: Needs { n: 3, total: 2, homes: 0, sloppy: true },
+        needs: Needs {
+            n: 3,
+            total: 2,
+            homes: 0,
+            sloppy: true,
+        },
         time_left: Duration::from_millis(250),
         expiry: Expiry::NEVER,
     };
@@ -247,14 +319,28 @@ fn forward_messages() {
         Message::Forward(request),
         "124d09050000000000000012421102010000000000001a0c120563617274731a036100622080e59a772a1a0a1809010000000000000011bc0a0000000000001803200128023002380342046d696c6b",
     );
-    assert_message(Message::Forward(ForwardMessage::Accepted { op }), "120b0905000000000000001a00");
-    let answer =
-        Answer { siblings: Siblings::default(), seen: None, dot: Some(dot(1, 2)), by: vec![NodeId(1)] };
     assert_message(
-        Message::Forward(ForwardMessage::Reply { op, result: Ok(answer) }),
+        Message::Forward(ForwardMessage::Accepted { op }),
+        "120b0905000000000000001a00",
+    );
+    let answer = Answer {
+        siblings: Siblings::default(),
+        seen: None,
+        dot: Some(dot(1, 2)),
+        by: vec![NodeId(1)],
+    };
+    assert_message(
+        Message::Forward(ForwardMessage::Reply {
+            op,
+            result: Ok(answer),
+        }),
         "123309050000000000000022280a260a00121809010000000000000011bc0a0000000000001803200128021a080100000000000000",
     );
-    let result = Err(ClientError::QuorumUnmet { quorum: QuorumKind::W, needed: 2, got: 1 });
+    let result = Err(ClientError::QuorumUnmet {
+        quorum: QuorumKind::W,
+        needed: 2,
+        got: 1,
+    });
     assert_message(
         Message::Forward(ForwardMessage::Reply { op, result }),
         "1215090500000000000000220a12082a06080210011803",
@@ -266,24 +352,38 @@ fn anti_entropy_messages() {
     let op = OpId(5);
     let partition = Partition(7);
     let node = TreeNode::new(1, 2).expect("the index exists on its level");
-    let compare =
-        AntiEntropyMessage::Compare { op, partition, nodes: vec![(node, TreeHash(0x0102 << 64 | 0x0304))] };
+    let compare = AntiEntropyMessage::Compare {
+        op,
+        partition,
+        nodes: vec![(node, TreeHash(0x0102 << 64 | 0x0304))],
+    };
     assert_message(
         Message::AntiEntropy(compare),
         "2229090500000000000000121e0807121a0a180a0408011002110201000000000000190403000000000000",
     );
     assert_message(
-        Message::AntiEntropy(AntiEntropyMessage::Differ { op, nodes: vec![node] }),
+        Message::AntiEntropy(AntiEntropyMessage::Differ {
+            op,
+            nodes: vec![node],
+        }),
         "22110905000000000000001a060a0408011002",
     );
     let keys = vec![(key(), Digest(0x0506))];
-    let keys = AntiEntropyMessage::Keys { op, partition, leaves: vec![Leaf(300)], keys };
+    let keys = AntiEntropyMessage::Keys {
+        op,
+        partition,
+        leaves: vec![Leaf(300)],
+        keys,
+    };
     assert_message(
         Message::AntiEntropy(keys),
         "222c090500000000000000222108071202ac021a190a170a0c120563617274731a03610062190605000000000000",
     );
     assert_message(
-        Message::AntiEntropy(AntiEntropyMessage::KeysDiffer { op, keys: vec![key()] }),
+        Message::AntiEntropy(AntiEntropyMessage::KeysDiffer {
+            op,
+            keys: vec![key()],
+        }),
         "22190905000000000000002a0e0a0c120563617274731a03610062",
     );
 }
@@ -298,23 +398,54 @@ fn liveness_messages() {
 #[test]
 fn listing_messages() {
     let op = OpId(5);
-    let entry = || Entry { term: Bytes::from_static(b"7"), key: Bytes::from_static(b"k") };
-    let span = Span { from: Bytes::from_static(b"1"), to: Some(Bytes::from_static(b"9")) };
-    let bucket = Bucket { bucket_type: b"t".to_vec(), name: b"b".to_vec() };
-    let query = Query::Index { bucket, field: Bytes::from_static(b"n_int"), span };
+    let entry = || Entry {
+        term: Bytes::from_static(b"7"),
+        key: Bytes::from_static(b"k"),
+    };
+    let span = Span {
+        from: Bytes::from_static(b"1"),
+        to: Some(Bytes::from_static(b"9")),
+    };
+    let bucket = Bucket {
+        bucket_type: b"t".to_vec(),
+        name: b"b".to_vec(),
+    };
+    let query = Query::Index {
+        bucket,
+        field: Bytes::from_static(b"n_int"),
+        span,
+    };
     let partitions: Vec<Partition> = [0, 1, 300].map(Partition).to_vec();
     let scan = Scan::new(query, partitions.clone().into(), Some(entry()), 10);
     assert_message(
-        Message::Coverage(ListingMessage::Ask { op, n: 3, scan: Box::new(scan) }),
+        Message::Coverage(ListingMessage::Ask {
+            op,
+            n: 3,
+            scan: Box::new(scan),
+        }),
         "4238090500000000000000122d080312171a150a0c0a01741201621a013122013912056e5f696e741a060a040000aa0222060a013712016b280a",
     );
-    let found = EntryPage { entries: vec![entry()], next: Some(entry()) };
+    let found = EntryPage {
+        entries: vec![entry()],
+        next: Some(entry()),
+    };
     assert_message(
-        Message::Coverage(ListingMessage::Answer { op, result: Ok(found) }),
+        Message::Coverage(ListingMessage::Answer {
+            op,
+            result: Ok(found),
+        }),
         "421d0905000000000000001a120a080a060a013712016b12060a013712016b",
     );
-    let refused = |refusal| Message::Coverage(ListingMessage::Answer { op, result: Err(refusal) });
-    assert_message(refused(Refusal::NotHere(partitions)), "421109050000000000000022060a040000aa02");
+    let refused = |refusal| {
+        Message::Coverage(ListingMessage::Answer {
+            op,
+            result: Err(refusal),
+        })
+    };
+    assert_message(
+        refused(Refusal::NotHere(partitions)),
+        "421109050000000000000022060a040000aa02",
+    );
     assert_message(refused(Refusal::Overloaded), "420b0905000000000000002a00");
     assert_message(refused(Refusal::StorageFailed), "420b0905000000000000003200");
 }
@@ -329,28 +460,67 @@ pub fn cluster() -> Cluster {
         contact: Register {
             count: 2,
             by: a,
-            value: Contact { name: "n1".into(), address: "peer=127.0.0.1:8099".into() },
+            value: Contact {
+                name: "n1".into(),
+                address: "peer=127.0.0.1:8099".into(),
+            },
         },
-        share: Register { count: 1, by: NodeId(0), value: Share { weight: 3, zone: "east".into() } },
+        share: Register {
+            count: 1,
+            by: NodeId(0),
+            value: Share {
+                weight: 3,
+                zone: "east".into(),
+            },
+        },
         progress: Progress {
-            seen: RingVersion { epoch: RingEpoch(4), fingerprint: 0x0102 },
+            seen: RingVersion {
+                epoch: RingEpoch(4),
+                fingerprint: 0x0102,
+            },
             received: [Partition(1), Partition(300)].into(),
         },
         boots: [(StoreId(0xabc), LastBoot::new(7, 0x0506))].into(),
-        lost: Register { count: 1, by: a, value: true },
+        lost: Register {
+            count: 1,
+            by: a,
+            value: true,
+        },
     };
     let changes = [
-        (NodeId(1), Change::Join(Share { weight: 1, zone: String::new() })),
-        (NodeId(2), Change::Reshare(Share { weight: 2, zone: "w".into() })),
+        (
+            NodeId(1),
+            Change::Join(Share {
+                weight: 1,
+                zone: String::new(),
+            }),
+        ),
+        (
+            NodeId(2),
+            Change::Reshare(Share {
+                weight: 2,
+                zone: "w".into(),
+            }),
+        ),
         (NodeId(3), Change::Leave),
-        (NodeId(4), Change::Replace { with: NodeId(5), departure: Departure::Dead }),
+        (
+            NodeId(4),
+            Change::Replace {
+                with: NodeId(5),
+                departure: Departure::Dead,
+            },
+        ),
         (NodeId(6), Change::Remove),
     ];
     let next = Some((Phase::Copying, vec![b; 8]));
     Cluster {
         members: [(a, member)].into(),
         ring: Ring::from_parts(RingEpoch(4), [a, b].repeat(4), next).expect("a ring"),
-        staged: Register { count: 9, by: b, value: changes.into() },
+        staged: Register {
+            count: 9,
+            by: b,
+            value: changes.into(),
+        },
         n: 3,
         founding: Some(0x0304),
         fence: 5,
@@ -367,10 +537,22 @@ fn a_cluster_state() {
     let bytes = encode_cluster(&cluster()).expect("the value is within the limits");
     assert_eq!(hex(&bytes), CLUSTER);
     assert_eq!(decode_cluster(&bytes), Ok(cluster()));
-    let state = MembershipMessage::State { cluster: Arc::new(cluster()), ready: true };
-    assert_message(Message::Membership(state), &format!("2aa40212a1020a9c02{CLUSTER}1001"));
-    let digest = MembershipMessage::Digest { digest: ClusterDigest(0x0102 << 64 | 0x0304), ready: false };
-    assert_message(Message::Membership(digest), "2a140a12090201000000000000110403000000000000");
+    let state = MembershipMessage::State {
+        cluster: Arc::new(cluster()),
+        ready: true,
+    };
+    assert_message(
+        Message::Membership(state),
+        &format!("2aa40212a1020a9c02{CLUSTER}1001"),
+    );
+    let digest = MembershipMessage::Digest {
+        digest: ClusterDigest(0x0102 << 64 | 0x0304),
+        ready: false,
+    };
+    assert_message(
+        Message::Membership(digest),
+        "2a140a12090201000000000000110403000000000000",
+    );
 }
 
 /// The ring lists two primary replicas per partition before the change, and one after it.
@@ -380,7 +562,12 @@ fn a_ring_that_lists_all_homes() {
     let b = NodeId(0xb);
     let next = Some((Phase::Switching, vec![b; 8]));
     let ring = Ring::from_homes(RingEpoch(4), 8, [a, b].repeat(8), next).expect("a ring");
-    let state = Cluster { members: [].into(), ring, staged: Register::default(), ..cluster() };
+    let state = Cluster {
+        members: [].into(),
+        ring,
+        staged: Register::default(),
+        ..cluster()
+    };
     let bytes = encode_cluster(&state).expect("the value is within the limits");
     assert_eq!(
         hex(&bytes),
@@ -405,10 +592,23 @@ pub fn cluster_with_props() -> Cluster {
         last_write_wins: Some(true),
         ..Props::default()
     };
-    let bucket = |bucket_type: &[u8]| Bucket { bucket_type: bucket_type.into(), name: b"carts".into() };
-    let set = |count, value| Register { count, by: NodeId(0xa), value };
-    let props = [(bucket(b"default"), set(1, Props::default())), (bucket(b"t"), set(3, props))];
-    Cluster { props: props.into(), ..cluster() }
+    let bucket = |bucket_type: &[u8]| Bucket {
+        bucket_type: bucket_type.into(),
+        name: b"carts".into(),
+    };
+    let set = |count, value| Register {
+        count,
+        by: NodeId(0xa),
+        value,
+    };
+    let props = [
+        (bucket(b"default"), set(1, Props::default())),
+        (bucket(b"t"), set(3, props)),
+    ];
+    Cluster {
+        props: props.into(),
+        ..cluster()
+    }
 }
 
 const PROPS: &str = "3a4d0a12120563617274731801210a000000000000000a370a0174120563617274731803210a00000000000000280230feffffff0f38fdffffff0f400048fcffffff0f500258016000680170007801";
@@ -423,25 +623,50 @@ fn a_cluster_state_with_properties_of_buckets() {
 /// Returns a cluster state with two bucket types and with metadata. It sets every field that was added after
 /// the first properties.
 pub fn cluster_with_types() -> Cluster {
-    let set = |count, value| Register { count, by: NodeId(0xa), value };
+    let set = |count, value| Register {
+        count,
+        by: NodeId(0xa),
+        value,
+    };
     let props = Props {
         datatype: Some(Datatype::Hll),
         hll_precision: Some(14),
         write_once: Some(false),
-        others: [(b"search_index".to_vec(), b"\"i\"".to_vec())].into_iter().collect(),
+        others: [(b"search_index".to_vec(), b"\"i\"".to_vec())]
+            .into_iter()
+            .collect(),
         ..Props::default()
     };
     let types = [
-        (b"hlls".to_vec(), BucketType { is_active: true, props: set(2, props) }),
-        (b"plain".to_vec(), BucketType { is_active: false, props: set(1, Props::default()) }),
+        (
+            b"hlls".to_vec(),
+            BucketType {
+                is_active: true,
+                props: set(2, props),
+            },
+        ),
+        (
+            b"plain".to_vec(),
+            BucketType {
+                is_active: false,
+                props: set(1, Props::default()),
+            },
+        ),
     ];
     let entry = |value: Option<&[u8]>| Register {
         count: 3,
         by: NodeId(0xa),
         value: value.map(|value| MetadataValue(value.to_vec())),
     };
-    let metadata = [(b"gone".to_vec(), entry(None)), (b"user".to_vec(), entry(Some(b"{}")))];
-    Cluster { types: types.into(), metadata: metadata.into(), ..cluster() }
+    let metadata = [
+        (b"gone".to_vec(), entry(None)),
+        (b"user".to_vec(), entry(Some(b"{}"))),
+    ];
+    Cluster {
+        types: types.into(),
+        metadata: metadata.into(),
+        ..cluster()
+    }
 }
 
 const TYPES: &str = "424e0a360a321204686c6c731802210a0000000000000080010588010e9001009a01150a130a0c7365617263685f696e646578120322692210010a140a121205706c61696e1801210a000000000000004a2a0a110a04676f6e651003190a000000000000000a150a04757365721003190a0000000000000022027b7d";
@@ -456,9 +681,17 @@ fn a_cluster_state_with_bucket_types() {
 #[test]
 fn an_answer_with_a_context_beyond_its_siblings() {
     let seen = Some(Context(VersionVector::from_iter([dot(1, 2)])));
-    let answer = Answer { siblings: Siblings::default(), seen, dot: None, by: vec![NodeId(1)] };
+    let answer = Answer {
+        siblings: Siblings::default(),
+        seen,
+        dot: None,
+        by: vec![NodeId(1)],
+    };
     assert_message(
-        Message::Forward(ForwardMessage::Reply { op: OpId(5), result: Ok(answer) }),
+        Message::Forward(ForwardMessage::Reply {
+            op: OpId(5),
+            result: Ok(answer),
+        }),
         "1235090500000000000000222a0a280a001a080100000000000000221a0a1809010000000000000011bc0a000000000000180320012802",
     );
 }
@@ -468,11 +701,19 @@ fn reap_messages() {
     let op = OpId(5);
     let keys = vec![(key(), Digest(0x0506))];
     assert_message(
-        Message::Reap(ReapMessage::Ask { op, keys: keys.clone(), fence: 3 }),
+        Message::Reap(ReapMessage::Ask {
+            op,
+            keys: keys.clone(),
+            fence: 3,
+        }),
         "322609050000000000000012190a170a0c120563617274731a036100621906050000000000002803",
     );
     assert_message(
-        Message::Reap(ReapMessage::Agree { op, keys: vec![key()], fence: 3 }),
+        Message::Reap(ReapMessage::Agree {
+            op,
+            keys: vec![key()],
+            fence: 3,
+        }),
         "321b0905000000000000001a0e0a0c120563617274731a036100622803",
     );
     assert_message(
@@ -484,7 +725,11 @@ fn reap_messages() {
 #[test]
 fn messages_of_a_handoff() {
     let op = OpId(5);
-    let confirm = ReplicaMessage::Confirm { op, key: key(), digest: Digest(0x0506) };
+    let confirm = ReplicaMessage::Confirm {
+        op,
+        key: key(),
+        digest: Digest(0x0506),
+    };
     assert_message(
         Message::Replica(confirm),
         "0a2209050000000000000032170a0c120563617274731a03610062190605000000000000",
@@ -493,7 +738,13 @@ fn messages_of_a_handoff() {
         (ReplicaError::Recovering, "0a0d0905000000000000002a021004"),
         (ReplicaError::Differs, "0a0d0905000000000000002a021005"),
     ] {
-        assert_message(Message::Replica(ReplicaMessage::WriteReply { op, result: Err(error) }), golden);
+        assert_message(
+            Message::Replica(ReplicaMessage::WriteReply {
+                op,
+                result: Err(error),
+            }),
+            golden,
+        );
     }
     let result = Err(ClientError::NotAMember);
     assert_message(
@@ -506,27 +757,53 @@ fn messages_of_a_handoff() {
 fn dots() {
     let op = OpId(5);
     assert_message(
-        Message::Dots(DotsMessage::Ask { op, key: Key::new(b"b", b"k") }),
+        Message::Dots(DotsMessage::Ask {
+            op,
+            key: Key::new(b"b", b"k"),
+        }),
         "5a1109050000000000000012061201621a016b",
     );
     assert_message(
-        Message::Dots(DotsMessage::Reply { op, dots: Some(VersionVector::EMPTY) }),
+        Message::Dots(DotsMessage::Reply {
+            op,
+            dots: Some(VersionVector::EMPTY),
+        }),
         "5a0b0905000000000000001a00",
     );
-    assert_message(Message::Dots(DotsMessage::Reply { op, dots: None }), "5a0b0905000000000000002200");
+    assert_message(
+        Message::Dots(DotsMessage::Reply { op, dots: None }),
+        "5a0b0905000000000000002200",
+    );
 }
 
 #[test]
 fn leases() {
     let op = OpId(5);
-    assert_message(Message::Report(ReportMessage::Ask { op }), "4a0b0905000000000000001200");
-    assert_message(Message::Report(ReportMessage::Grant { op }), "4a0b0905000000000000001a00");
+    assert_message(
+        Message::Report(ReportMessage::Ask { op }),
+        "4a0b0905000000000000001200",
+    );
+    assert_message(
+        Message::Report(ReportMessage::Grant { op }),
+        "4a0b0905000000000000001a00",
+    );
     let lags = [(NodeId(2), Duration::from_nanos(3))].into();
     assert_message(
-        Message::Report(ReportMessage::Report { op, put_time: Duration::ZERO, has_open_delete: true, lags }),
+        Message::Report(ReportMessage::Report {
+            op,
+            put_time: Duration::ZERO,
+            has_open_delete: true,
+            lags,
+        }),
         "4a1a090500000000000000220f0801120802000000000000001a0103",
     );
-    assert_message(Message::Link(LinkMessage::InTransit { ops: vec![op] }), "520c0a0a0a080500000000000000");
-    assert_message(Message::Link(LinkMessage::RoundTrip(Duration::from_nanos(7))), "52021007");
+    assert_message(
+        Message::Link(LinkMessage::InTransit { ops: vec![op] }),
+        "520c0a0a0a080500000000000000",
+    );
+    assert_message(
+        Message::Link(LinkMessage::RoundTrip(Duration::from_nanos(7))),
+        "52021007",
+    );
     assert_message(Message::Link(LinkMessage::Connected(false)), "52021800");
 }

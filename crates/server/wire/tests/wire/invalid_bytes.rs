@@ -86,11 +86,17 @@ cartwheel_laws::laws! {
 fn invalid_contexts_are_refused_with_specific_errors() {
     let bytes = encode_context(&Context(VersionVector::from_iter([dot(1, 2)])));
     assert_eq!(decode_context(b""), Err(DecodeError::ContextShort { len: 0 }));
-    assert_eq!(decode_context(&bytes[..4]), Err(DecodeError::ContextShort { len: 4 }));
+    assert_eq!(
+        decode_context(&bytes[..4]),
+        Err(DecodeError::ContextShort { len: 4 })
+    );
     assert_eq!(decode_context(&bytes[..9]), Err(DecodeError::ContextChecksum));
     let mut newer = bytes.to_vec();
     newer[0] = 3;
-    assert_eq!(decode_context(&newer), Err(DecodeError::ContextFormat { found: 3, known: 2 }));
+    assert_eq!(
+        decode_context(&newer),
+        Err(DecodeError::ContextFormat { found: 3, known: 2 })
+    );
 }
 
 #[test]
@@ -99,18 +105,29 @@ fn a_key_with_a_wrong_token_is_refused() {
     let mut bytes = encode_key(&key).to_vec();
     bytes[7] ^= 1;
     let expected = key.token().0;
-    assert_eq!(decode_key(&bytes), Err(DecodeError::Token { stored: expected ^ 1, expected }));
+    assert_eq!(
+        decode_key(&bytes),
+        Err(DecodeError::Token {
+            stored: expected ^ 1,
+            expected
+        })
+    );
 }
 
 fn read_reply_with(siblings: cartwheel_core::version::Siblings) -> Vec<u8> {
-    encode_message(&Message::Replica(ReplicaMessage::ReadReply { op: OpId(1), result: Ok(siblings) }))
-        .to_vec()
+    encode_message(&Message::Replica(ReplicaMessage::ReadReply {
+        op: OpId(1),
+        result: Ok(siblings),
+    }))
+    .to_vec()
 }
 
 fn replace_bytes(bytes: &[u8], from: &[u8], to: &[u8]) -> Bytes {
     assert_eq!(from.len(), to.len(), "the replacement must have the same length");
-    let at =
-        bytes.windows(from.len()).position(|window| window == from).expect("the bytes contain the pattern");
+    let at = bytes
+        .windows(from.len())
+        .position(|window| window == from)
+        .expect("the bytes contain the pattern");
     let mut bytes = bytes.to_vec();
     bytes[at..at + from.len()].copy_from_slice(to);
     bytes.into()
@@ -142,11 +159,24 @@ fn a_dot_with_a_counter_above_the_maximum_is_refused() {
     let last = context(Dot::COUNTER_MAX);
     assert_eq!(decode_context(&encode_context(&last)), Ok(last));
     for got in [Dot::COUNTER_MAX + 1, u64::MAX - 1, u64::MAX] {
-        let refused = DecodeError::OutOfRange { field: "counter of a dot", got };
-        assert_eq!(decode_context(&encode_context(&context(got))), Err(refused.clone()));
-        let record = Record { last_dot: Some(dot(1, got)), ..Record::default() };
+        let refused = DecodeError::OutOfRange {
+            field: "counter of a dot",
+            got,
+        };
         assert_eq!(
-            decode_record(encode_record(&record).expect("the record is within the limits").into()),
+            decode_context(&encode_context(&context(got))),
+            Err(refused.clone())
+        );
+        let record = Record {
+            last_dot: Some(dot(1, got)),
+            ..Record::default()
+        };
+        assert_eq!(
+            decode_record(
+                encode_record(&record)
+                    .expect("the record is within the limits")
+                    .into()
+            ),
             Err(refused)
         );
     }
@@ -181,7 +211,10 @@ fn invalid_rings_are_refused() {
         [&node[..], &owners(&[0; 7])].concat(),
         [&node[..], &owners(&[0, 0, 0, 1, 0, 0, 0, 0])].concat(),
     ] {
-        assert!(matches!(with_ring(&ring), Err(DecodeError::OutOfRange { .. })), "{ring:?}");
+        assert!(
+            matches!(with_ring(&ring), Err(DecodeError::OutOfRange { .. })),
+            "{ring:?}"
+        );
     }
     // The next owners have a different number of partitions.
     let next = field(4, &[&[8, 1][..], &field(2, &[0; 16])].concat());
@@ -190,5 +223,11 @@ fn invalid_rings_are_refused() {
     // This release does not know the phase.
     let next = field(4, &[&[8, 3][..], &field(2, &[0; 8])].concat());
     let ring = [&node[..], &owners(&[0; 8]), &next].concat();
-    assert_eq!(with_ring(&ring), Err(DecodeError::UnknownCode { what: "phase", code: 3 }));
+    assert_eq!(
+        with_ring(&ring),
+        Err(DecodeError::UnknownCode {
+            what: "phase",
+            code: 3
+        })
+    );
 }

@@ -7,7 +7,15 @@ use cartwheel_wire::ContextFormat::{Packed, Plain};
 use cartwheel_wire::{DecodeError, decode_context};
 
 fn dot(store: u64, boot: u64, sequence: u64, counter: u64) -> Dot {
-    Dot { actor: Actor { node: NodeId(store / 2), store: StoreId(store), boot, sequence }, counter }
+    Dot {
+        actor: Actor {
+            node: NodeId(store / 2),
+            store: StoreId(store),
+            boot,
+            sequence,
+        },
+        counter,
+    }
 }
 
 /// Each entry is a store, three numbers, and a shift that makes those numbers narrower.
@@ -15,15 +23,27 @@ type Entries = Vec<(u8, u64, u64, u64, u8)>;
 
 /// Returns a context that is long enough to be packed.
 fn long(entries: Entries) -> Context {
-    let random = entries.into_iter().map(|(store, boot, sequence, counter, shift)| {
-        let [boot, sequence, counter] = [boot, sequence, counter].map(|number| number >> (shift % 64));
-        dot(u64::from(store % 6), boot, sequence, counter.clamp(1, Dot::COUNTER_MAX))
-    });
+    let random = entries
+        .into_iter()
+        .map(|(store, boot, sequence, counter, shift)| {
+            let [boot, sequence, counter] = [boot, sequence, counter].map(|number| number >> (shift % 64));
+            dot(
+                u64::from(store % 6),
+                boot,
+                sequence,
+                counter.clamp(1, Dot::COUNTER_MAX),
+            )
+        });
     Context(random.chain((0..33).map(|boot| dot(9, boot, 7, 1))).collect())
 }
 
 fn with_checksum(body: &[u8]) -> Vec<u8> {
-    [&[2][..], &crc32c::crc32c(&[&[2], body].concat()).to_le_bytes(), body].concat()
+    [
+        &[2][..],
+        &crc32c::crc32c(&[&[2], body].concat()).to_le_bytes(),
+        body,
+    ]
+    .concat()
 }
 
 cartwheel_laws::laws! {
@@ -71,8 +91,14 @@ fn impossible_numbers_are_refused() {
         decode_context(&Packed.encode(&context))
     };
     assert_eq!(with_counter(0), Err(DecodeError::ZeroCounter));
-    assert!(matches!(with_counter(Dot::COUNTER_MAX + 1), Err(DecodeError::OutOfRange { .. })));
-    assert!(matches!(decode_context(&with_checksum(&[0; 40])), Err(DecodeError::TooMany { max: 64, .. })));
+    assert!(matches!(
+        with_counter(Dot::COUNTER_MAX + 1),
+        Err(DecodeError::OutOfRange { .. })
+    ));
+    assert!(matches!(
+        decode_context(&with_checksum(&[0; 40])),
+        Err(DecodeError::TooMany { max: 64, .. })
+    ));
 }
 
 /// A key has at most 256 actors, plus one for its last write, and attempt entries in whatever room remains.
@@ -86,7 +112,10 @@ fn the_longest_contexts_leave_400_of_4096_header_bytes() {
             let attempts = (0..32.max((257 - actors) / 2)).map(|n| dot(0, 100_000 + n, random(n), 1 + n % 3));
             let context = Context(VersionVector::from_iter(real.chain(attempts)));
             let base64 = Packed.encode(&context).len().div_ceil(3) * 4;
-            assert!(base64 + 400 <= 4_096, "{base64} bytes for {actors} actors of {stores} stores");
+            assert!(
+                base64 + 400 <= 4_096,
+                "{base64} bytes for {actors} actors of {stores} stores"
+            );
         }
     }
 }

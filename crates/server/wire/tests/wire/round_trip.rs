@@ -33,7 +33,15 @@ fn join_values(input: &Input, message: Option<&Bytes>) -> Bytes {
 fn the_large_values_of_frequent_inputs_are_not_copied() {
     let value = Value::Data(vec![7; 10_000].into());
     let version = Version {
-        dot: Dot { actor: Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 0 }, counter: 1 },
+        dot: Dot {
+            actor: Actor {
+                node: NodeId(1),
+                store: StoreId(1),
+                boot: 1,
+                sequence: 0,
+            },
+            counter: 1,
+        },
         past: VersionVector::EMPTY,
         request: RequestId(1),
         written_at: WallTime(1),
@@ -42,21 +50,45 @@ fn the_large_values_of_frequent_inputs_are_not_copied() {
     };
     let siblings = Siblings::from_versions(vec![version]);
     let ticket = Ticket(1);
-    let reply = ReplicaMessage::ReadReply { op: OpId(1), result: Ok(siblings.clone()) };
+    let reply = ReplicaMessage::ReadReply {
+        op: OpId(1),
+        result: Ok(siblings.clone()),
+    };
     let reply = Message::Replica(reply);
     let bytes = encode_message(&reply);
     assert_eq!(Value::Data(put_message_head(&mut BytesMut::new(), &reply)), value);
-    let change = Change { siblings: siblings.clone(), dot: None, stamp: None, newly_owed: Vec::new() };
-    let op = ClientOp::Put { context: Context::EMPTY, value, options: WriteOptions::default() };
+    let change = Change {
+        siblings: siblings.clone(),
+        dot: None,
+        stamp: None,
+        newly_owed: Vec::new(),
+    };
+    let op = ClientOp::Put {
+        context: Context::EMPTY,
+        value,
+        options: WriteOptions::default(),
+    };
     let key = Key::new(b"carts", b"alice");
     for input in [
         Input::Peer {
             from: NodeId(2),
             message: decode_message(bytes.clone()).expect("encoded bytes can be decoded"),
         },
-        Input::Storage(StorageCompletion::Read { ticket, result: Ok(siblings) }),
-        Input::Storage(StorageCompletion::Applied { ticket, result: Ok(Ok(change)) }),
-        Input::Client(ClientRequest { call: CallId(1), request: RequestId(1), key, op, timeout: None }),
+        Input::Storage(StorageCompletion::Read {
+            ticket,
+            result: Ok(siblings),
+        }),
+        Input::Storage(StorageCompletion::Applied {
+            ticket,
+            result: Ok(Ok(change)),
+        }),
+        Input::Client(ClientRequest {
+            call: CallId(1),
+            request: RequestId(1),
+            key,
+            op,
+            timeout: None,
+        }),
     ] {
         let mut split = SplitMessage::default();
         put_input(&mut split, &input, Some(&bytes));

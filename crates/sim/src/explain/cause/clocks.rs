@@ -44,12 +44,22 @@ pub fn wrong_order(trail: &Trail, kept: Stamp, lost: Stamp, cause: &mut Cause) -
         return None;
     }
     let place = |stamping: Stamping<'_>| {
-        format!("{} reached {} at {}", stamping.write, stamping.event.lane, stamping.event.at())
+        format!(
+            "{} reached {} at {}",
+            stamping.write,
+            stamping.event.lane,
+            stamping.event.at()
+        )
     };
     let gap = duration((late.event.at_ns - early.event.at_ns) / 1_000);
     cause.tell(
         late.event,
-        format!("In real time, {} came {gap} later: {}, and {}", late.write, place(early), place(late)),
+        format!(
+            "In real time, {} came {gap} later: {}, and {}",
+            late.write,
+            place(early),
+            place(late)
+        ),
     );
     if !is_skewed {
         let tick = Span::from_ns(late.clock.tick_us * 1_000);
@@ -79,7 +89,10 @@ pub fn wrong_order(trail: &Trail, kept: Stamp, lost: Stamp, cause: &mut Cause) -
             early.write, origin.write
         )
     };
-    cause.tell(origin.event, format!("{inherited} {}, while {}", reading(origin), reading(late)));
+    cause.tell(
+        origin.event,
+        format!("{inherited} {}, while {}", reading(origin), reading(late)),
+    );
     match &decisive_jumps(trail, origin, late, skew_us, gap_us)[..] {
         [] => {
             cause.note("offset or drift");
@@ -98,23 +111,33 @@ pub fn wrong_order(trail: &Trail, kept: Stamp, lost: Stamp, cause: &mut Cause) -
 }
 
 fn stamping(trail: &Trail, (write, stamp): Stamp) -> Option<Stamping<'_>> {
-    let ((stored, _), _) =
-        trail.coordinations().find(|(_, issued)| issued.write == write && issued.written_at == stamp)?;
+    let ((stored, _), _) = trail
+        .coordinations()
+        .find(|(_, issued)| issued.write == write && issued.written_at == stamp)?;
     let arrivals = || {
         let arrivals = trail
             .before(stored)
             .filter(|event| event.receives(MessageKind::Put) && event.write() == Some(write));
-        arrivals.filter_map(|event| Some(Stamping { write, event, clock: event.arrival()? }))
+        arrivals.filter_map(|event| {
+            Some(Stamping {
+                write,
+                event,
+                clock: event.arrival()?,
+            })
+        })
     };
-    arrivals().find(|arrival| arrival.clock.wall == stamp).or_else(|| arrivals().next())
+    arrivals()
+        .find(|arrival| arrival.clock.wall == stamp)
+        .or_else(|| arrivals().next())
 }
 
 /// Traces a timestamp back through the versions that clients read, to the clock that produced it.
 fn origin(trail: &Trail, mut stamp: Stamp) -> Option<Stamping<'_>> {
     loop {
         let own = stamping(trail, stamp)?;
-        let read =
-            trail.coordinations().find(|(_, issued)| issued.written_at.0 + AFTER_CONTEXT_US == stamp.1.0);
+        let read = trail
+            .coordinations()
+            .find(|(_, issued)| issued.written_at.0 + AFTER_CONTEXT_US == stamp.1.0);
         match read.filter(|_| own.clock.wall < stamp.1) {
             Some((_, read)) => stamp = (read.write, read.written_at),
             None => return Some(own),
@@ -138,8 +161,10 @@ fn decisive_jumps<'a>(
         behind = all_jumps(trail, late.event.lane, late.event);
         behind.retain(|(jump, _)| jump.index > early.event.index);
     }
-    let mut shares: Vec<_> =
-        ahead.into_iter().chain(behind.into_iter().map(|(jump, us)| (jump, -us))).collect();
+    let mut shares: Vec<_> = ahead
+        .into_iter()
+        .chain(behind.into_iter().map(|(jump, us)| (jump, -us)))
+        .collect();
     shares.sort_by_key(|(_, us)| Reverse(*us));
     let mut lead_us = skew_us - shares.iter().map(|(_, us)| (*us).max(0)).sum::<i64>();
     shares.retain(|(_, us)| {
@@ -171,7 +196,11 @@ pub fn wrong_expiry(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
     let now = trail.moment(violation);
     cause.tell(
         trail.nearest(violation)?,
-        format!("A value of {} expired at the wrong time: {}", trail.key(), violation.sentence),
+        format!(
+            "A value of {} expired at the wrong time: {}",
+            trail.key(),
+            violation.sentence
+        ),
     );
     let stamped = trail
         .coordination(violation.write?)
@@ -190,8 +219,14 @@ pub fn wrong_expiry(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
     jumps.sort_by_key(|(jump, _)| jump.index);
     jumps.dedup_by_key(|(jump, _)| jump.index);
     let last = jumps.last()?.0;
-    let names = and(jumps.iter().map(|(jump, _)| cause.blame(jump)).collect::<Vec<_>>());
-    cause.tell(last, format!("The clocks that set and checked its expiry had been hit by {names}"));
+    let names = and(jumps
+        .iter()
+        .map(|(jump, _)| cause.blame(jump))
+        .collect::<Vec<_>>());
+    cause.tell(
+        last,
+        format!("The clocks that set and checked its expiry had been hit by {names}"),
+    );
     Some(())
 }
 
@@ -204,5 +239,9 @@ fn lead(us: i64) -> String {
 }
 
 fn duration(us: u64) -> String {
-    if us < 10_000 { format!("{us} µs") } else { seconds(us * 1_000) }
+    if us < 10_000 {
+        format!("{us} µs")
+    } else {
+        seconds(us * 1_000)
+    }
 }

@@ -29,10 +29,19 @@ pub fn dropped(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Optio
         (false, true) => format!("a {HINT} together with its copy"),
         (false, false) => format!("a {HINT} for its copy"),
     };
-    cause.tell(event, format!("{node} deleted {what} of {key} ({state}) at {at}, but {problem}"));
-    let changed =
-        trail.stores_before(event, node).find(|(_, update)| !update.before.is_same(&update.after))?.0;
-    let since = || trail.during(changed.at_ns..=event.at_ns).filter(|step| step.lane == node);
+    cause.tell(
+        event,
+        format!("{node} deleted {what} of {key} ({state}) at {at}, but {problem}"),
+    );
+    let changed = trail
+        .stores_before(event, node)
+        .find(|(_, update)| !update.before.is_same(&update.after))?
+        .0;
+    let since = || {
+        trail
+            .during(changed.at_ns..=event.at_ns)
+            .filter(|step| step.lane == node)
+    };
     let is_handover = |step: &Event| matches!(step.purpose(), Some(Traffic::Handoff | Traffic::Hints));
     let ops: Vec<_> = since()
         .filter(|sent| sent.what == StepKind::Send && is_handover(sent))
@@ -44,8 +53,11 @@ pub fn dropped(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Optio
     let mut confirmed: Vec<Lane> = since().filter(is_confirmation).filter_map(Event::peer).collect();
     confirmed.sort();
     confirmed.dedup();
-    let confirmed =
-        if confirmed.is_empty() { "none of them".into() } else { format!("only {}", and(&confirmed)) };
+    let confirmed = if confirmed.is_empty() {
+        "none of them".into()
+    } else {
+        format!("only {}", and(&confirmed))
+    };
     let hints = if event.update() == Some(UpdateKind::Drop) || !change.hints.is_empty() {
         ""
     } else {
@@ -62,7 +74,10 @@ pub fn dropped(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Optio
     );
     if let Some(fault) = trail.fault(..event.at_ns, changes_members) {
         let name = cause.blame(fault);
-        cause.tell(fault, format!("The last membership change before that was {name}"));
+        cause.tell(
+            fault,
+            format!("The last membership change before that was {name}"),
+        );
     }
     Some(())
 }

@@ -57,13 +57,22 @@ impl<'a> Subject<'a> {
         };
         let coordination = stores().next()?.0;
         let dots = stores().filter_map(|(_, change)| change.dot).collect();
-        Some(Self { name: request_name(request), write: None, coordination, place: None, dots, entry: 0 })
+        Some(Self {
+            name: request_name(request),
+            write: None,
+            coordination,
+            place: None,
+            dots,
+            entry: 0,
+        })
     }
 
     pub fn of_entry(trail: &'a Trail, number: u8) -> Option<Self> {
         // The higher bit is set instead if a counter has counted the entry twice.
         let entry = 3 * entries::entry(number);
-        let (coordination, _) = trail.stores().find(|(_, change)| change.after.entries() & entry != 0)?;
+        let (coordination, _) = trail
+            .stores()
+            .find(|(_, change)| change.after.entries() & entry != 0)?;
         Some(Self {
             name: format!("entry {number}"),
             write: None,
@@ -82,7 +91,11 @@ impl<'a> Subject<'a> {
 
     /// Returns the event in which the client received the acknowledgement.
     pub fn acknowledgement(&self, trail: &'a Trail) -> Option<&'a Event> {
-        let request = self.write.and_then(|write| trail.put(write)).unwrap_or(self.coordination).request;
+        let request = self
+            .write
+            .and_then(|write| trail.put(write))
+            .unwrap_or(self.coordination)
+            .request;
         trail
             .after(self.coordination)
             .find(|event| event.receives(MessageKind::Answer) && event.request == request)
@@ -101,9 +114,20 @@ impl<'a> Subject<'a> {
         let mut copies = BTreeMap::<Lane, Custody<'a>>::new();
         for event in &trail.events[..end.index] {
             let Some(state) = event.state() else { continue };
-            match (copies.get_mut(&event.lane).filter(|copy| copy.removal.is_none()), self.is_in(state)) {
+            match (
+                copies.get_mut(&event.lane).filter(|copy| copy.removal.is_none()),
+                self.is_in(state),
+            ) {
                 (Some(copy), false) => copy.removal = Some(event),
-                (None, true) => _ = copies.insert(event.lane, Custody { arrival: event, removal: None }),
+                (None, true) => {
+                    _ = copies.insert(
+                        event.lane,
+                        Custody {
+                            arrival: event,
+                            removal: None,
+                        },
+                    )
+                }
                 _ => {}
             }
         }
@@ -130,16 +154,23 @@ impl Custody<'_> {
         let at = event.at();
         let (kind, predicate) = match event.update() {
             Some(UpdateKind::Expire) => ("expiry", format!("deleted it at {at} because it had expired")),
-            Some(UpdateKind::DeleteHint) => {
-                ("delivery", format!("deleted it at {at} together with the last hint"))
-            }
-            Some(UpdateKind::Drop) if change.before.is_deleted() => {
-                ("reaping", format!("reaped the tombstone that represented it at {at}"))
-            }
+            Some(UpdateKind::DeleteHint) => (
+                "delivery",
+                format!("deleted it at {at} together with the last hint"),
+            ),
+            Some(UpdateKind::Drop) if change.before.is_deleted() => (
+                "reaping",
+                format!("reaped the tombstone that represented it at {at}"),
+            ),
             Some(UpdateKind::Drop) => ("handoff", format!("dropped it at {at} in a handoff to the homes")),
-            _ => {
-                ("replacement", format!("kept {} instead of {} at {at}", change.after.names(), subject.name))
-            }
+            _ => (
+                "replacement",
+                format!(
+                    "kept {} instead of {} at {at}",
+                    change.after.names(),
+                    subject.name
+                ),
+            ),
         };
         cause.note(kind);
         Some(predicate)
@@ -149,9 +180,10 @@ impl Custody<'_> {
         let node = event.lane;
         let at = event.at();
         let last = |is_wanted: fn(&Fault) -> bool| {
-            trail
-                .before(event)
-                .find(|step| step.fault().is_some_and(|fault| is_wanted(fault) && hits(fault, node)))
+            trail.before(event).find(|step| {
+                step.fault()
+                    .is_some_and(|fault| is_wanted(fault) && hits(fault, node))
+            })
         };
         let Some(fault) = trail.fault_behind(event) else {
             return match change.occasion {
@@ -169,7 +201,10 @@ impl Custody<'_> {
                     format!("had not synced it yet, and stopped at {at}{during}")
                 }
                 Occasion::Destruction => {
-                    format!("ceased to exist at {at}{}", cause.blame_with(", after", last(destroys)))
+                    format!(
+                        "ceased to exist at {at}{}",
+                        cause.blame_with(", after", last(destroys))
+                    )
                 }
                 _ => format!(
                     "started without it at {at}{}",
@@ -217,7 +252,10 @@ fn brings_old_data(fault: &Fault) -> bool {
 }
 
 pub fn destroys(fault: &Fault) -> bool {
-    matches!(fault, Fault::Remove { .. } | Fault::Replace { .. } | Fault::Cancel { .. })
+    matches!(
+        fault,
+        Fault::Remove { .. } | Fault::Replace { .. } | Fault::Cancel { .. }
+    )
 }
 
 /// Groups the nodes that share a predicate: `n1 and n2 lost it; n3 dropped it`. Every predicate must
@@ -230,5 +268,10 @@ pub fn clauses(predicates: impl IntoIterator<Item = (Lane, String)>) -> String {
             None => groups.push((vec![node], predicate)),
         }
     }
-    join(groups.iter().map(|(nodes, predicate)| format!("{} {predicate}", and(nodes))), "; ")
+    join(
+        groups
+            .iter()
+            .map(|(nodes, predicate)| format!("{} {predicate}", and(nodes))),
+        "; ",
+    )
 }

@@ -13,20 +13,29 @@ pub const HINT: &str = "hint (a note that a home still lacks a write)";
 
 pub fn returned(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     if violation.successor.is_some() {
-        return versions::kept_alongside(trail, violation, cause)
-            .or_else(|| cause.sentences.is_empty().then(|| outlived(trail, violation, cause))?);
+        return versions::kept_alongside(trail, violation, cause).or_else(|| {
+            cause
+                .sentences
+                .is_empty()
+                .then(|| outlived(trail, violation, cause))?
+        });
     }
     let write = violation.write?;
     let node = lane(violation.node?);
     let arrival = trail
         .stores_of(violation)
         .find(|(_, change)| change.after.has(write) || change.incoming.has(write))?;
-    let verb = if arrival.1.after.has(write) { "stored" } else { "received" };
+    let verb = if arrival.1.after.has(write) {
+        "stored"
+    } else {
+        "received"
+    };
     let event = arrival.0;
     let key = trail.key();
     let source = trail.source(arrival);
-    let route =
-        source.filter(|_| arrival.1.incoming.has(write)).map_or_else(String::new, |(arrived, message)| {
+    let route = source
+        .filter(|_| arrival.1.incoming.has(write))
+        .map_or_else(String::new, |(arrived, message)| {
             format!(" from {} ({})", message.from, purpose(arrived))
         });
     cause.tell(
@@ -40,16 +49,25 @@ pub fn returned(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opti
     let is_reaping = |(step, change): &Store<'_>| {
         step.seq > written.seq && change.before.is_deleted() && change.after.is_empty()
     };
-    let reapings: Vec<Store<'_>> =
-        trail.stores().take_while(|(step, _)| step.seq < event.seq).filter(is_reaping).collect();
+    let reapings: Vec<Store<'_>> = trail
+        .stores()
+        .take_while(|(step, _)| step.seq < event.seq)
+        .filter(is_reaping)
+        .collect();
     let of_home = |(step, change): &&Store<'_>| change.homes.iter().any(|home| Lane::of(*home) == step.lane);
     let reaping = *reapings.iter().find(of_home)?;
     if reaped_early(trail, reaping, Some(write), cause).is_some() {
         return Some(());
     }
-    let holder = source.filter(|_| !arrival.1.before.has(write)).map_or(node, |(_, message)| message.from);
-    let copy = trail.before(event).filter(|step| step.lane == holder && step.state().is_some());
-    let regained = copy.take_while(|step| step.state().is_some_and(|state| state.has(write))).last();
+    let holder = source
+        .filter(|_| !arrival.1.before.has(write))
+        .map_or(node, |(_, message)| message.from);
+    let copy = trail
+        .before(event)
+        .filter(|step| step.lane == holder && step.state().is_some());
+    let regained = copy
+        .take_while(|step| step.state().is_some_and(|state| state.has(write)))
+        .last();
     if let Some(fault) = regained.and_then(|step| trail.fault_behind(step)) {
         let name = cause.blame(fault);
         cause.tell(
@@ -111,8 +129,10 @@ fn accepted_late(
     let is_match = |step: &&Event| {
         step.lane == message.from && step.sends(MessageKind::Write) && step.peer() == Some(node)
     };
-    let sent =
-        trail.during(message.sent_ns..=message.sent_ns).find(is_match).filter(|step| step.seq < own.seq)?;
+    let sent = trail
+        .during(message.sent_ns..=message.sent_ns)
+        .find(is_match)
+        .filter(|step| step.seq < own.seq)?;
     let from = message.from;
     let at = sent.at();
     let took = seconds(event.at_ns - sent.at_ns);
@@ -172,7 +192,10 @@ pub fn reaped_early(
     let names = change.after.names();
     cause.tell(
         event,
-        format!("{node} {} at {at}, while {holder}, {role}, had last stored {names}", reaped(event)?),
+        format!(
+            "{node} {} at {at}, while {holder}, {role}, had last stored {names}",
+            reaped(event)?
+        ),
     );
     let result = agreement(trail, event, holder, cause);
     cause.follow_up(result);
@@ -181,16 +204,25 @@ pub fn reaped_early(
 
 /// Describes the role of `holder` in the round that approved `reaping`.
 fn agreement(trail: &Trail, reaping: &Event, holder: Lane, cause: &mut Cause) -> Option<()> {
-    let ask = trail.before(reaping).find(|event| event.has_key && event.sends(MessageKind::ReapAsk))?;
+    let ask = trail
+        .before(reaping)
+        .find(|event| event.has_key && event.sends(MessageKind::ReapAsk))?;
     let orders = trail
         .before(reaping)
         .take_while(|event| event.seq > ask.seq)
         .filter(|event| event.has_key && event.sends(MessageKind::ReapDrop));
     let leader = ask.lane;
     let decision = orders.last().unwrap_or(reaping);
-    let round = || trail.before(decision).filter(|event| event.lane == leader && event.op() == ask.op());
+    let round = || {
+        trail
+            .before(decision)
+            .filter(|event| event.lane == leader && event.op() == ask.op())
+    };
     let peers = |is_wanted: fn(&Event) -> bool| {
-        let mut peers: Vec<Lane> = round().filter(|event| is_wanted(event)).filter_map(Event::peer).collect();
+        let mut peers: Vec<Lane> = round()
+            .filter(|event| is_wanted(event))
+            .filter_map(Event::peer)
+            .collect();
         peers.sort();
         peers.dedup();
         peers
@@ -208,16 +240,27 @@ fn agreement(trail: &Trail, reaping: &Event, holder: Lane, cause: &mut Cause) ->
         })?;
         cause.tell(consent, format!("{opening}; {holder} agreed despite its copy"));
     } else if asked.contains(&holder) {
-        let agreed =
-            if agreed.is_empty() { "no other node".into() } else { format!("only {}", and(&agreed)) };
-        cause.tell(ask, format!("{opening}, but it went ahead when {agreed} had agreed, without {holder}"));
+        let agreed = if agreed.is_empty() {
+            "no other node".into()
+        } else {
+            format!("only {}", and(&agreed))
+        };
+        cause.tell(
+            ask,
+            format!("{opening}, but it went ahead when {agreed} had agreed, without {holder}"),
+        );
     } else if holder != leader {
         cause.tell(ask, format!("{opening}, but not {holder}"));
     }
-    if let Some(fault) = trail.down_at(ask, holder).and_then(|down| obstacles::behind_stop(trail, down, ask))
+    if let Some(fault) = trail
+        .down_at(ask, holder)
+        .and_then(|down| obstacles::behind_stop(trail, down, ask))
     {
         let name = cause.blame(fault);
-        cause.tell(fault, format!("{holder} was down at the time, and had been since {name}"));
+        cause.tell(
+            fault,
+            format!("{holder} was down at the time, and had been since {name}"),
+        );
     }
     Some(())
 }

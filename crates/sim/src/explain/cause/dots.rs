@@ -12,21 +12,27 @@ pub const DOT: &str = "dot (a write's ID: an actor and a counter)";
 pub const VECTOR_CLOCK: &str = "vector clock (the dots that its writer had read)";
 
 pub fn issued_twice(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
-    let mut dots = trail.stores_of(violation).filter_map(|(_, change)| Some(change.issued.as_ref()?.dot));
+    let mut dots = trail
+        .stores_of(violation)
+        .filter_map(|(_, change)| Some(change.issued.as_ref()?.dot));
     let subject = format!("A {DOT} of {}", trail.key());
     dots.find_map(|dot| reused_dot(trail, dot, &subject, cause))
 }
 
 pub fn miscounted(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
-    let (store, issued) =
-        trail.stores_of(violation).find_map(|store| Some((store, store.1.issued.as_ref()?)))?;
+    let (store, issued) = trail
+        .stores_of(violation)
+        .find_map(|store| Some((store, store.1.issued.as_ref()?)))?;
     let node = store.0.lane;
     let key = trail.key();
     let at = store.0.at();
     let problem = &violation.detail;
     cause.tell(
         store.0,
-        format!("{node} gave {} of {key} the {DOT} {} at {at}, but {problem}", issued.write, issued.dot),
+        format!(
+            "{node} gave {} of {key} the {DOT} {} at {at}, but {problem}",
+            issued.write, issued.dot
+        ),
     );
     forgotten_count(trail, trail.stores_before(store.0, node).last()?.0, store, cause)
 }
@@ -67,14 +73,18 @@ pub fn reused_dot(trail: &Trail, dot: Dot, subject: &str, cause: &mut Cause) -> 
 }
 
 fn last_start<'a>(trail: &'a Trail, event: &Event) -> Option<&'a Event> {
-    trail.before(event).find(|step| step.lane == event.lane && step.what == StepKind::Up)
+    trail
+        .before(event)
+        .find(|step| step.lane == event.lane && step.what == StepKind::Up)
 }
 
 /// Looks for a gap between two of the node's updates, during which its record disappeared or changed without
 /// an update.
 fn forgotten_count(trail: &Trail, first: &Event, second: Store<'_>, cause: &mut Cause) -> Option<()> {
     let node = first.lane;
-    let earlier = trail.stores_before(second.0, node).take_while(|(event, _)| event.seq >= first.seq);
+    let earlier = trail
+        .stores_before(second.0, node)
+        .take_while(|(event, _)| event.seq >= first.seq);
     let stores: Vec<Store<'_>> = [second].into_iter().chain(earlier).collect();
     let is_gap =
         |pair: &&[Store<'_>]| !pair[0].1.before.is_same(&pair[1].1.after) || pair[1].1.after.is_empty();
@@ -103,14 +113,24 @@ fn forgotten_count(trail: &Trail, first: &Event, second: Store<'_>, cause: &mut 
     if left.after.is_empty() {
         cause.tell(
             previous,
-            format!("It had itself deleted the record at {}, and the counter with it", previous.at()),
+            format!(
+                "It had itself deleted the record at {}, and the counter with it",
+                previous.at()
+            ),
         );
         return Some(());
     }
-    let loss =
-        trail.between(previous, next).find(|step| step.lane == node && step.disk_change().is_some())?;
+    let loss = trail
+        .between(previous, next)
+        .find(|step| step.lane == node && step.disk_change().is_some())?;
     let fault = trail.fault_behind(loss)?;
     let name = cause.blame(fault);
-    cause.tell(fault, format!("Its record had held {} and the counter until {name}", left.after.names()));
+    cause.tell(
+        fault,
+        format!(
+            "Its record had held {} and the counter until {name}",
+            left.after.names()
+        ),
+    );
     Some(())
 }

@@ -20,9 +20,15 @@ const ATTEMPTS_MAX: usize = 3;
 type Obstacles<'a> = Vec<(Lane, Obstacle<'a>)>;
 
 pub fn failed(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
-    let is_of_client =
-        |event: &&Event| violation.client.is_none_or(|client| event.lane == Lane::Client(client - 1));
-    let end = trail.at(violation.at_ns?).filter(is_of_client).find(|event| ends_attempt(event))?;
+    let is_of_client = |event: &&Event| {
+        violation
+            .client
+            .is_none_or(|client| event.lane == Lane::Client(client - 1))
+    };
+    let end = trail
+        .at(violation.at_ns?)
+        .filter(is_of_client)
+        .find(|event| ends_attempt(event))?;
     let is_attempt = |event: &&Event| {
         event.lane == end.lane && event.what == StepKind::Send && event.request == end.request
     };
@@ -30,13 +36,22 @@ pub fn failed(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option
     // A checker's violation is about one attempt, whereas availability counts whole requests.
     let is_whole = violation.request.is_some();
     attempts.truncate(if is_whole { ATTEMPTS_MAX } else { 1 });
-    cause.tell(end, if is_whole { availability(trail, violation) } else { trail.summary.clone() });
+    cause.tell(
+        end,
+        if is_whole {
+            availability(trail, violation)
+        } else {
+            trail.summary.clone()
+        },
+    );
     cause.note(attempts.first()?.message.as_ref()?.kind.name());
     cause.note(end.error().map_or("no error".into(), ToString::to_string));
     let mut met = Vec::new();
     let first = *attempts.last()?;
     for sent in attempts.into_iter().rev() {
-        let end = trail.after(sent).find(|event| event.lane == sent.lane && ends_attempt(event))?;
+        let end = trail
+            .after(sent)
+            .find(|event| event.lane == sent.lane && ends_attempt(event))?;
         let result = match end.message.as_ref().map(|message| message.kind) {
             Some(MessageKind::Answer) => "succeeded".into(),
             Some(_) => format!("got the error \"{}\"", end.text),
@@ -49,10 +64,16 @@ pub fn failed(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option
                 || matches!(obstacle.kind, Kind::SlowDisk(_))
         });
         met.extend(
-            found.iter().filter(|(_, obstacle)| obstacle.fault.is_none()).map(|(_, obstacle)| obstacle.kind),
+            found
+                .iter()
+                .filter(|(_, obstacle)| obstacle.fault.is_none())
+                .map(|(_, obstacle)| obstacle.kind),
         );
         let reasons = match clauses(
-            found.iter().map(|(node, obstacle)| (*node, obstacle.predicate(cause))).collect::<Vec<_>>(),
+            found
+                .iter()
+                .map(|(node, obstacle)| (*node, obstacle.predicate(cause)))
+                .collect::<Vec<_>>(),
         ) {
             reasons if reasons.is_empty() => "; the recording shows no fault that affected it".into(),
             reasons => format!(": {reasons}"),
@@ -70,7 +91,11 @@ pub fn failed(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option
         );
     }
     name_setting(trail, first, end, &met, cause);
-    settings::quorums(trail, Some(end).filter(|event| event.receives(MessageKind::Refusal)), cause);
+    settings::quorums(
+        trail,
+        Some(end).filter(|event| event.receives(MessageKind::Refusal)),
+        cause,
+    );
     if violation.check == Service::Recovers.to_string() {
         overload(trail, end, cause);
     }
@@ -83,8 +108,9 @@ fn name_setting(trail: &Trail, first: &Event, end: &Event, met: &[Kind<'_>], cau
     let is_overloaded = met
         .iter()
         .any(|kind| *kind == Kind::Overloaded || matches!(kind, Kind::Error(error) if error.is_overload()));
-    let has_queued =
-        met.iter().any(|kind| matches!(kind, Kind::Busy | Kind::SlowDisk(_) | Kind::FullSlowDisk(_)));
+    let has_queued = met
+        .iter()
+        .any(|kind| matches!(kind, Kind::Busy | Kind::SlowDisk(_) | Kind::FullSlowDisk(_)));
     if end.receives(MessageKind::Answer) {
         let way = client_transit_ns(trail, first, end).map(|ns| {
             format!(
@@ -109,7 +135,10 @@ fn name_setting(trail: &Trail, first: &Event, end: &Event, met: &[Kind<'_>], cau
         );
     } else if first.is_strict() {
         cause.note("strict");
-        cause.tell(first, "The request was `strict`, so no fallback could stand in for a home");
+        cause.tell(
+            first,
+            "The request was `strict`, so no fallback could stand in for a home",
+        );
     } else if is_overloaded {
         cause.tell(
             end,
@@ -132,8 +161,9 @@ fn name_setting(trail: &Trail, first: &Event, end: &Event, met: &[Kind<'_>], cau
 /// Returns how long the request `sent` and its response were in flight, if that accounts for most of the
 /// latency.
 fn client_transit_ns(trail: &Trail, sent: &Event, end: &Event) -> Option<u64> {
-    let response =
-        trail.before(end).find(|event| event.what == StepKind::Send && event.peer() == Some(sent.lane))?;
+    let response = trail
+        .before(end)
+        .find(|event| event.what == StepKind::Send && event.peer() == Some(sent.lane))?;
     let transit_ns = (trail.arrival(sent, end)?.at_ns - sent.at_ns) + (end.at_ns - response.at_ns);
     (2 * transit_ns > end.at_ns - sent.at_ns).then_some(transit_ns)
 }
@@ -149,10 +179,17 @@ fn availability(trail: &Trail, Violation { sentence, detail, .. }: &Violation) -
     let missed = match report.count_of(Counter::MissedVisits) {
         0 => String::new(),
         missed => {
-            format!(" and {} never started because clients were busy", counted(missed as usize, "visit"))
+            format!(
+                " and {} never started because clients were busy",
+                counted(missed as usize, "visit")
+            )
         }
     };
-    let reason = if detail.is_empty() { String::new() } else { format!(" ({detail})") };
+    let reason = if detail.is_empty() {
+        String::new()
+    } else {
+        format!(" ({detail})")
+    };
     format!(
         "The availability was {share}, because {} failed{reason}{missed}; for example, {sentence}",
         counted(failed as usize, "request")
@@ -181,7 +218,9 @@ fn overload(trail: &Trail, end: &Event, cause: &mut Cause) {
 
 /// Returns the obstacles of one attempt. `sent` and `end` are the client's events.
 fn obstacles_of<'a>(trail: &'a Trail, sent: &'a Event, end: &'a Event) -> Obstacles<'a> {
-    let Some(node) = sent.peer() else { return Vec::new() };
+    let Some(node) = sent.peer() else {
+        return Vec::new();
+    };
     let only = |obstacle: Option<Obstacle<'a>>| Vec::from_iter(obstacle.map(|obstacle| (node, obstacle)));
     if sent.is_lost() {
         return only(Some(Obstacle {
@@ -192,7 +231,11 @@ fn obstacles_of<'a>(trail: &'a Trail, sent: &'a Event, end: &'a Event) -> Obstac
     }
     let arrival = trail.arrival(sent, end);
     let Some(arrival) = arrival.filter(|event| event.what == StepKind::Receive) else {
-        let in_flight = Obstacle { kind: Kind::InFlight, event: sent, fault: None };
+        let in_flight = Obstacle {
+            kind: Kind::InFlight,
+            event: sent,
+            fault: None,
+        };
         return only(obstacles::down_or_paused(trail, node, arrival.unwrap_or(end)).or(Some(in_flight)));
     };
     let is_response = |event: &&Event| {
@@ -222,7 +265,11 @@ fn obstacles_of<'a>(trail: &'a Trail, sent: &'a Event, end: &'a Event) -> Obstac
 
 /// Returns the obstacles of the homes, and of any other recipients of the messages in `sent`.
 fn of_peers<'a>(trail: &'a Trail, start: &'a Event, end: &'a Event, sent: &[&'a Event]) -> Obstacles<'a> {
-    let mut peers: Vec<Lane> = sent.iter().filter_map(|event| event.peer()).chain(start.homes()).collect();
+    let mut peers: Vec<Lane> = sent
+        .iter()
+        .filter_map(|event| event.peer())
+        .chain(start.homes())
+        .collect();
     peers.retain(|peer| *peer != start.lane);
     let obstacle = |peer: Lane| {
         let tries = sent
@@ -230,8 +277,15 @@ fn of_peers<'a>(trail: &'a Trail, start: &'a Event, end: &'a Event, sent: &[&'a 
             .filter(|event| event.peer() == Some(peer))
             .map(|event| obstacles::of_message(trail, event, end));
         let tries: Vec<Obstacle<'_>> = tries.collect::<Option<_>>()?;
-        let tried = tries.iter().find(|obstacle| obstacle.fault.is_some()).or(tries.first()).copied();
-        Some((peer, tried.or_else(|| obstacles::between_nodes(trail, (start.lane, peer), start))?))
+        let tried = tries
+            .iter()
+            .find(|obstacle| obstacle.fault.is_some())
+            .or(tries.first())
+            .copied();
+        Some((
+            peer,
+            tried.or_else(|| obstacles::between_nodes(trail, (start.lane, peer), start))?,
+        ))
     };
     peers.into_iter().filter_map(obstacle).collect()
 }
@@ -255,7 +309,9 @@ fn of_put<'a>(trail: &'a Trail, sent: &'a Event, arrival: &'a Event, end: &'a Ev
             return Vec::new();
         }
         found.extend(
-            offers.iter().filter_map(|offer| Some((offer.peer()?, of_coordinator(trail, offer, end)?))),
+            offers
+                .iter()
+                .filter_map(|offer| Some((offer.peer()?, of_coordinator(trail, offer, end)?))),
         );
         return found;
     };
@@ -264,8 +320,9 @@ fn of_put<'a>(trail: &'a Trail, sent: &'a Event, arrival: &'a Event, end: &'a Ev
     };
     let writes = || trail.between(stored, end).filter(is_write);
     let first = writes().find(|event| event.dots() == stored.dots());
-    let writes: Vec<&Event> =
-        writes().filter(|event| first.is_some_and(|first| event.op() == first.op())).collect();
+    let writes: Vec<&Event> = writes()
+        .filter(|event| first.is_some_and(|first| event.op() == first.op()))
+        .collect();
     let offer = offers.iter().find(|event| event.peer() == Some(stored.lane));
     match offer.and_then(|offer| of_coordinator(trail, offer, end)) {
         Some(obstacle) if obstacle.kind != Kind::Busy => vec![(stored.lane, obstacle)],
@@ -280,17 +337,28 @@ fn of_put<'a>(trail: &'a Trail, sent: &'a Event, arrival: &'a Event, end: &'a Ev
 fn of_coordinator<'a>(trail: &'a Trail, offer: &'a Event, end: &'a Event) -> Option<Obstacle<'a>> {
     let node = offer.lane;
     let peer = offer.peer()?;
-    let arrival = trail.arrival(offer, end).filter(|event| event.what == StepKind::Receive)?;
+    let arrival = trail
+        .arrival(offer, end)
+        .filter(|event| event.what == StepKind::Receive)?;
     let of_offer = || {
-        trail.between(arrival, end).filter(|event| event.what == StepKind::Send && event.op() == offer.op())
+        trail
+            .between(arrival, end)
+            .filter(|event| event.what == StepKind::Send && event.op() == offer.op())
     };
     let lost = of_offer().rfind(|event| {
         event.is_lost() && [(node, Some(peer)), (peer, Some(node))].contains(&(event.lane, event.peer()))
     });
     let lost = lost.map(|event| {
-        let (kind, ends) =
-            if event.lane == node { (Kind::Lost, (node, peer)) } else { (Kind::ReplyLost, (peer, node)) };
-        Obstacle { kind, event, fault: obstacles::cut(trail, event, |link| link == ends) }
+        let (kind, ends) = if event.lane == node {
+            (Kind::Lost, (node, peer))
+        } else {
+            (Kind::ReplyLost, (peer, node))
+        };
+        Obstacle {
+            kind,
+            event,
+            fault: obstacles::cut(trail, event, |link| link == ends),
+        }
     });
     let declined = of_offer()
         .find(|step| step.lane == peer && step.sends(MessageKind::ForwardDeclined))
@@ -311,17 +379,30 @@ fn of_coordinator<'a>(trail: &'a Trail, offer: &'a Event, end: &'a Event) -> Opt
             fault: Some(obstacles::stall(trail, peer, offer, end)?),
         })
     };
-    declined.or(failed).or_else(|| obstacles::interruption(trail, peer, arrival, end)).or(lost).or_else(busy)
+    declined
+        .or(failed)
+        .or_else(|| obstacles::interruption(trail, peer, arrival, end))
+        .or(lost)
+        .or_else(busy)
 }
 
 /// Returns the obstacle at the node that the client contacted.
 fn of_own<'a>(trail: &'a Trail, sent: &Event, arrival: &'a Event, end: &'a Event) -> Option<Obstacle<'a>> {
     let node = arrival.lane;
     let error = end.error();
-    let found = |kind, fault| Some(Obstacle { kind, event: end, fault });
+    let found = |kind, fault| {
+        Some(Obstacle {
+            kind,
+            event: end,
+            fault,
+        })
+    };
     if error == Some(&Error::Client(ClientError::NotAMember)) {
-        let change =
-            || trail.fault(..end.at_ns, |fault| members::changes_members(fault) && hits(fault, node));
+        let change = || {
+            trail.fault(..end.at_ns, |fault| {
+                members::changes_members(fault) && hits(fault, node)
+            })
+        };
         return found(
             Kind::NotServing,
             obstacles::behind_start(trail, node, end)
@@ -340,11 +421,16 @@ fn of_own<'a>(trail: &'a Trail, sent: &Event, arrival: &'a Event, end: &'a Event
         (Some(_), _) => found(Kind::DiskErrors, of_error),
         (_, Some(_)) => busy,
         _ if error.is_some_and(Error::is_overload) => match obstacles::behind_start(trail, node, end) {
-            None => found(obstacles::slowness(trail, end).map_or(Kind::Overloaded, Kind::FullSlowDisk), None),
+            None => found(
+                obstacles::slowness(trail, end).map_or(Kind::Overloaded, Kind::FullSlowDisk),
+                None,
+            ),
             start => found(Kind::NotServing, start),
         },
         _ if sent.sends(MessageKind::Get) && uses_disk => {
-            let last = trail.before(end).find(|event| event.lane == node && event.state().is_some())?;
+            let last = trail
+                .before(end)
+                .find(|event| event.lane == node && event.state().is_some())?;
             found(
                 Kind::CopyLost,
                 Some(

@@ -14,26 +14,40 @@ pub fn quote(trail: &Trail, cause: &mut Cause) {
     let node = trail.violation.node.map(lane);
     let changes_key = |event: &Event| {
         event.disk_change().is_some()
-            || event.store().is_some_and(|(_, change)| !change.after.is_same(&change.before))
+            || event
+                .store()
+                .is_some_and(|(_, change)| !change.after.is_same(&change.before))
     };
     let is_relevant = |event: &&Event| match key {
         Some(_) => event.has_key && (Some(event.lane) == node || changes_key(event)),
-        None => node.map_or(event.lane != Lane::World && event.message.is_none(), |node| event.lane == node),
+        None => node.map_or(event.lane != Lane::World && event.message.is_none(), |node| {
+            event.lane == node
+        }),
     };
     let room = EVENTS_MAX.min(CHAIN_MAX - cause.sentences.len());
-    let events: Vec<&Event> =
-        trail.before(trail.moment(&trail.violation)).filter(is_relevant).take(room).collect();
-    let subject = key.or(node.map(|node| node.to_string())).unwrap_or_else(|| "the nodes".into());
+    let events: Vec<&Event> = trail
+        .before(trail.moment(&trail.violation))
+        .filter(is_relevant)
+        .take(room)
+        .collect();
+    let subject = key
+        .or(node.map(|node| node.to_string()))
+        .unwrap_or_else(|| "the nodes".into());
     let mut opening = format!("The last events of {subject}, which may be unrelated: at");
     for event in events.iter().rev() {
-        cause.tell(event, format!("{opening} {}, {} {}", event.at(), event.lane, predicate(event)));
+        cause.tell(
+            event,
+            format!("{opening} {}, {} {}", event.at(), event.lane, predicate(event)),
+        );
         opening = "At".into();
     }
     cause.quotes = events.len();
 }
 
 fn predicate(event: &Event) -> String {
-    let (text, rest) = event.text.split_at(event.text.floor_char_boundary(TEXT_BYTES_MAX));
+    let (text, rest) = event
+        .text
+        .split_at(event.text.floor_char_boundary(TEXT_BYTES_MAX));
     let text = format!("`{text}{}`", if rest.is_empty() { "" } else { "..." });
     match (event.what, event.message.as_ref()) {
         (StepKind::Send, Some(message)) => format!("sent {} {text} to {}", message.kind.name(), message.to),

@@ -38,13 +38,25 @@ fn returned<'a>(trail: &'a Trail, subject: &Subject<'a>, end: &'a Event, cause: 
             && subject.is_in(&change.before)
             && !subject.is_in(&change.after)
     })?;
-    cause.tell(removal, format!("{} coordinated a write that removed it at {}", removal.lane, removal.at()));
+    cause.tell(
+        removal,
+        format!(
+            "{} coordinated a write that removed it at {}",
+            removal.lane,
+            removal.at()
+        ),
+    );
     let is_reaping = |event: &&Event| {
-        event.store().is_some_and(|(_, change)| change.before.is_deleted() && change.after.is_empty())
+        event
+            .store()
+            .is_some_and(|(_, change)| change.before.is_deleted() && change.after.is_empty())
     };
     if let Some(reaping) = trail.after(removal).find(is_reaping) {
         cause.note("reaping");
-        cause.tell(reaping, format!("{} reaped the tombstone at {}", reaping.lane, reaping.at()));
+        cause.tell(
+            reaping,
+            format!("{} reaped the tombstone at {}", reaping.lane, reaping.at()),
+        );
     }
     // Trace the entry back from a node that has it to the copy from which it spread again.
     let holders = subject.holders(trail, end);
@@ -66,15 +78,23 @@ fn returned<'a>(trail: &'a Trail, subject: &Subject<'a>, end: &'a Event, cause: 
         Some(fault) => format!("regained {} due to {}", subject.name, cause.blame(fault)),
         None if arrival.index < removal.index => {
             let obstacle = obstacles::between_nodes(trail, (removal.lane, arrival.lane), removal);
-            let reason =
-                obstacle.map(|obstacle| format!(" (it {})", obstacle.predicate(cause))).unwrap_or_default();
-            format!("had held {} since {} and kept it after that write{reason}", subject.name, arrival.at())
+            let reason = obstacle
+                .map(|obstacle| format!(" (it {})", obstacle.predicate(cause)))
+                .unwrap_or_default();
+            format!(
+                "had held {} since {} and kept it after that write{reason}",
+                subject.name,
+                arrival.at()
+            )
         }
         None if arrival.update() == Some(UpdateKind::Coordinate) => {
             format!("coordinated the write of the entry again at {}", arrival.at())
         }
         None if arrival.store().is_some() => {
-            format!("stored the entry again at {}, from an import or its own repair", arrival.at())
+            format!(
+                "stored the entry again at {}, from an import or its own repair",
+                arrival.at()
+            )
         }
         None => format!("found the entry on its disk again at {}", arrival.at()),
     };
@@ -84,12 +104,16 @@ fn returned<'a>(trail: &'a Trail, subject: &Subject<'a>, end: &'a Event, cause: 
 
 fn counted_twice(trail: &Trail, subject: &Subject<'_>, number: u8, cause: &mut Cause) -> Option<()> {
     let doubled = (3 * entry(number)) & DOUBLED;
-    let (event, change) = trail.stores().find(|(_, change)| change.after.entries() & doubled != 0)?;
+    let (event, change) = trail
+        .stores()
+        .find(|(_, change)| change.after.entries() & doubled != 0)?;
     let is_repetition = |step: &&Event| {
         step.request == subject.coordination.request && step.dot().is_some() && step.store().is_some()
     };
     let repetitions = trail.events[..=event.index].iter().filter(is_repetition);
-    let places: Vec<String> = repetitions.map(|step| format!("{} at {}", step.lane, step.at())).collect();
+    let places: Vec<String> = repetitions
+        .map(|step| format!("{} at {}", step.lane, step.at()))
+        .collect();
     if places.len() > 1 {
         cause.note("repeated request");
         cause.tell(event, format!("Its request was coordinated by {}", and(places)));
@@ -103,7 +127,11 @@ fn counted_twice(trail: &Trail, subject: &Subject<'_>, number: u8, cause: &mut C
     };
     cause.tell(
         event,
-        format!("{} was the first to count it twice, when it {action} at {}", event.lane, event.at()),
+        format!(
+            "{} was the first to count it twice, when it {action} at {}",
+            event.lane,
+            event.at()
+        ),
     );
     Some(())
 }

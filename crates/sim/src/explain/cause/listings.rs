@@ -22,7 +22,11 @@ pub fn wrong(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<
     let request = trail.before(end).find(is_request);
     let asked = request.and_then(Event::peer).unwrap_or(node);
     let arrival = request.map_or(end, |request| trail.arrival(request, end).unwrap_or(request));
-    let role = if trail.homes_at(arrival).contains(&asked) { "a home" } else { "not a home" };
+    let role = if trail.homes_at(arrival).contains(&asked) {
+        "a home"
+    } else {
+        "not a home"
+    };
     let key = trail.key();
     let source = match request {
         Some(request) => format!("last asked {asked} ({role} of the key) at {}", request.at()),
@@ -32,7 +36,9 @@ pub fn wrong(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<
         request.or_else(|| trail.nearest(violation)),
         format!("A listing reads each partition from one node; for the partition of {key}, {node} {source}"),
     );
-    let Some(last) = trail.before(arrival).find(|event| event.lane == asked && event.state().is_some())
+    let Some(last) = trail
+        .before(arrival)
+        .find(|event| event.lane == asked && event.state().is_some())
     else {
         cause.tell(arrival, format!("{asked} had never stored {key}"));
         return Some(());
@@ -40,9 +46,15 @@ pub fn wrong(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<
     let through = cause.blame_with(", due to", trail.fault_behind(last));
     cause.tell(
         last,
-        format!("{asked} had held {} for the key since {}{through}", last.state()?.names(), last.at()),
+        format!(
+            "{asked} had held {} for the key since {}{through}",
+            last.state()?.names(),
+            last.at()
+        ),
     );
-    let next = trail.after(last).find(|event| event.lane == asked && event.state().is_some());
+    let next = trail
+        .after(last)
+        .find(|event| event.lane == asked && event.state().is_some());
     if let Some(expiry) = next.filter(|event| event.update() == Some(UpdateKind::Expire)) {
         cause.note("expiry");
         cause.tell(

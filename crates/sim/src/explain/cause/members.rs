@@ -37,11 +37,19 @@ pub fn sets_props(fault: &Fault) -> bool {
 pub fn misplaced(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let node = lane(violation.node?);
     let problem = &violation.detail;
-    let event = trail.at(violation.at_ns?).find(|step| step.lane == node && step.ring_change().is_some())?;
+    let event = trail
+        .at(violation.at_ns?)
+        .find(|step| step.lane == node && step.ring_change().is_some())?;
     let partitions = trail.partitions;
     let ring =
         format!("ring (the table that assigns N distinct homes to each of the {partitions} partitions)");
-    cause.tell(event, format!("At {}, {node} started using a {ring} in which {problem}", event.at()));
+    cause.tell(
+        event,
+        format!(
+            "At {}, {node} started using a {ring} in which {problem}",
+            event.at()
+        ),
+    );
     let fault = trail.fault(..=event.at_ns, changes_members)?;
     let name = cause.blame(fault);
     cause.tell(
@@ -54,7 +62,10 @@ pub fn misplaced(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opt
 pub fn disagreement(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let one = lane(violation.node?);
     let other = lane(violation.peer?);
-    let faults_ended = trail.events.iter().find(|event| event.what == StepKind::FaultsEnd)?;
+    let faults_ended = trail
+        .events
+        .iter()
+        .find(|event| event.what == StepKind::FaultsEnd)?;
     let is_exchange = |event: &&Event| {
         event.receives(MessageKind::GossipState)
             && [(one, other), (other, one)].contains(&(event.lane, event.peer().unwrap_or(event.lane)))
@@ -69,8 +80,13 @@ pub fn disagreement(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
             counted(exchanges.len(), "time")
         ),
     );
-    let changes: Vec<&Event> =
-        trail.events.iter().filter(|event| event.fault().is_some_and(sets_props)).rev().take(2).collect();
+    let changes: Vec<&Event> = trail
+        .events
+        .iter()
+        .filter(|event| event.fault().is_some_and(sets_props))
+        .rev()
+        .take(2)
+        .collect();
     let [second, first] = changes[..] else { return None };
     let from = first.fault()?.nodes();
     let to = second.fault()?.nodes();
@@ -80,7 +96,11 @@ pub fn disagreement(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
             && second.fault().is_some_and(|fault| hits(fault, event.lane))
     };
     let unheard = from != to && !trail.during(first.at_ns..=second.at_ns).any(hears);
-    let remark = if unheard { ", and neither node knew of the other's change" } else { "" };
+    let remark = if unheard {
+        ", and neither node knew of the other's change"
+    } else {
+        ""
+    };
     cause.tell(second, format!("The last property changes were {names}{remark}"));
     Some(())
 }
@@ -96,7 +116,10 @@ pub fn mistaken_for_stale(trail: &Trail, violation: &Violation, cause: &mut Caus
         .during(..=violation.at_ns?)
         .rev()
         .find(|step| step.lane == node && matches!(step.note(), Some(Note::OldCopy { .. })))?;
-    let last = trail.at(violation.at_ns?).find(|step| step.lane == node).unwrap_or(event);
+    let last = trail
+        .at(violation.at_ns?)
+        .find(|step| step.lane == node)
+        .unwrap_or(event);
     cause.tell(
         last,
         format!(
@@ -104,7 +127,9 @@ pub fn mistaken_for_stale(trail: &Trail, violation: &Violation, cause: &mut Caus
             last.at()
         ),
     );
-    let Note::OldCopy { seen, number } = event.note()? else { return None };
+    let Note::OldCopy { seen, number } = event.note()? else {
+        return None;
+    };
     cause.tell(
         event,
         format!(
@@ -112,13 +137,21 @@ pub fn mistaken_for_stale(trail: &Trail, violation: &Violation, cause: &mut Caus
         it believed that the other members had seen a later boot of it, with the number {seen}"
         ),
     );
-    let start = trail.before(event).find(|step| step.lane == node && step.what == StepKind::Up)?;
-    let previous = trail.before(start).find(|step| step.lane == node && step.what == StepKind::Up)?;
+    let start = trail
+        .before(event)
+        .find(|step| step.lane == node && step.what == StepKind::Up)?;
+    let previous = trail
+        .before(start)
+        .find(|step| step.lane == node && step.what == StepKind::Up)?;
     let faults = trail
         .during(previous.at_ns..start.at_ns)
         .filter(|step| step.fault().is_some_and(|fault| hits(fault, node)));
     let faults: Vec<String> = faults.rev().take(2).map(|step| cause.blame(step)).collect();
-    let since = if faults.is_empty() { "no fault".into() } else { and(faults.iter().rev()) };
+    let since = if faults.is_empty() {
+        "no fault".into()
+    } else {
+        and(faults.iter().rev())
+    };
     cause.tell(
         start,
         format!(

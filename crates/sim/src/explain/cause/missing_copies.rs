@@ -19,7 +19,9 @@ pub fn lost(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<(
     let answer = subject.acknowledgement(trail)?;
     let name = &subject.name;
     let key = trail.key();
-    let version = subject.write.and_then(|write| subject.coordination.state()?.version(write));
+    let version = subject
+        .write
+        .and_then(|write| subject.coordination.state()?.version(write));
     let is_delete = version.is_some_and(|version| version.value == Value::Tombstone);
     let what = match subject.write {
         None => format!("change {name} of {key}, which {}", violation.detail),
@@ -36,7 +38,11 @@ pub fn lost(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<(
     let at = answer.at();
     let by = answer.by();
     cause.note(format!("W = {}", by.len()));
-    if answer.by().iter().any(|node| !subject.coordination.homes().contains(node)) {
+    if answer
+        .by()
+        .iter()
+        .any(|node| !subject.coordination.homes().contains(node))
+    {
         cause.note("sloppy quorum");
     }
     cause.tell(
@@ -55,18 +61,37 @@ pub fn fate<'a>(trail: &'a Trail, subject: &Subject<'a>, end: &'a Event, cause: 
     let holders = subject.holders(trail, end);
     if !holders.is_empty() {
         let lacks_version = |node: &Lane| {
-            let state = trail.before(end).filter(|event| event.lane == *node).find_map(Event::state);
-            subject.write.zip(state).is_some_and(|(write, state)| !state.has(write))
+            let state = trail
+                .before(end)
+                .filter(|event| event.lane == *node)
+                .find_map(Event::state);
+            subject
+                .write
+                .zip(state)
+                .is_some_and(|(write, state)| !state.has(write))
         };
-        let heirs = if holders.iter().any(lacks_version) { OR_SUCCESSOR } else { "" };
+        let heirs = if holders.iter().any(lacks_version) {
+            OR_SUCCESSOR
+        } else {
+            ""
+        };
         cause.tell(
             copies[&holders[0]].arrival,
-            format!("At {}, {}{heirs} is only on {}", end.at(), subject.name, and(&holders)),
+            format!(
+                "At {}, {}{heirs} is only on {}",
+                end.at(),
+                subject.name,
+                and(&holders)
+            ),
         );
         lacking(trail, subject, &trail.homes_at(end), end, cause);
         return settling::out_of_time(trail, cause);
     }
-    let Some(last) = copies.values().filter_map(|copy| copy.removal).max_by_key(|event| event.index) else {
+    let Some(last) = copies
+        .values()
+        .filter_map(|copy| copy.removal)
+        .max_by_key(|event| event.index)
+    else {
         return replacements::replaced(trail, subject.write?, cause);
     };
     if let Some((_, change)) = last.store() {
@@ -87,12 +112,19 @@ pub fn fate<'a>(trail: &'a Trail, subject: &Subject<'a>, end: &'a Event, cause: 
         .filter_map(|(node, copy)| Some((*node, copy.end(trail, subject, cause)?)))
         .collect();
     let is_inherited = subject.write.is_some_and(|write| {
-        copies.values().any(|copy| copy.arrival.state().is_some_and(|state| !state.has(write)))
+        copies
+            .values()
+            .any(|copy| copy.arrival.state().is_some_and(|state| !state.has(write)))
     });
     let heirs = if is_inherited { OR_SUCCESSOR } else { "" };
     cause.tell(
         last,
-        format!("Only {} ever stored {}{heirs}: {}", and(copies.keys()), subject.name, clauses(ends)),
+        format!(
+            "Only {} ever stored {}{heirs}: {}",
+            and(copies.keys()),
+            subject.name,
+            clauses(ends)
+        ),
     );
     let is_of_write =
         |found: &Violation| found.kind == ViolationKind::ShortWriteQuorum && found.write == subject.write;
@@ -103,16 +135,21 @@ pub fn fate<'a>(trail: &'a Trail, subject: &Subject<'a>, end: &'a Event, cause: 
     others.retain(|home| !copies.contains_key(home) && subject.coordination.homes().contains(home));
     lacking(trail, subject, &others, last, cause);
     let hindered = copies.iter().filter_map(|(node, copy)| {
-        let removal =
-            copy.removal.filter(|event| event.at_ns < last.at_ns && trail.homes_at(last).contains(node))?;
+        let removal = copy
+            .removal
+            .filter(|event| event.at_ns < last.at_ns && trail.homes_at(last).contains(node))?;
         let obstacle = obstacles::against_repair(trail, subject, *node, last)?;
         let is_new =
             obstacle.fault.map(|event| event.index) != trail.fault_behind(removal).map(|event| event.index);
         is_new.then_some((*node, obstacle))
     });
     if let hindered @ [(_, first), ..] = &Vec::from_iter(hindered)[..] {
-        let reasons =
-            clauses(hindered.iter().map(|(node, why)| (*node, why.predicate(cause))).collect::<Vec<_>>());
+        let reasons = clauses(
+            hindered
+                .iter()
+                .map(|(node, why)| (*node, why.predicate(cause)))
+                .collect::<Vec<_>>(),
+        );
         cause.note("earlier loss");
         cause.tell(
             first.event,
@@ -136,15 +173,30 @@ pub fn lacking<'a>(
     let mut reason = |node: &Lane| {
         if let Some(copy) = copies.get(node) {
             events.extend(copy.removal);
-            return Some((*node, format!("had stored it, but {}", copy.end(trail, subject, cause)?)));
+            return Some((
+                *node,
+                format!("had stored it, but {}", copy.end(trail, subject, cause)?),
+            ));
         }
         let found = obstacles::of_write(trail, subject, *node, end);
-        cause.note(if found[0].fault.is_some() { "hindered home" } else { "home that is behind" });
+        cause.note(if found[0].fault.is_some() {
+            "hindered home"
+        } else {
+            "home that is behind"
+        });
         events.push(found[0].event);
-        Some((*node, join(found.iter().map(|obstacle| obstacle.predicate(cause)), ", and later ")))
+        Some((
+            *node,
+            join(
+                found.iter().map(|obstacle| obstacle.predicate(cause)),
+                ", and later ",
+            ),
+        ))
     };
-    let reasons: Vec<(Lane, String)> =
-        BTreeSet::from_iter(nodes).into_iter().filter_map(&mut reason).collect();
+    let reasons: Vec<(Lane, String)> = BTreeSet::from_iter(nodes)
+        .into_iter()
+        .filter_map(&mut reason)
+        .collect();
     let homes = if reasons.len() == 1 { "home" } else { "homes" };
     let Some(event) = events.first() else { return };
     let name = &subject.name;
@@ -152,6 +204,10 @@ pub fn lacking<'a>(
     let off = settings::repairs_off(trail);
     cause.tell(
         event,
-        format!("{name} was not on the {homes} {nodes} at {}{off}: {}", end.at(), clauses(reasons)),
+        format!(
+            "{name} was not on the {homes} {nodes} at {}{off}: {}",
+            end.at(),
+            clauses(reasons)
+        ),
     );
 }

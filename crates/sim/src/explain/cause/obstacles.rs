@@ -51,7 +51,11 @@ pub enum Kind<'a> {
 impl Obstacle<'_> {
     /// Describes the obstacle as the predicate of a sentence about the affected nodes.
     pub fn predicate(&self, cause: &mut Cause) -> String {
-        let message = if is_read(self.event) { "the request to read" } else { "the message" };
+        let message = if is_read(self.event) {
+            "the request to read"
+        } else {
+            "the message"
+        };
         if let Kind::SlowDisk(_) | Kind::FullSlowDisk(_) = self.kind {
             cause.note("slow disk");
         }
@@ -59,16 +63,24 @@ impl Obstacle<'_> {
             Kind::Down => ("had gone down".into(), " due to"),
             Kind::Paused => ("remained paused".into(), " during"),
             Kind::CutOff => ("could not be reached".into(), " during"),
-            Kind::Suspected => (format!("still appeared unreachable to {}", self.event.lane), " after"),
+            Kind::Suspected => (
+                format!("still appeared unreachable to {}", self.event.lane),
+                " after",
+            ),
             Kind::NotAsked => ("received no message about it".into(), ""),
             Kind::Lost => ("missed a message that the network lost".into(), " during"),
-            Kind::InFlight => {
-                (format!("had not yet received {message}, which was still in flight"), " during")
-            }
-            Kind::Busy => (format!("had received {message}, but had no result from the disk yet"), " during"),
-            Kind::SlowDisk(factor) => {
-                (format!("had no result yet from a disk that is {factor} times slower (`disk.slow`)"), "")
-            }
+            Kind::InFlight => (
+                format!("had not yet received {message}, which was still in flight"),
+                " during",
+            ),
+            Kind::Busy => (
+                format!("had received {message}, but had no result from the disk yet"),
+                " during",
+            ),
+            Kind::SlowDisk(factor) => (
+                format!("had no result yet from a disk that is {factor} times slower (`disk.slow`)"),
+                "",
+            ),
             Kind::FullSlowDisk(factor) => (
                 format!(
                     "rejected work, because too much was queued for a disk that is {factor} times \
@@ -132,8 +144,12 @@ pub fn of_message<'a>(trail: &'a Trail, sent: &'a Event, end: &'a Event) -> Opti
             obstacle.kind == Kind::Paused && 2 * (arrival.at_ns - sent.at_ns) > end.at_ns - sent.at_ns
         };
         let held_up = || {
-            down_or_paused(trail, to, trail.before(arrival).find(|step| step.at_ns < arrival.at_ns)?)
-                .filter(is_held_up)
+            down_or_paused(
+                trail,
+                to,
+                trail.before(arrival).find(|step| step.at_ns < arrival.at_ns)?,
+            )
+            .filter(is_held_up)
         };
         return interruption(trail, to, arrival, end)
             .or_else(held_up)
@@ -143,7 +159,11 @@ pub fn of_message<'a>(trail: &'a Trail, sent: &'a Event, end: &'a Event) -> Opti
         return Some(of_error(trail, error, sent, reply));
     }
     if reply.is_lost() {
-        return found(Kind::ReplyLost, reply, cut(trail, reply, |ends| ends == (to, from)));
+        return found(
+            Kind::ReplyLost,
+            reply,
+            cut(trail, reply, |ends| ends == (to, from)),
+        );
     }
     let is_late = trail.arrival(reply, end).is_none();
     let fault = delay(trail, reply, reply, end).or_else(|| delay(trail, sent, reply, end));
@@ -154,15 +174,24 @@ pub fn of_message<'a>(trail: &'a Trail, sent: &'a Event, end: &'a Event) -> Opti
 pub fn between_nodes<'a>(trail: &'a Trail, (from, to): (Lane, Lane), now: &'a Event) -> Option<Obstacle<'a>> {
     let hindrance = |now| {
         let cut = || cut(trail, now, |ends| ends == (from, to) || ends == (to, from));
-        down_or_paused(trail, to, now)
-            .or_else(|| Some(Obstacle { kind: Kind::CutOff, event: now, fault: Some(cut()?) }))
+        down_or_paused(trail, to, now).or_else(|| {
+            Some(Obstacle {
+                kind: Kind::CutOff,
+                event: now,
+                fault: Some(cut()?),
+            })
+        })
     };
     hindrance(now).or_else(|| {
         let event = trail
             .before(now)
             .find(|step| step.lane == from && (step.what == StepKind::Up || step.suspicion(to).is_some()))?;
         let fault = hindrance(event).and_then(|obstacle| obstacle.fault);
-        (event.suspicion(to) == Some(true)).then_some(Obstacle { kind: Kind::Suspected, event, fault })
+        (event.suspicion(to) == Some(true)).then_some(Obstacle {
+            kind: Kind::Suspected,
+            event,
+            fault,
+        })
     })
 }
 
@@ -178,7 +207,11 @@ pub fn of_write<'a>(
     let is_refusal =
         |(event, change): &Store<'_>| event.index == start.index || subject.is_in(&change.incoming);
     if let Some((event, _)) = trail.stores_before(end, node).find(is_refusal) {
-        return vec![Obstacle { kind: Kind::KeptOther, event, fault: None }];
+        return vec![Obstacle {
+            kind: Kind::KeptOther,
+            event,
+            fault: None,
+        }];
     }
     let states: Vec<_> = trail
         .stores()
@@ -199,7 +232,11 @@ pub fn of_write<'a>(
         .or_else(|| of_message(trail, sent?, end))
         .unwrap_or_else(|| {
             if was_home {
-                Obstacle { kind: Kind::NotAsked, event: start, fault: None }
+                Obstacle {
+                    kind: Kind::NotAsked,
+                    event: start,
+                    fault: None,
+                }
             } else {
                 Obstacle {
                     kind: Kind::NewHome,
@@ -219,7 +256,11 @@ pub fn of_write<'a>(
     let lacks_hint = trail.cluster.as_ref().is_some_and(|cluster| cluster.hints)
         && !trail.between(start, end).any(is_hint);
     let refusal = trail.between(start, end).find(is_refusal).filter(|_| lacks_hint);
-    let refusal = refusal.map(|event| Obstacle { kind: Kind::HintRefused, event, fault: None });
+    let refusal = refusal.map(|event| Obstacle {
+        kind: Kind::HintRefused,
+        event,
+        fault: None,
+    });
     [first].into_iter().chain(refusal).chain(later).collect()
 }
 
@@ -232,8 +273,9 @@ pub fn against_repair<'a>(
 ) -> Option<Obstacle<'a>> {
     let now = trail.before(end).find(|event| event.at_ns < end.at_ns)?;
     let holders = subject.holders(trail, now).into_iter();
-    let obstacles: Vec<Obstacle<'_>> =
-        holders.map(|holder| between_nodes(trail, (holder, node), now)).collect::<Option<_>>()?;
+    let obstacles: Vec<Obstacle<'_>> = holders
+        .map(|holder| between_nodes(trail, (holder, node), now))
+        .collect::<Option<_>>()?;
     obstacles.into_iter().find(|obstacle| {
         obstacle.kind != Kind::Suspected && obstacle.fault.is_some_and(|fault| fault.lasts_at(end.at_ns))
     })
@@ -242,7 +284,11 @@ pub fn against_repair<'a>(
 /// Returns the obstacle if `node` is down or paused at `now`.
 pub fn down_or_paused<'a>(trail: &'a Trail, node: Lane, now: &'a Event) -> Option<Obstacle<'a>> {
     if let Some(down) = trail.down_at(now, node) {
-        return Some(Obstacle { kind: Kind::Down, event: down, fault: behind_stop(trail, down, now) });
+        return Some(Obstacle {
+            kind: Kind::Down,
+            event: down,
+            fault: behind_stop(trail, down, now),
+        });
     }
     let pauses =
         |fault: &Fault| matches!(fault, Fault::Pause { .. } | Fault::Suspend { .. }) && hits(fault, node);
@@ -255,9 +301,14 @@ pub fn down_or_paused<'a>(trail: &'a Trail, node: Lane, now: &'a Event) -> Optio
 
 /// Returns the obstacle if `node` went down between the two events, or is down or paused at the second one.
 pub fn interruption<'a>(trail: &'a Trail, node: Lane, start: &Event, end: &'a Event) -> Option<Obstacle<'a>> {
-    let down = trail.between(start, end).find(|event| event.lane == node && event.what == StepKind::Down);
-    let stop =
-        down.map(|down| Obstacle { kind: Kind::Down, event: down, fault: behind_stop(trail, down, down) });
+    let down = trail
+        .between(start, end)
+        .find(|event| event.lane == node && event.what == StepKind::Down);
+    let stop = down.map(|down| Obstacle {
+        kind: Kind::Down,
+        event: down,
+        fault: behind_stop(trail, down, down),
+    });
     stop.or_else(|| down_or_paused(trail, node, end))
 }
 
@@ -274,7 +325,9 @@ pub fn behind_stop<'a>(trail: &'a Trail, down: &Event, now: &Event) -> Option<&'
     let of_disk = |fault: &Fault| {
         matches!(fault, Fault::SyncErrors { .. } | Fault::DiskFull { .. }) && hits(fault, down.lane)
     };
-    let lasting = first.filter(|event| event.lasts_at(now.at_ns)).or_else(|| trail.lasting_fault(now, stops));
+    let lasting = first
+        .filter(|event| event.lasts_at(now.at_ns))
+        .or_else(|| trail.lasting_fault(now, stops));
     lasting.or(first).or_else(|| trail.lasting_fault(down, of_disk))
 }
 
@@ -307,11 +360,16 @@ pub fn cut<'a>(trail: &'a Trail, now: &Event, is_wanted: impl Fn((Lane, Lane)) -
 /// the message `awaited` would otherwise have arrived by `end`.
 fn delay<'a>(trail: &'a Trail, sent: &Event, awaited: &Event, end: &Event) -> Option<&'a Event> {
     let Lane::Node(one) = sent.lane else { return None };
-    let Some(Lane::Node(other)) = sent.peer() else { return None };
+    let Some(Lane::Node(other)) = sent.peer() else {
+        return None;
+    };
     let last = trail.events.last()?;
     let arrival_ns = |message| trail.arrival(message, last).unwrap_or(last).at_ns;
     let took_ns = arrival_ns(sent) - sent.at_ns;
-    let decisive_ns = arrival_ns(awaited).saturating_sub(end.at_ns).min(took_ns / 2).max(1);
+    let decisive_ns = arrival_ns(awaited)
+        .saturating_sub(end.at_ns)
+        .min(took_ns / 2)
+        .max(1);
     let is_on_link = |from: &[u32], to: &[u32]| from.contains(&(one + 1)) && to.contains(&(other + 1));
     // A connection delays bytes rather than messages, so only an upper estimate is known.
     let added_ns = |fault: &Fault| match fault {
@@ -319,7 +377,11 @@ fn delay<'a>(trail: &'a Trail, sent: &Event, awaited: &Event, end: &Event) -> Op
             took_ns - took_ns / u64::from(*factor)
         }
         Fault::LateLink { from, to, by, .. } if is_on_link(from, to) => {
-            let late_ns = if trail.has_connections { took_ns } else { sent.holdup().late_ns };
+            let late_ns = if trail.has_connections {
+                took_ns
+            } else {
+                sent.holdup().late_ns
+            };
             late_ns.min(by.ns().saturating_mul(10))
         }
         Fault::NarrowLink { from, to, .. } if is_on_link(from, to) => {
@@ -345,24 +407,41 @@ fn is_read(request: &Event) -> bool {
 /// work by `now`.
 pub fn busy<'a>(trail: &'a Trail, request: &Event, arrival: &'a Event, now: &Event) -> Obstacle<'a> {
     let fault = stall(trail, arrival.lane, request, now);
-    let kind = slowness(trail, arrival).filter(|_| fault.is_none()).map_or(Kind::Busy, Kind::SlowDisk);
-    Obstacle { kind, event: arrival, fault }
+    let kind = slowness(trail, arrival)
+        .filter(|_| fault.is_none())
+        .map_or(Kind::Busy, Kind::SlowDisk);
+    Obstacle {
+        kind,
+        event: arrival,
+        fault,
+    }
 }
 
 /// Returns the slowdown factor if the disk of the event's node is slow at that time.
 pub fn slowness(trail: &Trail, now: &Event) -> Option<u32> {
     let is_slow = |disk: &&SlowDisk| {
-        let end_ns = disk.lasts.map_or(u64::MAX, |lasts| disk.at.ns().saturating_add(lasts.ns()));
+        let end_ns = disk
+            .lasts
+            .map_or(u64::MAX, |lasts| disk.at.ns().saturating_add(lasts.ns()));
         lane(disk.node) == now.lane && (disk.at.ns()..end_ns).contains(&now.at_ns)
     };
-    trail.slow_disks.iter().filter(is_slow).map(|disk| disk.factor).max()
+    trail
+        .slow_disks
+        .iter()
+        .filter(is_slow)
+        .map(|disk| disk.factor)
+        .max()
 }
 
 /// Returns the obstacle for a node whose `reply` to the request `sent` carries `error`.
 pub fn of_error<'a>(trail: &'a Trail, error: &'a Error, sent: &Event, reply: &'a Event) -> Obstacle<'a> {
     let fault = behind_error(trail, error, sent, reply);
     let slowness = slowness(trail, reply).filter(|_| error.is_overload() && fault.is_none());
-    Obstacle { kind: slowness.map_or(Kind::Error(error), Kind::FullSlowDisk), event: reply, fault }
+    Obstacle {
+        kind: slowness.map_or(Kind::Error(error), Kind::FullSlowDisk),
+        event: reply,
+        fault,
+    }
 }
 
 /// Returns the fault that stalls the disk of `node` for `request`.
@@ -381,11 +460,17 @@ pub fn disk_error<'a>(trail: &'a Trail, node: Lane, request: &Event, now: &Event
         _ => false,
     };
     let damage = || {
-        let last = trail.before(now).find(|event| event.lane == node && event.state().is_some())?;
-        trail.fault_behind(last).filter(|event| matches!(event.fault(), Some(Fault::CorruptRecord { .. })))
+        let last = trail
+            .before(now)
+            .find(|event| event.lane == node && event.state().is_some())?;
+        trail
+            .fault_behind(last)
+            .filter(|event| matches!(event.fault(), Some(Fault::CorruptRecord { .. })))
     };
     let is_fault = |fault: &Fault| fails(fault) && hits(fault, node);
-    damage().or_else(|| trail.lasting_fault(now, is_fault)).or_else(|| trail.lasting_fault(request, is_fault))
+    damage()
+        .or_else(|| trail.lasting_fault(now, is_fault))
+        .or_else(|| trail.lasting_fault(request, is_fault))
 }
 
 fn behind_error<'a>(trail: &'a Trail, error: &Error, sent: &Event, reply: &Event) -> Option<&'a Event> {
@@ -404,8 +489,12 @@ fn behind_error<'a>(trail: &'a Trail, error: &Error, sent: &Event, reply: &Event
 /// Returns the fault from which `node` has only just restarted, so that it is still waiting for its peers.
 pub fn behind_start<'a>(trail: &'a Trail, node: Lane, now: &Event) -> Option<&'a Event> {
     let wait_ns = trail.cluster.as_ref()?.gossip_interval.ns();
-    let start = trail.before(now).find(|event| event.lane == node && event.what == StepKind::Up)?;
-    let down = trail.down_at(start, node).filter(|_| now.at_ns <= start.at_ns + wait_ns)?;
+    let start = trail
+        .before(now)
+        .find(|event| event.lane == node && event.what == StepKind::Up)?;
+    let down = trail
+        .down_at(start, node)
+        .filter(|_| now.at_ns <= start.at_ns + wait_ns)?;
     behind_stop(trail, down, down)
 }
 

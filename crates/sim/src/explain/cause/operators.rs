@@ -13,11 +13,18 @@ use crate::trace::recording::StepKind;
 /// Explains the refusal of the last operator request after `faults_end`. Adds nothing if that request was not
 /// refused.
 pub fn refusal(trail: &Trail, faults_end: &Event, cause: &mut Cause) -> Option<()> {
-    let reply = trail.after(faults_end).rfind(|event| event.what == StepKind::Operator)?;
+    let reply = trail
+        .after(faults_end)
+        .rfind(|event| event.what == StepKind::Operator)?;
     let error = reply.refusal()?;
-    let command = trail.before(reply).filter(|event| event.lane == reply.lane).find_map(Event::command)?;
-    let mut faults =
-        trail.events.iter().filter(|event| event.fault().is_some_and(|fault| asks_for(fault, command)));
+    let command = trail
+        .before(reply)
+        .filter(|event| event.lane == reply.lane)
+        .find_map(Event::command)?;
+    let mut faults = trail
+        .events
+        .iter()
+        .filter(|event| event.fault().is_some_and(|fault| asks_for(fault, command)));
     let only = faults.next().filter(|_| faults.next().is_none());
     let action = match command {
         AdminOp::Stage { node, .. } => format!("stage a change of {node}"),
@@ -37,7 +44,9 @@ pub fn refusal(trail: &Trail, faults_end: &Event, cause: &mut Cause) -> Option<(
             reply.lane
         ),
     );
-    let PlanError::UnknownNode(unknown) = error else { return Some(()) };
+    let PlanError::UnknownNode(unknown) = error else {
+        return Some(());
+    };
     let unknown = Lane::of(*unknown);
     let last = trail.before(faults_end).next()?;
     if let Some(end) = trail
@@ -48,8 +57,15 @@ pub fn refusal(trail: &Trail, faults_end: &Event, cause: &mut Cause) -> Option<(
         cause.tell(end, format!("{unknown} had ceased to exist due to {name}"));
     } else if let Some(obstacle) = obstacles::between_nodes(trail, (reply.lane, unknown), last) {
         let predicate = obstacle.predicate(cause);
-        cause.tell(obstacle.event, format!("Before the faults ended, {unknown} {predicate}"));
-    } else if !trail.events.iter().any(|event| event.lane == unknown && event.what == StepKind::Up) {
+        cause.tell(
+            obstacle.event,
+            format!("Before the faults ended, {unknown} {predicate}"),
+        );
+    } else if !trail
+        .events
+        .iter()
+        .any(|event| event.lane == unknown && event.what == StepKind::Up)
+    {
         cause.say(format!("No join or replacement had started {unknown}"));
     }
     Some(())
@@ -60,7 +76,10 @@ fn asks_for(fault: &Fault, command: &AdminOp) -> bool {
     match command {
         AdminOp::Stage { node, .. } => {
             members::changes_members(fault)
-                && fault.nodes().first().is_some_and(|first| u64::from(*first) == node.0)
+                && fault
+                    .nodes()
+                    .first()
+                    .is_some_and(|first| u64::from(*first) == node.0)
         }
         AdminOp::StageN { .. } => matches!(fault, Fault::RaiseN { .. }),
         AdminOp::Cancel { .. } => matches!(fault, Fault::Cancel { .. }),

@@ -63,8 +63,10 @@ fn by_vector_clock(
     cause.note("vector clock");
     cause.tell(event, format!("{opening} {why}"));
     let dot = trail.coordination(old)?.1.dot;
-    let mut of_actor =
-        trail.coordinations().map(|(_, issued)| issued.dot).filter(|other| other.actor == dot.actor);
+    let mut of_actor = trail
+        .coordinations()
+        .map(|(_, issued)| issued.dot)
+        .filter(|other| other.actor == dot.actor);
     let is_reused = reused_dot(trail, dot, "That dot", cause).is_some()
         || of_actor.any(|dot| reused_dot(trail, dot, "A dot of the same actor", cause).is_some());
     if is_reused {
@@ -114,8 +116,19 @@ fn by_clock(
     let Replacement { old, new, .. } = drop;
     let stamp = |write| {
         let states = [&change.before, &change.incoming, &change.after];
-        let stored = states.iter().find_map(|state| state.version(write)).map(|version| version.written_at);
-        stored.or_else(|| Some(change.issued.as_ref().filter(|issued| issued.write == write)?.written_at))
+        let stored = states
+            .iter()
+            .find_map(|state| state.version(write))
+            .map(|version| version.written_at);
+        stored.or_else(|| {
+            Some(
+                change
+                    .issued
+                    .as_ref()
+                    .filter(|issued| issued.write == write)?
+                    .written_at,
+            )
+        })
     };
     let kept = (new, stamp(new)?);
     let lost = (old, stamp(old)?);
@@ -149,15 +162,22 @@ fn concurrency(trail: &Trail, Replacement { old, new, .. }: Replacement, cause: 
         second.lane,
         second.at()
     );
-    let just_before = trail.before(second).take_while(|event| event.at_ns == second.at_ns);
+    let just_before = trail
+        .before(second)
+        .take_while(|event| event.at_ns == second.at_ns);
     let read = { just_before }.find(|event| {
         event.lane == second.lane && event.receives(MessageKind::Answer) && event.dot().is_none()
     });
     let began = read.and_then(|read| {
-        trail.before(read).find(|event| event.sends(MessageKind::Get) && event.request == read.request)
+        trail
+            .before(read)
+            .find(|event| event.sends(MessageKind::Get) && event.request == read.request)
     });
     let was_heard = |read: &Event| {
-        subject.holders(trail, began.unwrap_or(read)).iter().any(|node| read.by().contains(node))
+        subject
+            .holders(trail, began.unwrap_or(read))
+            .iter()
+            .any(|node| read.by().contains(node))
     };
     match read.zip(began).zip(subject.acknowledgement(trail)) {
         Some(((read, _), _)) if was_heard(read) => {
@@ -176,7 +196,10 @@ fn concurrency(trail: &Trail, Replacement { old, new, .. }: Replacement, cause: 
             stale_reads::missed(trail, &subject, read, cause)
         }
         _ => {
-            cause.tell(second, format!("The two writes are concurrent: {opening} without having read {old}"));
+            cause.tell(
+                second,
+                format!("The two writes are concurrent: {opening} without having read {old}"),
+            );
             Some(())
         }
     }

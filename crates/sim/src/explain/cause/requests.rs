@@ -14,12 +14,16 @@ use crate::util::words::and;
 
 pub fn unknown_request(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     // A put's value identifies its write even under a different request ID. A delete has no value.
-    if trail.stores_of(violation).any(|(_, change)| change.issued.is_some()) {
+    if trail
+        .stores_of(violation)
+        .any(|(_, change)| change.issued.is_some())
+    {
         return applied_twice(trail, violation, cause);
     }
     let node = lane(violation.node?);
-    let (event, _) =
-        trail.stores_of(violation).find(|(step, _)| step.update() == Some(UpdateKind::Coordinate))?;
+    let (event, _) = trail
+        .stores_of(violation)
+        .find(|(step, _)| step.update() == Some(UpdateKind::Coordinate))?;
     let key = trail.key();
     let at = event.at();
     cause.tell(
@@ -32,13 +36,21 @@ pub fn unknown_request(trail: &Trail, violation: &Violation, cause: &mut Cause) 
     let forward = trail.before(event).find(|step| {
         step.sends(MessageKind::Forward) && step.peer() == Some(node) && step.write().is_none()
     })?;
-    cause.tell(forward, format!("{} had forwarded it there under that ID at {}", forward.lane, forward.at()));
+    cause.tell(
+        forward,
+        format!(
+            "{} had forwarded it there under that ID at {}",
+            forward.lane,
+            forward.at()
+        ),
+    );
     Some(())
 }
 
 pub fn applied_twice(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
-    let (second, issued) =
-        trail.stores_of(violation).find_map(|(event, change)| Some((event, change.issued.as_ref()?)))?;
+    let (second, issued) = trail
+        .stores_of(violation)
+        .find_map(|(event, change)| Some((event, change.issued.as_ref()?)))?;
     let write = issued.write;
     let node = second.lane;
     let key = trail.key();
@@ -57,9 +69,18 @@ pub fn applied_twice(trail: &Trail, violation: &Violation, cause: &mut Cause) ->
             )
         }
     };
-    cause.tell(second, format!("The put {write} of client {} to {key} {what} at {}", put.lane, second.at()));
+    cause.tell(
+        second,
+        format!(
+            "The put {write} of client {} to {key} {what} at {}",
+            put.lane,
+            second.at()
+        ),
+    );
     let is_offer = |step: &Event| step.sends(MessageKind::Forward) && step.write() == Some(write);
-    let forward = trail.before(second).find(|step| is_offer(step) && step.peer() == Some(node))?;
+    let forward = trail
+        .before(second)
+        .find(|step| is_offer(step) && step.peer() == Some(node))?;
     let request = |event: &Event| event.message.as_ref()?.request;
     let id = if request(forward) == request(put) {
         ""
@@ -76,26 +97,47 @@ pub fn applied_twice(trail: &Trail, violation: &Violation, cause: &mut Cause) ->
         );
         return new_home(trail, second, cause);
     }
-    cause.tell(forward, format!("{node} received the put from {from}, which forwarded it there at {at}{id}"));
+    cause.tell(
+        forward,
+        format!("{node} received the put from {from}, which forwarded it there at {at}{id}"),
+    );
     let earlier = trail
         .before(forward)
         .find(|step| step.lane == from && is_offer(step) && step.peer() != Some(node))?;
     let other = earlier.peer()?;
     let is_reply =
         |step: &&Event| step.lane == other && step.peer() == Some(from) && step.op() == earlier.op();
-    let is_lost = trail.during(earlier.at_ns..=forward.at_ns).filter(is_reply).any(Event::is_lost);
-    let reply = if is_lost { format!(", but a reply from {other} was lost") } else { String::new() };
-    cause.tell(earlier, format!("{from} had forwarded the same put to {other} at {}{reply}", earlier.at()));
+    let is_lost = trail
+        .during(earlier.at_ns..=forward.at_ns)
+        .filter(is_reply)
+        .any(Event::is_lost);
+    let reply = if is_lost {
+        format!(", but a reply from {other} was lost")
+    } else {
+        String::new()
+    };
+    cause.tell(
+        earlier,
+        format!(
+            "{from} had forwarded the same put to {other} at {}{reply}",
+            earlier.at()
+        ),
+    );
     Some(())
 }
 
 fn new_home(trail: &Trail, event: &Event, cause: &mut Cause) -> Option<()> {
-    let ring = trail.before(event).find(|step| step.lane == event.lane && step.ring_change().is_some())?;
+    let ring = trail
+        .before(event)
+        .find(|step| step.lane == event.lane && step.ring_change().is_some())?;
     let fault = trail
         .fault(..event.at_ns, super::members::changes_members)
         .filter(|_| ring.ring_change() == Some(true))?;
     let name = cause.blame(fault);
-    cause.tell(fault, format!("Keys were moving to new homes at the time, following {name}"));
+    cause.tell(
+        fault,
+        format!("Keys were moving to new homes at the time, following {name}"),
+    );
     Some(())
 }
 
@@ -110,8 +152,11 @@ pub fn reads<'a>(trail: &'a Trail, response: &Event) -> Option<(&'a Event, Vec<&
             .between(began, response)
             .filter(|event| event.lane == began.lane && event.sends(MessageKind::Read))
     };
-    let is_new =
-        |read: &&Event| !trail.before(began).any(|event| event.lane == began.lane && event.op() == read.op());
+    let is_new = |read: &&Event| {
+        !trail
+            .before(began)
+            .any(|event| event.lane == began.lane && event.op() == read.op())
+    };
     let op = reads().find(is_new).map(|first| first.op());
     Some((began, reads().filter(|event| Some(event.op()) == op).collect()))
 }
@@ -119,7 +164,11 @@ pub fn reads<'a>(trail: &'a Trail, response: &Event) -> Option<(&'a Event, Vec<&
 /// Describes the reply of each node in the quorum of `answer`.
 pub fn read_quorum(trail: &Trail, answer: &Event, cause: &mut Cause) -> Option<()> {
     let (began, reads) = reads(trail, answer)?;
-    let own = || trail.between(began, answer).filter(|event| event.lane == answer.lane);
+    let own = || {
+        trail
+            .between(began, answer)
+            .filter(|event| event.lane == answer.lane)
+    };
     let op = reads.first()?.op();
     let by = answer.by();
     let is_named = |lane: Lane| by.contains(&lane);
@@ -131,7 +180,11 @@ pub fn read_quorum(trail: &Trail, answer: &Event, cause: &mut Cause) -> Option<(
         if reply.error().is_none() {
             Some(format!("{} had replied {}", reply.peer()?, reply.text))
         } else {
-            Some(format!("{} had replied with an error, {}", reply.peer()?, reply.text))
+            Some(format!(
+                "{} had replied with an error, {}",
+                reply.peer()?,
+                reply.text
+            ))
         }
     };
     let error = replies.iter().find(|reply| reply.error().is_some());
@@ -162,8 +215,9 @@ pub fn read_quorum(trail: &Trail, answer: &Event, cause: &mut Cause) -> Option<(
 pub fn empty_after_loss(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let node = lane(violation.node?);
     let peer = lane(violation.peer?);
-    let reply =
-        trail.at(violation.at_ns?).find(|event| event.lane == node && event.sends(MessageKind::ReadReply))?;
+    let reply = trail
+        .at(violation.at_ns?)
+        .find(|event| event.lane == node && event.sends(MessageKind::ReadReply))?;
     let fault = obstacles::behind_recovery(trail, node, reply)?;
     let loss = cause.blame(fault);
     let key = trail.key();
@@ -175,7 +229,9 @@ pub fn empty_after_loss(trail: &Trail, violation: &Violation, cause: &mut Cause)
          since {loss}"
         ),
     );
-    let start = trail.before(reply).find(|event| event.lane == node && event.what == StepKind::Up)?;
+    let start = trail
+        .before(reply)
+        .find(|event| event.lane == node && event.what == StepKind::Up)?;
     let mut silence = |other: Lane| match obstacles::between_nodes(trail, (node, other), start) {
         Some(obstacle) if obstacle.fault.is_some_and(|fault| fault.lasts_at(reply.at_ns)) => {
             Some((other, obstacle.predicate(cause)))
@@ -186,7 +242,9 @@ pub fn empty_after_loss(trail: &Trail, violation: &Violation, cause: &mut Cause)
             Some((other, format!("had also lost data due to {}", cause.blame(loss))))
         }
     };
-    let others = (0..trail.cluster.as_ref()?.nodes).map(Lane::Node).filter(|other| *other != node);
+    let others = (0..trail.cluster.as_ref()?.nodes)
+        .map(Lane::Node)
+        .filter(|other| *other != node);
     let reasons: Vec<(Lane, String)> = others.map(&mut silence).collect::<Option<_>>()?;
     cause.tell(
         start,
@@ -211,17 +269,28 @@ pub fn short_quorum(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
     let of_write = |event: &&Event| violation.write.is_none_or(|write| event.has_write(write));
     let answers = || trail.at(violation.at_ns.unwrap_or(u64::MAX)).filter(is_match);
     let answer = answers().find(of_write).or_else(|| answers().next())?;
-    let what = if is_read { "answered a read" } else { "acknowledged a write" };
+    let what = if is_read {
+        "answered a read"
+    } else {
+        "acknowledged a write"
+    };
     let by = and(answer.by());
     cause.tell(
         answer,
-        format!("{node} {what} of {} at {} on behalf of {by}, but {problem}", trail.key(), answer.at()),
+        format!(
+            "{node} {what} of {} at {} on behalf of {by}, but {problem}",
+            trail.key(),
+            answer.at()
+        ),
     );
     if is_read {
         return read_quorum(trail, answer, cause);
     }
     let (store, change) = trail.stores_before(answer, node).next()?;
-    let written = trail.stores_before(answer, node).find(|(event, _)| event.dot() == answer.dot())?.0;
+    let written = trail
+        .stores_before(answer, node)
+        .find(|(event, _)| event.dot() == answer.dot())?
+        .0;
     let is_acknowledgement = |event: &Event| {
         event.lane == node && event.receives(MessageKind::WriteReply) && event.error().is_none()
     };

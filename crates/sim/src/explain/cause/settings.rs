@@ -15,17 +15,26 @@ fn last_change<'a>(trail: &'a Trail, now: &Event, is_wanted: impl Fn(&Fault) -> 
             .fault()
             .is_some_and(|fault| trail.changes_bucket(fault) && (is_wanted(fault) || is_reset(fault)))
     };
-    trail.before(now).find(is_match).filter(|event| !event.fault().is_some_and(is_reset))
+    trail
+        .before(now)
+        .find(is_match)
+        .filter(|event| !event.fault().is_some_and(is_reset))
 }
 
 /// Returns the last fault before `now` that made the bucket keep only one value. Nodes may still apply that
 /// setting after it is reverted.
 pub fn one_value<'a>(trail: &'a Trail, now: &Event) -> Option<&'a Event> {
     trail.fault(..=now.at_ns, |fault| match fault {
-        Fault::SetBucketProps { allow_mult, last_write_wins, .. }
-        | Fault::SetProps { allow_mult, last_write_wins, .. } => {
-            trail.changes_bucket(fault) && (*allow_mult == Some(false) || *last_write_wins == Some(true))
+        Fault::SetBucketProps {
+            allow_mult,
+            last_write_wins,
+            ..
         }
+        | Fault::SetProps {
+            allow_mult,
+            last_write_wins,
+            ..
+        } => trail.changes_bucket(fault) && (*allow_mult == Some(false) || *last_write_wins == Some(true)),
         _ => false,
     })
 }
@@ -33,8 +42,9 @@ pub fn one_value<'a>(trail: &'a Trail, now: &Event) -> Option<&'a Event> {
 /// Describes the faults, if any, that set the quorums for the response `answer`.
 pub fn quorums(trail: &Trail, answer: Option<&Event>, cause: &mut Cause) {
     let Some(answer) = answer else { return };
-    let is_get =
-        trail.before(answer).any(|event| event.sends(MessageKind::Get) && event.request == answer.request);
+    let is_get = trail
+        .before(answer)
+        .any(|event| event.sends(MessageKind::Get) && event.request == answer.request);
     let is_success = answer.receives(MessageKind::Answer);
     let of_quorums = last_change(trail, answer, |fault| match fault {
         Fault::SetQuorums { r, pr, .. } if is_get => r.is_some() || (!is_success && pr.is_some()),
@@ -49,8 +59,11 @@ pub fn quorums(trail: &Trail, answer: Option<&Event>, cause: &mut Cause) {
     let changes: Vec<&Event> = of_quorums.into_iter().chain(of_homes).collect();
     if let Some(first) = changes.first() {
         let names = and(changes.iter().map(|event| cause.blame(event)).collect::<Vec<_>>());
-        let values =
-            and(changes.iter().filter_map(|event| event.fault()).flat_map(quorum_values).collect::<Vec<_>>());
+        let values = and(changes
+            .iter()
+            .filter_map(|event| event.fault())
+            .flat_map(quorum_values)
+            .collect::<Vec<_>>());
         cause.tell(first, format!("The bucket had {values}, as set by {names}"));
     }
 }
@@ -59,20 +72,38 @@ pub fn quorums(trail: &Trail, answer: Option<&Event>, cause: &mut Cause) {
 fn quorum_values(fault: &Fault) -> Vec<String> {
     let tagged = serde_json::to_value(fault).unwrap_or_default();
     let value = |name| {
-        let value = tagged.as_object()?.values().next()?.get(name).filter(|value| !value.is_null())?;
+        let value = tagged
+            .as_object()?
+            .values()
+            .next()?
+            .get(name)
+            .filter(|value| !value.is_null())?;
         Some(format!("`{name} = {value}`"))
     };
-    ["n_val", "r", "w", "pr", "pw", "dw", "node_confirms"].into_iter().filter_map(value).collect()
+    ["n_val", "r", "w", "pr", "pw", "dw", "node_confirms"]
+        .into_iter()
+        .filter_map(value)
+        .collect()
 }
 
 /// Returns a remark that lists the disabled repair mechanisms, or an empty string if all are enabled.
 pub fn repairs_off(trail: &Trail) -> String {
-    let Some(cluster) = &trail.cluster else { return String::new() };
+    let Some(cluster) = &trail.cluster else {
+        return String::new();
+    };
     let repairs = [
         (cluster.hints, "`hints`"),
         (cluster.read_repair, "`read_repair`"),
         (cluster.anti_entropy, "`anti_entropy`"),
     ];
-    let off: Vec<&str> = repairs.into_iter().filter(|(is_on, _)| !is_on).map(|(_, name)| name).collect();
-    if off.is_empty() { String::new() } else { format!(" (the scenario turns off {})", and(off)) }
+    let off: Vec<&str> = repairs
+        .into_iter()
+        .filter(|(is_on, _)| !is_on)
+        .map(|(_, name)| name)
+        .collect();
+    if off.is_empty() {
+        String::new()
+    } else {
+        format!(" (the scenario turns off {})", and(off))
+    }
 }

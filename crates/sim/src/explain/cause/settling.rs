@@ -26,7 +26,10 @@ pub fn diverged(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opti
         .unwrap_or_default();
     match violation.at_ns {
         None => {
-            cause.tell(last, format!("The copies of {key} still differ at the convergence deadline{copies}"));
+            cause.tell(
+                last,
+                format!("The copies of {key} still differ at the convergence deadline{copies}"),
+            );
         }
         Some(_) => cause.tell(last, trail.summary.clone()),
     }
@@ -36,7 +39,12 @@ pub fn diverged(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opti
     let homes = trail.homes_at(end);
     let states: Vec<_> = homes
         .iter()
-        .map(|home| trail.before(end).filter(|event| event.lane == *home).find_map(Event::state))
+        .map(|home| {
+            trail
+                .before(end)
+                .filter(|event| event.lane == *home)
+                .find_map(Event::state)
+        })
         .collect();
     let lacking = |subject: &Subject<'_>| -> Vec<Lane> {
         homes
@@ -46,9 +54,16 @@ pub fn diverged(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opti
             .map(|(home, _)| *home)
             .collect()
     };
-    let mut held: Vec<_> = states.iter().flatten().flat_map(|state| state.versions()).collect();
+    let mut held: Vec<_> = states
+        .iter()
+        .flatten()
+        .flat_map(|state| state.versions())
+        .collect();
     held.sort_by_key(|(_, version)| version.written_at);
-    let writes = violation.write.into_iter().chain(held.iter().rev().map(|(write, _)| *write));
+    let writes = violation
+        .write
+        .into_iter()
+        .chain(held.iter().rev().map(|(write, _)| *write));
     let changes = trail
         .stores()
         .rev()
@@ -59,7 +74,11 @@ pub fn diverged(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opti
         .chain(changes.filter_map(|request| Subject::of_change(trail, request)));
     let subject = subjects.find(|subject| (1..homes.len()).contains(&lacking(subject).len()))?;
     missing_copies::lacking(trail, &subject, &lacking(&subject), end, cause);
-    if violation.at_ns.is_none() { out_of_time(trail, cause) } else { Some(()) }
+    if violation.at_ns.is_none() {
+        out_of_time(trail, cause)
+    } else {
+        Some(())
+    }
 }
 
 pub fn hint_left(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
@@ -67,24 +86,47 @@ pub fn hint_left(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opt
     let home = lane(violation.peer?);
     let end = trail.moment(violation);
     let has_hint = |event: &Event| {
-        event.store().is_some_and(|(_, change)| change.hints.iter().any(|hint| Lane::of(*hint) == home))
+        event
+            .store()
+            .is_some_and(|(_, change)| change.hints.iter().any(|hint| Lane::of(*hint) == home))
     };
-    let (stored, _) = trail.stores_before(end, node).take_while(|(event, _)| has_hint(event)).last()?;
+    let (stored, _) = trail
+        .stores_before(end, node)
+        .take_while(|(event, _)| has_hint(event))
+        .last()?;
     let last = trail.before(end).find(|event| event.lane == node)?;
-    cause.tell(last, format!("{node} still has a {HINT} on {} for {home} at {}", trail.key(), end.at()));
-    let sender = trail.source(stored.store()?).map_or(node, |(_, message)| message.from);
+    cause.tell(
+        last,
+        format!(
+            "{node} still has a {HINT} on {} for {home} at {}",
+            trail.key(),
+            end.at()
+        ),
+    );
+    let sender = trail
+        .source(stored.store()?)
+        .map_or(node, |(_, message)| message.from);
     let reason = obstacles::between_nodes(trail, (sender, home), stored);
-    let reason =
-        reason.map(|obstacle| format!(", when {home} {}", obstacle.predicate(cause))).unwrap_or_default();
-    cause.tell(stored, format!("{node} had stored that hint at {}{reason}", stored.at()));
-    let start = trail.between(stored, end).rfind(|event| event.lane == node && event.what == StepKind::Up);
+    let reason = reason
+        .map(|obstacle| format!(", when {home} {}", obstacle.predicate(cause)))
+        .unwrap_or_default();
+    cause.tell(
+        stored,
+        format!("{node} had stored that hint at {}{reason}", stored.at()),
+    );
+    let start = trail
+        .between(stored, end)
+        .rfind(|event| event.lane == node && event.what == StepKind::Up);
     let is_delivery = |event: &&Event| {
         event.lane == node
             && event.sends(MessageKind::Write)
             && event.peer() == Some(home)
             && event.purpose() == Some(Traffic::Hints)
     };
-    let deliveries: Vec<&Event> = trail.between(start.unwrap_or(stored), end).filter(is_delivery).collect();
+    let deliveries: Vec<&Event> = trail
+        .between(start.unwrap_or(stored), end)
+        .filter(is_delivery)
+        .collect();
     let tries = match deliveries.last() {
         None => "never tried to deliver the hint since".into(),
         Some(last) => {
@@ -99,13 +141,22 @@ pub fn hint_left(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opt
     };
     match start {
         Some(start) => {
-            let fault = trail.down_at(start, node).and_then(|down| obstacles::behind_stop(trail, down, down));
+            let fault = trail
+                .down_at(start, node)
+                .and_then(|down| obstacles::behind_stop(trail, down, down));
             let after = cause.blame_with(", after", fault);
-            cause.tell(start, format!("It restarted at {}{after}, and has {tries}", start.at()));
+            cause.tell(
+                start,
+                format!("It restarted at {}{after}, and has {tries}", start.at()),
+            );
         }
         None => cause.tell(deliveries.last().unwrap_or(&stored), format!("It has {tries}")),
     }
-    if violation.at_ns.is_none() { out_of_time(trail, cause) } else { start.map(|_| ()) }
+    if violation.at_ns.is_none() {
+        out_of_time(trail, cause)
+    } else {
+        start.map(|_| ())
+    }
 }
 
 /// Describes the work that was still in progress at the end. Adds nothing if the run converged.
@@ -115,7 +166,10 @@ pub fn out_of_time(trail: &Trail, cause: &mut Cause) -> Option<()> {
     if report.oracles.get(CONVERGE)?.violations() == 0 {
         return None;
     }
-    let faults_ended = trail.events.iter().find(|event| event.what == StepKind::FaultsEnd)?;
+    let faults_ended = trail
+        .events
+        .iter()
+        .find(|event| event.what == StepKind::FaultsEnd)?;
 
     // Blame the change that started the move: a later one may have been refused.
     let rings = trail.before(end).filter(|event| event.ring_change().is_some());
@@ -124,8 +178,13 @@ pub fn out_of_time(trail: &Trail, cause: &mut Cause) -> Option<()> {
     if let Some(change) = change {
         let name = cause.blame(change);
         let rate = trail.cluster.as_ref().map(|cluster| cluster.background_rate_max);
-        let limit = rate.map(|rate| format!(" (`background_rate_max` is {rate})")).unwrap_or_default();
-        cause.tell(change, format!("Partitions were still moving to new homes{limit}, after {name}"));
+        let limit = rate
+            .map(|rate| format!(" (`background_rate_max` is {rate})"))
+            .unwrap_or_default();
+        cause.tell(
+            change,
+            format!("Partitions were still moving to new homes{limit}, after {name}"),
+        );
     }
     operators::refusal(trail, faults_ended, cause);
     let work = match &report.unfinished[..] {
@@ -143,7 +202,12 @@ pub fn out_of_time(trail: &Trail, cause: &mut Cause) -> Option<()> {
     let settle = seconds(end.at_ns - faults_ended.at_ns);
     let hints = trail.cluster.as_ref().filter(|_| report.hints_left > 0);
     let hints = hints
-        .map(|cluster| format!("; hints are delivered every {} (`hint_interval`)", cluster.hint_interval))
+        .map(|cluster| {
+            format!(
+                "; hints are delivered every {} (`hint_interval`)",
+                cluster.hint_interval
+            )
+        })
         .unwrap_or_default();
     cause.note("out of time");
     cause.tell(

@@ -24,18 +24,32 @@ pub fn stale(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<
     let key = trail.key();
     let at = answer.at();
     let by = and(answer.by());
-    let earlier = match subject.acknowledgement(trail).filter(|event| event.index < answer.index) {
+    let earlier = match subject
+        .acknowledgement(trail)
+        .filter(|event| event.index < answer.index)
+    {
         Some(ack) => {
             cause.note(format!("W = {}", ack.by().len()));
-            format!("{} had been told at {} that {} had stored it", ack.lane, ack.at(), and(ack.by()))
+            format!(
+                "{} had been told at {} that {} had stored it",
+                ack.lane,
+                ack.at(),
+                and(ack.by())
+            )
         }
         None => "homes had acknowledged it before".into(),
     };
-    let count =
-        violation.client.map(|_| counted(trail.report.count_of(Counter::StaleReads) as usize, "stale read"));
-    let opening =
-        count.map(|count| format!("The run has {count}, and in the first one, ")).unwrap_or_default();
-    let client = if answer.lane == node { answer.peer()? } else { answer.lane };
+    let count = violation
+        .client
+        .map(|_| counted(trail.report.count_of(Counter::StaleReads) as usize, "stale read"));
+    let opening = count
+        .map(|count| format!("The run has {count}, and in the first one, "))
+        .unwrap_or_default();
+    let client = if answer.lane == node {
+        answer.peer()?
+    } else {
+        answer.lane
+    };
     cause.tell(
         answer,
         format!("{opening}{client} read {key} from {by} at {at} without seeing {name}, although {earlier}"),
@@ -48,7 +62,9 @@ pub fn not_linearizable(trail: &Trail, violation: &Violation, cause: &mut Cause)
     let is_match = |event: &&Event| {
         event.receives(MessageKind::Answer) && event.request.map(|request| request.0) == violation.request
     };
-    let answer = trail.during(..=violation.at_ns.unwrap_or(u64::MAX)).rfind(is_match);
+    let answer = trail
+        .during(..=violation.at_ns.unwrap_or(u64::MAX))
+        .rfind(is_match);
     cause.add(answer.or_else(|| trail.nearest(violation)), &violation.sentence);
     let Some(write) = violation.write else {
         answer?.dots().filter(|dots| dots.len() > 1)?;
@@ -58,10 +74,14 @@ pub fn not_linearizable(trail: &Trail, violation: &Violation, cause: &mut Cause)
         return Some(());
     };
     let subject = Subject::of_write(trail, write)?;
-    let Some(answer) = answer else { return replacements::replaced(trail, write, cause) };
+    let Some(answer) = answer else {
+        return replacements::replaced(trail, write, cause);
+    };
     why_missed(trail, &subject, answer, cause)?;
     let (began, _) = requests::reads(trail, answer)?;
-    let is_partial = subject.acknowledgement(trail).is_none_or(|event| event.index > began.index);
+    let is_partial = subject
+        .acknowledgement(trail)
+        .is_none_or(|event| event.index > began.index);
     if is_partial && !cause.has_step(LAST_WRITE_WINS) {
         cause.note("unfinished put");
         cause.tell(
@@ -82,7 +102,9 @@ fn why_missed<'a>(
     answer: &'a Event,
     cause: &mut Cause,
 ) -> Option<()> {
-    let drop = subject.write.and_then(|write| replacements::wrong_drop(trail, write));
+    let drop = subject
+        .write
+        .and_then(|write| replacements::wrong_drop(trail, write));
     if drop.is_some_and(|((event, _), drop)| event.index < answer.index && answer.has_write(drop.new)) {
         return replacements::replaced(trail, subject.write?, cause);
     }
@@ -114,17 +136,28 @@ pub fn missed<'a>(
     let (asked_homes, fallbacks): (Vec<Lane>, Vec<Lane>) = by.iter().partition(|node| homes.contains(node));
     missing_copies::lacking(trail, subject, &asked_homes, began, cause);
     let unheard = |node: &Lane| {
-        let own = Obstacle { kind: Kind::Busy, event: began, fault: None };
+        let own = Obstacle {
+            kind: Kind::Busy,
+            event: began,
+            fault: None,
+        };
         let obstacle = match reads.iter().find(|event| event.peer() == Some(*node)) {
             Some(read) => obstacles::of_message(trail, read, sent)?,
             None if *node == sent.lane && homes.contains(node) => {
                 match obstacles::disk_error(trail, *node, began, sent) {
-                    Some(fault) => Obstacle { kind: Kind::DiskErrors, fault: Some(fault), ..own },
+                    Some(fault) => Obstacle {
+                        kind: Kind::DiskErrors,
+                        fault: Some(fault),
+                        ..own
+                    },
                     None => obstacles::busy(trail, began, began, sent),
                 }
             }
             None if homes.contains(node) || !holders.iter().any(|holder| homes.contains(holder)) => {
-                Obstacle { kind: Kind::NotAsked, ..own }
+                Obstacle {
+                    kind: Kind::NotAsked,
+                    ..own
+                }
             }
             None => return None,
         };
@@ -133,7 +166,10 @@ pub fn missed<'a>(
     let unheard: Vec<_> = holders.iter().filter_map(unheard).collect();
     if let Some((_, first)) = unheard.first() {
         let reasons = clauses(
-            unheard.iter().map(|(node, obstacle)| (*node, obstacle.predicate(cause))).collect::<Vec<_>>(),
+            unheard
+                .iter()
+                .map(|(node, obstacle)| (*node, obstacle.predicate(cause)))
+                .collect::<Vec<_>>(),
         );
         let nodes = and(unheard.iter().map(|(node, _)| node));
         cause.tell(
@@ -159,15 +195,22 @@ fn overlap(
     homes: &[Lane],
     cause: &mut Cause,
 ) {
-    let Some(writers) = subject.acknowledgement(trail).map(|event| event.by()) else { return };
+    let Some(writers) = subject.acknowledgement(trail).map(|event| event.by()) else {
+        return;
+    };
     let r = answer.by().len();
     let w = writers.len();
     let n = homes.len();
-    let of_put: Vec<&Lane> =
-        writers.iter().filter(|node| !subject.coordination.homes().contains(node)).collect();
-    let roles =
-        [(and(of_put), "put"), (and(fallbacks), "get")].into_iter().filter(|(nodes, _)| !nodes.is_empty());
-    let roles: Vec<String> = roles.map(|(nodes, request)| format!("{nodes} for the {request}")).collect();
+    let of_put: Vec<&Lane> = writers
+        .iter()
+        .filter(|node| !subject.coordination.homes().contains(node))
+        .collect();
+    let roles = [(and(of_put), "put"), (and(fallbacks), "get")]
+        .into_iter()
+        .filter(|(nodes, _)| !nodes.is_empty());
+    let roles: Vec<String> = roles
+        .map(|(nodes, request)| format!("{nodes} for the {request}"))
+        .collect();
     if r + w <= n {
         cause.tell(
             answer,

@@ -51,15 +51,24 @@ pub struct Suspects<'a> {
 }
 
 pub(super) fn name(fault: &Fault) -> String {
-    format!("the fault at {} ({})", seconds(fault.at().ns()), fault_name(fault))
+    format!(
+        "the fault at {} ({})",
+        seconds(fault.at().ns()),
+        fault_name(fault)
+    )
 }
 
 impl Suspects<'_> {
     /// Runs the search and appends its conclusion to `cause`.
     pub fn ask(&self, cause: &mut Cause) {
-        if let Some(text) =
-            self.sentence(&cause.faults, if cause.has_slow_disks { " besides `disk.slow`" } else { "" })
-        {
+        if let Some(text) = self.sentence(
+            &cause.faults,
+            if cause.has_slow_disks {
+                " besides `disk.slow`"
+            } else {
+                ""
+            },
+        ) {
             cause.say(text);
         }
     }
@@ -69,17 +78,28 @@ impl Suspects<'_> {
         let faults = &self.scenario.fault;
         let runs = EVENTS_MAX / self.events.max(1);
         let seeds_for = |variants: usize, runs: u64| {
-            self.effort.seeds.unwrap_or((runs / variants as u64).clamp(1, SEEDS_MAX))
+            self.effort
+                .seeds
+                .unwrap_or((runs / variants as u64).clamp(1, SEEDS_MAX))
         };
         if faults.is_empty() {
             let (seeds, failures) =
                 self.run_seeds(std::slice::from_ref(self.scenario), seeds_for(1, runs))?;
-            return Some(format!("The run has no faults{besides}, and {}", self.share(failures[0], seeds)));
+            return Some(format!(
+                "The run has no faults{besides}, and {}",
+                self.share(failures[0], seeds)
+            ));
         }
-        let calm = Scenario { fault: Vec::new(), ..self.scenario.clone() };
+        let calm = Scenario {
+            fault: Vec::new(),
+            ..self.scenario.clone()
+        };
         let needs_fault = self.failures(std::slice::from_ref(&calm), 0..1)? == [0];
-        let (suspects, runs) =
-            if needs_fault { self.suspects(named, runs)? } else { (Vec::new(), runs.min(ROUND / 2)) };
+        let (suspects, runs) = if needs_fault {
+            self.suspects(named, runs)?
+        } else {
+            (Vec::new(), runs.min(ROUND / 2))
+        };
         if !suspects.is_empty() {
             let variants: Vec<Scenario> = [self.scenario.clone()]
                 .into_iter()
@@ -115,13 +135,20 @@ impl Suspects<'_> {
             [] => all >= FAILURES_MIN && left * 3 <= all,
             _ => all >= FAILURES_ENOUGH && left == 0,
         };
-        let results = suspects.iter().map(|index| &faults[*index]).zip(failures[1..].iter().copied());
-        let results: Vec<(&Fault, u64)> =
-            results.filter(|(fault, left)| is_named(fault, named) || is_proven(*left)).collect();
+        let results = suspects
+            .iter()
+            .map(|index| &faults[*index])
+            .zip(failures[1..].iter().copied());
+        let results: Vec<(&Fault, u64)> = results
+            .filter(|(fault, left)| is_named(fault, named) || is_proven(*left))
+            .collect();
         let share = self.share(all, seeds);
         let left = results.iter().map(|(_, left)| *left).min()?;
-        let names: Vec<String> =
-            results.iter().filter(|result| result.1 == left).map(|(fault, _)| name(fault)).collect();
+        let names: Vec<String> = results
+            .iter()
+            .filter(|result| result.1 == left)
+            .map(|(fault, _)| name(fault))
+            .collect();
         let without = match names.len() {
             1 => "without that fault",
             2 => "with either one removed",
@@ -143,19 +170,34 @@ impl Suspects<'_> {
     /// are tried first.
     fn suspects(&self, named: &[Fault], runs: u64) -> Option<(Vec<usize>, u64)> {
         let faults = &self.scenario.fault;
-        let (mut order, others): (Vec<usize>, Vec<usize>) =
-            (0..faults.len()).rev().partition(|index| is_named(&faults[*index], named));
+        let (mut order, others): (Vec<usize>, Vec<usize>) = (0..faults.len())
+            .rev()
+            .partition(|index| is_named(&faults[*index], named));
         let is_tight = runs < (SUSPECTS_MAX as u64 + 1) * SEEDS_MAX / 2 && self.effort.seeds.is_none();
         if order.is_empty() || !is_tight {
             order.extend(others);
         }
-        order.truncate(if is_tight { (runs as usize / 3).max(1) } else { SEEDS_MAX as usize });
-        let failures =
-            self.failures(&order.iter().map(|index| self.without(*index)).collect::<Vec<_>>(), 0..1)?;
-        let needed =
-            order.iter().zip(failures).filter(|(_, failures)| *failures == 0).map(|(index, _)| *index);
-        let mut needed: Vec<usize> =
-            needed.take(if is_tight { 1 } else { SUSPECTS_MAX.max(named.len()) }).collect();
+        order.truncate(if is_tight {
+            (runs as usize / 3).max(1)
+        } else {
+            SEEDS_MAX as usize
+        });
+        let failures = self.failures(
+            &order.iter().map(|index| self.without(*index)).collect::<Vec<_>>(),
+            0..1,
+        )?;
+        let needed = order
+            .iter()
+            .zip(failures)
+            .filter(|(_, failures)| *failures == 0)
+            .map(|(index, _)| *index);
+        let mut needed: Vec<usize> = needed
+            .take(if is_tight {
+                1
+            } else {
+                SUSPECTS_MAX.max(named.len())
+            })
+            .collect();
         needed.sort_unstable();
         Some((needed, runs.saturating_sub(order.len() as u64)))
     }
@@ -181,7 +223,10 @@ impl Suspects<'_> {
     /// `faults`.
     fn sufficient_part(&self, mut faults: Vec<Fault>) -> Option<Vec<Fault>> {
         let fails = |faults: &[Fault]| {
-            let variant = Scenario { fault: faults.to_vec(), ..self.scenario.clone() };
+            let variant = Scenario {
+                fault: faults.to_vec(),
+                ..self.scenario.clone()
+            };
             Some(variant.check().is_ok() && self.failures(&[variant], 0..1)? == [1])
         };
         if !fails(&faults)? {
@@ -208,7 +253,9 @@ impl Suspects<'_> {
         let mut sums = vec![0; variants.len()];
         while seeds < seeds_max && (sums[0] < FAILURES_ENOUGH || self.effort.seeds.is_some()) {
             let end = seeds_max.min(seeds + ROUND);
-            sums.iter_mut().zip(self.failures(variants, seeds..end)?).for_each(|(sum, more)| *sum += more);
+            sums.iter_mut()
+                .zip(self.failures(variants, seeds..end)?)
+                .for_each(|(sum, more)| *sum += more);
             seeds = end;
         }
         Some((seeds, sums))
@@ -256,7 +303,10 @@ fn is_named(listed: &Fault, named: &[Fault]) -> bool {
             }
             (Fault::RollingRestart { at, .. }, Fault::Restart { .. }) => *at <= part.at(),
             (Fault::After { at, then, .. }, _) => {
-                *at <= part.at() && then.iter().any(|fault| fault.clone().struck_at(part.at()) == *part)
+                *at <= part.at()
+                    && then
+                        .iter()
+                        .any(|fault| fault.clone().struck_at(part.at()) == *part)
             }
             _ => listed == part,
         }
@@ -264,5 +314,9 @@ fn is_named(listed: &Fault, named: &[Fault]) -> bool {
 }
 
 fn count(failures: u64) -> String {
-    if failures == 0 { "none do".into() } else { plural(failures, "does", "do") }
+    if failures == 0 {
+        "none do".into()
+    } else {
+        plural(failures, "does", "do")
+    }
 }

@@ -67,7 +67,10 @@ impl Trail {
     fn add(&mut self, part: &Recording) {
         self.nodes = part.nodes;
         self.end_ns = part.end_ns;
-        self.partitions = part.rings.first().map_or(self.partitions, |(_, ring)| ring.partitions());
+        self.partitions = part
+            .rings
+            .first()
+            .map_or(self.partitions, |(_, ring)| ring.partitions());
         if let Some(settings) = &part.settings {
             self.cluster = Some(settings.cluster.clone());
             self.buckets = settings.buckets.clone();
@@ -110,7 +113,10 @@ impl Trail {
     fn is_named(&self, key: &Key, message: Option<&MessageTrace>) -> bool {
         let has_write = |write: WriteId| {
             message.is_some_and(|message| {
-                message.fields.iter().any(|field| matches!(field, Field::Write(own) if *own == write))
+                message
+                    .fields
+                    .iter()
+                    .any(|field| matches!(field, Field::Write(own) if *own == write))
             })
         };
         match &self.violation.key {
@@ -195,14 +201,16 @@ impl Trail {
 
     /// Returns the first event after `violation` was detected.
     pub fn moment(&self, violation: &Violation) -> &Event {
-        let later =
-            self.events.partition_point(|event| violation.at_ns.is_none_or(|at_ns| event.at_ns <= at_ns));
+        let later = self
+            .events
+            .partition_point(|event| violation.at_ns.is_none_or(|at_ns| event.at_ns <= at_ns));
         &self.events[later.min(self.events.len() - 1)]
     }
 
     /// Returns the key's last event up to the time `violation` was detected.
     pub fn nearest(&self, violation: &Violation) -> Option<&Event> {
-        self.before(self.moment(violation)).find(|event| event.has_key || self.key.is_none())
+        self.before(self.moment(violation))
+            .find(|event| event.has_key || self.key.is_none())
     }
 
     pub fn at(&self, at_ns: u64) -> impl DoubleEndedIterator<Item = &Event> {
@@ -210,7 +218,9 @@ impl Trail {
     }
 
     pub fn during(&self, time: impl RangeBounds<u64>) -> impl DoubleEndedIterator<Item = &Event> {
-        self.events.iter().filter(move |event| time.contains(&event.at_ns))
+        self.events
+            .iter()
+            .filter(move |event| time.contains(&event.at_ns))
     }
 
     /// Returns the events before `event`, latest first.
@@ -224,7 +234,10 @@ impl Trail {
 
     /// Returns the events strictly between `start` and `end`.
     pub fn between(&self, start: &Event, end: &Event) -> std::slice::Iter<'_, Event> {
-        self.events.get(start.index + 1..end.index).unwrap_or_default().iter()
+        self.events
+            .get(start.index + 1..end.index)
+            .unwrap_or_default()
+            .iter()
     }
 
     /// Returns the event before `end` in which the message `sent` arrived, or found its receiver down.
@@ -234,7 +247,10 @@ impl Trail {
 
     /// Returns the key's homes according to the last node that used the key before `now`.
     pub fn homes_at(&self, now: &Event) -> Vec<Lane> {
-        self.before(now).map(Event::homes).find(|homes| !homes.is_empty()).unwrap_or_default()
+        self.before(now)
+            .map(Event::homes)
+            .find(|homes| !homes.is_empty())
+            .unwrap_or_default()
     }
 
     pub fn stores(&self) -> impl DoubleEndedIterator<Item = Store<'_>> {
@@ -243,7 +259,9 @@ impl Trail {
 
     /// Returns the updates of the key on `node` before `event`, latest first.
     pub fn stores_before(&self, event: &Event, node: Lane) -> impl Iterator<Item = Store<'_>> + use<'_> {
-        self.before(event).filter(move |step| step.lane == node).filter_map(Event::store)
+        self.before(event)
+            .filter(move |step| step.lane == node)
+            .filter_map(Event::store)
     }
 
     /// Returns the updates at the node and the time of `violation`.
@@ -255,7 +273,8 @@ impl Trail {
     }
 
     pub fn coordinations(&self) -> impl DoubleEndedIterator<Item = (Store<'_>, &Issued)> {
-        self.stores().filter_map(|store| Some((store, store.1.issued.as_ref()?)))
+        self.stores()
+            .filter_map(|store| Some((store, store.1.issued.as_ref()?)))
     }
 
     pub fn coordination(&self, write: WriteId) -> Option<(Store<'_>, &Issued)> {
@@ -264,7 +283,9 @@ impl Trail {
 
     /// Returns the event in which a client first sent `write`.
     pub fn put(&self, write: WriteId) -> Option<&Event> {
-        self.events.iter().find(|event| event.sends(MessageKind::Put) && event.write() == Some(write))
+        self.events
+            .iter()
+            .find(|event| event.sends(MessageKind::Put) && event.write() == Some(write))
     }
 
     /// Returns the arrival of the message whose state an update merged.
@@ -272,33 +293,44 @@ impl Trail {
         let dots = change.incoming.dots();
         let has_state =
             |step: &&Event| step.receives(MessageKind::Write) || step.receives(MessageKind::ReadReply);
-        let mut arrivals = self.before(event).filter(|step| step.lane == event.lane).filter(has_state);
+        let mut arrivals = self
+            .before(event)
+            .filter(|step| step.lane == event.lane)
+            .filter(has_state);
         let arrival = arrivals.find(|step| step.dots() == Some(&dots))?;
         Some((arrival, arrival.message.as_ref()?))
     }
 
     /// Returns the last fault during `time` that satisfies `is_wanted`.
     pub fn fault(&self, time: impl RangeBounds<u64>, is_wanted: impl Fn(&Fault) -> bool) -> Option<&Event> {
-        self.during(time).rev().find(|event| event.fault().is_some_and(&is_wanted))
+        self.during(time)
+            .rev()
+            .find(|event| event.fault().is_some_and(&is_wanted))
     }
 
     /// Returns the last fault that satisfies `is_wanted` and is still in effect at `now`.
     pub fn lasting_fault(&self, now: &Event, is_wanted: impl Fn(&Fault) -> bool) -> Option<&Event> {
-        let mut earlier = self.before(now).take_while(|event| event.what != StepKind::FaultsEnd);
+        let mut earlier = self
+            .before(now)
+            .take_while(|event| event.what != StepKind::FaultsEnd);
         earlier.find(|event| event.fault().is_some_and(&is_wanted) && event.lasts_at(now.at_ns))
     }
 
     /// Returns the fault, if any, that caused the disk change in `event`.
     pub fn fault_behind(&self, event: &Event) -> Option<&Event> {
         event.disk_change().filter(|change| change.is_in_fault)?;
-        self.before(event).find(|step| step.what == StepKind::Fault).filter(|step| step.fault().is_some())
+        self.before(event)
+            .find(|step| step.what == StepKind::Fault)
+            .filter(|step| step.fault().is_some())
     }
 
     /// Returns the event in which `node` went down, if it is still down at `event`.
     pub fn down_at(&self, event: &Event, node: Lane) -> Option<&Event> {
         let is_change =
             |step: &&Event| step.lane == node && matches!(step.what, StepKind::Up | StepKind::Down);
-        self.before(event).find(is_change).filter(|step| step.what == StepKind::Down)
+        self.before(event)
+            .find(is_change)
+            .filter(|step| step.what == StepKind::Down)
     }
 }
 

@@ -14,8 +14,9 @@ use crate::world::clock::since_epoch;
 pub fn kept_alongside(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let old = violation.write?;
     let new = violation.successor?;
-    let (event, change) =
-        trail.stores().find(|(_, change)| change.after.has(old) && change.after.has(new))?;
+    let (event, change) = trail
+        .stores()
+        .find(|(_, change)| change.after.has(old) && change.after.has(new))?;
     let node = event.lane;
     let at = event.at();
     let key = trail.key();
@@ -36,7 +37,10 @@ pub fn kept_alongside(trail: &Trail, violation: &Violation, cause: &mut Cause) -
         let sizes = [original, stored].map(|clock| counted(clock.entries().len(), "actor"));
         cause.tell(
             event,
-            format!("The {VECTOR_CLOCK} with which {node} stored {new} has {}, and {lack}", sizes[1]),
+            format!(
+                "The {VECTOR_CLOCK} with which {node} stored {new} has {}, and {lack}",
+                sizes[1]
+            ),
         );
         cause.tell(
             coordinator,
@@ -52,7 +56,14 @@ pub fn kept_alongside(trail: &Trail, violation: &Violation, cause: &mut Cause) -
     let at = coordinator.at();
     if !issued.context.contains(dot) {
         let put = trail.put(new)?;
-        cause.tell(put, format!("The context that {} sent with {new} at {} {lack}", put.lane, put.at()));
+        cause.tell(
+            put,
+            format!(
+                "The context that {} sent with {new} at {} {lack}",
+                put.lane,
+                put.at()
+            ),
+        );
         return None;
     }
     let sent = entries(&issued.context);
@@ -64,7 +75,10 @@ pub fn kept_alongside(trail: &Trail, violation: &Violation, cause: &mut Cause) -
              {given}, which {lack}"
         ),
     );
-    let (unseen, _) = made.before.versions().find(|(_, version)| !issued.context.contains(version.dot))?;
+    let (unseen, _) = made
+        .before
+        .versions()
+        .find(|(_, version)| !issued.context.contains(version.dot))?;
     let ((other, _), _) = trail.coordination(unseen)?;
     cause.tell(
         other,
@@ -82,8 +96,9 @@ fn entries(clock: &VersionVector) -> String {
 
 fn shortened_on_arrival(trail: &Trail, store: Store<'_>, write: WriteId, cause: &mut Cause) -> Option<()> {
     let (arrival, message) = trail.source(store)?;
-    let (_, held) =
-        trail.stores_before(arrival, message.from).find(|(event, _)| event.at_ns <= message.sent_ns)?;
+    let (_, held) = trail
+        .stores_before(arrival, message.from)
+        .find(|(event, _)| event.at_ns <= message.sent_ns)?;
     let entries = |state: &State| Some(state.version(write)?.past.entries().len());
     if entries(&held.after)? <= entries(&store.1.incoming)? {
         return None;
@@ -114,7 +129,9 @@ pub fn refusals(trail: &Trail, cause: &mut Cause) -> Option<()> {
     });
     let refusals: Vec<_> = refusals.collect();
     let (event, kept, refused) = *refusals.last()?;
-    let (other, ..) = refusals.iter().rfind(|(_, its, theirs)| (its.0, theirs.0) == (refused.0, kept.0))?;
+    let (other, ..) = refusals
+        .iter()
+        .rfind(|(_, its, theirs)| (its.0, theirs.0) == (refused.0, kept.0))?;
     let times = counted(refusals.len(), "time");
     cause.tell(
         event,
@@ -124,8 +141,9 @@ pub fn refusals(trail: &Trail, cause: &mut Cause) -> Option<()> {
             event.lane, kept.0, refused.0, other.lane, refused.0, kept.0
         ),
     );
-    let Some(((first, _), _)) =
-        trail.coordination(kept.0).filter(|_| kept.1.written_at == refused.1.written_at)
+    let Some(((first, _), _)) = trail
+        .coordination(kept.0)
+        .filter(|_| kept.1.written_at == refused.1.written_at)
     else {
         return Some(());
     };

@@ -17,9 +17,18 @@ pub struct Clocks(BTreeMap<(Key, NodeId), Vec<Actor>>);
 impl Clocks {
     /// Returns the clocks of the versions that `step` stores, separated by `+`.
     pub fn after(&mut self, step: &Step) -> Option<String> {
-        let Detail::Record(change) = step.detail.as_deref()? else { return None };
+        let Detail::Record(change) = step.detail.as_deref()? else {
+            return None;
+        };
         let key = step.keys.first()?;
-        Some(join(change.after.all_versions().iter().map(|version| self.clock(key, version)), "+"))
+        Some(join(
+            change
+                .after
+                .all_versions()
+                .iter()
+                .map(|version| self.clock(key, version)),
+            "+",
+        ))
     }
 
     /// Puts the version's dot in parentheses if it skips a counter, because a plain entry would claim to have
@@ -30,7 +39,11 @@ impl Clocks {
         if !skips {
             clock.insert(*dot);
         }
-        let mut entries: Vec<_> = clock.entries().iter().map(|entry| self.entry(key, *entry)).collect();
+        let mut entries: Vec<_> = clock
+            .entries()
+            .iter()
+            .map(|entry| self.entry(key, *entry))
+            .collect();
         entries.extend(skips.then(|| format!("({})", self.entry(key, *dot))));
         entries.join(" ")
     }

@@ -29,7 +29,12 @@ struct Columns<const N: usize>([&'static str; N], [Vec<i64>; N]);
 impl<const N: usize> Columns<N> {
     fn of(names: [&'static str; N], rows: impl Iterator<Item = [i64; N]>) -> Self {
         let mut columns = [const { Vec::new() }; N];
-        rows.for_each(|row| columns.iter_mut().zip(row).for_each(|(column, cell)| column.push(cell)));
+        rows.for_each(|row| {
+            columns
+                .iter_mut()
+                .zip(row)
+                .for_each(|(column, cell)| column.push(cell))
+        });
         Self(names, columns)
     }
 }
@@ -48,7 +53,10 @@ struct Table<T> {
 
 impl<T: Clone + Eq + Hash> Table<T> {
     fn new() -> Self {
-        Self { items: Vec::new(), numbers: rustc_hash::FxHashMap::default() }
+        Self {
+            items: Vec::new(),
+            numbers: rustc_hash::FxHashMap::default(),
+        }
     }
 
     fn number(&mut self, item: T) -> i64 {
@@ -92,7 +100,12 @@ pub fn json(recording: &Recording) -> String {
     let mut texts = Table::new();
     let mut key_sets = Table::<&[Key]>::new();
     let lane = |lane| lane_number(recording, lane);
-    let requests: BTreeMap<_, _> = recording.requests.iter().map(|trace| trace.request).zip(0..).collect();
+    let requests: BTreeMap<_, _> = recording
+        .requests
+        .iter()
+        .map(|trace| trace.request)
+        .zip(0..)
+        .collect();
     let mut sent = 0;
     let messages = recording.messages.iter().map(|message| {
         let (fate, took) = match message.outcome {
@@ -106,7 +119,10 @@ pub fn json(recording: &Recording) -> String {
         } else {
             (&message.text).into()
         };
-        let request = message.request.and_then(|request| requests.get(&request)).map_or(-1, |number| *number);
+        let request = message
+            .request
+            .and_then(|request| requests.get(&request))
+            .map_or(-1, |number| *number);
         let kind = kinds.number(message.kind.name()) * 8 + message.purpose as i64;
         [
             lane(message.from),
@@ -120,21 +136,37 @@ pub fn json(recording: &Recording) -> String {
             request,
         ]
     });
-    let messages =
-        Columns::of(["from", "to", "kind", "keys", "text", "sent", "took", "fate", "request"], messages);
-    let shown = || (1..).zip(&recording.steps).filter(|(_, step)| !step.what.is_noise());
+    let messages = Columns::of(
+        [
+            "from", "to", "kind", "keys", "text", "sent", "took", "fate", "request",
+        ],
+        messages,
+    );
+    let shown = || {
+        (1..)
+            .zip(&recording.steps)
+            .filter(|(_, step)| !step.what.is_noise())
+    };
     let steps = step_columns(shown(), &mut whats);
     let notes = note_columns(recording, &mut texts, &mut key_sets);
     let mut began = 0;
     let requests = recording.requests.iter().map(|trace| {
         let took = us(trace.ended_ns().unwrap_or(recording.end_ns)) - us(trace.began_ns);
         let keys = key_sets.number(std::slice::from_ref(&trace.key));
-        [keys, step_from(&mut began, us(trace.began_ns)), took, trace.has_succeeded().map_or(-1, i64::from)]
+        [
+            keys,
+            step_from(&mut began, us(trace.began_ns)),
+            took,
+            trace.has_succeeded().map_or(-1, i64::from),
+        ]
     });
     let requests = Columns::of(["keys", "began", "took", "ok"], requests);
     let mut keys = Table::new();
-    let key_sets =
-        key_sets.items.iter().map(|set| set.iter().map(|key| keys.number(key)).collect()).collect();
+    let key_sets = key_sets
+        .items
+        .iter()
+        .map(|set| set.iter().map(|key| keys.number(key)).collect())
+        .collect();
     let events = Events {
         frame: frame(recording),
         messages,
@@ -145,7 +177,11 @@ pub fn json(recording: &Recording) -> String {
         whats: whats.items,
         texts: texts.items,
         key_sets,
-        rings: recording.rings.iter().map(|(ns, table)| ring(*ns, table, recording.n, &keys.items)).collect(),
+        rings: recording
+            .rings
+            .iter()
+            .map(|(ns, table)| ring(*ns, table, recording.n, &keys.items))
+            .collect(),
         keys: keys.items.iter().map(ToString::to_string).collect(),
     };
     serde_json::to_string(&events).expect("events consist of JSON's types")
@@ -158,7 +194,10 @@ fn note_columns<'a>(
 ) -> Columns<7> {
     let mut at = 0;
     let mut clocks = (recording.requests.len() <= CLOCKED_REQUESTS_MAX).then(Clocks::default);
-    let notes = recording.steps.iter().filter(|step| !step.what.is_noise() && step.message.is_none());
+    let notes = recording
+        .steps
+        .iter()
+        .filter(|step| !step.what.is_noise() && step.message.is_none());
     let rows = notes.map(|step| {
         let siblings = step.held.map_or(-1, |held| held.siblings.into());
         let holds = holds(step).map_or(-1, |text| texts.number(text.into()));
@@ -167,9 +206,20 @@ fn note_columns<'a>(
         let text = texts.number((&step.text).into());
         let keys = key_sets.number(&step.keys);
         let lane = lane_number(recording, step.lane);
-        [step_from(&mut at, us(step.at_ns)), lane, keys, text, siblings, holds, clocks]
+        [
+            step_from(&mut at, us(step.at_ns)),
+            lane,
+            keys,
+            text,
+            siblings,
+            holds,
+            clocks,
+        ]
     });
-    Columns::of(["at", "lane", "keys", "text", "siblings", "holds", "clocks"], rows)
+    Columns::of(
+        ["at", "lane", "keys", "text", "siblings", "holds", "clocks"],
+        rows,
+    )
 }
 
 fn step_columns<'a>(
@@ -203,13 +253,26 @@ fn lane_number(recording: &Recording, lane: Lane) -> i64 {
 }
 
 fn holds(step: &Step) -> Option<String> {
-    let Detail::Record(change) = step.detail.as_deref()? else { return None };
-    let hints = if change.hints.is_empty() { "" } else { ", hint for " };
-    Some(format!("{}{hints}{}", change.after.names(), join(&change.hints, " ")))
+    let Detail::Record(change) = step.detail.as_deref()? else {
+        return None;
+    };
+    let hints = if change.hints.is_empty() {
+        ""
+    } else {
+        ", hint for "
+    };
+    Some(format!(
+        "{}{hints}{}",
+        change.after.names(),
+        join(&change.hints, " ")
+    ))
 }
 
 fn lanes_of(nodes: &[u32]) -> Vec<u32> {
-    nodes.iter().map(|number| NodeIndex::from_number(*number).index()).collect()
+    nodes
+        .iter()
+        .map(|number| NodeIndex::from_number(*number).index())
+        .collect()
 }
 
 /// Returns the indexes of the messages of each Merkle exchange that has found differing keys. Most exchanges
@@ -232,7 +295,12 @@ fn useful_exchanges(recording: &Recording) -> Vec<Vec<usize>> {
                 }
                 messages.push(index);
             }
-            MessageKind::Differ if message.fields.iter().any(|field| matches!(field, Field::Count(0))) => {
+            MessageKind::Differ
+                if message
+                    .fields
+                    .iter()
+                    .any(|field| matches!(field, Field::Count(0))) =>
+            {
                 running.remove(&(to, from));
             }
             MessageKind::Differ => running.entry((to, from)).or_default().1.push(index),
@@ -252,21 +320,29 @@ fn frame(recording: &Recording) -> Value {
         .map(Lane::Node)
         .chain((0..recording.clients).map(Lane::Client))
         .chain([Lane::World]);
-    let events =
-        (1..).zip(&recording.steps).filter(|(_, step)| step.what == StepKind::Fault).map(|(seq, _)| seq);
+    let events = (1..)
+        .zip(&recording.steps)
+        .filter(|(_, step)| step.what == StepKind::Fault)
+        .map(|(seq, _)| seq);
     let faults = recording.faults.iter().zip(events).map(|(fault, seq): (_, u64)| {
         let cuts = Value::from_iter(fault.cuts.iter().map(|groups| json!([lanes_of(&groups[0]), lanes_of(&groups[1])])));
         let nodes = lanes_of(&fault.nodes);
         json!({ "name": fault.name, "text": fault.text, "at": us(fault.at_ns), "until": us(fault.until_ns), "nodes": nodes, "cuts": cuts, "seq": seq })
     });
-    let downs = recording
-        .downs
-        .iter()
-        .map(|down| json!([down.node, us(down.from_ns), us(down.until_ns.unwrap_or(recording.end_ns))]));
-    let samples = recording
-        .samples
-        .iter()
-        .map(|sample| json!([us(sample.at_ns), sample.hints.iter().sum::<u32>(), sample.siblings_max]));
+    let downs = recording.downs.iter().map(|down| {
+        json!([
+            down.node,
+            us(down.from_ns),
+            us(down.until_ns.unwrap_or(recording.end_ns))
+        ])
+    });
+    let samples = recording.samples.iter().map(|sample| {
+        json!([
+            us(sample.at_ns),
+            sample.hints.iter().sum::<u32>(),
+            sample.siblings_max
+        ])
+    });
     json!({
         "begin": us(recording.begin_ns),
         "end": us(recording.end_ns),

@@ -41,7 +41,11 @@ pub struct PageHead {
 impl PageHead {
     #[doc(hidden)]
     pub fn of_run(scenario: &Scenario, report: &Report) -> Self {
-        let flaw = report.flaw.as_ref().map(|flaw| format!("flaw {flaw} · ")).unwrap_or_default();
+        let flaw = report
+            .flaw
+            .as_ref()
+            .map(|flaw| format!("flaw {flaw} · "))
+            .unwrap_or_default();
         let seed = report.seed;
         let digest = &report.trace_digest;
         let end = seconds(report.simulated_ns);
@@ -58,8 +62,16 @@ impl PageHead {
             notes: notes(report),
             findings: findings(report),
             kept: report.kept_promises(),
-            expectations: report.expectations.iter().map(|found| (found.what.clone(), found.holds)).collect(),
-            counters: report.counts().iter().map(|(counter, count)| (counter.name(), *count)).collect(),
+            expectations: report
+                .expectations
+                .iter()
+                .map(|found| (found.what.clone(), found.holds))
+                .collect(),
+            counters: report
+                .counts()
+                .iter()
+                .map(|(counter, count)| (counter.name(), *count))
+                .collect(),
         }
     }
 }
@@ -80,17 +92,26 @@ pub struct Badge {
 impl Badge {
     pub fn of_run(report: &Report) -> Self {
         let is_green = report.verdict == "green";
-        let missed = report.expectations.iter().find(|expectation| is_green && !expectation.holds);
+        let missed = report
+            .expectations
+            .iter()
+            .find(|expectation| is_green && !expectation.holds);
         Self {
             passes: is_green && missed.is_none(),
             label: verdict::label(report),
-            headline: missed
-                .map_or_else(|| verdict::headline(report), |missed| format!("{} expected", missed.what)),
+            headline: missed.map_or_else(
+                || verdict::headline(report),
+                |missed| format!("{} expected", missed.what),
+            ),
         }
     }
 
     pub(super) fn of_head(head: &PageHead) -> Self {
-        Self { passes: head.verdict == "green", label: head.verdict.clone(), headline: head.summary.clone() }
+        Self {
+            passes: head.verdict == "green",
+            label: head.verdict.clone(),
+            headline: head.summary.clone(),
+        }
     }
 }
 
@@ -114,7 +135,11 @@ fn notes(report: &Report) -> Vec<(String, Vec<String>)> {
         ("Not checked", report.unchecked_oracles()),
         (
             "Faults never injected",
-            report.missed_faults.iter().map(|sentence| missed_fault(report, sentence)).collect(),
+            report
+                .missed_faults
+                .iter()
+                .map(|sentence| missed_fault(report, sentence))
+                .collect(),
         ),
     ];
     notes
@@ -130,15 +155,24 @@ fn findings(report: &Report) -> Vec<(String, Vec<String>)> {
         .convictions()
         .map(|(judge, ruling)| (judge.problem().to_owned(), ruling.examples().to_vec()));
     let mut found: Vec<(String, Vec<String>)> = broken.collect();
-    found.push((format!("Acknowledged writes lost: {}", report.lost_writes), report.lost.clone()));
-    for (promise, broken) in report.violations_by_promise().filter(|(_, broken)| broken.count > 0) {
+    found.push((
+        format!("Acknowledged writes lost: {}", report.lost_writes),
+        report.lost.clone(),
+    ));
+    for (promise, broken) in report
+        .violations_by_promise()
+        .filter(|(_, broken)| broken.count > 0)
+    {
         found.push((
             format!("{promise}: {}", counted(broken.count as usize, "violation")),
             broken.examples.clone(),
         ));
     }
     let differs = |diverged: &DivergedKey| format!("{}: {}", diverged.key, describe_copies(diverged));
-    found.push(("Replicas differ".into(), report.diverged.iter().map(differs).collect()));
+    found.push((
+        "Replicas differ".into(),
+        report.diverged.iter().map(differs).collect(),
+    ));
     found.push(("Unfinished".into(), report.unfinished.clone()));
     found.retain(|(_, sentences)| !sentences.is_empty());
     found

@@ -14,12 +14,19 @@ const UNFINISHED_MAX: usize = 8;
 
 /// Returns the name and verdict of each checker and oracle.
 pub(super) fn rulings(report: &Report) -> impl Iterator<Item = (String, &Ruling)> {
-    let judges = report.judgement.rulings().map(|(judge, ruling)| (judge.to_string(), ruling));
+    let judges = report
+        .judgement
+        .rulings()
+        .map(|(judge, ruling)| (judge.to_string(), ruling));
     judges.chain(report.oracles.iter().map(|(name, ruling)| (name.clone(), ruling)))
 }
 
 pub(super) fn share(ruling: &Ruling) -> String {
-    format!("{} of {}", ruling.violations(), plural(ruling.cases(), "case", "cases"))
+    format!(
+        "{} of {}",
+        ruling.violations(),
+        plural(ruling.cases(), "case", "cases")
+    )
 }
 
 /// Returns a row with the violation counts of the failed checks that the verdict row does not mention, if
@@ -28,14 +35,23 @@ pub fn broken(report: &Report) -> Vec<String> {
     let leading = verdict::leading_check(report);
     let others =
         rulings(report).filter(|(name, ruling)| ruling.violations() > 0 && leading.as_ref() != Some(name));
-    let others = join(others.map(|(name, ruling)| format!("{name} ({})", share(ruling))), ", ");
-    let label = if leading.is_some() { "also broken" } else { "broken" };
+    let others = join(
+        others.map(|(name, ruling)| format!("{name} ({})", share(ruling))),
+        ", ",
+    );
+    let label = if leading.is_some() {
+        "also broken"
+    } else {
+        "broken"
+    };
     Vec::from_iter((!others.is_empty()).then(|| row(label, others)))
 }
 
 /// Returns a row with one violation, to show when a run has no cause.
 pub fn example(report: &Report) -> Option<String> {
-    rulings(report).find_map(|(_, ruling)| ruling.examples().first()).map(|example| row("example", example))
+    rulings(report)
+        .find_map(|(_, ruling)| ruling.examples().first())
+        .map(|example| row("example", example))
 }
 
 /// Returns a row with how often each exemption was applied, if any was.
@@ -59,23 +75,35 @@ pub fn judges(judgement: &Judgement, lost_writes: u64) -> Vec<String> {
     {
         judgement.guarantees.remove(&Guarantee::Kept);
         let cases = plural(cases, "case", "cases");
-        rows.push(row("Kept", format!("This guarantee does not cover what was lost ({cases})")));
+        rows.push(row(
+            "Kept",
+            format!("This guarantee does not cover what was lost ({cases})"),
+        ));
     }
     rows.extend(judgement.to_string().lines().map(String::from));
     rows
 }
 
 pub(super) fn brief(report: &Report) -> Vec<String> {
-    let held = rulings(report).filter(|(_, ruling)| matches!(ruling, Ruling::Held { .. })).count();
+    let held = rulings(report)
+        .filter(|(_, ruling)| matches!(ruling, Ruling::Held { .. }))
+        .count();
     let unchecked = rulings(report).filter(|(_, ruling)| ruling.cases() == 0).count();
-    let broken = match rulings(report).filter(|(_, ruling)| ruling.violations() > 0).count() {
+    let broken = match rulings(report)
+        .filter(|(_, ruling)| ruling.violations() > 0)
+        .count()
+    {
         0 => String::new(),
         count => format!("{count} broken, "),
     };
     let counts = format!("{broken}{held} held, {unchecked} had nothing to check; --details lists them");
     let mut rows = vec![row("checks", counts)];
     // The metrics alone do not show whether the failed requests were excused.
-    let services = report.judgement.service.iter().filter(|(_, ruling)| ruling.violations() > 0);
+    let services = report
+        .judgement
+        .service
+        .iter()
+        .filter(|(_, ruling)| ruling.violations() > 0);
     rows.extend(services.map(|(service, ruling)| row(&service.to_string(), ruling)));
     rows.extend(exemptions(&report.judgement));
     rows
@@ -86,16 +114,31 @@ pub(super) fn details(report: &Report) -> Vec<String> {
     if let Some(ruling) = report.oracles.get(Report::LINEARIZABLE) {
         let words = "The requests of each key take effect one at a time";
         rows.push(row(Report::LINEARIZABLE, format!("{words}: {ruling}")));
-        rows.extend(ruling.examples().iter().take(EXAMPLES_MAX).map(|example| row("", example)));
+        rows.extend(
+            ruling
+                .examples()
+                .iter()
+                .take(EXAMPLES_MAX)
+                .map(|example| row("", example)),
+        );
     }
     let held = report.kept_promises();
     if !held.is_empty() {
-        let with_cases = held.iter().map(|name| format!("{name} ({})", report.oracles[name].cases()));
+        let with_cases = held
+            .iter()
+            .map(|name| format!("{name} ({})", report.oracles[name].cases()));
         rows.push(row("oracles held", join(with_cases, ", ")));
     }
-    rows.extend(report.unchecked_oracles().iter().map(|line| row("not checked", line)));
-    let met =
-        report.expectations.iter().filter(|expectation| expectation.holds && !expectation.restates_a_check());
+    rows.extend(
+        report
+            .unchecked_oracles()
+            .iter()
+            .map(|line| row("not checked", line)),
+    );
+    let met = report
+        .expectations
+        .iter()
+        .filter(|expectation| expectation.holds && !expectation.restates_a_check());
     rows.extend(met.map(|expectation| row("expectation", format!("holds  {}", expectation.what))));
     rows.extend(examples(report));
     rows
@@ -105,20 +148,49 @@ fn examples(report: &Report) -> Vec<String> {
     let mut rows = Vec::new();
     for (judge, ruling) in report.judgement.convictions() {
         rows.extend(
-            ruling.examples().iter().take(EXAMPLES_MAX).map(|example| row(&judge.to_string(), example)),
+            ruling
+                .examples()
+                .iter()
+                .take(EXAMPLES_MAX)
+                .map(|example| row(&judge.to_string(), example)),
         );
     }
-    rows.extend(report.lost.iter().take(EXAMPLES_MAX).map(|why| row("lost", format!("{why}."))));
+    rows.extend(
+        report
+            .lost
+            .iter()
+            .take(EXAMPLES_MAX)
+            .map(|why| row("lost", format!("{why}."))),
+    );
     if let more @ 1.. = report.lost_writes.saturating_sub(EXAMPLES_MAX as u64) {
-        rows.push(row("", format!("... and {more} more (--json lists up to {})", Report::EXAMPLES_MAX)));
+        rows.push(row(
+            "",
+            format!(
+                "... and {more} more (--json lists up to {})",
+                Report::EXAMPLES_MAX
+            ),
+        ));
     }
     for diverged in report.wrongly_diverged().iter().take(EXAMPLES_MAX) {
-        rows.push(row("diverged", format!("{}: {}", diverged.key, describe_copies(diverged))));
+        rows.push(row(
+            "diverged",
+            format!("{}: {}", diverged.key, describe_copies(diverged)),
+        ));
     }
-    rows.extend(report.unfinished.iter().take(UNFINISHED_MAX).map(|work| row("unfinished", work)));
+    rows.extend(
+        report
+            .unfinished
+            .iter()
+            .take(UNFINISHED_MAX)
+            .map(|work| row("unfinished", work)),
+    );
     for (promise, broken) in report.violations_by_promise() {
         rows.extend(
-            broken.examples.iter().take(EXAMPLES_MAX).map(|example| row(&promise.to_string(), example)),
+            broken
+                .examples
+                .iter()
+                .take(EXAMPLES_MAX)
+                .map(|example| row(&promise.to_string(), example)),
         );
     }
     rows
@@ -133,6 +205,9 @@ impl Report {
                 by_reason.entry(why).or_default().push(name);
             }
         }
-        by_reason.iter().map(|(why, names)| format!("{}: {why}", names.join(", "))).collect()
+        by_reason
+            .iter()
+            .map(|(why, names)| format!("{}: {why}", names.join(", ")))
+            .collect()
     }
 }

@@ -14,11 +14,18 @@ const KINDS_MAX: usize = 12;
 const MISSED_MAX: usize = 2;
 
 pub(super) fn brief(report: &Report) -> Vec<String> {
-    let mut rows =
-        vec![injected_briefly(&whole_faults(report.counts(), &report.measurements.parts_of_faults))];
+    let mut rows = vec![injected_briefly(&whole_faults(
+        report.counts(),
+        &report.measurements.parts_of_faults,
+    ))];
     let is_notable = |sentence: &&String| unused_kind(report, sentence).is_none();
     let listed: Vec<&String> = report.missed_faults.iter().filter(is_notable).collect();
-    rows.extend(listed.iter().take(MISSED_MAX).map(|sentence| row("missed", sentence)));
+    rows.extend(
+        listed
+            .iter()
+            .take(MISSED_MAX)
+            .map(|sentence| row("missed", sentence)),
+    );
     if let more @ 1.. = listed.len().saturating_sub(MISSED_MAX) {
         rows.push(row("", format!("... and {more} more of the listed faults")));
     }
@@ -37,7 +44,10 @@ pub fn whole_faults(
 }
 
 pub(super) fn details(report: &Report) -> Vec<String> {
-    let mut rows = vec![injected(&whole_faults(report.counts(), &report.measurements.parts_of_faults))];
+    let mut rows = vec![injected(&whole_faults(
+        report.counts(),
+        &report.measurements.parts_of_faults,
+    ))];
     let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for sentence in &report.missed_faults {
         match unused_kind(report, sentence) {
@@ -45,7 +55,11 @@ pub(super) fn details(report: &Report) -> Vec<String> {
             None => rows.push(row("missed", sentence)),
         }
     }
-    rows.extend(by_reason.iter().map(|(reason, kinds)| row("missed", describe_unused(kinds, reason))));
+    rows.extend(
+        by_reason
+            .iter()
+            .map(|(reason, kinds)| row("missed", describe_unused(kinds, reason))),
+    );
     rows
 }
 
@@ -60,7 +74,10 @@ pub fn injected(counts: &BTreeMap<Counter, u64>) -> String {
                 | Counter::MessagesDelayed
         )
     };
-    let (effects, faults) = counts.clone().into_iter().partition(|(counter, _)| is_effect(counter));
+    let (effects, faults) = counts
+        .clone()
+        .into_iter()
+        .partition(|(counter, _)| is_effect(counter));
     let lists = [faults, effects].map(|counts| kinds(&counts).join(", "));
     let text = join(lists.iter().filter(|list| !list.is_empty()), "; ");
     row("faults", if text.is_empty() { "none" } else { &text })
@@ -73,14 +90,19 @@ pub fn injected_briefly(counts: &BTreeMap<Counter, u64>) -> String {
         return injected(counts);
     }
     let (named, others) = kinds.split_at(KINDS_MAX - 1);
-    row("faults", format!("{}, and {} other kinds", named.join(", "), others.len()))
+    row(
+        "faults",
+        format!("{}, and {} other kinds", named.join(", "), others.len()),
+    )
 }
 
 /// Rewords a sentence from [`Report::missed_faults`] so that it does not contradict the fault counts next to
 /// it.
 pub fn missed_fault(report: &Report, sentence: &str) -> String {
-    unused_kind(report, sentence)
-        .map_or_else(|| sentence.to_owned(), |(kind, reason)| describe_unused(&[kind], reason))
+    unused_kind(report, sentence).map_or_else(
+        || sentence.to_owned(),
+        |(kind, reason)| describe_unused(&[kind], reason),
+    )
 }
 
 /// The counts include listed faults and the parts of compound faults, so a run can have a partition even
@@ -98,8 +120,13 @@ fn unused_kind<'a>(report: &'a Report, sentence: &str) -> Option<(&'a str, &'a s
 }
 
 fn kinds(counts: &BTreeMap<Counter, u64>) -> Vec<String> {
-    let counted = Counter::FAULTS.iter().filter_map(|counter| Some((*counter, *counts.get(counter)?)));
-    counted.filter(|(_, count)| *count > 0).map(|(counter, count)| describe(counter, count)).collect()
+    let counted = Counter::FAULTS
+        .iter()
+        .filter_map(|counter| Some((*counter, *counts.get(counter)?)));
+    counted
+        .filter(|(_, count)| *count > 0)
+        .map(|(counter, count)| describe(counter, count))
+        .collect()
 }
 
 fn describe(counter: Counter, count: u64) -> String {
@@ -115,7 +142,9 @@ fn describe(counter: Counter, count: u64) -> String {
 /// Returns the singular of one word of a fault name. In those names, only the plural noun ends in `s`.
 fn singular(word: &str) -> String {
     let endings = [("ies", "y"), ("shes", "sh"), ("s", "")];
-    let replaced = endings.iter().find_map(|(many, one)| Some(format!("{}{one}", word.strip_suffix(many)?)));
+    let replaced = endings
+        .iter()
+        .find_map(|(many, one)| Some(format!("{}{one}", word.strip_suffix(many)?)));
     replaced.unwrap_or_else(|| word.to_owned())
 }
 
@@ -136,7 +165,11 @@ mod tests {
         }
         for counter in Counter::FAULTS {
             let many = describe(*counter, 2);
-            assert_eq!(many.split(' ').filter(|word| word.ends_with('s')).count(), 1, "{many}");
+            assert_eq!(
+                many.split(' ').filter(|word| word.ends_with('s')).count(),
+                1,
+                "{many}"
+            );
         }
     }
 }

@@ -17,11 +17,17 @@ pub(super) fn service(report: &Report) -> Vec<String> {
     let mut rows = vec![row("availability", availability)];
     if let missed @ 1.. = report.count_of(Counter::MissedVisits) {
         let visits = plural(missed, "visit", "visits");
-        rows.push(row("", format!("the failures include {visits} that busy clients never started")));
+        rows.push(row(
+            "",
+            format!("the failures include {visits} that busy clients never started"),
+        ));
     }
     if let Some(left @ 1..) = report.measurements.requests_after_duration {
         let requests = plural(left, "request", "requests");
-        rows.push(row("", format!("`duration` ended the run before {requests} in the file")));
+        rows.push(row(
+            "",
+            format!("`duration` ended the run before {requests} in the file"),
+        ));
     }
     rows.push(row("latency", latency("get", &report.gets)));
     rows.push(row("", latency("put", &report.puts)));
@@ -33,11 +39,22 @@ pub(super) fn details(report: &Report) -> Vec<String> {
 }
 
 fn load(report: &Report) -> Vec<String> {
-    let Measurements { visits, visits_succeeded, .. } = report.measurements;
+    let Measurements {
+        visits,
+        visits_succeeded,
+        ..
+    } = report.measurements;
     let events = plural(report.events, "event", "events");
     let mut rows = vec![
         row("simulated", format!("{}, {events}", seconds(report.simulated_ns))),
-        row("requests", format!("{}, {}", requests("get", &report.gets), requests("put", &report.puts))),
+        row(
+            "requests",
+            format!(
+                "{}, {}",
+                requests("get", &report.gets),
+                requests("put", &report.puts)
+            ),
+        ),
     ];
     if let further @ 1.. = report.acked_writes.saturating_sub(report.puts.succeeded) {
         let writes = plural(further, "write", "writes");
@@ -53,7 +70,10 @@ fn mechanisms(report: &Report) -> Vec<String> {
     if let Some(elections) = report.measurements.elections {
         let elections = plural(elections, "new election", "new elections");
         let conflicts = plural(report.measurements.conflicts, "retry", "retries");
-        return vec![row("leaders", format!("{elections}; {conflicts} of a put after a conflict"))];
+        return vec![row(
+            "leaders",
+            format!("{elections}; {conflicts} of a put after a conflict"),
+        )];
     }
     let siblings = match report.count_of(Counter::SiblingReads) {
         0 => "no read returned several versions".into(),
@@ -73,7 +93,11 @@ fn mechanisms(report: &Report) -> Vec<String> {
         (Counter::Suspicions, "suspicion"),
     ];
     let repairs = repairs.map(|(counter, noun)| plural(report.count_of(counter), noun, &format!("{noun}s")));
-    vec![row("siblings", siblings), row("hints", hints(report)), row("repairs", repairs.join(", "))]
+    vec![
+        row("siblings", siblings),
+        row("hints", hints(report)),
+        row("repairs", repairs.join(", ")),
+    ]
 }
 
 fn hints(report: &Report) -> String {
@@ -84,7 +108,11 @@ fn hints(report: &Report) -> String {
         refused => format!(", {refused} refused"),
     };
     let left = report.hints_left;
-    let replaced = if stored > delivered + left { ", others were replaced or lost with a disk" } else { "" };
+    let replaced = if stored > delivered + left {
+        ", others were replaced or lost with a disk"
+    } else {
+        ""
+    };
     format!("{stored} stored, {delivered} delivered{refused}, {left} left{replaced}")
 }
 
@@ -94,10 +122,14 @@ fn anomalies(report: &Report) -> Vec<String> {
     if report.violations_of(Promise::Merged).is_none() {
         let stale = report.count_of(Counter::StaleReads);
         let conflicts = report.count_of(Counter::FalseConflicts);
-        rows.push(row("gets", format!("{stale} stale, {conflicts} with a false conflict")));
+        rows.push(row(
+            "gets",
+            format!("{stale} stale, {conflicts} with a false conflict"),
+        ));
     }
-    if let Some((writes, reads)) =
-        measured.read_your_writes_violations.zip(measured.monotonic_reads_violations)
+    if let Some((writes, reads)) = measured
+        .read_your_writes_violations
+        .zip(measured.monotonic_reads_violations)
     {
         let gets = plural(writes, "get", "gets");
         rows.push(row(
@@ -108,7 +140,10 @@ fn anomalies(report: &Report) -> Vec<String> {
     if let removed @ 1.. = report.count_of(Counter::ItemsRemoved) {
         let undone = report.count_of(Counter::RemovalsUndone);
         let items = plural(removed, "removed item", "removed items");
-        rows.push(row("removals", format!("{undone} of {items} came back with a union of siblings")));
+        rows.push(row(
+            "removals",
+            format!("{undone} of {items} came back with a union of siblings"),
+        ));
     }
     rows
 }
@@ -118,12 +153,19 @@ fn costs(report: &Report) -> Vec<String> {
     let mut rows = Vec::new();
     if let Some(mean) = measured.clock_entries_mean {
         let max = measured.clock_entries_max;
-        rows.push(row("vector clocks", format!("{mean:.1} entries on average, at most {max}")));
+        rows.push(row(
+            "vector clocks",
+            format!("{mean:.1} entries on average, at most {max}"),
+        ));
     }
     if report.bytes_received > 0 {
         let bytes = measured.bytes.iter().filter(|(_, bytes)| **bytes > 0);
         let bytes = bytes.map(|(traffic, bytes)| {
-            format!("{} kB for {}", bytes.div_ceil(1_000), traffic.name().replace('_', " "))
+            format!(
+                "{} kB for {}",
+                bytes.div_ceil(1_000),
+                traffic.name().replace('_', " ")
+            )
         });
         rows.push(row("received", join(bytes, ", ")));
     }
@@ -147,7 +189,9 @@ fn costs(report: &Report) -> Vec<String> {
         (measured.detect_all_us, "until all do"),
         (measured.spread_us, "until all have new properties"),
     ];
-    let times = times.iter().filter_map(|(us, what)| Some(format!("{} {what}", seconds((*us)? * 1_000))));
+    let times = times
+        .iter()
+        .filter_map(|(us, what)| Some(format!("{} {what}", seconds((*us)? * 1_000))));
     let times = join(times, ", ");
     if !times.is_empty() {
         rows.push(row("times", times));
@@ -156,7 +200,11 @@ fn costs(report: &Report) -> Vec<String> {
 }
 
 fn requests(kind: &str, requests: &Requests) -> String {
-    format!("{} ({} failed)", plural(requests.attempted, kind, &format!("{kind}s")), requests.failed.total())
+    format!(
+        "{} ({} failed)",
+        plural(requests.attempted, kind, &format!("{kind}s")),
+        requests.failed.total()
+    )
 }
 
 fn latency(kind: &str, requests: &Requests) -> String {
@@ -164,7 +212,12 @@ fn latency(kind: &str, requests: &Requests) -> String {
         (0, _) => format!("{kind} unknown, because none was sent"),
         (_, 0) => format!("{kind} unknown, because none succeeded"),
         _ => {
-            let Quantiles { p50_us, p99_us, p999_us, .. } = requests.latency;
+            let Quantiles {
+                p50_us,
+                p99_us,
+                p999_us,
+                ..
+            } = requests.latency;
             let [p50, p99, p999] = [p50_us, p99_us, p999_us].map(milliseconds);
             format!("{kind} p50 {p50}, p99 {p99}, p99.9 {p999}")
         }

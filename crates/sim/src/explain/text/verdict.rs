@@ -11,14 +11,19 @@ use crate::scenario::promise::Promise;
 use crate::util::words::{join, plural};
 
 /// Under these exemptions, an acknowledged write may be gone without counting as lost.
-const EXEMPT_LOSSES: [Exemption; 3] =
-    [Exemption::OneValueBucket, Exemption::LastCopyDestroyed, Exemption::RolledBack];
+const EXEMPT_LOSSES: [Exemption; 3] = [
+    Exemption::OneValueBucket,
+    Exemption::LastCopyDestroyed,
+    Exemption::RolledBack,
+];
 
 /// Returns the verdict row, and a row for each unmet expectation that no failed check accounts for.
 pub fn verdict(report: &Report) -> Vec<String> {
     let mut rows = vec![row("verdict", format!("{}: {}", label(report), headline(report)))];
-    let missed =
-        report.expectations.iter().filter(|expected| !expected.holds && !expected.restates_a_check());
+    let missed = report
+        .expectations
+        .iter()
+        .filter(|expected| !expected.holds && !expected.restates_a_check());
     rows.extend(missed.map(|expected| row("expectation", format!("FAILS  {}", expected.what))));
     rows
 }
@@ -46,7 +51,9 @@ pub fn headline(report: &Report) -> String {
             "only because `settle` is too short; the run is green after {seconds} s, so raise or remove it"
         );
     }
-    let Some(Failure::Symptom(symptom)) = cause::failure(report) else { return report.summary() };
+    let Some(Failure::Symptom(symptom)) = cause::failure(report) else {
+        return report.summary();
+    };
     if symptom == Symptom::LostWrite {
         return report.describe_losses();
     }
@@ -54,7 +61,9 @@ pub fn headline(report: &Report) -> String {
     let (initial, rest) = problem.split_at(problem.ceil_char_boundary(1));
     let check = Failure::Symptom(symptom).check(report);
     let ruling = checks::rulings(report).find(|(name, _)| *name == check);
-    let share = ruling.map(|(_, ruling)| format!(", {}", checks::share(ruling))).unwrap_or_default();
+    let share = ruling
+        .map(|(_, ruling)| format!(", {}", checks::share(ruling)))
+        .unwrap_or_default();
     format!("{}{rest} ({check}{share})", initial.to_lowercase())
 }
 
@@ -63,25 +72,40 @@ impl Report {
     pub fn summary(&self) -> String {
         let mut parts = Vec::from_iter(self.describe_writes().into_iter().chain(self.describe_replicas()));
         if let Some(keys @ 1..) = self.oracles.get(Self::LINEARIZABLE).map(Ruling::violations) {
-            parts.push(format!("the history is not linearizable for {}", plural(keys, "key", "keys")));
+            parts.push(format!(
+                "the history is not linearizable for {}",
+                plural(keys, "key", "keys")
+            ));
         }
         let guarantees = join(self.judgement.convictions().map(|(judge, _)| judge), " ");
         if !guarantees.is_empty() {
             parts.push(format!("broken guarantees: {guarantees}"));
         }
         if let count @ 1.. = self.unfinished.len() as u64 {
-            parts.push(format!("{} unfinished", plural(count, "thing was", "things were")));
+            parts.push(format!(
+                "{} unfinished",
+                plural(count, "thing was", "things were")
+            ));
         }
         if self.hints_left > 0 {
-            parts.push(format!("{} never delivered", plural(self.hints_left, "hint was", "hints were")));
+            parts.push(format!(
+                "{} never delivered",
+                plural(self.hints_left, "hint was", "hints were")
+            ));
         }
-        let promises =
-            self.violations_by_promise().filter(|(_, broken)| broken.count > 0).map(|(promise, _)| promise);
+        let promises = self
+            .violations_by_promise()
+            .filter(|(_, broken)| broken.count > 0)
+            .map(|(promise, _)| promise);
         let promises = join(promises, " ");
         if !promises.is_empty() {
             parts.push(format!("broken oracles: {promises}"));
         }
-        if parts.is_empty() { "no check found a violation".into() } else { parts.join(", ") }
+        if parts.is_empty() {
+            "no check found a violation".into()
+        } else {
+            parts.join(", ")
+        }
     }
 
     /// Describes what happened to acknowledged writes. Returns `None` if another part of the summary reports
@@ -90,7 +114,10 @@ impl Report {
         if self.lost_writes > 0 {
             return Some(self.describe_losses());
         }
-        let rulings = [self.guarantee(Guarantee::Kept), self.oracles.get(&Promise::Merged.to_string())];
+        let rulings = [
+            self.guarantee(Guarantee::Kept),
+            self.oracles.get(&Promise::Merged.to_string()),
+        ];
         let rulings = || rulings.into_iter().flatten();
         if rulings().any(|ruling| ruling.violations() > 0) {
             return None;
@@ -110,9 +137,14 @@ impl Report {
                 self.has_checked(NO_LOST_ACK),
             ),
         };
-        let has_exemption =
-            EXEMPT_LOSSES.iter().any(|exemption| self.judgement.exemptions.contains_key(exemption));
-        let limit = if has_exemption { " outside the exemptions" } else { "" };
+        let has_exemption = EXEMPT_LOSSES
+            .iter()
+            .any(|exemption| self.judgement.exemptions.contains_key(exemption));
+        let limit = if has_exemption {
+            " outside the exemptions"
+        } else {
+            ""
+        };
         is_checked.then(|| format!("{writes}, none lost{limit}"))
     }
 
@@ -121,7 +153,10 @@ impl Report {
             return "the only acknowledged write was lost".into();
         }
         let verb = if self.lost_writes == 1 { "was" } else { "were" };
-        format!("{} of {} acknowledged writes {verb} lost", self.lost_writes, self.acked_writes)
+        format!(
+            "{} of {} acknowledged writes {verb} lost",
+            self.lost_writes, self.acked_writes
+        )
     }
 
     /// Describes whether the replicas agree. Returns `None` if no key is known to differ but the cluster is
@@ -129,10 +164,19 @@ impl Report {
     fn describe_replicas(&self) -> Option<String> {
         if self.diverged_keys == 0 {
             let has_converged = matches!(self.oracles.get(CONVERGE), Some(Ruling::Held { .. }));
-            let is_merged = self.violations_of(Promise::Merged).is_none_or(|broken| broken.count == 0);
+            let is_merged = self
+                .violations_of(Promise::Merged)
+                .is_none_or(|broken| broken.count == 0);
             return (has_converged && is_merged).then(|| "all replicas agree".into());
         }
-        let excuse = if self.wrongly_diverged().is_empty() { " that nothing repairs" } else { "" };
-        Some(format!("{} between replicas{excuse}", plural(self.diverged_keys, "key differs", "keys differ")))
+        let excuse = if self.wrongly_diverged().is_empty() {
+            " that nothing repairs"
+        } else {
+            ""
+        };
+        Some(format!(
+            "{} between replicas{excuse}",
+            plural(self.diverged_keys, "key differs", "keys differ")
+        ))
     }
 }

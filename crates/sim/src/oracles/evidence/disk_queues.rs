@@ -46,7 +46,11 @@ impl DiskQueues {
     pub fn new(scenario: &Scenario) -> Self {
         let cluster = &scenario.cluster;
         let timeout_ns = scenario.cluster.request_timeout.ns();
-        let wait_max = scenario.further.cluster.storage_wait_max.filter(|wait| !wait.is_zero());
+        let wait_max = scenario
+            .further
+            .cluster
+            .storage_wait_max
+            .filter(|wait| !wait.is_zero());
         Self {
             timeout_ns,
             long_ns: wait_max.map_or(timeout_ns / 5, |wait| wait.ns().min(timeout_ns)) / 8,
@@ -63,9 +67,17 @@ impl DiskQueues {
     pub fn on_completed(&mut self, now_ns: u64, node: NodeIndex, ticket: Ticket) {
         let long_ns = self.long_ns;
         let queue = &mut self.disks[node.position()];
-        let completed = queue.waiting.pop_front_if(|(first, _)| *first == ticket).or_else(|| {
-            queue.waiting.remove(queue.waiting.binary_search_by_key(&ticket, |(ticket, _)| *ticket).ok()?)
-        });
+        let completed = queue
+            .waiting
+            .pop_front_if(|(first, _)| *first == ticket)
+            .or_else(|| {
+                queue.waiting.remove(
+                    queue
+                        .waiting
+                        .binary_search_by_key(&ticket, |(ticket, _)| *ticket)
+                        .ok()?,
+                )
+            });
         let Some((_, since_ns)) = completed else { return };
         self.times.note(since_ns, long_ns.min(now_ns - since_ns));
         if now_ns - since_ns >= long_ns {
@@ -84,7 +96,11 @@ impl DiskQueues {
     pub fn on_work(&mut self, now_ns: u64, node: NodeIndex, access: Option<Access>, takes_ns: u64) {
         self.times.note(now_ns, takes_ns);
         if let Some(cost_ns) = access.map(|access| &mut self.costs_ns[access as usize]) {
-            *cost_ns = if *cost_ns == 0 { takes_ns } else { (*cost_ns * 31 + takes_ns) / 32 };
+            *cost_ns = if *cost_ns == 0 {
+                takes_ns
+            } else {
+                (*cost_ns * 31 + takes_ns) / 32
+            };
         }
         if takes_ns >= self.long_ns && (access.is_some() || self.is_one_device) {
             self.occupy(now_ns, node, now_ns + 2 * takes_ns);
@@ -124,17 +140,33 @@ impl DiskQueues {
 
     pub fn add_to(&self, now_ns: u64, internals: &mut Internals) {
         for (node, queue) in NodeIndex::all(self.disks.len()).zip(&self.disks) {
-            let lasting = queue.waiting.front().filter(|(_, since_ns)| now_ns - since_ns >= self.long_ns);
-            let periods = queue.long.iter().cloned().chain(lasting.map(|(_, since_ns)| *since_ns..=now_ns));
+            let lasting = queue
+                .waiting
+                .front()
+                .filter(|(_, since_ns)| now_ns - since_ns >= self.long_ns);
+            let periods = queue
+                .long
+                .iter()
+                .cloned()
+                .chain(lasting.map(|(_, since_ns)| *since_ns..=now_ns));
             let part = Part::Node(node.number());
-            internals.long_queues.extend(periods.map(|period| Outage { part, period, is_total: false }));
+            internals.long_queues.extend(periods.map(|period| Outage {
+                part,
+                period,
+                is_total: false,
+            }));
         }
         internals.strains = self.strains.clone();
         internals.disk_times = self.times.clone();
     }
 
     pub fn forget_before(&mut self, at_ns: u64) {
-        for periods in self.disks.iter_mut().map(|queue| &mut queue.long).chain([&mut self.strains]) {
+        for periods in self
+            .disks
+            .iter_mut()
+            .map(|queue| &mut queue.long)
+            .chain([&mut self.strains])
+        {
             periods.retain(|period| *period.end() >= at_ns);
         }
         self.times.forget_before(at_ns);

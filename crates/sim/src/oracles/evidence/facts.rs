@@ -72,7 +72,10 @@ impl Facts {
     pub fn new(scenario: &Scenario) -> Self {
         let cluster = &scenario.cluster;
         let nodes = (cluster.nodes + cluster.spares) as usize;
-        let node = NodeFacts { peers: vec![PeerFacts::default(); nodes], ..NodeFacts::default() };
+        let node = NodeFacts {
+            peers: vec![PeerFacts::default(); nodes],
+            ..NodeFacts::default()
+        };
         Self {
             queues: DiskQueues::new(scenario),
             hang_ns: cluster.request_timeout.ns() / 6,
@@ -89,9 +92,11 @@ impl Facts {
     }
 
     pub fn has_happened(&self, since_ns: u64, key: &Key, fact: KeyFact) -> bool {
-        self.keys
-            .get(key)
-            .is_some_and(|facts| facts.iter().any(|(other, at_ns)| *other == fact && *at_ns >= since_ns))
+        self.keys.get(key).is_some_and(|facts| {
+            facts
+                .iter()
+                .any(|(other, at_ns)| *other == fact && *at_ns >= since_ns)
+        })
     }
 
     pub fn had_disk_fault(&self, since_ns: u64, node: NodeIndex) -> bool {
@@ -150,7 +155,12 @@ impl Facts {
     fn on_stall(&mut self, node: NodeIndex, now_ns: u64, until_ns: u64) {
         let began_ns = self.stall_began_ns(now_ns, node);
         let stall = &mut self.nodes[node.position()].stall;
-        *stall = Some(began_ns..stall.as_ref().map_or(until_ns, |previous| previous.end.max(until_ns)));
+        *stall = Some(
+            began_ns
+                ..stall
+                    .as_ref()
+                    .map_or(until_ns, |previous| previous.end.max(until_ns)),
+        );
         self.on_disk_fault(node, now_ns, until_ns);
     }
 
@@ -192,11 +202,15 @@ impl Facts {
     }
 
     pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, input: &Input) {
-        let (now_ns, Some(status)) = (snapshot.at_ns, snapshot.status(node.id())) else { return };
+        let (now_ns, Some(status)) = (snapshot.at_ns, snapshot.status(node.id())) else {
+            return;
+        };
         if status.recovering() > 0 {
             self.nodes[node.position()].recovering_ns = Some(now_ns);
         }
-        let Input::Peer { from, message } = input else { return };
+        let Input::Peer { from, message } = input else {
+            return;
+        };
         let from = NodeIndex::from_id(*from);
         // Link events come from the node's own link layer, although they carry the peer's ID.
         if !matches!(message, Message::Link(_)) {
@@ -209,7 +223,9 @@ impl Facts {
         {
             self.peer(from, node).withheld_ns = Some(now_ns);
         }
-        let Message::Membership(message) = message else { return };
+        let Message::Membership(message) = message else {
+            return;
+        };
         self.peer(node, from).is_compared |= match message {
             MembershipMessage::State { cluster, .. } => cluster.is_same_cluster(status.cluster()),
             MembershipMessage::Digest { digest, .. } | MembershipMessage::Greeting { digest, .. } => {
@@ -241,14 +257,19 @@ impl Facts {
                 }
             }
             Output::Event(Event::Suspected { node: peer }) => {
-                self.peer(node, NodeIndex::from_id(*peer)).suspected_since_ns.get_or_insert(now_ns);
+                self.peer(node, NodeIndex::from_id(*peer))
+                    .suspected_since_ns
+                    .get_or_insert(now_ns);
             }
             Output::Event(Event::Alive { node: peer }) => {
                 self.end_suspicion(now_ns, node, NodeIndex::from_id(*peer));
             }
             // The node starts over, as after a restart.
             Output::Event(Event::OldDataKept | Event::OldCopy { .. }) => {
-                self.nodes[node.position()].peers.iter_mut().for_each(|peer| peer.is_compared = false);
+                self.nodes[node.position()]
+                    .peers
+                    .iter_mut()
+                    .for_each(|peer| peer.is_compared = false);
             }
             _ => {}
         }
@@ -273,7 +294,9 @@ impl Facts {
             let lasting = |(peer, peer_facts): (_, &PeerFacts)| {
                 Some(suspicion(node, peer, peer_facts.suspected_since_ns?, now_ns))
             };
-            internals.suspicions.extend(all().zip(&facts.peers).filter_map(lasting));
+            internals
+                .suspicions
+                .extend(all().zip(&facts.peers).filter_map(lasting));
         }
         self.queues.add_to(now_ns, &mut internals);
         internals
@@ -283,12 +306,17 @@ impl Facts {
         for outages in [&mut self.disk_faults, &mut self.suspicions] {
             outages.retain(|outage| *outage.period.end() >= at_ns);
         }
-        self.keys.retain(|_, facts| facts.last().is_some_and(|(_, ns)| *ns >= at_ns));
+        self.keys
+            .retain(|_, facts| facts.last().is_some_and(|(_, ns)| *ns >= at_ns));
         self.too_large.retain(|_, ns| *ns >= at_ns);
         self.queues.forget_before(at_ns);
     }
 }
 
 fn suspicion(node: NodeIndex, peer: NodeIndex, from_ns: u64, until_ns: u64) -> Outage {
-    Outage { part: Part::Link(node.number(), peer.number()), period: from_ns..=until_ns, is_total: false }
+    Outage {
+        part: Part::Link(node.number(), peer.number()),
+        period: from_ns..=until_ns,
+        is_total: false,
+    }
 }

@@ -28,7 +28,9 @@ pub fn is_too_large(cluster: &ClusterSpec, disk: &Disk, key: &Key, update: &Upda
     if matches!(write.value, WriteContent::Changed(_)) {
         let exceeds = |value: &DataType| {
             value.deferred().len() > deferred_max
-                || cluster.data_type_bytes_max.is_some_and(|max| value.size_bytes() > max)
+                || cluster
+                    .data_type_bytes_max
+                    .is_some_and(|max| value.size_bytes() > max)
         };
         return after
             .versions()
@@ -37,9 +39,16 @@ pub fn is_too_large(cluster: &ClusterSpec, disk: &Disk, key: &Key, update: &Upda
     }
     let before = disk.read(key);
     let count = |state: &Siblings| {
-        state.versions().iter().filter(|version| version.value != Value::Tombstone).count()
+        state
+            .versions()
+            .iter()
+            .filter(|version| version.value != Value::Tombstone)
+            .count()
     };
-    let bytes_max = cluster.siblings_bytes_max.unwrap_or(u64::MAX).max(before.value_bytes());
+    let bytes_max = cluster
+        .siblings_bytes_max
+        .unwrap_or(u64::MAX)
+        .max(before.value_bytes());
     count(&after) > SIBLINGS_MAX.max(count(before)) || (count(&after) > 1 && after.value_bytes() > bytes_max)
 }
 
@@ -62,7 +71,9 @@ impl HintRoom {
     pub fn on_start(&mut self, node: NodeIndex, disk: &Disk) {
         self.0.retain(|(of, _), _| *of != node);
         self.0.extend(
-            disk.hint_totals().into_iter().map(|(home, total)| ((node, home), total.bytes.max(total.keys))),
+            disk.hint_totals()
+                .into_iter()
+                .map(|(home, total)| ((node, home), total.bytes.max(total.keys))),
         );
     }
 
@@ -76,7 +87,11 @@ impl HintRoom {
     /// delivery.
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) {
         self.0.retain(|(node, home), _| {
-            snapshot.disk(node.id()).hint_index.get(home).is_some_and(|keys| !keys.is_empty())
+            snapshot
+                .disk(node.id())
+                .hint_index
+                .get(home)
+                .is_some_and(|keys| !keys.is_empty())
                 || snapshot.status(node.id()).is_some_and(|status| {
                     !status.hints_idle() && status.hints().iter().any(|(of, _)| of == home)
                 })

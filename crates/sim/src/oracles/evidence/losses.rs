@@ -56,7 +56,12 @@ impl Losses {
     /// Returns whether `node` may hold the last copy of a write: either another node has lost data, or a
     /// store is only damaged and so still has the latest writes.
     pub fn may_have_last_copy(&self, node: NodeId) -> bool {
-        !self.damaged.is_empty() || self.disks.keys().chain(self.destroyed.keys()).any(|other| *other != node)
+        !self.damaged.is_empty()
+            || self
+                .disks
+                .keys()
+                .chain(self.destroyed.keys())
+                .any(|other| *other != node)
     }
 
     /// Called when `node` drops its copy of `key` after a handoff, a hint delivery or reaping.
@@ -67,9 +72,14 @@ impl Losses {
     /// Returns `state` without its spent tombstones. A node must hold the remaining versions, or writes whose
     /// clients had read them.
     pub fn without_spent(&self, truth: &Truth, key: &Key, state: &Siblings) -> Siblings {
-        let Some(spent) = self.spent.get(key) else { return state.clone() };
-        let is_needed =
-            |version: &&Version| truth.of_version(version).is_none_or(|write| !truth.is_among(write, spent));
+        let Some(spent) = self.spent.get(key) else {
+            return state.clone();
+        };
+        let is_needed = |version: &&Version| {
+            truth
+                .of_version(version)
+                .is_none_or(|write| !truth.is_among(write, spent))
+        };
         Siblings::from_versions(state.versions().iter().filter(is_needed).cloned().collect())
     }
 
@@ -90,6 +100,8 @@ impl Losses {
     }
 
     pub fn is_dropped_since(&self, since_ns: u64, node: NodeId, key: &Key) -> bool {
-        self.drops.get(&(node, key.clone())).is_some_and(|at_ns| *at_ns >= since_ns)
+        self.drops
+            .get(&(node, key.clone()))
+            .is_some_and(|at_ns| *at_ns >= since_ns)
     }
 }

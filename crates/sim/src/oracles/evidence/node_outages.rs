@@ -31,9 +31,18 @@ impl NodeOutages {
     pub fn new(scenario: &Scenario) -> Self {
         let nodes = scenario.cluster.nodes + scenario.cluster.spares;
         let has_clones = scenario.nemesis.is_some_and(|nemesis| nemesis.copy_beside > 0)
-            || scenario.all_faults().any(|fault| matches!(fault, Fault::CopyBeside { .. }));
-        let down = NodeState { down_since_ns: Some(0), ..NodeState::default() };
-        Self { ended: Vec::new(), nodes: vec![down; nodes as usize], has_clones }
+            || scenario
+                .all_faults()
+                .any(|fault| matches!(fault, Fault::CopyBeside { .. }));
+        let down = NodeState {
+            down_since_ns: Some(0),
+            ..NodeState::default()
+        };
+        Self {
+            ended: Vec::new(),
+            nodes: vec![down; nodes as usize],
+            has_clones,
+        }
     }
 
     fn add(&mut self, node: NodeIndex, from_ns: Option<u64>, until_ns: u64, is_total: bool) {
@@ -52,7 +61,14 @@ impl NodeOutages {
     }
 
     pub fn on_stop(&mut self, at_ns: u64, node: NodeIndex) {
-        self.replace(at_ns, node, NodeState { down_since_ns: Some(at_ns), ..NodeState::default() });
+        self.replace(
+            at_ns,
+            node,
+            NodeState {
+                down_since_ns: Some(at_ns),
+                ..NodeState::default()
+            },
+        );
     }
 
     pub fn on_pause(&mut self, at_ns: u64, node: NodeIndex, until_ns: u64) {
@@ -72,9 +88,20 @@ impl NodeOutages {
     pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         let at_ns = snapshot.at_ns;
         let state = &self.nodes[node.position()];
-        let serves = || snapshot.processes[node.position()].status().is_some_and(|status| status.serves());
+        let serves = || {
+            snapshot.processes[node.position()]
+                .status()
+                .is_some_and(|status| status.serves())
+        };
         if state.down_since_ns.is_some() {
-            self.replace(at_ns, node, NodeState { starting_since_ns: Some(at_ns), ..NodeState::default() });
+            self.replace(
+                at_ns,
+                node,
+                NodeState {
+                    starting_since_ns: Some(at_ns),
+                    ..NodeState::default()
+                },
+            );
         } else if state.starting_since_ns.is_some() && serves() {
             self.replace(at_ns, node, NodeState::default());
         }
@@ -84,15 +111,23 @@ impl NodeOutages {
     /// of a node that does not.
     pub fn check_serving(&self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, findings: &mut Findings) {
         let process = &snapshot.processes[node.position()];
-        let Some((status, up_ns)) = process.status().zip(process.up_since(snapshot.at_ns)) else { return };
+        let Some((status, up_ns)) = process.status().zip(process.up_since(snapshot.at_ns)) else {
+            return;
+        };
         // A first start waits for other nodes, however long they take.
         let is_new = process.starts == 1 && self.is_starting(node);
         if status.serves() || is_new || self.has_clones {
             return;
         }
-        let waited = snapshot.monotonic_time(node.id()).since(process.clock.read(up_ns).monotonic);
+        let waited = snapshot
+            .monotonic_time(node.id())
+            .since(process.clock.read(up_ns).monotonic);
         if waited > process.config.start_wait + process.config.gossip_interval
-            && status.cluster().members.get(&node.id()).is_some_and(|own| own.status == MemberStatus::Member)
+            && status
+                .cluster()
+                .members
+                .get(&node.id())
+                .is_some_and(|own| own.status == MemberStatus::Member)
         {
             findings.add(
                 Promise::RingConverge,

@@ -51,7 +51,10 @@ pub enum Missing<'a> {
 
 impl OneValueBuckets {
     pub fn new(default: Policy) -> Self {
-        Self { is_default: default != Policy::KeepSiblings, ..Self::default() }
+        Self {
+            is_default: default != Policy::KeepSiblings,
+            ..Self::default()
+        }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -72,7 +75,12 @@ impl OneValueBuckets {
                 let period = self.periods.entry(bucket.name.clone()).or_insert(at_ns..=at_ns);
                 *period = *period.start()..=u64::MAX;
             }
-            AdminOp::SetProps { bucket: Bucket { bucket_type: name, .. }, props }
+            AdminOp::SetProps {
+                bucket: Bucket {
+                    bucket_type: name, ..
+                },
+                props,
+            }
             | AdminOp::CreateType { name, props }
             | AdminOp::SetTypeProps { name, props }
                 if keeps_one(props) =>
@@ -98,7 +106,11 @@ impl OneValueBuckets {
             if keeps_one && !is_open {
                 self.keys.change_each(|rivalry| rivalry.safe.clear());
             }
-            let end_ns = if keeps_one { u64::MAX } else { snapshot.at_ns.min(*period.end()) };
+            let end_ns = if keeps_one {
+                u64::MAX
+            } else {
+                snapshot.at_ns.min(*period.end())
+            };
             *period = *period.start()..=end_ns;
         }
     }
@@ -145,8 +157,14 @@ impl OneValueBuckets {
 
     /// Returns when `key`'s bucket was single-valued, or `None` if it has always kept siblings.
     pub fn period(&self, key: &Key) -> Option<RangeInclusive<u64>> {
-        let of_type = if self.is_default { Some(0) } else { self.types.get(key.bucket_type()).copied() };
-        of_type.map(|since_ns| since_ns..=u64::MAX).or_else(|| self.periods.get(key.bucket()).cloned())
+        let of_type = if self.is_default {
+            Some(0)
+        } else {
+            self.types.get(key.bucket_type()).copied()
+        };
+        of_type
+            .map(|since_ns| since_ns..=u64::MAX)
+            .or_else(|| self.periods.get(key.bucket()).cloned())
     }
 
     /// Returns whether the bucket of `key` may have kept a single value at any time.

@@ -35,7 +35,9 @@ impl ReplicaRequests {
     pub fn on_message(&mut self, at_ns: u64, from: NodeId, message: &ReplicaMessage) {
         let (op, key, state) = match message {
             ReplicaMessage::Read { op, key } | ReplicaMessage::ReadDigest { op, key, .. } => (*op, key, None),
-            ReplicaMessage::Write { op, key, siblings, .. } => (*op, key, Some(siblings)),
+            ReplicaMessage::Write {
+                op, key, siblings, ..
+            } => (*op, key, Some(siblings)),
             // A confirmation has no state to check. The sender holds the state itself and checks the reply.
             ReplicaMessage::Confirm { op, key, .. } => (*op, key, None),
             ReplicaMessage::ReadReply { .. }
@@ -46,18 +48,30 @@ impl ReplicaRequests {
         if let Some(entry @ None) = self.node_requests(from).entry(op.0) {
             let key = key.clone();
             let state = state.cloned();
-            *entry = Some(ReplicaRequest { at_ns, key, state, acknowledged_by: Vec::new() });
+            *entry = Some(ReplicaRequest {
+                at_ns,
+                key,
+                state,
+                acknowledged_by: Vec::new(),
+            });
         }
     }
 
     pub fn get(&self, by: NodeId, op: OpId) -> Option<&ReplicaRequest> {
         let node_requests = self.0.get(by.0 as usize)?;
-        node_requests.requests.get(usize::try_from(op.0.checked_sub(node_requests.first)?).ok()?)?.as_ref()
+        node_requests
+            .requests
+            .get(usize::try_from(op.0.checked_sub(node_requests.first)?).ok()?)?
+            .as_ref()
     }
 
     pub fn on_acknowledgement(&mut self, node: NodeId, op: OpId, from: NodeId) {
-        let Some(node_requests) = self.0.get_mut(node.0 as usize) else { return };
-        let Some(index) = op.0.checked_sub(node_requests.first) else { return };
+        let Some(node_requests) = self.0.get_mut(node.0 as usize) else {
+            return;
+        };
+        let Some(index) = op.0.checked_sub(node_requests.first) else {
+            return;
+        };
         if let Some(Some(request)) = node_requests.requests.get_mut(index as usize)
             && !request.acknowledged_by.contains(&from)
         {
@@ -74,11 +88,18 @@ impl ReplicaRequests {
         key: &Key,
         (state, policy): (&Siblings, Policy),
     ) -> bool {
-        let requests = self.0.get(node.0 as usize).into_iter().flat_map(|node| node.requests.iter().rev());
+        let requests = self
+            .0
+            .get(node.0 as usize)
+            .into_iter()
+            .flat_map(|node| node.requests.iter().rev());
         requests.flatten().any(|request| {
             request.acknowledged_by.contains(&from)
                 && request.key == *key
-                && request.state.as_ref().is_some_and(|sent| is_shown_as(&sent.visible(policy), state))
+                && request
+                    .state
+                    .as_ref()
+                    .is_some_and(|sent| is_shown_as(&sent.visible(policy), state))
         })
     }
 
@@ -92,7 +113,10 @@ impl ReplicaRequests {
     ) -> Option<u64> {
         let mut requests = self.0.get(node.0 as usize)?.requests.iter().rev().flatten();
         let last = requests.find(|request| request.acknowledged_by.contains(&from) && request.key == *key)?;
-        last.state.as_ref().is_none_or(|sent| sent.is_same_set(state)).then_some(last.at_ns)
+        last.state
+            .as_ref()
+            .is_none_or(|sent| sent.is_same_set(state))
+            .then_some(last.at_ns)
     }
 
     /// Forgets `node`'s requests, because it uses different operation numbers after a restart.
@@ -139,7 +163,12 @@ impl NodeRequests {
 fn is_shown_as(sent: &Siblings, shown: &Siblings) -> bool {
     let is_same = |(sent, shown): (&Version, &Version)| {
         sent == shown
-            || (shown.has_expired() && *shown == Version { value: Value::Tombstone, ..sent.clone() })
+            || (shown.has_expired()
+                && *shown
+                    == Version {
+                        value: Value::Tombstone,
+                        ..sent.clone()
+                    })
     };
     sent == shown
         || (sent.versions().len() == shown.versions().len()
@@ -152,7 +181,13 @@ mod tests {
     use crate::oracles::test_history::{dot, key, siblings, version};
 
     fn write(op: u64, state: &Siblings) -> ReplicaMessage {
-        ReplicaMessage::Write { op: OpId(op), key: key(), siblings: state.clone(), owed: None, fence: 0 }
+        ReplicaMessage::Write {
+            op: OpId(op),
+            key: key(),
+            siblings: state.clone(),
+            owed: None,
+            fence: 0,
+        }
     }
 
     #[test]
@@ -178,13 +213,20 @@ mod tests {
             .for_each(|op| requests.on_message(op, node, &write(op, &Siblings::default())));
         assert_eq!(requests.0[1].requests.len(), OPERATIONS_MAX);
         assert_eq!(
-            requests.get(node, OpId(3 * OPERATIONS_MAX as u64 - 1)).unwrap().at_ns,
+            requests
+                .get(node, OpId(3 * OPERATIONS_MAX as u64 - 1))
+                .unwrap()
+                .at_ns,
             3 * OPERATIONS_MAX as u64 - 1
         );
         requests.on_crash(node);
         requests.on_message(7, node, &write(5, &Siblings::default()));
         requests.on_message(8, node, &write(3, &Siblings::default()));
-        assert_eq!(requests.get(node, OpId(3)).unwrap().at_ns, 8, "it started before the other one");
+        assert_eq!(
+            requests.get(node, OpId(3)).unwrap().at_ns,
+            8,
+            "it started before the other one"
+        );
         assert_eq!(requests.get(node, OpId(5)).unwrap().at_ns, 7);
     }
 }

@@ -28,13 +28,26 @@ impl RequestSamples {
         (now_ns, request): (u64, &FinishedRequest),
         missed: Option<WriteId>,
     ) {
-        let FinishedRequest { client, node, key, kind, outcome, .. } = *request;
+        let FinishedRequest {
+            client,
+            node,
+            key,
+            kind,
+            outcome,
+            ..
+        } = *request;
         let sample = |of, check, what: String| {
             let name = request_name(request.request);
             let key = clients.key_name(key);
-            let facts = Violation::of(of).key(key).request(request.request.0).at_ns(now_ns);
+            let facts = Violation::of(of)
+                .key(key)
+                .request(request.request.0)
+                .at_ns(now_ns);
             let facts = facts.client(client as u32 + 1).node(node as u32 + 1);
-            facts.found_by(check, format!("the {kind} {name} of {key} {what} at {}", seconds(now_ns)))
+            facts.found_by(
+                check,
+                format!("the {kind} {name} of {key} {what} at {}", seconds(now_ns)),
+            )
         };
         if let (Some(write), Some(_), None) = (missed, expect.stale_reads_max, &self.first_stale_read) {
             let what = format!("was answered without {write}");
@@ -50,7 +63,11 @@ impl RequestSamples {
             samples.extend(count.is_power_of_two().then(|| failure("failed".into())));
         }
         let took_ns = now_ns - request.sent_ns;
-        if self.slowest.as_ref().is_none_or(|(longest_ns, _)| took_ns > *longest_ns) {
+        if self
+            .slowest
+            .as_ref()
+            .is_none_or(|(longest_ns, _)| took_ns > *longest_ns)
+        {
             self.slowest = Some((
                 took_ns,
                 failure(format!(
@@ -68,11 +85,18 @@ impl RequestSamples {
         let missed = clients.counts().get(&Counter::MissedVisits).copied().unwrap_or(0);
         let frequent = self.failures.iter().max_by_key(|(_, (count, _))| *count);
         let typical =
-            frequent.filter(|(_, (count, _))| *count >= missed).map(|(outcome, (count, samples))| {
-                let middle = (count * 2 / 3).max(1).ilog2();
-                samples[middle as usize].clone().detail(format!("{count} with `{outcome}`"))
-            });
+            frequent
+                .filter(|(_, (count, _))| *count >= missed)
+                .map(|(outcome, (count, samples))| {
+                    let middle = (count * 2 / 3).max(1).ilog2();
+                    samples[middle as usize]
+                        .clone()
+                        .detail(format!("{count} with `{outcome}`"))
+                });
         let slowest = || self.slowest.clone().map(|(_, request)| request);
-        self.first_stale_read.clone().into_iter().chain(typical.or_else(slowest))
+        self.first_stale_read
+            .clone()
+            .into_iter()
+            .chain(typical.or_else(slowest))
     }
 }

@@ -38,7 +38,9 @@ impl ServiceRecord {
 
     pub fn on_fault(&mut self, now_ns: u64, until_ns: u64) {
         self.has_had_fault = true;
-        let Some([before, after]) = &mut self.log.loads else { return };
+        let Some([before, after]) = &mut self.log.loads else {
+            return;
+        };
         before.until_ns = before.until_ns.min(now_ns);
         // Over a shorter period, queues can hide an unsustainable load.
         if before.until_ns < self.timeout_ns {
@@ -64,7 +66,11 @@ impl ServiceRecord {
     /// Removes the failed gets that ended before `at_ns`, and returns them as a separate log.
     pub fn take_gets_before(&mut self, at_ns: u64) -> ServiceLog {
         let mut log = ServiceLog::default();
-        log.failed_gets = self.log.failed_gets.extract_if(.., |get| get.attempt.ended_ns < at_ns).collect();
+        log.failed_gets = self
+            .log
+            .failed_gets
+            .extract_if(.., |get| get.attempt.ended_ns < at_ns)
+            .collect();
         log
     }
 }
@@ -72,7 +78,9 @@ impl ServiceRecord {
 /// Returns the period in which the load exceeds its initial rate, if it later drops back. The cluster must
 /// recover from that as from a fault.
 fn spike(scenario: &Scenario) -> Option<(u64, u64)> {
-    let ArrivalSpec::Open { rate } = scenario.workload.arrivals else { return None };
+    let ArrivalSpec::Open { rate } = scenario.workload.arrivals else {
+        return None;
+    };
     let changes = scenario.further.workload.rate_changes.as_deref()?;
     let first = changes.iter().find(|change| change.rate > rate)?;
     let back = changes.get(changes.iter().rposition(|change| change.rate > rate)? + 1)?;

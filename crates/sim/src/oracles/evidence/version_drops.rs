@@ -49,8 +49,9 @@ impl VersionDrops {
         after: &Siblings,
     ) {
         // Fast path: the result of an update is usually one of the two input states.
-        let states =
-            [before.versions(), incoming].into_iter().filter(|state| !std::ptr::eq(*state, after.versions()));
+        let states = [before.versions(), incoming]
+            .into_iter()
+            .filter(|state| !std::ptr::eq(*state, after.versions()));
         for version in states.flatten() {
             if after.versions().iter().any(|kept| kept.dot == version.dot) {
                 continue;
@@ -59,7 +60,9 @@ impl VersionDrops {
                 .versions()
                 .iter()
                 .find(|kept| kept.past.contains(version.dot) || kept.knows_later_attempt_of(version));
-            let Some(kept) = causal.or(after.versions().first()) else { continue };
+            let Some(kept) = causal.or(after.versions().first()) else {
+                continue;
+            };
             let Some(id) = truth.of_version(version) else {
                 continue;
             };
@@ -97,7 +100,8 @@ impl VersionDrops {
 
     /// Returns the write that replaced `lost` in its first unjustified drop, and the time of the drop.
     pub fn replacement(&self, lost: WriteId) -> Option<(WriteId, u64)> {
-        self.find_unjustified(lost).map(|(_, unjustified)| (unjustified.replacement, unjustified.at_ns))
+        self.find_unjustified(lost)
+            .map(|(_, unjustified)| (unjustified.replacement, unjustified.at_ns))
     }
 
     /// Returns the first unjustified drop of `lost`, with the write that was dropped. After a justified drop
@@ -117,7 +121,12 @@ impl VersionDrops {
 
 impl VersionDrop {
     fn describe(&self, lost: WriteId) -> String {
-        let Self { node, dot, replacement, .. } = self;
+        let Self {
+            node,
+            dot,
+            replacement,
+            ..
+        } = self;
         let written_at = since_epoch(self.written_at);
         let replacement_written_at = since_epoch(self.replacement_written_at);
         let at = seconds(self.at_ns);

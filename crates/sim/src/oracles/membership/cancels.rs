@@ -30,26 +30,37 @@ impl CancelOracle {
     pub fn on_ring_changed(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
         // Members do not wait for a removed node, so they can be any number of steps ahead of it.
         let has_removed = || {
-            let mut members = snapshot.statuses().flat_map(|status| status.cluster().members.values());
+            let mut members = snapshot
+                .statuses()
+                .flat_map(|status| status.cluster().members.values());
             members.any(|member| member.status == MemberStatus::Removed)
         };
         if self.rings.is_empty() || findings.skip_if(has_removed(), Skip::ClusterChanged) {
             return;
         }
-        let in_use = snapshot.statuses().map(|status| status.cluster().ring.version()).collect();
+        let in_use = snapshot
+            .statuses()
+            .map(|status| status.cluster().ring.version())
+            .collect();
         if let Some((cancel, rival)) = self.find_rival(&in_use) {
-            findings.add(Promise::RingConverge, found(ViolationKind::Other, node, snapshot.at_ns), || {
-                format!(
-                    "at {}, nodes use both {cancel}, which a cancel created, and {rival}",
-                    seconds(snapshot.at_ns)
-                )
-            });
+            findings.add(
+                Promise::RingConverge,
+                found(ViolationKind::Other, node, snapshot.at_ns),
+                || {
+                    format!(
+                        "at {}, nodes use both {cancel}, which a cancel created, and {rival}",
+                        seconds(snapshot.at_ns)
+                    )
+                },
+            );
         }
     }
 
     fn find_rival(&self, in_use: &BTreeSet<RingVersion>) -> Option<(RingVersion, RingVersion)> {
         self.rings.intersection(in_use).find_map(|cancel| {
-            let rival = in_use.iter().find(|ring| ring.epoch == cancel.epoch && *ring != cancel)?;
+            let rival = in_use
+                .iter()
+                .find(|ring| ring.epoch == cancel.epoch && *ring != cancel)?;
             Some((*cancel, *rival))
         })
     }
@@ -63,10 +74,19 @@ mod tests {
 
     #[test]
     fn only_a_ring_with_the_epoch_of_a_cancel_is_its_rival() {
-        let ring = |epoch, fingerprint| RingVersion { epoch: RingEpoch(epoch), fingerprint };
+        let ring = |epoch, fingerprint| RingVersion {
+            epoch: RingEpoch(epoch),
+            fingerprint,
+        };
         let mut oracle = CancelOracle::default();
         oracle.on_cancel(ring(4, 1));
-        assert_eq!(oracle.find_rival(&[ring(3, 1), ring(3, 2), ring(4, 1)].into()), None);
-        assert_eq!(oracle.find_rival(&[ring(4, 1), ring(4, 2)].into()), Some((ring(4, 1), ring(4, 2))));
+        assert_eq!(
+            oracle.find_rival(&[ring(3, 1), ring(3, 2), ring(4, 1)].into()),
+            None
+        );
+        assert_eq!(
+            oracle.find_rival(&[ring(4, 1), ring(4, 2)].into()),
+            Some((ring(4, 1), ring(4, 2)))
+        );
     }
 }

@@ -63,8 +63,17 @@ impl OldCopyOracle {
             && self.judged.insert(node)
             && witnesses.values().all(|is_earlier| *is_earlier)
         {
-            let witnesses = witnesses.into_keys().map(|peer| (peer, Witness::Silent)).collect();
-            self.unaware.insert(node, Unaware { boot: held.boot, witnesses });
+            let witnesses = witnesses
+                .into_keys()
+                .map(|peer| (peer, Witness::Silent))
+                .collect();
+            self.unaware.insert(
+                node,
+                Unaware {
+                    boot: held.boot,
+                    witnesses,
+                },
+            );
         }
     }
 
@@ -96,11 +105,16 @@ impl OldCopyOracle {
         mine: StoreMark,
         yours: Option<StoreMark>,
     ) {
-        let is_present_boot = self.unaware.get(&from).is_some_and(|unaware| unaware.boot == mine.boot);
+        let is_present_boot = self
+            .unaware
+            .get(&from)
+            .is_some_and(|unaware| unaware.boot == mine.boot);
         if let Some(witness @ Witness::Silent) = self.witness(from, to).filter(|_| is_present_boot) {
             *witness = Witness::Greeted;
         }
-        if let Some(witness) = self.witness(to, from).filter(|witness| **witness == Witness::Answered(yours))
+        if let Some(witness) = self
+            .witness(to, from)
+            .filter(|witness| **witness == Witness::Answered(yours))
         {
             *witness = Witness::Heard(at_ns);
         }
@@ -119,11 +133,16 @@ impl OldCopyOracle {
     ) {
         self.unaware.retain(|node, _| !is_recovering(*node));
         self.unaware.retain(|node, unaware| {
-            let heard = unaware.witnesses.iter().find_map(|(peer, witness)| match witness {
-                Witness::Heard(at_ns) => Some((*peer, *at_ns)),
-                _ => None,
-            });
-            let Some((peer, at_ns)) = heard.filter(|_| serves(*node)) else { return true };
+            let heard = unaware
+                .witnesses
+                .iter()
+                .find_map(|(peer, witness)| match witness {
+                    Witness::Heard(at_ns) => Some((*peer, *at_ns)),
+                    _ => None,
+                });
+            let Some((peer, at_ns)) = heard.filter(|_| serves(*node)) else {
+                return true;
+            };
             let facts = found(ViolationKind::Other, *node, at_ns).peer(number(peer));
             findings.add(Promise::RingConverge, facts, || {
                 format!(
@@ -148,7 +167,11 @@ mod tests {
 
     /// The node has acknowledged ten commits, starts with `commits`, and exchanges greetings with the peer.
     fn is_reported(commits: u64, meanwhile: fn(&mut OldCopyOracle)) -> bool {
-        let mark = |boot, commits| StoreMark { store: StoreId(1), boot, commits };
+        let mark = |boot, commits| StoreMark {
+            store: StoreId(1),
+            boot,
+            commits,
+        };
         let mut oracle = OldCopyOracle::default();
         oracle.on_acknowledged(PEER, NODE, mark(1, 10));
         oracle.on_start(NODE, mark(2, commits));

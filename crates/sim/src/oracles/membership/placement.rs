@@ -43,7 +43,9 @@ pub struct PlacementOracle {
 impl PlacementOracle {
     /// Checks the ring version of `node` if it is new.
     pub fn on_ring_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
-        let Some(cluster) = snapshot.status(node).map(|status| status.cluster()) else { return };
+        let Some(cluster) = snapshot.status(node).map(|status| status.cluster()) else {
+            return;
+        };
         let version = cluster.ring.version();
         if version.epoch.0 == 0 || !self.checked.insert(version) {
             return;
@@ -80,8 +82,9 @@ impl PlacementOracle {
     /// Checks at the end of a run that each record is on one of its homes. `ring` is the final ring of all
     /// nodes.
     pub fn finish(snapshot: &ClusterSnapshot<'_>, ring: &Ring, findings: &mut Findings) {
-        for (node, process) in
-            NodeIndex::all(snapshot.processes.len()).map(NodeIndex::id).zip(snapshot.processes)
+        for (node, process) in NodeIndex::all(snapshot.processes.len())
+            .map(NodeIndex::id)
+            .zip(snapshot.processes)
         {
             let status = process.status().and_then(|status| status.cluster().status(node));
             if !process.exists || status.is_none_or(|status| status.is_gone()) {
@@ -102,7 +105,11 @@ impl PlacementOracle {
 fn has_distinct_homes(ring: &Ring, n: u8) -> bool {
     let count = |homes: &[NodeId]| homes.iter().collect::<BTreeSet<_>>().len().min(usize::from(n));
     let homes_min = count(ring.homes()).min(count(ring.next_homes().unwrap_or(ring.homes())));
-    let homes_min = ring.n_of_sets().into_iter().map(usize::from).fold(homes_min, usize::min);
+    let homes_min = ring
+        .n_of_sets()
+        .into_iter()
+        .map(usize::from)
+        .fold(homes_min, usize::min);
     let fits = |homes: &[NodeId]| count(homes) == homes.len() && homes.len() >= homes_min;
     (0..ring.partitions()).map(Partition).all(|partition| {
         let placement = ring.partition_placement(partition, n);
@@ -115,12 +122,22 @@ fn find_crowded_zone(cluster: &Cluster, homes: &[NodeId]) -> Option<String> {
     let zones: Vec<_> = homes.iter().map(zone_of).collect();
     let n = homes.len() / cluster.ring.partitions() as usize;
     // A replacement takes over one node's positions unchanged, even in a ring from an earlier release.
-    if cluster.ring.homes_of_all(n as u8).iter().map(zone_of).eq(zones.iter().copied()) {
+    if cluster
+        .ring
+        .homes_of_all(n as u8)
+        .iter()
+        .map(zone_of)
+        .eq(zones.iter().copied())
+    {
         return None;
     }
     let wanted = BTreeSet::from_iter(&zones).len().min(n);
-    let partition = zones.chunks(n).position(|zones| BTreeSet::from_iter(zones).len() < wanted)?;
-    Some(format!("the homes of partition {partition} lie in fewer than {wanted} zones"))
+    let partition = zones
+        .chunks(n)
+        .position(|zones| BTreeSet::from_iter(zones).len() < wanted)?;
+    Some(format!(
+        "the homes of partition {partition} lie in fewer than {wanted} zones"
+    ))
 }
 
 fn find_non_member(cluster: &Cluster, homes: &[NodeId]) -> Option<String> {
@@ -140,17 +157,25 @@ fn has_equal_shares(cluster: &Cluster, homes: &[NodeId]) -> bool {
 
 /// Finds a partition that lists a home twice. `homes` is the concatenation of each partition's homes.
 fn find_double_home(homes: &[NodeId], partitions: usize) -> Option<String> {
-    homes.chunks(homes.len() / partitions).enumerate().find_map(|(partition, homes)| {
-        let twice = homes.iter().find(|home| homes.iter().filter(|other| other == home).count() > 1)?;
-        Some(format!("partition {partition} has {twice} as a home twice"))
-    })
+    homes
+        .chunks(homes.len() / partitions)
+        .enumerate()
+        .find_map(|(partition, homes)| {
+            let twice = homes
+                .iter()
+                .find(|home| homes.iter().filter(|other| other == home).count() > 1)?;
+            Some(format!("partition {partition} has {twice} as a home twice"))
+        })
 }
 
 /// Returns the largest difference between two nodes' partition counts.
 fn imbalance(homes: &[NodeId]) -> usize {
     let mut kept: BTreeMap<NodeId, usize> = BTreeMap::new();
     homes.iter().for_each(|home| *kept.entry(*home).or_default() += 1);
-    kept.values().max().zip(kept.values().min()).map_or(0, |(most, least)| most - least)
+    kept.values()
+        .max()
+        .zip(kept.values().min())
+        .map_or(0, |(most, least)| most - least)
 }
 
 #[cfg(test)]
@@ -161,7 +186,10 @@ mod tests {
     fn homes_are_distinct() {
         let find = |nodes: [u64; 8]| find_double_home(&nodes.map(NodeId), 4);
         assert_eq!(find([1, 2, 3, 4, 1, 2, 3, 4]), None);
-        assert_eq!(find([1, 2, 3, 4, 1, 2, 3, 3]), Some("partition 3 has n3 as a home twice".into()));
+        assert_eq!(
+            find([1, 2, 3, 4, 1, 2, 3, 3]),
+            Some("partition 3 has n3 as a home twice".into())
+        );
     }
 
     #[test]
@@ -174,13 +202,16 @@ mod tests {
     fn homes_must_use_all_zones() {
         let mut cluster = Cluster::new_node(&Ring::new(&[1, 2].map(NodeId), 8, 2).unwrap(), 2);
         for (node, zone) in [(1, 1), (2, 1), (3, 2)] {
-            cluster
-                .members
-                .update(NodeId(node), |member| member.share.value = crate::scenario::share(1, zone));
+            cluster.members.update(NodeId(node), |member| {
+                member.share.value = crate::scenario::share(1, zone)
+            });
         }
         let find = |homes: [u64; 4]| find_crowded_zone(&cluster, &homes.map(NodeId).repeat(4));
         assert_eq!(find([1, 3, 3, 2]), None);
-        assert_eq!(find([1, 3, 1, 2]).unwrap(), "the homes of partition 1 lie in fewer than 2 zones");
+        assert_eq!(
+            find([1, 3, 1, 2]).unwrap(),
+            "the homes of partition 1 lie in fewer than 2 zones"
+        );
     }
 
     #[test]

@@ -44,7 +44,11 @@ struct MembershipView {
 
 impl MembershipView {
     fn of(start: u32, cluster: &Cluster) -> Self {
-        Self { start, epoch: cluster.ring.epoch().0, members: cluster.members.clone() }
+        Self {
+            start,
+            epoch: cluster.ring.epoch().0,
+            members: cluster.members.clone(),
+        }
     }
 
     /// Describes the first value that is lower than in `before`. A crash may lose recent changes, which is
@@ -54,18 +58,26 @@ impl MembershipView {
             return None;
         }
         if self.epoch < before.epoch {
-            return Some(format!("the ring went from epoch {} back to {}", before.epoch, self.epoch));
+            return Some(format!(
+                "the ring went from epoch {} back to {}",
+                before.epoch, self.epoch
+            ));
         }
         let status = |node: &NodeId| self.members.get(node).map(|member| member.status);
-        if let Some((node, member)) =
-            before.members.iter().find(|(node, member)| status(node) < Some(member.status))
+        if let Some((node, member)) = before
+            .members
+            .iter()
+            .find(|(node, member)| status(node) < Some(member.status))
         {
             let now = status(node).map_or("unknown".into(), |status| status.to_string());
             return Some(format!("{node} was {} and is {now}", member.status));
         }
         before.members.iter().find_map(|(node, member)| {
             let number = |store| Some(self.members.get(node)?.boots.get(store)?.number);
-            let (_, boot) = member.boots.iter().find(|(store, boot)| number(*store) < Some(boot.number))?;
+            let (_, boot) = member
+                .boots
+                .iter()
+                .find(|(store, boot)| number(*store) < Some(boot.number))?;
             Some(format!("boot {} of {node} is not known any more", boot.number))
         })
     }
@@ -86,7 +98,12 @@ impl RingConvergeOracle {
         findings: &mut Findings,
     ) {
         let disk = snapshot.disk(node);
-        if !has_lost && self.starts.get(&disk.store).is_none_or(|starts| *starts <= disk.boots) {
+        if !has_lost
+            && self
+                .starts
+                .get(&disk.store)
+                .is_none_or(|starts| *starts <= disk.boots)
+        {
             let facts = found(ViolationKind::StorePutAside, node, snapshot.at_ns);
             findings.add(Promise::RingConverge, facts, || {
                 let at = seconds(snapshot.at_ns);
@@ -113,14 +130,22 @@ impl RingConvergeOracle {
     }
 
     pub fn record_departures(&mut self, snapshot: &ClusterSnapshot<'_>) {
-        if !snapshot.statuses().any(|status| status.cluster().members.has_gone()) {
+        if !snapshot
+            .statuses()
+            .any(|status| status.cluster().members.has_gone())
+        {
             return;
         }
         let all = serving_nodes(snapshot);
         let Some((_, first)) = all.first() else { return };
-        let gone = first.members.iter().filter(|(_, member)| member.status.is_gone()).map(|(node, _)| *node);
+        let gone = first
+            .members
+            .iter()
+            .filter(|(_, member)| member.status.is_gone())
+            .map(|(node, _)| *node);
         let to_all = |node: &NodeId| {
-            all.iter().all(|(_, cluster)| cluster.status(*node).is_some_and(|status| status.is_gone()))
+            all.iter()
+                .all(|(_, cluster)| cluster.status(*node).is_some_and(|status| status.is_gone()))
         };
         self.departed.extend(gone.filter(to_all));
     }
@@ -130,11 +155,17 @@ impl RingConvergeOracle {
         let mut add =
             |facts, what: String| findings.add(Promise::RingConverge, facts, || format!("at the end {what}"));
         for pair in all.windows(2) {
-            let [(one, known), (other, also)] = pair else { continue };
+            let [(one, known), (other, also)] = pair else {
+                continue;
+            };
             if known.digest() != also.digest() {
-                let facts =
-                    Violation::of(ViolationKind::Disagreement).node(number(*one)).peer(number(*other));
-                add(facts, format!("{one} and {other} disagree on the cluster's state"));
+                let facts = Violation::of(ViolationKind::Disagreement)
+                    .node(number(*one))
+                    .peer(number(*other));
+                add(
+                    facts,
+                    format!("{one} and {other} disagree on the cluster's state"),
+                );
             }
         }
         for (node, cluster) in &all {
@@ -144,10 +175,16 @@ impl RingConvergeOracle {
             }
             let is_back = |gone: &&NodeId| !cluster.status(**gone).is_some_and(|status| status.is_gone());
             if let Some(back) = self.departed.iter().find(is_back) {
-                add(facts(), format!("{back}, which had left, is back in the view of {node}"));
+                add(
+                    facts(),
+                    format!("{back}, which had left, is back in the view of {node}"),
+                );
             }
             let disk = snapshot.disk(*node);
-            let boot = cluster.members.get(node).and_then(|member| member.boots.get(&disk.store));
+            let boot = cluster
+                .members
+                .get(node)
+                .and_then(|member| member.boots.get(&disk.store));
             if boot.is_none_or(|boot| boot.number < disk.boots) {
                 let boots = disk.boots;
                 let known = boot.map(|boot| boot.number);
@@ -167,7 +204,10 @@ fn serving_nodes<'a>(snapshot: &ClusterSnapshot<'a>) -> Vec<(NodeId, &'a Cluster
         .zip(snapshot.processes)
         .filter(|(_, process)| process.exists);
     let status = running.filter_map(|(node, process)| Some((node, process.status()?)));
-    status.filter(|(_, status)| status.serves()).map(|(node, status)| (node, status.cluster())).collect()
+    status
+        .filter(|(_, status)| status.serves())
+        .map(|(node, status)| (node, status.cluster()))
+        .collect()
 }
 
 #[cfg(test)]
@@ -191,7 +231,9 @@ mod tests {
         let removed = MembershipView::of(
             1,
             &cluster(|cluster| {
-                cluster.members.update(NodeId(2), |member| member.status = MemberStatus::Removed);
+                cluster
+                    .members
+                    .update(NodeId(2), |member| member.status = MemberStatus::Removed);
             }),
         );
         let moved = MembershipView::of(
@@ -215,7 +257,11 @@ mod tests {
             assert_eq!(later.find_regression(&base), None);
             assert_eq!(base.find_regression(later), Some(back.into()));
             assert_eq!(
-                MembershipView { start: 2, ..base.clone() }.find_regression(later),
+                MembershipView {
+                    start: 2,
+                    ..base.clone()
+                }
+                .find_regression(later),
                 None,
                 "a crash may forget"
             );

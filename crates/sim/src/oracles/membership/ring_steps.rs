@@ -56,13 +56,17 @@ impl RingStepOracle {
                 Some(RingChange {
                     ring: ring.clone(),
                     began_ns: snapshot.at_ns,
-                    has_props: snapshot.status(node).is_some_and(|status| !status.cluster().props.is_empty()),
+                    has_props: snapshot
+                        .status(node)
+                        .is_some_and(|status| !status.cluster().props.is_empty()),
                     informed_members,
                     records,
                 })
             };
             // Nobody waits for a non-member, so it may learn of the change after fetching has started.
-            let is_awaited = snapshot.status(node).is_some_and(|status| status.cluster().is_active(node))
+            let is_awaited = snapshot
+                .status(node)
+                .is_some_and(|status| status.cluster().is_active(node))
                 && !is_gone(snapshot, node);
             if let Some(change) = self.changes.entry(ring.advanced().version()).or_insert_with(new)
                 && is_awaited
@@ -88,7 +92,9 @@ impl RingStepOracle {
 impl RingChange {
     /// Returns the nodes that must fetch `key` from `old`.
     fn new_homes(&self, snapshot: &ClusterSnapshot<'_>, old: NodeId, key: &Key) -> Vec<NodeId> {
-        let n_val = self.has_props.then(|| snapshot.replicas(old, key).min(snapshot.n));
+        let n_val = self
+            .has_props
+            .then(|| snapshot.replicas(old, key).min(snapshot.n));
         let mut all = Vec::new();
         for n in n_val.into_iter().chain([snapshot.n]) {
             let (new_homes, old_homes) = self.ring.transfer(self.ring.partition(key.token()), n);
@@ -116,10 +122,18 @@ impl RingChange {
         for (old, key, state) in &self.records {
             // A forgotten write has left all disks, and there is no longer any record of what replaced it.
             let is_forgotten = |version| {
-                snapshot.truth.of_version(version).is_some_and(|write| snapshot.truth.is_forgotten(write))
+                snapshot
+                    .truth
+                    .of_version(version)
+                    .is_some_and(|write| snapshot.truth.is_forgotten(write))
             };
             let state = &Siblings::from_versions(
-                state.versions().iter().filter(|version| !is_forgotten(*version)).cloned().collect(),
+                state
+                    .versions()
+                    .iter()
+                    .filter(|version| !is_forgotten(*version))
+                    .cloned()
+                    .collect(),
             );
             let is_still_there = !findings.skip_if(losses.is_lost_since(since_ns, *old, key), Skip::DataLost)
                 && covers(snapshot.truth, snapshot.disk(*old).read(key), state);
@@ -128,7 +142,13 @@ impl RingChange {
             }
             findings.count(Promise::NewHomesWhole, 1);
             let lacks = |new: &NodeId| {
-                !Claim { node: *new, key, state, since_ns }.holds(snapshot, losses)
+                !Claim {
+                    node: *new,
+                    key,
+                    state,
+                    since_ns,
+                }
+                .holds(snapshot, losses)
                     && !is_gone(snapshot, *new)
             };
             if let Some(new) = self.new_homes(snapshot, *old, key).into_iter().find(lacks) {

@@ -92,19 +92,28 @@ mod tests {
     fn endless_repairs_are_reported() {
         let mut oracle = RestOracle::default();
         let mut findings = Findings::new(Policy::KeepSiblings);
-        let repair = Output::Event(Event::ReadRepair { key: key(), node: NodeId(2) });
+        let repair = Output::Event(Event::ReadRepair {
+            key: key(),
+            node: NodeId(2),
+        });
         oracle.on_output(1_000_000, NodeId(1), &repair);
         assert_eq!(oracle.last_work_ns, 0, "it is still converging");
         oracle.on_converged(2_000_000);
-        oracle.on_output(3_000_000, NodeId(1), &Output::Event(Event::Alive { node: NodeId(2) }));
+        oracle.on_output(
+            3_000_000,
+            NodeId(1),
+            &Output::Event(Event::Alive { node: NodeId(2) }),
+        );
         assert_eq!(oracle.last_work_ns, 2_000_000);
         oracle.on_output(4_000_000, NodeId(1), &repair);
         assert_eq!(oracle.last_work_ns, 4_000_000);
         oracle.on_timeout(9_000_000, &mut findings);
         assert_eq!(
             findings.examples(Promise::AtRest),
-            ["the cluster had converged at 0.002 s, and until 0.009 s nodes took 1 more actions; the \
-              last one: n1 repairs b/k at n2 after a read at 0.004 s"]
+            [
+                "the cluster had converged at 0.002 s, and until 0.009 s nodes took 1 more actions; the \
+              last one: n1 repairs b/k at n2 after a read at 0.004 s"
+            ]
         );
     }
 }

@@ -58,27 +58,38 @@ pub struct Removal<'a> {
 impl HandoffOracle {
     pub fn on_write_acknowledged(&mut self, snapshot: &ClusterSnapshot<'_>, key: &Key, write: WriteId) {
         if let Some(place) = snapshot.truth.place(write) {
-            let (latest, writes) =
-                self.acked.entry(key.clone()).or_insert_with(|| (write, WriteSet::default()));
+            let (latest, writes) = self
+                .acked
+                .entry(key.clone())
+                .or_insert_with(|| (write, WriteSet::default()));
             *latest = write.max(*latest);
             writes.insert(place);
         }
     }
 
     pub fn forget_before(&mut self, key: &Key, floor: usize) {
-        self.acked.get_mut(key).into_iter().for_each(|(_, writes)| writes.forget_before(floor));
+        self.acked
+            .get_mut(key)
+            .into_iter()
+            .for_each(|(_, writes)| writes.forget_before(floor));
     }
 
     pub fn acked(&self) -> impl Iterator<Item = (&Key, WriteId, &WriteSet)> {
-        self.acked.iter().map(|(key, (example, writes))| (key, *example, writes))
+        self.acked
+            .iter()
+            .map(|(key, (example, writes))| (key, *example, writes))
     }
 
     /// Called when `node` decides to drop `key`. The ring can change before a slow disk does so.
     pub fn on_drop_requested(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) {
-        if snapshot.ring(node).is_some_and(|ring| ring.is_home(node, key.token(), snapshot.n)) {
+        if snapshot
+            .ring(node)
+            .is_some_and(|ring| ring.is_home(node, key.token(), snapshot.n))
+        {
             self.receivers.remove(&(node, key.clone()));
         } else {
-            self.receivers.insert((node, key.clone()), snapshot.homes_by_ring(key));
+            self.receivers
+                .insert((node, key.clone()), snapshot.homes_by_ring(key));
         }
     }
 
@@ -132,8 +143,11 @@ impl HandoffOracle {
     ) {
         findings.count(Promise::HandoffSafe, 1);
         let superseded = snapshot.superseded_by(removal.state);
-        let has_left =
-            |holder| snapshot.status(removal.node).is_some_and(|status| status.cluster().is_gone(holder));
+        let has_left = |holder| {
+            snapshot
+                .status(removal.node)
+                .is_some_and(|status| status.cluster().is_gone(holder))
+        };
         let fence = |holder| snapshot.status(holder).map(|status| status.cluster().fence);
         let serves = |holder| {
             snapshot.status(holder).is_some_and(|status| status.serves())
@@ -150,7 +164,9 @@ impl HandoffOracle {
             if let Some(older) = snapshot.truth.of_siblings(held).find(is_older) {
                 let problem = format!("{holder} still holds {older}, which it superseded");
                 let facts = removal.facts(snapshot, &problem).write(older);
-                findings.add(Promise::HandoffSafe, facts, || removal.describe(snapshot, &problem));
+                findings.add(Promise::HandoffSafe, facts, || {
+                    removal.describe(snapshot, &problem)
+                });
                 return;
             }
         }
@@ -163,7 +179,9 @@ impl HandoffOracle {
         removal: Removal<'_>,
         findings: &mut Findings,
     ) {
-        let Some((_, acked)) = self.acked.get(removal.key) else { return };
+        let Some((_, acked)) = self.acked.get(removal.key) else {
+            return;
+        };
         let mut kept = WriteSet::default();
         for process in snapshot.processes.iter().filter(|process| process.exists) {
             // A dropped record stays durable until the drop is synced, so only disks that still return the
@@ -172,7 +190,11 @@ impl HandoffOracle {
                 kept.join(&snapshot.truth.known_in(process.disk.durable(removal.key)));
             }
         }
-        losses.spent.get(removal.key).into_iter().for_each(|spent| kept.join(spent));
+        losses
+            .spent
+            .get(removal.key)
+            .into_iter()
+            .for_each(|spent| kept.join(spent));
         if let Some(write) = find_last_copy(snapshot.truth, removal.state, acked, &kept) {
             removal.report(
                 snapshot,
@@ -188,7 +210,11 @@ impl HandoffOracle {
 /// grouped by ring version.
 fn find_missing_home(homes: &[Vec<NodeId>], holds: impl Fn(NodeId) -> bool) -> Option<NodeId> {
     let missing = |homes: &Vec<NodeId>| homes.iter().copied().find(|home| !holds(*home));
-    if homes.iter().any(|homes| missing(homes).is_none()) { None } else { homes.last().and_then(missing) }
+    if homes.iter().any(|homes| missing(homes).is_none()) {
+        None
+    } else {
+        homes.last().and_then(missing)
+    }
 }
 
 /// Finds a write in `state` that no other disk has, and that is acknowledged or has seen an acknowledged
@@ -202,9 +228,20 @@ fn find_last_copy(truth: &Truth, state: &Siblings, acked: &WriteSet, kept: &Writ
 }
 
 fn holds_record(snapshot: &ClusterSnapshot<'_>, losses: &Losses, removal: Removal<'_>, home: NodeId) -> bool {
-    let Removal { key, state, requested_ns, .. } = removal;
+    let Removal {
+        key,
+        state,
+        requested_ns,
+        ..
+    } = removal;
     let since_ns = requested_ns.saturating_sub(ACKNOWLEDGED_WITHIN_NS);
-    Claim { node: home, key, state, since_ns }.holds(snapshot, losses)
+    Claim {
+        node: home,
+        key,
+        state,
+        since_ns,
+    }
+    .holds(snapshot, losses)
 }
 
 impl Removal<'_> {
@@ -216,12 +253,15 @@ impl Removal<'_> {
         findings: &mut Findings,
     ) {
         let facts = self.facts(snapshot, problem);
-        findings
-            .add_missing(Promise::HandoffSafe, self.key, missing, facts, || self.describe(snapshot, problem));
+        findings.add_missing(Promise::HandoffSafe, self.key, missing, facts, || {
+            self.describe(snapshot, problem)
+        });
     }
 
     pub(crate) fn facts(&self, snapshot: &ClusterSnapshot<'_>, problem: &str) -> Violation {
-        found(ViolationKind::DroppedEarly, self.node, snapshot.at_ns).key(self.key).detail(problem)
+        found(ViolationKind::DroppedEarly, self.node, snapshot.at_ns)
+            .key(self.key)
+            .detail(problem)
     }
 
     pub(crate) fn describe(&self, snapshot: &ClusterSnapshot<'_>, but: &str) -> String {
@@ -242,7 +282,10 @@ mod tests {
     #[test]
     fn a_record_may_not_be_dropped_while_one_home_lacks_it() {
         let other = vec![NodeId(4), NodeId(5), NodeId(6)];
-        assert_eq!(find_missing_home(&[HOMES.to_vec()], |home| home != NodeId(2)), Some(NodeId(2)));
+        assert_eq!(
+            find_missing_home(&[HOMES.to_vec()], |home| home != NodeId(2)),
+            Some(NodeId(2))
+        );
         assert_eq!(find_missing_home(&[HOMES.to_vec()], |_| true), None);
         assert_eq!(
             find_missing_home(&[HOMES.to_vec(), other.clone()], |home| home.0 > 3),
@@ -264,13 +307,19 @@ mod tests {
         let state = siblings(&[version(dot(1, 2), &[], 2)]);
         let places = |writes: &[WriteId]| {
             let mut places = WriteSet::default();
-            writes.iter().for_each(|write| places.insert(snapshot.truth.place(*write).unwrap()));
+            writes
+                .iter()
+                .for_each(|write| places.insert(snapshot.truth.place(*write).unwrap()));
             places
         };
         let find_last_copy = |acked: &[WriteId], kept: &[WriteId]| {
             find_last_copy(snapshot.truth, &state, &places(acked), &places(kept))
         };
-        assert_eq!(find_last_copy(&[first], &[first]), Some(second), "it carries the acknowledged one");
+        assert_eq!(
+            find_last_copy(&[first], &[first]),
+            Some(second),
+            "it carries the acknowledged one"
+        );
         assert_eq!(find_last_copy(&[second], &[first, second]), None);
         assert_eq!(find_last_copy(&[], &[]), None, "nothing was acknowledged");
     }

@@ -54,11 +54,24 @@ impl DeliveryLimit {
         let pause = cluster.hint_interval.ns();
         let wait = cluster.request_timeout.ns();
         let drifted = |ns: u64| ns + ns / 1_000_000 * u64::from(scenario.clock.drift_max_ppm) * 3 / 2;
-        let attempts = if scenario.network.loss.value() == 0.0 { 4 } else { 9 };
+        let attempts = if scenario.network.loss.value() == 0.0 {
+            4
+        } else {
+            9
+        };
         let throttled = cluster.background_latency_target.0.is_some();
-        let record_ns = if throttled { 1_000_000_000 / u64::from(cluster.background_rate_min) } else { 0 };
+        let record_ns = if throttled {
+            1_000_000_000 / u64::from(cluster.background_rate_min)
+        } else {
+            0
+        };
         let attempt_ns = drifted(wait + 3 * pause);
-        Self { attempt_ns, attempts, page_ns: drifted(wait), record_ns: drifted(record_ns) }
+        Self {
+            attempt_ns,
+            attempts,
+            page_ns: drifted(wait),
+            record_ns: drifted(record_ns),
+        }
     }
 
     /// Returns the time limit for all hints of a home. The node stores `keys` hints for it, and `all` hints
@@ -98,7 +111,10 @@ struct FoundHint {
 
 impl HintOracle {
     pub fn new(limit: DeliveryLimit) -> Self {
-        Self { limit, pending: BTreeMap::new() }
+        Self {
+            limit,
+            pending: BTreeMap::new(),
+        }
     }
 
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
@@ -110,7 +126,14 @@ impl HintOracle {
                 let holder = holder.id();
                 found.extend(keys.iter().map(|key| {
                     let state = process.disk.read(key).digest();
-                    FoundHint { holder, home, key: key.clone(), state, deliverable_since, limit_ns }
+                    FoundHint {
+                        holder,
+                        home,
+                        key: key.clone(),
+                        state,
+                        deliverable_since,
+                        limit_ns,
+                    }
                 }));
             }
         }
@@ -118,14 +141,34 @@ impl HintOracle {
     }
 
     fn check(&mut self, now_ns: u64, hints: Vec<FoundHint>, findings: &mut Findings) {
-        findings
-            .count(Promise::HintLive, hints.iter().filter(|hint| hint.deliverable_since.is_some()).count());
+        findings.count(
+            Promise::HintLive,
+            hints
+                .iter()
+                .filter(|hint| hint.deliverable_since.is_some())
+                .count(),
+        );
         let before = std::mem::take(&mut self.pending);
-        for FoundHint { holder, home, key, state, deliverable_since, limit_ns } in hints {
+        for FoundHint {
+            holder,
+            home,
+            key,
+            state,
+            deliverable_since,
+            limit_ns,
+        } in hints
+        {
             let name = (holder, home, key);
-            let unchanged = before.get(&name).filter(|pending| pending.state == state).copied();
-            let mut pending =
-                unchanged.unwrap_or(PendingHint { state, since_ns: now_ns, limit_ns, is_reported: false });
+            let unchanged = before
+                .get(&name)
+                .filter(|pending| pending.state == state)
+                .copied();
+            let mut pending = unchanged.unwrap_or(PendingHint {
+                state,
+                since_ns: now_ns,
+                limit_ns,
+                is_reported: false,
+            });
             if findings.skip_if(deliverable_since.is_none(), Skip::Unreachable) {
                 pending.since_ns = now_ns;
             }
@@ -135,7 +178,9 @@ impl HintOracle {
             if let Some(since) = deliverable.filter(|since| !pending.is_reported && now_ns > since + limit_ns)
             {
                 pending.is_reported = true;
-                let facts = found(ViolationKind::HintLeft, holder, now_ns).peer(number(home)).key(&name.2);
+                let facts = found(ViolationKind::HintLeft, holder, now_ns)
+                    .peer(number(home))
+                    .key(&name.2);
                 findings.add(Promise::HintLive, facts, || {
                     let now = seconds(now_ns);
                     let since = seconds(since);
@@ -156,11 +201,19 @@ impl HintOracle {
 /// work, and both links are fault-free. Returns `None` if it cannot deliver them now.
 fn deliverable_since(snapshot: &ClusterSnapshot<'_>, holder: NodeIndex, home: NodeIndex) -> Option<u64> {
     let member = |node: NodeIndex| {
-        snapshot.processes.get(node.position()).filter(|process| process.takes_part(snapshot.at_ns))
+        snapshot
+            .processes
+            .get(node.position())
+            .filter(|process| process.takes_part(snapshot.at_ns))
     };
     let well_since = |node: NodeIndex| member(node)?.well_since(snapshot.at_ns);
     let link = |from: NodeIndex, to: NodeIndex| snapshot.network.clear_since(from, to);
-    let since = [well_since(holder)?, well_since(home)?, link(holder, home)?, link(home, holder)?];
+    let since = [
+        well_since(holder)?,
+        well_since(home)?,
+        link(holder, home)?,
+        link(home, holder)?,
+    ];
     since.into_iter().max()
 }
 
@@ -171,8 +224,12 @@ mod tests {
     use super::*;
     use crate::oracles::test_history::key;
 
-    const LIMIT: DeliveryLimit =
-        DeliveryLimit { attempt_ns: 1_000_000_000, attempts: 4, page_ns: 500_000_000, record_ns: 0 };
+    const LIMIT: DeliveryLimit = DeliveryLimit {
+        attempt_ns: 1_000_000_000,
+        attempts: 4,
+        page_ns: 500_000_000,
+        record_ns: 0,
+    };
 
     fn found(state: u128, deliverable_since: Option<u64>) -> Vec<FoundHint> {
         let holder = NodeId(4);
@@ -200,16 +257,27 @@ mod tests {
     fn an_undelivered_hint_is_reported_once() {
         assert_eq!(
             check_for_ten_seconds(|_| found(1, Some(500_000_000))),
-            ["n4 still has a hint with b/k for n2 at 6.000 s, and could have delivered it since \
-                 0.500 s: longer than 4.500 s"]
+            [
+                "n4 still has a hint with b/k for n2 at 6.000 s, and could have delivered it since \
+                 0.500 s: longer than 4.500 s"
+            ]
         );
     }
 
     #[test]
     fn unreachable_homes_changed_states_and_delivered_hints_are_not_reported() {
         assert_eq!(check_for_ten_seconds(|_| found(1, None)), [] as [&str; 0]);
-        assert_eq!(check_for_ten_seconds(|second| found(u128::from(second / 3), Some(0))), [] as [&str; 0]);
-        let delivered = |second| if second == 4 { Vec::new() } else { found(1, Some(0)) };
+        assert_eq!(
+            check_for_ten_seconds(|second| found(u128::from(second / 3), Some(0))),
+            [] as [&str; 0]
+        );
+        let delivered = |second| {
+            if second == 4 {
+                Vec::new()
+            } else {
+                found(1, Some(0))
+            }
+        };
         assert_eq!(check_for_ten_seconds(delivered), [] as [&str; 0]);
         let cut_again = |second: u64| found(1, Some(second / 4 * 4_000_000_000));
         assert_eq!(check_for_ten_seconds(cut_again), [] as [&str; 0]);
@@ -217,6 +285,9 @@ mod tests {
 
     #[test]
     fn more_hints_get_more_time() {
-        assert_eq!((LIMIT.ns(64, 64), LIMIT.ns(65, 65)), (4_500_000_000, 5_000_000_000));
+        assert_eq!(
+            (LIMIT.ns(64, 64), LIMIT.ns(65, 65)),
+            (4_500_000_000, 5_000_000_000)
+        );
     }
 }

@@ -58,7 +58,10 @@ impl HintsSufficeOracle {
         let nodes = u64::from(cluster.nodes + cluster.spares);
         let put_duration_max_ns = 3_000_000_000 + 2 * (nodes + 1) * cluster.replica_timeout.ns();
         let applies = cluster.hints && !cluster.anti_entropy;
-        Self { put_duration_max_ns: applies.then_some(put_duration_max_ns), ..Self::default() }
+        Self {
+            put_duration_max_ns: applies.then_some(put_duration_max_ns),
+            ..Self::default()
+        }
     }
 
     /// Called when `coordinator` acknowledges the put of `write`, which it received at `received_ns`.
@@ -71,7 +74,10 @@ impl HintsSufficeOracle {
         write: WriteId,
     ) {
         if self.put_duration_max_ns.is_some() {
-            snapshot.homes(key).iter().for_each(|home| self.on_stored(snapshot.at_ns, *home, key));
+            snapshot
+                .homes(key)
+                .iter()
+                .for_each(|home| self.on_stored(snapshot.at_ns, *home, key));
             self.running.push_back(AckedPut {
                 received_ns,
                 acknowledged_ns: snapshot.at_ns,
@@ -91,7 +97,10 @@ impl HintsSufficeOracle {
     }
 
     pub fn on_hint_refused(&mut self, at_ns: u64, home: NodeId, key: &Key) {
-        self.refused_hints.entry(key.clone()).or_default().insert(home, at_ns);
+        self.refused_hints
+            .entry(key.clone())
+            .or_default()
+            .insert(home, at_ns);
     }
 
     pub fn on_stored(&mut self, at_ns: u64, node: NodeId, key: &Key) {
@@ -111,8 +120,9 @@ impl HintsSufficeOracle {
     fn finish_puts(&mut self, snapshot: &ClusterSnapshot<'_>, until_ns: u64) {
         while let Some(mut put) = self.running.pop_front_if(|put| put.acknowledged_ns < until_ns) {
             let coordinator = snapshot.process(put.coordinator);
-            let has_worked =
-                coordinator.well_since(snapshot.at_ns).is_some_and(|since| since <= put.received_ns);
+            let has_worked = coordinator
+                .well_since(snapshot.at_ns)
+                .is_some_and(|since| since <= put.received_ns);
             put.unhinted = nodes_since(self.refused_hints.get(&put.key), put.received_ns).collect();
             self.finished.push((put, has_worked));
         }
@@ -123,13 +133,26 @@ impl HintsSufficeOracle {
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
         ring: &Ring,
-        NodeKnowledge { reaped_tombstones, losses, .. }: &NodeKnowledge,
+        NodeKnowledge {
+            reaped_tombstones,
+            losses,
+            ..
+        }: &NodeKnowledge,
         findings: &mut Findings,
     ) {
         self.finish_puts(snapshot, u64::MAX);
         findings.count(Promise::HintsSuffice, self.finished.len());
-        for (AckedPut { received_ns, acknowledged_ns, coordinator, key, write, unhinted }, has_worked) in
-            &self.finished
+        for (
+            AckedPut {
+                received_ns,
+                acknowledged_ns,
+                coordinator,
+                key,
+                write,
+                unhinted,
+            },
+            has_worked,
+        ) in &self.finished
         {
             let list = ring.preference_list(key.token(), snapshot.replicas(*coordinator, key));
             let lacks = |home: &&NodeId| {
@@ -137,7 +160,9 @@ impl HintsSufficeOracle {
                 !snapshot.truth.is_among(*write, &shown)
             };
             let was_refused = |home: &&NodeId| unhinted.contains(home);
-            let Some(home) = list.homes().iter().filter(lacks).min_by_key(was_refused) else { continue };
+            let Some(home) = list.homes().iter().filter(lacks).min_by_key(was_refused) else {
+                continue;
+            };
             let mut holders = nodes_since(self.holders.get(key), *received_ns);
             if was_refused(&home) {
                 findings.exempt(Exemption::HintRefused);
@@ -159,5 +184,9 @@ impl HintsSufficeOracle {
 }
 
 fn nodes_since(times: Option<&BTreeMap<NodeId, u64>>, since_ns: u64) -> impl Iterator<Item = NodeId> {
-    times.into_iter().flatten().filter(move |(_, at_ns)| **at_ns >= since_ns).map(|(node, _)| *node)
+    times
+        .into_iter()
+        .flatten()
+        .filter(move |(_, at_ns)| **at_ns >= since_ns)
+        .map(|(node, _)| *node)
 }

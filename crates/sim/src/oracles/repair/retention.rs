@@ -30,7 +30,10 @@ pub struct RetentionOracle {
 impl RetentionOracle {
     pub fn new(scenario: &Scenario) -> Self {
         let retention_ns = scenario.further.cluster.tombstone_retention.map_or(0, Span::ns);
-        Self { retention_ns, ..Self::default() }
+        Self {
+            retention_ns,
+            ..Self::default()
+        }
     }
 
     pub fn on_stored(&mut self, at_ns: u64, key: &Key, state: &Siblings) {
@@ -48,17 +51,26 @@ impl RetentionOracle {
     }
 
     pub fn on_reaped(&self, snapshot: &ClusterSnapshot<'_>, removal: Removal<'_>, findings: &mut Findings) {
-        let Some(states) = self.stored.get(removal.key) else { return };
+        let Some(states) = self.stored.get(removal.key) else {
+            return;
+        };
         let digest = removal.state.digest();
-        let Some((_, stored_ns)) = states.iter().find(|(known, _)| *known == digest) else { return };
-        let errors = snapshot.processes.iter().map(|process| process.clock.error_max_ns(snapshot.at_ns));
+        let Some((_, stored_ns)) = states.iter().find(|(known, _)| *known == digest) else {
+            return;
+        };
+        let errors = snapshot
+            .processes
+            .iter()
+            .map(|process| process.clock.error_max_ns(snapshot.at_ns));
         let age_ns = snapshot.at_ns - stored_ns;
         if age_ns + 2 * errors.max().unwrap_or(0) < self.retention_ns {
             let age = seconds(age_ns);
             let retention = seconds(self.retention_ns);
             let problem = format!("the tombstone was {age} old, and its retention is {retention}");
             let facts = removal.facts(snapshot, &problem);
-            findings.add(Promise::HandoffSafe, facts, || removal.describe(snapshot, &problem));
+            findings.add(Promise::HandoffSafe, facts, || {
+                removal.describe(snapshot, &problem)
+            });
         }
     }
 }

@@ -13,11 +13,17 @@ use crate::world::disk::Disk;
 pub fn check(at_ns: u64, node: NodeIndex, what: &str, disk: &Disk, findings: &mut Findings) {
     findings.count(Promise::TreeTruth, 1);
     for partition in disk.wrong_trees() {
-        findings.add(Promise::TreeTruth, found(ViolationKind::Other, node.id(), at_ns), || {
-            let at = seconds(at_ns);
-            let partition = partition.0;
-            format!("the tree of partition {partition} at {node} differs from its records at {at}, {what}")
-        });
+        findings.add(
+            Promise::TreeTruth,
+            found(ViolationKind::Other, node.id(), at_ns),
+            || {
+                let at = seconds(at_ns);
+                let partition = partition.0;
+                format!(
+                    "the tree of partition {partition} at {node} differs from its records at {at}, {what}"
+                )
+            },
+        );
     }
 }
 
@@ -36,15 +42,31 @@ mod tests {
         let policy = Policy::KeepSiblings;
         let merge = |counter| {
             let siblings = siblings(&[version(dot(1, counter), &[], 1)]);
-            Update::Merge { siblings, owed: None, policy }
+            Update::Merge {
+                siblings,
+                owed: None,
+                policy,
+            }
         };
         let mut disk = Disk::new(StoreId(1), 8);
         disk.apply(Ticket(1), &key(), &merge(1)).unwrap();
         let mut findings = Findings::new(policy);
-        check(1_000_000, NodeIndex::from_number(3), "after a crash", &disk, &mut findings);
+        check(
+            1_000_000,
+            NodeIndex::from_number(3),
+            "after a crash",
+            &disk,
+            &mut findings,
+        );
         assert_eq!(findings.examples(Promise::TreeTruth), [] as [&str; 0]);
         disk.forget_in_trees(&key());
-        check(1_000_000, NodeIndex::from_number(3), "after a crash", &disk, &mut findings);
+        check(
+            1_000_000,
+            NodeIndex::from_number(3),
+            "after a crash",
+            &disk,
+            &mut findings,
+        );
         let partition = key().token().partition(8).0;
         let expected = format!(
             "the tree of partition {partition} at n3 differs from its records at 0.001 s, after a crash"

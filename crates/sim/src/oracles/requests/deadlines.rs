@@ -58,7 +58,10 @@ impl DeadlineOracle {
         };
         let latest = self.deadlines.get_or_insert_with((node, request), || deadline);
         // An earlier attempt may have been extended beyond this one.
-        *latest = Deadline { extensible_since_ns: latest.extensible_since_ns, ..deadline.max(*latest) };
+        *latest = Deadline {
+            extensible_since_ns: latest.extensible_since_ns,
+            ..deadline.max(*latest)
+        };
     }
 
     /// Called after [`Self::on_request`] if a client has set no timeout.
@@ -78,11 +81,15 @@ impl DeadlineOracle {
         time_given: Duration,
         findings: &mut Findings,
     ) {
-        let Some(deadline) = self.deadlines.get(&(node, request)) else { return };
+        let Some(deadline) = self.deadlines.get(&(node, request)) else {
+            return;
+        };
         findings.count(Promise::Deadline, 1);
         let late = (snapshot.monotonic_time(node) + time_given).since(deadline.on_node);
         let is_extended = || {
-            deadline.extensible_since_ns.is_some_and(|since| self.in_transit_ns.get(&node) >= Some(&since))
+            deadline
+                .extensible_since_ns
+                .is_some_and(|since| self.in_transit_ns.get(&node) >= Some(&since))
         };
         if !late.is_zero() && !findings.skip_if(is_extended(), Skip::SlowTransfer) {
             let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
@@ -101,7 +108,8 @@ impl DeadlineOracle {
     pub fn forget_old(&mut self, now_ns: u64) {
         if now_ns >= self.forgotten_ns + REMEMBERED_NS {
             self.forgotten_ns = now_ns;
-            self.deadlines.retain(|_, deadline| deadline.true_ns.saturating_add(REMEMBERED_NS) > now_ns);
+            self.deadlines
+                .retain(|_, deadline| deadline.true_ns.saturating_add(REMEMBERED_NS) > now_ns);
         }
     }
 }
@@ -114,7 +122,10 @@ mod tests {
     #[test]
     fn a_write_may_begin_until_the_deadline_of_its_latest_attempt() {
         with_running_cluster(|snapshot| {
-            let at = |ms: u64| ClusterSnapshot { at_ns: ms * 1_000_000, ..*snapshot };
+            let at = |ms: u64| ClusterSnapshot {
+                at_ns: ms * 1_000_000,
+                ..*snapshot
+            };
             let mut oracle = DeadlineOracle::default();
             oracle.on_request(&at(0), NodeId(1), RequestId(1), Duration::from_millis(900));
             oracle.on_request(&at(100), NodeId(1), RequestId(1), Duration::from_millis(10));
@@ -132,7 +143,10 @@ mod tests {
     #[test]
     fn only_a_transfer_after_the_first_attempt_without_a_timeout_excuses_a_late_write() {
         with_running_cluster(|snapshot| {
-            let at = |ms: u64| ClusterSnapshot { at_ns: ms * 1_000_000, ..*snapshot };
+            let at = |ms: u64| ClusterSnapshot {
+                at_ns: ms * 1_000_000,
+                ..*snapshot
+            };
             for (transfer_ms, has_timeout, violations) in [(50, false, 1), (150, false, 0), (150, true, 1)] {
                 let mut oracle = DeadlineOracle::default();
                 oracle.on_in_transit(at(transfer_ms).at_ns, NodeId(1));
@@ -143,7 +157,14 @@ mod tests {
                     }
                 }
                 let mut findings = Findings::default();
-                oracle.on_begun(&at(400), NodeId(1), RequestId(1), &key(), Duration::ZERO, &mut findings);
+                oracle.on_begun(
+                    &at(400),
+                    NodeId(1),
+                    RequestId(1),
+                    &key(),
+                    Duration::ZERO,
+                    &mut findings,
+                );
                 assert_eq!(findings.violations(Promise::Deadline).count, violations);
             }
         });

@@ -22,9 +22,16 @@ use crate::world::cluster_snapshot::ClusterSnapshot;
 /// causal history and in its data type's clock. Causal histories are pruned, so the ground truth counts too.
 pub fn covers(truth: &Truth, held: &Siblings, state: &Siblings) -> bool {
     let has = |dot| has_seen(held, dot);
-    let knows =
-        |version| truth.of_version(version).is_some_and(|id| truth.is_among(id, &truth.known_in(held)));
-    held.is_same_set(state) || state.versions().iter().all(|version| has(version.dot) || knows(version))
+    let knows = |version| {
+        truth
+            .of_version(version)
+            .is_some_and(|id| truth.is_among(id, &truth.known_in(held)))
+    };
+    held.is_same_set(state)
+        || state
+            .versions()
+            .iter()
+            .all(|version| has(version.dot) || knows(version))
 }
 
 /// A claim that a node durably holds a state.
@@ -42,7 +49,12 @@ impl Claim<'_> {
     /// Returns whether the node holds the state durably, lost it to a fault, or dropped it while a home holds
     /// it.
     pub fn holds(&self, snapshot: &ClusterSnapshot<'_>, losses: &Losses) -> bool {
-        let Self { node, key, state, since_ns } = *self;
+        let Self {
+            node,
+            key,
+            state,
+            since_ns,
+        } = *self;
         let state = &losses.without_spent(snapshot.truth, key, state);
         let is_held_by = |node| covers(snapshot.truth, snapshot.disk(node).durable(key), state);
         if is_held_by(node) {
@@ -60,9 +72,16 @@ impl Claim<'_> {
 pub fn check_mark(snapshot: &ClusterSnapshot<'_>, node: NodeId, commits: u64, findings: &mut Findings) {
     let synced = snapshot.disk(node).log.known_synced();
     if commits < synced {
-        findings.add(Promise::DurableAck, found(ViolationKind::Other, node, snapshot.at_ns), || {
-            format!("{node} reported {commits} of its {synced} commits at {}", seconds(snapshot.at_ns))
-        });
+        findings.add(
+            Promise::DurableAck,
+            found(ViolationKind::Other, node, snapshot.at_ns),
+            || {
+                format!(
+                    "{node} reported {commits} of its {synced} commits at {}",
+                    seconds(snapshot.at_ns)
+                )
+            },
+        );
     }
 }
 
@@ -70,16 +89,27 @@ pub fn check_acknowledgement(at_ns: u64, to: NodeId, claim: Claim<'_>, holds: bo
     findings.count(Promise::DurableAck, 1);
     if !holds {
         let facts = found(ViolationKind::Other, claim.node, at_ns);
-        findings.add_missing(Promise::DurableAck, claim.key, Missing::State(claim.state), facts, || {
-            let Claim { node, key, state, since_ns } = claim;
-            let dots = join(state.versions().iter().map(|version| version.dot), " ");
-            let at = seconds(at_ns);
-            let sent = seconds(since_ns);
-            format!(
-                "{node} acknowledged [{dots}] of {key} to {to} at {at} (sent at {sent}), but did not \
+        findings.add_missing(
+            Promise::DurableAck,
+            claim.key,
+            Missing::State(claim.state),
+            facts,
+            || {
+                let Claim {
+                    node,
+                    key,
+                    state,
+                    since_ns,
+                } = claim;
+                let dots = join(state.versions().iter().map(|version| version.dot), " ");
+                let at = seconds(at_ns);
+                let sent = seconds(since_ns);
+                format!(
+                    "{node} acknowledged [{dots}] of {key} to {to} at {at} (sent at {sent}), but did not \
                  hold it durably"
-            )
-        });
+                )
+            },
+        );
     }
 }
 
@@ -118,17 +148,28 @@ mod tests {
     fn an_acknowledgement_before_the_sync_is_reported() {
         let state = siblings(&[version(dot(1, 1), &[], 1)]);
         let mut disk = Disk::new(StoreId(1), 8);
-        let merge = Update::Merge { siblings: state.clone(), owed: None, policy: Policy::KeepSiblings };
+        let merge = Update::Merge {
+            siblings: state.clone(),
+            owed: None,
+            policy: Policy::KeepSiblings,
+        };
         disk.apply(Ticket(1), &key(), &merge).unwrap();
         let mut findings = Findings::new(Policy::KeepSiblings);
         let key = key();
-        let claim = Claim { node: NodeId(2), key: &key, state: &state, since_ns: 1_000_000 };
+        let claim = Claim {
+            node: NodeId(2),
+            key: &key,
+            state: &state,
+            since_ns: 1_000_000,
+        };
         let holds = |disk: &Disk| covers(&Truth::default(), disk.durable(&key), &state);
         check_acknowledgement(2_000_000, NodeId(1), claim, holds(&disk), &mut findings);
         assert_eq!(
             findings.examples(Promise::DurableAck),
-            ["n2 acknowledged [n1.1.1:1] of b/k to n1 at 0.002 s (sent at 0.001 s), but did not \
-                 hold it durably"]
+            [
+                "n2 acknowledged [n1.1.1:1] of b/k to n1 at 0.002 s (sent at 0.001 s), but did not \
+                 hold it durably"
+            ]
         );
         assert!(disk.log.write(8).unwrap());
         disk.log.sync(false).unwrap();

@@ -64,13 +64,17 @@ impl FenceOracle {
         if let Some((fence, agreed)) = self.barred_write
             && !findings.skip_if(may_have_forgotten(), Skip::DataLost)
         {
-            findings.add(Promise::DurableAck, found(ViolationKind::Other, node, at_ns).key(key), || {
-                let at = seconds(at_ns);
-                format!(
-                    "{node} stored a write of {key} with fence {fence} at {at}, after it had agreed to \
+            findings.add(
+                Promise::DurableAck,
+                found(ViolationKind::Other, node, at_ns).key(key),
+                || {
+                    let at = seconds(at_ns);
+                    format!(
+                        "{node} stored a write of {key} with fence {fence} at {at}, after it had agreed to \
                      reap that key under fence {agreed}"
-                )
-            });
+                    )
+                },
+            );
         }
     }
 

@@ -59,7 +59,11 @@ impl LinkOracle {
         }
         // A delta of a large set may or may not count as small.
         let is_delta = DeltaWriter::may_use_delta(message);
-        let bytes = if is_delta { self.limits.small_bytes_max } else { encode_message(message).len() as u64 };
+        let bytes = if is_delta {
+            self.limits.small_bytes_max
+        } else {
+            encode_message(message).len() as u64
+        };
         if bytes > self.limits.small_bytes_max {
             return None;
         }
@@ -69,7 +73,10 @@ impl LinkOracle {
         // The link uses the size that counts towards a data type's limits, which can exceed its encoded size.
         let value_bytes = DeltaWriter::state_of(message).map_or(0, Siblings::value_bytes);
         let is_small = !is_delta && value_bytes <= self.limits.small_bytes_max;
-        is_small.then_some(Turn { queued_ns: now_ns, due_ns })
+        is_small.then_some(Turn {
+            queued_ns: now_ns,
+            due_ns,
+        })
     }
 
     pub fn on_latency(&mut self, latency_ns: u64) {
@@ -158,11 +165,19 @@ mod tests {
     #[test]
     fn only_the_reply_to_a_background_read_may_wait() {
         let mut oracle = LinkOracle::new((NodeIndex::FIRST, NodeIndex::FIRST), Limits::default(), 100);
-        oracle.on_background_request(&Message::Replica(ReplicaMessage::Read { op: OpId(1), key: key() }));
+        oracle.on_background_request(&Message::Replica(ReplicaMessage::Read {
+            op: OpId(1),
+            key: key(),
+        }));
         for (op, is_checked) in [(2, true), (1, false), (1, true)] {
-            let reply =
-                Message::Replica(ReplicaMessage::ReadReply { op: OpId(op), result: Ok(Siblings::default()) });
-            assert_eq!(oracle.on_queued(0, &reply, Priority::Foreground).is_some(), is_checked);
+            let reply = Message::Replica(ReplicaMessage::ReadReply {
+                op: OpId(op),
+                result: Ok(Siblings::default()),
+            });
+            assert_eq!(
+                oracle.on_queued(0, &reply, Priority::Foreground).is_some(),
+                is_checked
+            );
         }
     }
 }

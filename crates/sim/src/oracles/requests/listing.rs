@@ -128,7 +128,9 @@ impl ListingOracle {
                     .map(|keys| keys.map(|(key, _)| key).collect())
                     .collect();
                 let holds = |home: &NodeId, key: &Key| {
-                    held[NodeIndex::from_id(*home).position()].binary_search(&key).is_ok()
+                    held[NodeIndex::from_id(*home).position()]
+                        .binary_search(&key)
+                        .is_ok()
                 };
                 let recovers = |home: &NodeId, key: &Key| {
                     self.to_recover
@@ -138,7 +140,10 @@ impl ListingOracle {
                         && recovery.lacks(snapshot, *home, key)
                 };
                 let is_required = |key: &&Key| {
-                    snapshot.homes(key).iter().all(|home| holds(home, key) || recovers(home, key))
+                    snapshot
+                        .homes(key)
+                        .iter()
+                        .all(|home| holds(home, key) || recovers(home, key))
                 };
                 let required = permitted.iter().filter(is_required).cloned().collect();
                 let is_ever_hidden = |key: &&Key| snapshot.copies(key).any(|(_, held)| is_hidden(held));
@@ -170,15 +175,26 @@ impl ListingOracle {
         expiry: &ExpiryOracle,
         findings: &mut Findings,
     ) {
-        let Some(running) = self.running.get_mut(&(node, reply.call)) else { return };
+        let Some(running) = self.running.get_mut(&(node, reply.call)) else {
+            return;
+        };
         let Ok(Part { entries, is_last }) = &reply.result else {
             self.running.remove(&(node, reply.call));
             return;
         };
         findings.count(Promise::ListingTruth, usize::from(*is_last));
-        let is_in_order = running.returned.last().into_iter().chain(entries).is_sorted_by(|a, b| a < b);
+        let is_in_order = running
+            .returned
+            .last()
+            .into_iter()
+            .chain(entries)
+            .is_sorted_by(|a, b| a < b);
         running.returned.extend(entries.iter().cloned());
-        for key in running.hidden.iter().filter(|key| findings.one_value.contains(key)) {
+        for key in running
+            .hidden
+            .iter()
+            .filter(|key| findings.one_value.contains(key))
+        {
             running.required.remove(key);
             running.required_of_first_homes.remove(key);
         }
@@ -204,24 +220,38 @@ impl ListingOracle {
         if let Some(terms) = terms {
             let asks_others = running.is_replanned || snapshot.at_ns - running.began_ns >= self.patience_ns;
             running.check(&terms, !asks_others, broken);
-            findings.skip_if(asks_others && !running.required_of_first_homes.is_empty(), Skip::Unreachable);
+            findings.skip_if(
+                asks_others && !running.required_of_first_homes.is_empty(),
+                Skip::Unreachable,
+            );
             self.running.remove(&(node, reply.call));
         }
     }
 
     /// `state` returns the versions of the updated record.
     pub fn on_key_changed<'a>(&mut self, key: &Key, state: impl Fn() -> &'a Siblings) {
-        for keys in self.to_recover.iter_mut().flat_map(BTreeMap::values_mut).filter(|_| !state().is_found())
+        for keys in self
+            .to_recover
+            .iter_mut()
+            .flat_map(BTreeMap::values_mut)
+            .filter(|_| !state().is_found())
         {
             keys.remove(key);
         }
-        for running in self.running.values_mut().filter(|running| matches_query(&running.query, key)) {
+        for running in self
+            .running
+            .values_mut()
+            .filter(|running| matches_query(&running.query, key))
+        {
             if is_hidden(state()) {
                 running.hidden.insert(key.clone());
             }
             if state().is_found() {
                 running.permitted.insert(key.clone());
-                running.states.iter_mut().for_each(|states| states.push((key.clone(), state().clone())));
+                running
+                    .states
+                    .iter_mut()
+                    .for_each(|states| states.push((key.clone(), state().clone())));
             } else {
                 running.required.remove(key);
                 running.required_of_first_homes.remove(key);
@@ -230,11 +260,15 @@ impl ListingOracle {
     }
 
     pub fn on_disk_lost(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
-        let Some(to_recover) = &mut self.to_recover else { return };
+        let Some(to_recover) = &mut self.to_recover else {
+            return;
+        };
         let is_on_others = |key: &&Key| {
             let homes = snapshot.homes(key);
             homes.len() > 1
-                && homes.iter().all(|home| *home == node || snapshot.disk(*home).durable(key).is_found())
+                && homes
+                    .iter()
+                    .all(|home| *home == node || snapshot.disk(*home).durable(key).is_found())
         };
         let keys = snapshot.processes.iter().flat_map(|process| process.disk.keys());
         to_recover.insert(node, keys.filter(is_on_others).cloned().collect());
@@ -243,12 +277,15 @@ impl ListingOracle {
     pub fn on_disk_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
         let disk = snapshot.disk(node);
         for running in self.running.values_mut() {
-            running.required.retain(|key| !snapshot.homes(key).contains(&node) || disk.read(key).is_found());
+            running
+                .required
+                .retain(|key| !snapshot.homes(key).contains(&node) || disk.read(key).is_found());
             running
                 .required_of_first_homes
                 .retain(|key| !snapshot.first_homes(key, 1).contains(&node) || disk.read(key).is_found());
-            let there =
-                disk.keys().filter(|key| matches_query(&running.query, key) && disk.read(key).is_found());
+            let there = disk
+                .keys()
+                .filter(|key| matches_query(&running.query, key) && disk.read(key).is_found());
             running.permitted.extend(there.cloned());
             running
                 .states
@@ -259,7 +296,10 @@ impl ListingOracle {
 
     /// Called when a node refuses to send a listing page to `coordinator`, which then asks another home.
     pub fn on_refusal(&mut self, coordinator: NodeId) {
-        let of_coordinator = self.running.iter_mut().filter(|((other, _), _)| *other == coordinator);
+        let of_coordinator = self
+            .running
+            .iter_mut()
+            .filter(|((other, _), _)| *other == coordinator);
         of_coordinator.for_each(|(_, running)| running.is_replanned = true);
     }
 
@@ -271,7 +311,11 @@ impl ListingOracle {
         peer: NodeId,
         findings: &mut Findings,
     ) {
-        for (_, running) in self.running.iter_mut().filter(|((coordinator, _), _)| *coordinator == node) {
+        for (_, running) in self
+            .running
+            .iter_mut()
+            .filter(|((coordinator, _), _)| *coordinator == node)
+        {
             let is_avoided = |key: &Key| snapshot.first_homes(key, 1).contains(&peer);
             running
                 .required_of_first_homes
@@ -288,7 +332,9 @@ impl ActiveListing {
     fn allow_for_expiry(&mut self, expiry: &ExpiryOracle, findings: &Findings) {
         let Some(states) = &self.states else { return };
         let earliest = expiry.earliest_wall(self.began_ns);
-        let lasting = states.iter().filter(|(_, state)| state.expired(earliest).is_found());
+        let lasting = states
+            .iter()
+            .filter(|(_, state)| state.expired(earliest).is_found());
         self.permitted = lasting.map(|(key, _)| key.clone()).collect();
         for (key, state) in states {
             let state = state.expired(expiry.latest_wall);
@@ -307,35 +353,53 @@ impl ActiveListing {
         findings: &Findings,
     ) -> BTreeMap<Key, Terms> {
         let mut all = BTreeMap::new();
-        let Query::Index { field, span, .. } = &self.query else { return all };
+        let Query::Index { field, span, .. } = &self.query else {
+            return all;
+        };
         let Some(indexer) = indexer else { return all };
         let terms_of = |state: &Siblings| -> BTreeSet<Bytes> {
             let entries = index_entries(state, indexer).into_iter();
-            entries.filter(|(of, term)| of == field && span.contains(term)).map(|(_, term)| term).collect()
+            entries
+                .filter(|(of, term)| of == field && span.contains(term))
+                .map(|(_, term)| term)
+                .collect()
         };
         for (key, state) in self.states.iter().flatten() {
-            let policy = findings.one_value.period(key).map_or(Policy::KeepSiblings, |_| Policy::OneValue);
+            let policy = findings
+                .one_value
+                .period(key)
+                .map_or(Policy::KeepSiblings, |_| Policy::OneValue);
             let certain = terms_of(&state.expired(expiry.latest_wall).visible(policy));
-            let terms = all
-                .entry(key.clone())
-                .or_insert_with(|| Terms { of_all_states: certain.clone(), of_any_state: BTreeSet::new() });
+            let terms = all.entry(key.clone()).or_insert_with(|| Terms {
+                of_all_states: certain.clone(),
+                of_any_state: BTreeSet::new(),
+            });
             terms.of_all_states.retain(|term| certain.contains(term));
-            terms.of_any_state.extend(terms_of(&state.expired(expiry.earliest_wall(self.began_ns))));
+            terms
+                .of_any_state
+                .extend(terms_of(&state.expired(expiry.earliest_wall(self.began_ns))));
         }
         all
     }
 
     /// Returns the entries of `key` that belong on this page.
     fn entries(&self, key: &Key, terms: Option<&BTreeSet<Bytes>>) -> Vec<Entry> {
-        let entry = |term, name| Entry { term, key: Bytes::copy_from_slice(name) };
+        let entry = |term, name| Entry {
+            term,
+            key: Bytes::copy_from_slice(name),
+        };
         let mut entries = match &self.query {
             Query::Buckets { .. } => vec![entry(Bytes::new(), key.bucket())],
             Query::Keys { .. } => vec![entry(Bytes::new(), key.key())],
-            Query::Index { .. } => {
-                terms.into_iter().flatten().map(|term| entry(term.clone(), key.key())).collect()
-            }
+            Query::Index { .. } => terms
+                .into_iter()
+                .flatten()
+                .map(|term| entry(term.clone(), key.key()))
+                .collect(),
         };
-        let last = self.limit.and_then(|limit| self.returned.get((limit as usize).saturating_sub(1)));
+        let last = self
+            .limit
+            .and_then(|limit| self.returned.get((limit as usize).saturating_sub(1)));
         entries.retain(|entry| Some(entry) > self.after.as_ref() && last.is_none_or(|last| entry <= last));
         entries
     }
@@ -348,7 +412,9 @@ impl ActiveListing {
         mut broken: impl FnMut(Option<&Key>, &str),
     ) {
         let returned: BTreeSet<&Entry> = self.returned.iter().collect();
-        if returned.first().is_some_and(|first| Some(*first) <= self.after.as_ref())
+        if returned
+            .first()
+            .is_some_and(|first| Some(*first) <= self.after.as_ref())
             || self.limit.is_some_and(|limit| returned.len() > limit as usize)
         {
             return broken(None, "has entries outside the requested page");
@@ -359,9 +425,15 @@ impl ActiveListing {
                 .any(|entry| !returned.contains(entry))
         };
         if let Some(missing) = self.required.iter().find(lacks) {
-            broken(Some(missing), &format!("lacks {missing}, which all its homes held throughout"));
+            broken(
+                Some(missing),
+                &format!("lacks {missing}, which all its homes held throughout"),
+            );
         }
-        if let Some(missing) = self.required_of_first_homes.iter().find(|key| asks_first_homes && lacks(key))
+        if let Some(missing) = self
+            .required_of_first_homes
+            .iter()
+            .find(|key| asks_first_homes && lacks(key))
         {
             let what = "which its first home held throughout, and its bucket may have gained homes";
             broken(Some(missing), &format!("lacks {missing}, {what}"));
@@ -380,7 +452,11 @@ impl ActiveListing {
                 &format!(
                     "has {}, which no disk held{}",
                     unexpected.key.escape_ascii(),
-                    if self.states.is_some() { ", or which had expired" } else { "" }
+                    if self.states.is_some() {
+                        ", or which had expired"
+                    } else {
+                        ""
+                    }
                 ),
             );
         }
@@ -390,20 +466,33 @@ impl ActiveListing {
 /// Returns the states of `keys` that have a value, on all disks, now or after a crash.
 fn states_of(snapshot: &ClusterSnapshot<'_>, keys: &BTreeSet<Key>) -> Vec<(Key, Siblings)> {
     let states = keys.iter().flat_map(|key| {
-        snapshot.disks().flat_map(move |disk| [(key, disk.read(key)), (key, disk.durable(key))])
+        snapshot
+            .disks()
+            .flat_map(move |disk| [(key, disk.read(key)), (key, disk.durable(key))])
     });
     let mut states = Vec::from_iter(states.filter(|(_, state)| state.is_found()));
     states.dedup();
-    states.into_iter().map(|(key, state)| (key.clone(), state.clone())).collect()
+    states
+        .into_iter()
+        .map(|(key, state)| (key.clone(), state.clone()))
+        .collect()
 }
 
 /// Returns the stored keys matching `query` that have a value on some disk, now or after a crash.
 fn found_keys(snapshot: &ClusterSnapshot<'_>, query: &Query) -> BTreeSet<Key> {
-    let is_stored = |key: &Key| snapshot.processes.iter().any(|process| process.disk.record(key).is_some());
+    let is_stored = |key: &Key| {
+        snapshot
+            .processes
+            .iter()
+            .any(|process| process.disk.record(key).is_some())
+    };
     let mut keys: Vec<&Key> = Vec::new();
     for disk in snapshot.disks() {
         keys.extend(disk.found_keys().map(|(key, _)| key));
-        keys.extend(disk.unsynced_keys().filter(|key| disk.durable(key).is_found() && is_stored(key)));
+        keys.extend(
+            disk.unsynced_keys()
+                .filter(|key| disk.durable(key).is_found() && is_stored(key)),
+        );
     }
     keys.retain(|key| matches_query(query, key));
     keys.sort_unstable();
@@ -425,8 +514,12 @@ fn keys_of_first_homes(
     };
     let cluster = status.cluster();
     let suspected = status.suspected();
-    let has_changed =
-        |key: &Key| cluster.props.iter().any(|(bucket, register)| register.count > 1 && bucket.contains(key));
+    let has_changed = |key: &Key| {
+        cluster
+            .props
+            .iter()
+            .any(|(bucket, register)| register.count > 1 && bucket.contains(key))
+    };
     let is_avoided = |home: &NodeId| {
         suspected.contains(home) || cluster.is_gone(*home) || (*home == node && status.recovering() > 0)
     };
@@ -435,7 +528,10 @@ fn keys_of_first_homes(
         homes.iter().all(|home| holds(home, key))
             && !findings.skip_if(homes.iter().any(is_avoided), Skip::Unreachable)
     };
-    keys.iter().filter(|key| has_changed(key) && is_held(key)).cloned().collect()
+    keys.iter()
+        .filter(|key| has_changed(key) && is_held(key))
+        .cloned()
+        .collect()
 }
 
 fn is_hidden(state: &Siblings) -> bool {
@@ -462,7 +558,9 @@ mod tests {
         let first = snapshot.first_homes(&key(), 1)[0];
         let other = NodeId(first.0 % 3 + 1);
         let listing = ActiveListing {
-            query: Query::Buckets { bucket_type: "default".into() },
+            query: Query::Buckets {
+                bucket_type: "default".into(),
+            },
             after: None,
             limit: None,
             began_ns: 0,
@@ -475,7 +573,10 @@ mod tests {
             returned: Vec::new(),
         };
         let call = (NodeId(9), CallId(1));
-        let mut oracle = ListingOracle { running: [(call, listing)].into(), ..ListingOracle::default() };
+        let mut oracle = ListingOracle {
+            running: [(call, listing)].into(),
+            ..ListingOracle::default()
+        };
         let mut is_required_after = |node, peer| {
             oracle.on_suspicion(&snapshot, node, peer, &mut Findings::default());
             oracle.running[&call].required_of_first_homes.contains(&key())

@@ -91,17 +91,24 @@ impl OverlapOracle {
         write: WriteId,
         by: &[NodeId],
     ) {
-        let Some(then) = self.puts.get(&(node, request)) else { return };
+        let Some(then) = self.puts.get(&(node, request)) else {
+            return;
+        };
         let Some(now) = snapshot.ring(node) else { return };
-        let Some(place) = snapshot.truth.place(write) else { return };
+        let Some(place) = snapshot.truth.place(write) else {
+            return;
+        };
         // A key with the full N keeps its writes here while N is raised. A home that is not in the smaller
         // set cannot miss them.
         let n = snapshot.replicas(node, key);
-        let has_all = snapshot.status(node).is_some_and(|status| status.cluster().homes_per_key() == n);
+        let has_all = snapshot
+            .status(node)
+            .is_some_and(|status| status.cluster().homes_per_key() == n);
         let n = if has_all { snapshot.n } else { n };
-        let sets = [then, now]
-            .into_iter()
-            .flat_map(|ring| ring.write_home_sets(ring.partition(key.token()), n).zip(ring.n_of_sets()));
+        let sets = [then, now].into_iter().flat_map(|ring| {
+            ring.write_home_sets(ring.partition(key.token()), n)
+                .zip(ring.n_of_sets())
+        });
         let homes = sets
             .map(|(set, size)| match count_homes(set, by) {
                 // A new home copies from the old homes, not from fallbacks.
@@ -114,7 +121,11 @@ impl OverlapOracle {
         let acked = Arc::make_mut(self.acked.get_or_default(key.clone()));
         if acked.n != n {
             let by_homes = vec![WriteSet::default(); usize::from(n) + 1];
-            *acked = AckedWrites { n, by_homes, ..AckedWrites::default() };
+            *acked = AckedWrites {
+                n,
+                by_homes,
+                ..AckedWrites::default()
+            };
         }
         acked.example = acked.example.max(Some(write));
         acked.by_homes[homes.min(usize::from(n))].insert(place);
@@ -124,8 +135,12 @@ impl OverlapOracle {
         self.end_exemptions(snapshot, key);
         let Some(ring) = snapshot.ring(node) else { return };
         let Some(acked) = self.acked.get(key) else { return };
-        let get =
-            PendingGet { at_ns: snapshot.at_ns, key: key.clone(), ring: ring.clone(), acked: acked.clone() };
+        let get = PendingGet {
+            at_ns: snapshot.at_ns,
+            key: key.clone(),
+            ring: ring.clone(),
+            acked: acked.clone(),
+        };
         self.gets.insert((node, call), get);
     }
 
@@ -137,7 +152,9 @@ impl OverlapOracle {
         reaped_tombstones: &ReapedTombstones,
         findings: &mut Findings,
     ) {
-        let Some(get) = self.gets.remove(&(node, call)) else { return };
+        let Some(get) = self.gets.remove(&(node, call)) else {
+            return;
+        };
         let Some(answer) = answer else {
             return;
         };
@@ -149,7 +166,9 @@ impl OverlapOracle {
         let homes = count(&get.ring).min(count(now));
         let mut shown = reaped_tombstones.shown_by(snapshot.truth, &get.key, &answer.siblings);
         findings.count(Promise::Overlap, 1);
-        let Some(mut write) = get.acked.find_missing(snapshot.truth, &shown, homes) else { return };
+        let Some(mut write) = get.acked.find_missing(snapshot.truth, &shown, homes) else {
+            return;
+        };
         if self.is_contested {
             return findings.exempt(Exemption::RivalRings);
         }
@@ -201,14 +220,20 @@ impl OverlapOracle {
     /// Ends the exemptions for the writes to `key` that all its homes hold again, unless an in-flight get may
     /// already have missed them.
     fn end_exemptions(&mut self, snapshot: &ClusterSnapshot<'_>, key: &Key) {
-        let Some(acked) = self.acked.get_mut(key).filter(|acked| !acked.exempt.is_empty()) else { return };
+        let Some(acked) = self.acked.get_mut(key).filter(|acked| !acked.exempt.is_empty()) else {
+            return;
+        };
         let holds = |home: &NodeId, writes: &WriteSet| {
-            snapshot.status(*home).is_some_and(|status| status.serves() && status.membership_idle())
+            snapshot
+                .status(*home)
+                .is_some_and(|status| status.serves() && status.membership_idle())
                 && writes.is_within(&snapshot.truth.known_in(snapshot.disk(*home).durable(key)))
         };
         if !self.gets.any(|get| get.key == *key) {
             let acked = Arc::make_mut(acked);
-            acked.exempt.retain(|_, writes| !snapshot.homes(key).iter().all(|home| holds(home, writes)));
+            acked
+                .exempt
+                .retain(|_, writes| !snapshot.homes(key).iter().all(|home| holds(home, writes)));
             if !acked.exempt.contains_key(&Exemption::CopyLost) {
                 acked.losses.clear();
                 acked.before_loss.clear();
@@ -219,19 +244,25 @@ impl OverlapOracle {
     /// Clears `is_contested` once all nodes have settled on the same ring.
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) {
         let resting_ring = |process: &Process| {
-            let status = process.status().filter(|status| status.serves() && status.membership_idle())?;
+            let status = process
+                .status()
+                .filter(|status| status.serves() && status.membership_idle())?;
             (status.handoff_open() + status.fetches() == 0).then(|| status.oldest_ring())
         };
         let rings = snapshot.remaining().map(resting_ring);
         if self.is_contested && matches!(Vec::from_iter(BTreeSet::from_iter(rings))[..], [Some(_)]) {
             self.is_contested = false;
-            self.acked.change_each(|acked| Arc::make_mut(acked).exempt_all(Exemption::RivalRings));
+            self.acked
+                .change_each(|acked| Arc::make_mut(acked).exempt_all(Exemption::RivalRings));
         }
     }
 
     pub fn forget_before(&mut self, key: &Key, floor: usize) {
         if let Some(AckedWrites { by_homes, exempt, .. }) = self.acked.get_mut(key).map(Arc::make_mut) {
-            by_homes.iter_mut().chain(exempt.values_mut()).for_each(|writes| writes.forget_before(floor));
+            by_homes
+                .iter_mut()
+                .chain(exempt.values_mut())
+                .for_each(|writes| writes.forget_before(floor));
         }
     }
 
@@ -258,7 +289,10 @@ impl OverlapOracle {
 
     fn add_ring(&mut self, ring: &Ring) {
         let version = ring.version();
-        let has_rival = self.rings.keys().any(|known| known.epoch == version.epoch && *known != version);
+        let has_rival = self
+            .rings
+            .keys()
+            .any(|known| known.epoch == version.epoch && *known != version);
         self.is_contested |= has_rival && !self.rings.contains_key(&version);
         self.rings.insert(version, ring.clone());
     }
@@ -274,11 +308,17 @@ impl OverlapOracle {
         if !self.compared.insert((reader, writer)) {
             return;
         }
-        let Some(read) = self.rings.get(&reader) else { return };
-        let Some(written) = self.rings.get(&writer) else { return };
+        let Some(read) = self.rings.get(&reader) else {
+            return;
+        };
+        let Some(written) = self.rings.get(&writer) else {
+            return;
+        };
         // A bucket may have fewer than N homes, and each count gives different sets, so check all of them.
         findings.count(Promise::Overlap, 1);
-        let Some(partition) = (1..=snapshot.n).find_map(|n| find_gap(read, written, n)) else { return };
+        let Some(partition) = (1..=snapshot.n).find_map(|n| find_gap(read, written, n)) else {
+            return;
+        };
         if self.is_contested {
             return findings.exempt(Exemption::RivalRings);
         }
@@ -301,8 +341,14 @@ impl AckedWrites {
     }
 
     fn find_missing(&self, truth: &Truth, shown: &WriteSet, homes: usize) -> Option<WriteId> {
-        let met = self.by_homes.iter().enumerate().filter(|(acked, _)| acked + homes > usize::from(self.n));
-        let place = met.into_iter().find_map(|(_, writes)| writes.without(shown).next())?;
+        let met = self
+            .by_homes
+            .iter()
+            .enumerate()
+            .filter(|(acked, _)| acked + homes > usize::from(self.n));
+        let place = met
+            .into_iter()
+            .find_map(|(_, writes)| writes.without(shown).next())?;
         truth.write_at(self.example?, place)
     }
 }
@@ -311,8 +357,15 @@ impl AckedWrites {
 /// in-flight ones. In-flight gets do not matter, because a get need not return a put that started after it.
 fn rings_in_use(snapshot: &ClusterSnapshot<'_>) -> (BTreeSet<RingVersion>, BTreeSet<RingVersion>) {
     let all: Vec<_> = snapshot.statuses().filter(|status| status.serves()).collect();
-    let newest = all.iter().map(|status| status.cluster()).max_by_key(|cluster| cluster.ring.version());
-    let gone = |node| newest.and_then(|newest| newest.status(node)).is_some_and(|status| status.is_gone());
+    let newest = all
+        .iter()
+        .map(|status| status.cluster())
+        .max_by_key(|cluster| cluster.ring.version());
+    let gone = |node| {
+        newest
+            .and_then(|newest| newest.status(node))
+            .is_some_and(|status| status.is_gone())
+    };
     let there = all.iter().filter(|status| !gone(status.node()));
     let pairs = there.map(|status| (status.cluster().ring.version(), status.oldest_ring()));
     let (readers, oldest): (BTreeSet<_>, BTreeSet<_>) = pairs.unzip();
@@ -327,7 +380,9 @@ fn count_homes(homes: &[NodeId], by: &[NodeId]) -> usize {
 fn find_gap(reader: &Ring, writer: &Ring, n: u8) -> Option<Partition> {
     (0..reader.partitions()).map(Partition).find(|partition| {
         let read = reader.read_homes(*partition, n);
-        !writer.write_home_sets(*partition, n).any(|set| set.iter().all(|home| read.contains(home)))
+        !writer
+            .write_home_sets(*partition, n)
+            .any(|set| set.iter().all(|home| read.contains(home)))
     })
 }
 
@@ -379,7 +434,11 @@ mod tests {
             acked.find_missing(snapshot.truth, &places, homes)
         };
         assert_eq!(find_missing(&[first], 2), Some(second));
-        assert_eq!(find_missing(&[first], 1), None, "2 + 1 homes of 3 need not overlap");
+        assert_eq!(
+            find_missing(&[first], 1),
+            None,
+            "2 + 1 homes of 3 need not overlap"
+        );
         assert_eq!(find_missing(&[first, second], 3), None);
     }
 }

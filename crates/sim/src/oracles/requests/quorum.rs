@@ -91,7 +91,9 @@ impl QuorumOracle {
     ) {
         let at_ns = snapshot.at_ns;
         let key = request.key.clone();
-        let Some(status) = snapshot.status(node) else { return };
+        let Some(status) = snapshot.status(node) else {
+            return;
+        };
         if !status.serves() || snapshot.process(node).config.compares_clocks {
             self.waiting.insert((node, request.call), request.op.clone());
         }
@@ -99,11 +101,26 @@ impl QuorumOracle {
         if let ClientOp::Get(_) = request.op {
             self.gets.insert(
                 (node, request.call),
-                PendingGet { at_ns, key, needs, notfound_ok, answers: Vec::new(), digests: Vec::new() },
+                PendingGet {
+                    at_ns,
+                    key,
+                    needs,
+                    notfound_ok,
+                    answers: Vec::new(),
+                    digests: Vec::new(),
+                },
             );
         } else {
             self.first_received.get_or_insert_with(id, || at_ns);
-            self.puts.insert((node, request.call), PendingPut { at_ns, request: id, key, needs });
+            self.puts.insert(
+                (node, request.call),
+                PendingPut {
+                    at_ns,
+                    request: id,
+                    key,
+                    needs,
+                },
+            );
         }
     }
 
@@ -113,9 +130,12 @@ impl QuorumOracle {
         if self.waiting.is_empty() {
             return;
         }
-        let Some(status) = snapshot.status(node).filter(|status| status.serves()) else { return };
-        for (call, op) in
-            self.waiting.extract_if((node, CallId(0))..=(node, CallId(u64::MAX)), |(_, call), _| {
+        let Some(status) = snapshot.status(node).filter(|status| status.serves()) else {
+            return;
+        };
+        for (call, op) in self
+            .waiting
+            .extract_if((node, CallId(0))..=(node, CallId(u64::MAX)), |(_, call), _| {
                 !status.is_waiting(*call)
             })
         {
@@ -175,20 +195,35 @@ impl QuorumOracle {
     pub fn check_put(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
-        NodeKnowledge { losses, replica_requests, reaped_tombstones }: &NodeKnowledge,
+        NodeKnowledge {
+            losses,
+            replica_requests,
+            reaped_tombstones,
+        }: &NodeKnowledge,
         node: NodeId,
         put: PendingPut,
         answer: &Answer,
         findings: &mut Findings,
     ) -> Option<PendingPut> {
-        let PendingPut { at_ns: received_ns, request, key, needs } = put;
+        let PendingPut {
+            at_ns: received_ns,
+            request,
+            key,
+            needs,
+        } = put;
         let at_ns = self.first_received.get(&request).copied().unwrap_or(received_ns);
         let dot = answer.dot?;
-        let earlier = self.responses.get_or_insert_with(request, || Vec::with_capacity(1));
+        let earlier = self
+            .responses
+            .get_or_insert_with(request, || Vec::with_capacity(1));
         // Nodes may have changed roles since an earlier response, but there must still be enough of them for
         // a retry.
         let is_enough = answer.by.len() >= needs.total.max(needs.homes);
-        if is_enough && earlier.iter().any(|(first, by)| (*first, by) == (dot, &answer.by)) {
+        if is_enough
+            && earlier
+                .iter()
+                .any(|(first, by)| (*first, by) == (dot, &answer.by))
+        {
             return None;
         }
         earlier.push((dot, answer.by.clone()));
@@ -196,7 +231,14 @@ impl QuorumOracle {
         // time.
         let state = &answer.siblings;
         let hides_versions = answer.seen.is_some() && findings.one_value.contains(&key);
-        let shown = (state, if hides_versions { Policy::OneValue } else { Policy::KeepSiblings });
+        let shown = (
+            state,
+            if hides_versions {
+                Policy::OneValue
+            } else {
+                Policy::KeepSiblings
+            },
+        );
         let has_acknowledged = |by| replica_requests.has_acknowledged(node, by, &key, shown);
         let homes = snapshot.first_homes(&key, needs.n);
         // A node answers a retry with its first response, even after the write was deleted and reaped.
@@ -212,11 +254,21 @@ impl QuorumOracle {
         findings.count(Promise::QuorumTruth, 1);
         if let Some(problem) = find_quorum_problem(needs, &homes, &answer.by) {
             findings.add(Promise::QuorumTruth, facts(&problem), || sentence(problem));
-            return Some(PendingPut { at_ns, request, key, needs });
+            return Some(PendingPut {
+                at_ns,
+                request,
+                key,
+                needs,
+            });
         }
         let problem = find_missing_write(snapshot.truth, request, dot, state).or_else(|| {
             answer.by.iter().find_map(|&by| {
-                let claim = Claim { node: by, key: &key, state, since_ns: at_ns };
+                let claim = Claim {
+                    node: by,
+                    key: &key,
+                    state,
+                    since_ns: at_ns,
+                };
                 if by != node && !has_acknowledged(by) {
                     Some(format!("{by} has not confirmed it to {node}"))
                 } else if !is_reaped && !claim.holds(snapshot, losses) {
@@ -227,10 +279,21 @@ impl QuorumOracle {
             })
         });
         if let Some(problem) = problem {
-            let missing = if has_seen(state, dot) { Missing::State(state) } else { Missing::Dot(dot) };
-            findings.add_missing(Promise::QuorumTruth, &key, missing, facts(&problem), || sentence(problem));
+            let missing = if has_seen(state, dot) {
+                Missing::State(state)
+            } else {
+                Missing::Dot(dot)
+            };
+            findings.add_missing(Promise::QuorumTruth, &key, missing, facts(&problem), || {
+                sentence(problem)
+            });
         }
-        Some(PendingPut { at_ns, request, key, needs })
+        Some(PendingPut {
+            at_ns,
+            request,
+            key,
+            needs,
+        })
     }
 
     pub fn on_get_response(
@@ -241,7 +304,9 @@ impl QuorumOracle {
         losses: &Losses,
         findings: &mut Findings,
     ) {
-        let Some(mut get) = self.gets.remove(&(node, call)) else { return };
+        let Some(mut get) = self.gets.remove(&(node, call)) else {
+            return;
+        };
         let Some(answer) = answer else { return };
         let n = snapshot.replicas_of_get(node, &get.key);
         findings.skip_if(n != get.needs.n, Skip::ClusterChanged);
@@ -251,8 +316,9 @@ impl QuorumOracle {
         let keeps_one_value = findings.one_value.contains(&get.key);
         if let Some(problem) = find_get_problem(losses, snapshot.truth, &get, &homes, answer, keeps_one_value)
         {
-            let facts =
-                found(ViolationKind::ShortReadQuorum, node, snapshot.at_ns).key(&get.key).detail(&problem);
+            let facts = found(ViolationKind::ShortReadQuorum, node, snapshot.at_ns)
+                .key(&get.key)
+                .detail(&problem);
             findings.add(Promise::QuorumTruth, facts, || {
                 describe(snapshot.at_ns, node, &get.key, None, answer, &problem)
             });
@@ -286,19 +352,42 @@ fn needs_of(op: &ClientOp, props: &EffectiveProps) -> (QuorumNeeds, bool) {
             needs.total = needs.total.max(with(or(options.dw, props.dw)).homes);
             (needs, options.node_confirms, false)
         }
-        &ClientOp::Get(ReadOptions { n, r, pr, sloppy, node_confirms, notfound_ok, .. }) => {
+        &ClientOp::Get(ReadOptions {
+            n,
+            r,
+            pr,
+            sloppy,
+            node_confirms,
+            notfound_ok,
+            ..
+        }) => {
             let needs = quorum_needs(n.unwrap_or(props.n), r, props.r, or(pr, props.pr), sloppy);
             (needs, node_confirms, notfound_ok.unwrap_or(props.notfound_ok))
         }
     };
-    needs.total = needs.total.max(node_confirms.unwrap_or(props.node_confirms.min(needs.n)).into());
+    needs.total = needs
+        .total
+        .max(node_confirms.unwrap_or(props.node_confirms.min(needs.n)).into());
     (needs, notfound_ok)
 }
 
 /// Returns the quorum of `op` without asking the core, or `None` if it exceeds the number of homes.
 pub fn requested_needs(status: &cartwheel_core::Status<'_>, key: &Key, op: &ClientOp) -> Option<Needs> {
-    let (QuorumNeeds { n, total, homes, sloppy }, _) = needs_of(op, &props_of(op, status, key));
-    (total.max(homes) <= n.into()).then_some(Needs { n, total: total as u8, homes: homes as u8, sloppy })
+    let (
+        QuorumNeeds {
+            n,
+            total,
+            homes,
+            sloppy,
+        },
+        _,
+    ) = needs_of(op, &props_of(op, status, key));
+    (total.max(homes) <= n.into()).then_some(Needs {
+        n,
+        total: total as u8,
+        homes: homes as u8,
+        sloppy,
+    })
 }
 
 /// Returns what a request needs if the key has `n` homes. `default` applies if the request does not set a
@@ -306,41 +395,73 @@ pub fn requested_needs(status: &cartwheel_core::Status<'_>, key: &Key, op: &Clie
 fn quorum_needs(n: u8, quorum: Quorum, default: Quorum, homes: Option<Quorum>, sloppy: bool) -> QuorumNeeds {
     let resolve = |quorum: Quorum, default| quorum.resolve(default, n).map_or(usize::MAX, usize::from);
     // If a bucket has fewer homes than the default quorum, all of its homes are enough.
-    let default = if let Quorum::Count(count) = default { Quorum::Count(count.min(n)) } else { default };
+    let default = if let Quorum::Count(count) = default {
+        Quorum::Count(count.min(n))
+    } else {
+        default
+    };
     let homes = match homes {
         None | Some(Quorum::Default) => 0,
         Some(Quorum::Count(count)) => count.min(n).into(),
         Some(homes) => resolve(homes, Quorum::Majority),
     };
-    QuorumNeeds { n, total: resolve(quorum, default), homes, sloppy }
+    QuorumNeeds {
+        n,
+        total: resolve(quorum, default),
+        homes,
+        sloppy,
+    }
 }
 
 /// Returns the properties that apply to `op`. After N is raised, gets do not ask the new homes until those
 /// have fetched their data.
 fn props_of(op: &ClientOp, status: &cartwheel_core::Status<'_>, key: &Key) -> EffectiveProps {
     let props = status.effective_props_of_key(key);
-    let n_max = if let ClientOp::Get(_) = op { status.cluster().homes_per_get() } else { props.n };
-    EffectiveProps { n: props.n.min(n_max), ..props }
+    let n_max = if let ClientOp::Get(_) = op {
+        status.cluster().homes_per_get()
+    } else {
+        props.n
+    };
+    EffectiveProps {
+        n: props.n.min(n_max),
+        ..props
+    }
 }
 
 impl QuorumNeeds {
     /// Relaxes the requirements if the number of homes has changed in the meantime, because the node may have
     /// used either.
     fn relaxed_for(self, n: u8) -> Self {
-        if n == self.n { self } else { Self { n: n.max(self.n), total: 1, homes: 0, ..self } }
+        if n == self.n {
+            self
+        } else {
+            Self {
+                n: n.max(self.n),
+                total: 1,
+                homes: 0,
+                ..self
+            }
+        }
     }
 }
 
 fn describe(at_ns: u64, node: NodeId, key: &Key, dot: Option<Dot>, answer: &Answer, problem: &str) -> String {
     let what = dot.map_or_else(|| "a read".to_string(), |dot| format!("the write {dot}"));
     let at = seconds(at_ns);
-    let by = if answer.by.is_empty() { "no node".into() } else { join(&answer.by, "+") };
+    let by = if answer.by.is_empty() {
+        "no node".into()
+    } else {
+        join(&answer.by, "+")
+    };
     format!("{node} responded to {what} of {key} at {at}, with a quorum of {by}, but {problem}")
 }
 
 /// Describes the problem if `by` contains too few nodes, one node twice, or a node with the wrong role.
 fn find_quorum_problem(needs: QuorumNeeds, homes: &[NodeId], by: &[NodeId]) -> Option<String> {
-    let repeated = by.iter().enumerate().find(|(index, node)| by[..*index].contains(node));
+    let repeated = by
+        .iter()
+        .enumerate()
+        .find(|(index, node)| by[..*index].contains(node));
     let at_homes = by.iter().filter(|node| homes.contains(node)).count();
     if let Some((_, node)) = repeated {
         Some(format!("{node} is counted twice"))
@@ -357,8 +478,11 @@ fn find_quorum_problem(needs: QuorumNeeds, homes: &[NodeId], by: &[NodeId]) -> O
 
 /// Describes the problem if `state` neither contains the write nor has seen it.
 fn find_missing_write(truth: &Truth, request: RequestId, dot: Dot, state: &Siblings) -> Option<String> {
-    let knows =
-        || truth.of_request(request).is_some_and(|write| truth.is_among(write, &truth.known_in(state)));
+    let knows = || {
+        truth
+            .of_request(request)
+            .is_some_and(|write| truth.is_among(write, &truth.known_in(state)))
+    };
     (!has_seen(state, dot) && !knows()).then(|| "the response has neither this write nor a later one".into())
 }
 
@@ -371,12 +495,15 @@ pub fn check_n_in_force(
     answer: &Answer,
     findings: &mut Findings,
 ) {
-    let Some(cluster) = snapshot.status(node).map(|status| status.cluster()) else { return };
+    let Some(cluster) = snapshot.status(node).map(|status| status.cluster()) else {
+        return;
+    };
     let w = snapshot.process(node).config.w;
     let n = cluster.homes_per_get();
     let copies = answer.by.len();
     if cluster.props.is_empty()
-        && w.resolve(cartwheel_core::Quorum::Majority, n).is_ok_and(|w| copies < w.into())
+        && w.resolve(cartwheel_core::Quorum::Majority, n)
+            .is_ok_and(|w| copies < w.into())
     {
         let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
         findings.add(Promise::QuorumTruth, facts, || {
@@ -398,11 +525,25 @@ fn find_get_problem(
     answer: &Answer,
     keeps_one_value: bool,
 ) -> Option<String> {
-    let PendingGet { needs, notfound_ok, answers, digests, .. } = get;
+    let PendingGet {
+        needs,
+        notfound_ok,
+        answers,
+        digests,
+        ..
+    } = get;
     // Without `notfound_ok`, the homes may all have nothing. The response is then empty, and R does not
     // matter.
     let is_last_word = !notfound_ok && answer.siblings.is_empty();
-    let needs = if is_last_word { QuorumNeeds { total: 0, homes: 0, ..*needs } } else { *needs };
+    let needs = if is_last_word {
+        QuorumNeeds {
+            total: 0,
+            homes: 0,
+            ..*needs
+        }
+    } else {
+        *needs
+    };
     // An attempt's timestamp does not count once a later attempt has superseded it.
     let latest = |state: &Siblings| {
         let seen = answer.context().0;
@@ -415,7 +556,10 @@ fn find_get_problem(
     // Nor does that of a version which another reply supersedes, although the response may hide its successor.
     let is_outranked = |held: &Siblings| {
         let received = || answers.iter().flat_map(|(_, other)| other.versions());
-        let rest = held.versions().iter().filter(|old| !received().any(|new| new.past.contains(old.dot)));
+        let rest = held
+            .versions()
+            .iter()
+            .filter(|old| !received().any(|new| new.past.contains(old.dot)));
         latest(&answer.siblings) >= latest(&Siblings::from_versions(rest.cloned().collect()))
     };
     let has_copy = |by: &NodeId| {
@@ -426,15 +570,32 @@ fn find_get_problem(
     let is_unsupported = |by: &&NodeId| {
         let counts_empty = *notfound_ok && has_witness;
         !answers.iter().any(|(node, held)| {
-            let has_digest = || digests.iter().any(|(node, digest)| node == *by && *digest == held.digest());
+            let has_digest = || {
+                digests
+                    .iter()
+                    .any(|(node, digest)| node == *by && *digest == held.digest())
+            };
             (node == *by || has_digest())
                 && (counts_empty || !held.is_empty())
-                && (covers(truth, &answer.siblings, &losses.without_spent(truth, &get.key, held))
-                    || (keeps_one_value && is_outranked(held)))
+                && (covers(
+                    truth,
+                    &answer.siblings,
+                    &losses.without_spent(truth, &get.key, held),
+                ) || (keeps_one_value && is_outranked(held)))
         })
     };
-    let is_known = |dot| answers.iter().any(|(_, held)| held.versions().iter().any(|held| held.dot == dot));
-    let find_invented = || answer.siblings.versions().iter().find(|version| !is_known(version.dot));
+    let is_known = |dot| {
+        answers
+            .iter()
+            .any(|(_, held)| held.versions().iter().any(|held| held.dot == dot))
+    };
+    let find_invented = || {
+        answer
+            .siblings
+            .versions()
+            .iter()
+            .find(|version| !is_known(version.dot))
+    };
     find_quorum_problem(needs, homes, &answer.by)
         .or_else(|| {
             let by = answer.by.iter().find(is_unsupported)?;
@@ -451,7 +612,12 @@ mod tests {
     const HOMES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
     fn needs(total: usize, homes: usize, sloppy: bool) -> QuorumNeeds {
-        QuorumNeeds { n: 3, total, homes, sloppy }
+        QuorumNeeds {
+            n: 3,
+            total,
+            homes,
+            sloppy,
+        }
     }
 
     #[test]
@@ -470,17 +636,39 @@ mod tests {
     #[test]
     fn each_node_counts_once_and_fallbacks_do_not_count_as_homes() {
         assert_eq!(problem(needs(2, 0, true), &[1, 4]), None);
-        assert_eq!(problem(needs(2, 0, true), &[1, 1]).unwrap(), "n1 is counted twice");
-        assert_eq!(problem(needs(2, 0, true), &[1]).unwrap(), "the request needs 2 nodes");
-        assert_eq!(problem(needs(2, 2, true), &[1, 4]).unwrap(), "the request needs 2 homes, not 1");
-        assert_eq!(problem(needs(2, 0, false), &[1, 4]).unwrap(), "one of them is not a home of the key");
+        assert_eq!(
+            problem(needs(2, 0, true), &[1, 1]).unwrap(),
+            "n1 is counted twice"
+        );
+        assert_eq!(
+            problem(needs(2, 0, true), &[1]).unwrap(),
+            "the request needs 2 nodes"
+        );
+        assert_eq!(
+            problem(needs(2, 2, true), &[1, 4]).unwrap(),
+            "the request needs 2 homes, not 1"
+        );
+        assert_eq!(
+            problem(needs(2, 0, false), &[1, 4]).unwrap(),
+            "one of them is not a home of the key"
+        );
     }
 
     fn get(notfound_ok: bool, answers: &[(u64, &Siblings)]) -> PendingGet {
-        let answers = answers.iter().map(|(node, held)| (NodeId(*node), (*held).clone())).collect();
+        let answers = answers
+            .iter()
+            .map(|(node, held)| (NodeId(*node), (*held).clone()))
+            .collect();
         let needs = needs(2, 0, true);
         let digests = Vec::new();
-        PendingGet { at_ns: 0, key: key(), needs, notfound_ok, answers, digests }
+        PendingGet {
+            at_ns: 0,
+            key: key(),
+            needs,
+            notfound_ok,
+            answers,
+            digests,
+        }
     }
 
     fn read(get: &PendingGet, siblings: &Siblings, by: &[u64]) -> Option<String> {
@@ -490,7 +678,12 @@ mod tests {
             &Truth::default(),
             get,
             &HOMES,
-            &Answer { siblings: siblings.clone(), seen: None, dot: None, by },
+            &Answer {
+                siblings: siblings.clone(),
+                seen: None,
+                dot: None,
+                by,
+            },
             false,
         )
     }
@@ -506,11 +699,18 @@ mod tests {
         assert_eq!(read(&both, &old, &[1, 2]).unwrap(), hidden);
         let mut one = get(true, &[(1, &new)]);
         one.digests.push((NodeId(2), old.digest()));
-        assert_eq!(read(&one, &new, &[1, 2]).unwrap(), hidden, "no node has sent the state with this digest");
+        assert_eq!(
+            read(&one, &new, &[1, 2]).unwrap(),
+            hidden,
+            "no node has sent the state with this digest"
+        );
         one.digests.push((NodeId(2), new.digest()));
         assert_eq!(read(&one, &new, &[1, 2]), None);
         let invented = get(true, &[(1, &none), (2, &none)]);
-        assert_eq!(read(&invented, &old, &[1, 2]).unwrap(), "no node has sent it n1.1.1:1");
+        assert_eq!(
+            read(&invented, &old, &[1, 2]).unwrap(),
+            "no node has sent it n1.1.1:1"
+        );
     }
 
     #[test]
@@ -522,11 +722,19 @@ mod tests {
             let both = siblings(&[shown.clone(), version(dot(3, 1), past_of_hidden, 3)]);
             let get = get(true, &[(1, &both), (2, &siblings(std::slice::from_ref(&later)))]);
             let siblings = siblings(std::slice::from_ref(&shown));
-            let answer = Answer { siblings, seen: None, dot: None, by: HOMES[..2].to_vec() };
+            let answer = Answer {
+                siblings,
+                seen: None,
+                dot: None,
+                by: HOMES[..2].to_vec(),
+            };
             find_get_problem(&Losses::default(), &Truth::default(), &get, &HOMES, &answer, true)
         };
         assert_eq!(problem(&[later.dot]), None);
-        assert_eq!(problem(&[]).unwrap(), "n2 has sent no reply that the response contains");
+        assert_eq!(
+            problem(&[]).unwrap(),
+            "n2 has sent no reply that the response contains"
+        );
     }
 
     #[test]
@@ -534,7 +742,10 @@ mod tests {
         let state = siblings(&[version(dot(1, 2), &[dot(1, 1)], 2)]);
         let problem = |dot| find_missing_write(&Truth::default(), RequestId(1), dot, &state);
         assert_eq!((problem(dot(1, 2)), problem(dot(1, 1))), (None, None));
-        assert_eq!(problem(dot(2, 1)).unwrap(), "the response has neither this write nor a later one");
+        assert_eq!(
+            problem(dot(2, 1)).unwrap(),
+            "the response has neither this write nor a later one"
+        );
     }
 
     #[test]
@@ -548,6 +759,10 @@ mod tests {
         assert_eq!(read(&home, &some, &[1, 2]), None);
         let strict = get(false, &[(1, &some), (2, &none)]);
         assert!(read(&strict, &some, &[1, 2]).is_some(), "notfound_ok is off");
-        assert_eq!(read(&get(false, &[(1, &none)]), &none, &[]), None, "no home has the key");
+        assert_eq!(
+            read(&get(false, &[(1, &none)]), &none, &[]),
+            None,
+            "no home has the key"
+        );
     }
 }

@@ -24,18 +24,34 @@ impl RecoveryOracle {
     /// an earlier one.
     pub fn on_disk_lost(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
         self.0.remove(&node);
-        let others: Vec<_> = snapshot.statuses().filter(|status| status.node() != node).collect();
-        let is_known = others
-            .iter()
-            .all(|status| status.cluster().members.get(&node).is_some_and(|member| !member.boots.is_empty()));
-        let Some(ring) = others.first().map(|status| &status.cluster().ring).filter(|_| is_known) else {
+        let others: Vec<_> = snapshot
+            .statuses()
+            .filter(|status| status.node() != node)
+            .collect();
+        let is_known = others.iter().all(|status| {
+            status
+                .cluster()
+                .members
+                .get(&node)
+                .is_some_and(|member| !member.boots.is_empty())
+        });
+        let Some(ring) = others
+            .first()
+            .map(|status| &status.cluster().ring)
+            .filter(|_| is_known)
+        else {
             return;
         };
         // Nodes do not read from a home that has yet to receive the partition.
         let is_home = |partition: &Partition| {
-            ring.partition_preference_list(*partition, snapshot.n).homes().contains(&node)
+            ring.partition_preference_list(*partition, snapshot.n)
+                .homes()
+                .contains(&node)
         };
-        self.0.insert(node, (0..ring.partitions()).map(Partition).filter(is_home).collect());
+        self.0.insert(
+            node,
+            (0..ring.partitions()).map(Partition).filter(is_home).collect(),
+        );
     }
 
     /// Marks the partitions in the store's gaps as lost, in addition to those that `node` had not fetched
@@ -51,9 +67,16 @@ impl RecoveryOracle {
     /// Treats a start as the node's first if the cluster is still being founded, and all peers have crashed before
     /// they saved that it had a disk.
     pub fn on_start(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
-        let mut saved = snapshot.processes.iter().filter_map(|process| process.disk.cluster.as_deref());
+        let mut saved = snapshot
+            .processes
+            .iter()
+            .filter_map(|process| process.disk.cluster.as_deref());
         let is_unaware = |cluster: &Cluster| {
-            cluster.id().is_none() && cluster.members.get(&node).is_none_or(|member| member.boots.is_empty())
+            cluster.id().is_none()
+                && cluster
+                    .members
+                    .get(&node)
+                    .is_none_or(|member| member.boots.is_empty())
         };
         let is_forgotten = self.0.contains_key(&node)
             && saved.all(is_unaware)
@@ -90,7 +113,10 @@ impl RecoveryOracle {
 
     /// Checks that `ok-to-stop` did not approve while another member was down or still missing lost data.
     pub fn on_stop_allowed(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
-        let mut members = snapshot.status(node).into_iter().flat_map(|status| status.cluster().active());
+        let mut members = snapshot
+            .status(node)
+            .into_iter()
+            .flat_map(|status| status.cluster().active());
         let is_missing = |other| {
             snapshot.status(other).is_none() || self.0.get(&other).is_some_and(|lost| !lost.is_empty())
         };
@@ -114,7 +140,9 @@ impl RecoveryOracle {
         findings: &mut Findings,
     ) {
         if self.lacks(snapshot, node, key) {
-            let facts = found(ViolationKind::EmptyAfterLoss, node, snapshot.at_ns).key(key).peer(number(to));
+            let facts = found(ViolationKind::EmptyAfterLoss, node, snapshot.at_ns)
+                .key(key)
+                .peer(number(to));
             findings.add(Promise::QuorumTruth, facts, || {
                 let at = seconds(snapshot.at_ns);
                 format!(

@@ -56,14 +56,18 @@ impl RegularOracle {
         write: WriteId,
         by: &[NodeId],
     ) {
-        let Some(place) = snapshot.truth.place(write) else { return };
+        let Some(place) = snapshot.truth.place(write) else {
+            return;
+        };
         let homes = snapshot.homes(key);
         let of_key = self.acked.get_or_default(key.clone());
         for home in by.iter().filter(|node| homes.contains(node)) {
-            let index = of_key.binary_search_by_key(home, |(home, _)| *home).unwrap_or_else(|index| {
-                of_key.insert(index, (*home, Arc::default()));
-                index
-            });
+            let index = of_key
+                .binary_search_by_key(home, |(home, _)| *home)
+                .unwrap_or_else(|index| {
+                    of_key.insert(index, (*home, Arc::default()));
+                    index
+                });
             // Copy on write: a pending get keeps the writes that were acknowledged when it started.
             let acked = Arc::make_mut(&mut of_key[index].1);
             acked.example = acked.example.max(Some(write));
@@ -73,7 +77,14 @@ impl RegularOracle {
 
     pub fn on_get(&mut self, at_ns: u64, node: NodeId, call: CallId, key: &Key) {
         let acked = self.acked.get(key).cloned().unwrap_or_default();
-        self.gets.insert((node, call), PendingGet { at_ns, key: key.clone(), acked });
+        self.gets.insert(
+            (node, call),
+            PendingGet {
+                at_ns,
+                key: key.clone(),
+                acked,
+            },
+        );
     }
 
     pub fn on_get_response(
@@ -84,17 +95,26 @@ impl RegularOracle {
         reaped_tombstones: &ReapedTombstones,
         findings: &mut Findings,
     ) {
-        let Some(get) = self.gets.remove(&(node, call)) else { return };
+        let Some(get) = self.gets.remove(&(node, call)) else {
+            return;
+        };
         let Some(answer) = answer else { return };
         let shown = reaped_tombstones.shown_by(snapshot.truth, &get.key, &answer.siblings);
         // A node that is no longer a home answers like a fallback.
         let asked = snapshot.read_homes(node, &get.key);
         let has_answered = |home: &NodeId| answer.by.contains(home) && asked.contains(home);
-        findings.count(Promise::Regular, get.acked.iter().any(|(home, _)| has_answered(home)).into());
-        let missing = get.acked.iter().filter(|(home, _)| has_answered(home)).find_map(|(home, acked)| {
-            let place = acked.writes.without(&shown).next()?;
-            Some((snapshot.truth.write_at(acked.example?, place)?, home))
-        });
+        findings.count(
+            Promise::Regular,
+            get.acked.iter().any(|(home, _)| has_answered(home)).into(),
+        );
+        let missing = get
+            .acked
+            .iter()
+            .filter(|(home, _)| has_answered(home))
+            .find_map(|(home, acked)| {
+                let place = acked.writes.without(&shown).next()?;
+                Some((snapshot.truth.write_at(acked.example?, place)?, home))
+            });
         let Some((write, home)) = missing else { return };
         let facts = found(ViolationKind::StaleRead, node, snapshot.at_ns).write(write);
         findings.add_missing(Promise::Regular, &get.key, Missing::Write(write), facts, || {
@@ -156,10 +176,21 @@ mod tests {
         if let Some(node) = lost {
             oracle.on_copy_lost(NodeId(node), Some(&key));
         }
-        let versions: Vec<_> =
-            shown.iter().map(|request| version(dot(1, *request as u64), &[], *request)).collect();
-        let siblings = if versions.is_empty() { Siblings::default() } else { siblings(&versions) };
-        let answer = Answer { siblings, seen: None, dot: None, by: by.iter().copied().map(NodeId).collect() };
+        let versions: Vec<_> = shown
+            .iter()
+            .map(|request| version(dot(1, *request as u64), &[], *request))
+            .collect();
+        let siblings = if versions.is_empty() {
+            Siblings::default()
+        } else {
+            siblings(&versions)
+        };
+        let answer = Answer {
+            siblings,
+            seen: None,
+            dot: None,
+            by: by.iter().copied().map(NodeId).collect(),
+        };
         let snapshot = history.snapshot(3_000_000);
         oracle.on_get_response(
             &snapshot,
@@ -176,8 +207,10 @@ mod tests {
         assert_eq!(read(None, &[2], &[2, 3]), [] as [&str; 0]);
         assert_eq!(
             read(None, &[1], &[2, 3]),
-            ["a read of b/k that began at 0.002 s was answered by n3 at 0.003 s on behalf of n2+n3 \
-              without w2, which n2 had acknowledged before, or anything that had seen it"]
+            [
+                "a read of b/k that began at 0.002 s was answered by n3 at 0.003 s on behalf of n2+n3 \
+              without w2, which n2 had acknowledged before, or anything that had seen it"
+            ]
         );
         assert_eq!(read(None, &[], &[2, 3]).len(), 1);
     }

@@ -35,7 +35,9 @@ impl SavedStateOracle {
         output: &Output,
         findings: &mut Findings,
     ) {
-        let Output::Send { to, message } = output else { return };
+        let Output::Send { to, message } = output else {
+            return;
+        };
         let saved = || snapshot.disk(node).cluster.as_deref();
         let claim = match message {
             Message::Reap(ReapMessage::Ask { op, fence, .. }) => {
@@ -43,7 +45,9 @@ impl SavedStateOracle {
                 return;
             }
             Message::Reap(ReapMessage::Agree { op, keys, .. }) if !keys.is_empty() => {
-                let Some((_, fence)) = self.rounds.get(to).filter(|(round, _)| round == op) else { return };
+                let Some((_, fence)) = self.rounds.get(to).filter(|(round, _)| round == op) else {
+                    return;
+                };
                 if saved().map_or(0, |cluster| cluster.fence) >= *fence {
                     return;
                 }

@@ -50,10 +50,21 @@ impl ChangeLog {
         let may_be_void = mutation.is_none() && version.expiry != Expiry::NEVER;
         let namesakes = self.by_request.entry(version.request).or_default();
         namesakes.extend(mutation.is_some().then_some(index));
-        self.writes.push(LoggedWrite { at_ns, execution, mutation, is_acked: false, may_be_void });
+        self.writes.push(LoggedWrite {
+            at_ns,
+            execution,
+            mutation,
+            is_acked: false,
+            may_be_void,
+        });
         // Nodes may or may not take different updates with one ID for retries of each other.
-        if namesakes.iter().any(|other| self.writes[*other].op() != self.writes[index].op()) {
-            namesakes.iter().for_each(|other| self.writes[*other].execution.may_count_again = true);
+        if namesakes
+            .iter()
+            .any(|other| self.writes[*other].op() != self.writes[index].op())
+        {
+            namesakes
+                .iter()
+                .for_each(|other| self.writes[*other].execution.may_count_again = true);
         }
     }
 
@@ -64,7 +75,9 @@ impl ChangeLog {
     }
 
     pub fn on_copies_lost(&mut self, is_held: impl Fn(Dot) -> bool) {
-        self.writes.iter_mut().for_each(|write| write.may_be_void |= !is_held(write.execution.dot));
+        self.writes
+            .iter_mut()
+            .for_each(|write| write.may_be_void |= !is_held(write.execution.dot));
     }
 
     /// Notes whether `state` has expired versions. The `Expires` oracle checks whether they were due.
@@ -74,7 +87,10 @@ impl ChangeLog {
 
     pub fn requests_in(&self, state: &Siblings) -> Vec<RequestId> {
         let known = state.context().0;
-        let seen = self.writes.iter().filter(|write| known.contains(write.execution.dot));
+        let seen = self
+            .writes
+            .iter()
+            .filter(|write| known.contains(write.execution.dot));
         seen.map(|write| write.execution.request).collect()
     }
 
@@ -86,12 +102,17 @@ impl ChangeLog {
     pub fn history(&self, settings: &History, state: &Siblings, undone: &[RangeInclusive<u64>]) -> History {
         let known = state.context().0;
         let mut builder = HistoryBuilder::new(settings);
-        for write @ LoggedWrite { execution, mutation, .. } in &self.writes {
+        for write @ LoggedWrite {
+            execution, mutation, ..
+        } in &self.writes
+        {
             let took_effect = write.is_acked || known.contains(execution.dot);
             let may_be_reaped = mutation.is_none() || execution.expiry != Expiry::NEVER;
             let may_be_void = write.may_be_void || undone.iter().any(|period| period.contains(&write.at_ns));
             if took_effect || may_be_reaped {
-                let update = mutation.as_ref().map(|mutation| (&mutation.op, mutation.context.as_ref()));
+                let update = mutation
+                    .as_ref()
+                    .map(|mutation| (&mutation.op, mutation.context.as_ref()));
                 builder.add(execution, update, took_effect && !may_be_void);
             }
         }
@@ -100,7 +121,11 @@ impl ChangeLog {
 
     /// Returns the requests that may count again, once for each extra count.
     pub fn recounted(&self, history: &History) -> impl Iterator<Item = RequestId> {
-        let requests = history.writes().iter().map(|write| RequestId(write.name)).enumerate();
+        let requests = history
+            .writes()
+            .iter()
+            .map(|write| RequestId(write.name))
+            .enumerate();
         requests.filter_map(|(id, request)| {
             (self.by_request.get(&request)?.len() > 1 && history.may_count_again(id)).then_some(request)
         })
@@ -120,7 +145,10 @@ impl ChangeLog {
             );
         }
         let mismatches = history.check(&paths::reading(value.as_deref()), &now);
-        mismatches.iter().map(|mismatch| paths::describe(key, mismatch)).collect()
+        mismatches
+            .iter()
+            .map(|mismatch| paths::describe(key, mismatch))
+            .collect()
     }
 
     /// Returns the registers that `shown` would have with the elements whose fate is at least `min`.
@@ -129,11 +157,24 @@ impl ChangeLog {
             Some(Op::Hll { adds, .. }) => &adds[..],
             _ => &[],
         });
-        let adds = added.filter(|element| fates.get(&text(element)) >= Some(&min)).cloned().collect();
-        let mutation = Mutation { op: Op::Hll { precision: shown.precision(), adds }, context: None };
+        let adds = added
+            .filter(|element| fates.get(&text(element)) >= Some(&min))
+            .cloned()
+            .collect();
+        let mutation = Mutation {
+            op: Op::Hll {
+                precision: shown.precision(),
+                adds,
+            },
+            context: None,
+        };
         let mut value = DataType::new(Kind::Hll);
-        value.apply(&mutation, self.writes[0].execution.dot, RequestId(0)).expect("adds are never refused");
-        let State::Hll(hll) = value.state() else { unreachable!("an update keeps the kind") };
+        value
+            .apply(&mutation, self.writes[0].execution.dot, RequestId(0))
+            .expect("adds are never refused");
+        let State::Hll(hll) = value.state() else {
+            unreachable!("an update keeps the kind")
+        };
         hll.registers().to_vec()
     }
 }

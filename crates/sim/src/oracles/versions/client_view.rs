@@ -20,19 +20,30 @@ pub fn check(at_ns: u64, node: NodeId, key: &Key, answer: &Answer, findings: &mu
         return;
     }
     if let Some(problem) = find_problem(answer, &answer.clone().shown_to_client(RequestId(0))) {
-        let promise = if data_type_of(answer).is_some() { Promise::Merged } else { Promise::ContextTruth };
+        let promise = if data_type_of(answer).is_some() {
+            Promise::Merged
+        } else {
+            Promise::ContextTruth
+        };
         let facts = found(ViolationKind::Other, node, at_ns).key(key);
         findings.add(promise, facts, || {
-            format!("{node} answered a request for {key} at {}, and {problem}", seconds(at_ns))
+            format!(
+                "{node} answered a request for {key} at {}, and {problem}",
+                seconds(at_ns)
+            )
         });
     }
 }
 
 fn data_type_of(answer: &Answer) -> Option<Kind> {
-    answer.siblings.versions().iter().find_map(|version| match &version.value {
-        Value::DataType(value) => Some(value.kind()),
-        _ => None,
-    })
+    answer
+        .siblings
+        .versions()
+        .iter()
+        .find_map(|version| match &version.value {
+            Value::DataType(value) => Some(value.kind()),
+            _ => None,
+        })
 }
 
 fn find_problem(answer: &Answer, shown: &Answer) -> Option<String> {
@@ -44,7 +55,9 @@ fn find_problem(answer: &Answer, shown: &Answer) -> Option<String> {
     }
     let kind = data_type_of(answer);
     let shown = shown.siblings.versions();
-    let merged = kind.and_then(|kind| MergedValue::of(&answer.siblings, kind).value).map(Value::DataType);
+    let merged = kind
+        .and_then(|kind| MergedValue::of(&answer.siblings, kind).value)
+        .map(Value::DataType);
     if merged.is_some_and(|merged| shown.iter().all(|version| version.value != merged)) {
         return Some("the client did not get the merged value of the versions".into());
     }
@@ -54,20 +67,34 @@ fn find_problem(answer: &Answer, shown: &Answer) -> Option<String> {
         Value::DataType(_) => false,
     };
     let is_hidden = |version: &&Version| {
-        !shown.iter().any(|other| other.request == version.request && other.value == version.value)
+        !shown
+            .iter()
+            .any(|other| other.request == version.request && other.value == version.value)
     };
-    let hidden = answer.siblings.versions().iter().filter(is_needed).find(is_hidden)?;
-    Some(format!("the client did not get the sibling {}, which its context covers", hidden.dot))
+    let hidden = answer
+        .siblings
+        .versions()
+        .iter()
+        .filter(is_needed)
+        .find(is_hidden)?;
+    Some(format!(
+        "the client did not get the sibling {}, which its context covers",
+        hidden.dot
+    ))
 }
 
 /// Also compares what no client can see yet, such as deferred removes.
 fn merges_commute(answer: &Answer) -> bool {
-    answer.siblings.versions().windows(2).all(|pair| match (&pair[0].value, &pair[1].value) {
-        (Value::DataType(one), Value::DataType(other)) if one.kind() == other.kind() => {
-            one.merge(other) == other.merge(one)
-        }
-        _ => true,
-    })
+    answer
+        .siblings
+        .versions()
+        .windows(2)
+        .all(|pair| match (&pair[0].value, &pair[1].value) {
+            (Value::DataType(one), Value::DataType(other)) if one.kind() == other.kind() => {
+                one.merge(other) == other.merge(one)
+            }
+            _ => true,
+        })
 }
 
 #[cfg(test)]
@@ -78,7 +105,10 @@ mod tests {
     #[test]
     fn only_the_copy_of_a_write_may_be_hidden_and_the_context_must_cover_it() {
         let [first, other] = [version(dot(1, 1), &[], 1), version(dot(2, 1), &[], 2)];
-        let copy = Version { dot: dot(3, 1), ..first.clone() };
+        let copy = Version {
+            dot: dot(3, 1),
+            ..first.clone()
+        };
         let answer = |versions: &[Version], seen| Answer {
             siblings: siblings(versions),
             seen,

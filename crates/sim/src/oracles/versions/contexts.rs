@@ -40,11 +40,16 @@ impl ContextOracle {
     pub fn on_dot_issued(&mut self, truth: &Truth, key: &Key, dot: Dot, write: WriteId) {
         let Some(place) = truth.place(write) else { return };
         let of_key = self.writes.get_or_default(key.clone());
-        of_key.entry(dot.actor).or_default().push((dot.counter, write, place));
+        of_key
+            .entry(dot.actor)
+            .or_default()
+            .push((dot.counter, write, place));
     }
 
     pub fn on_stamped(&mut self, truth: &Truth, key: &Key, tombstones: &Siblings) {
-        self.stamped.get_or_default(key.clone()).join(&truth.known_in(tombstones));
+        self.stamped
+            .get_or_default(key.clone())
+            .join(&truth.known_in(tombstones));
     }
 
     /// Called when a coordinator turns `before` into `after`. Returns the spent tombstones that this replaced
@@ -56,15 +61,23 @@ impl ContextOracle {
         before: &Siblings,
         after: &Siblings,
     ) -> Option<WriteSet> {
-        let is_stamped = |write| self.stamped.get(key).is_some_and(|all| truth.is_among(write, all));
+        let is_stamped = |write| {
+            self.stamped
+                .get(key)
+                .is_some_and(|all| truth.is_among(write, all))
+        };
         let gone = before
             .versions()
             .iter()
             .filter(|version| version.value == Value::Tombstone && !after.versions().contains(version));
         let spent = gone.filter_map(|version| {
-            truth.of_version(version).filter(|write| version.has_expired() || is_stamped(*write))
+            truth
+                .of_version(version)
+                .filter(|write| version.has_expired() || is_stamped(*write))
         });
-        let mut unread = spent.filter(|write| !truth.is_among(*write, &truth.known_in(after))).peekable();
+        let mut unread = spent
+            .filter(|write| !truth.is_among(*write, &truth.known_in(after)))
+            .peekable();
         unread.peek()?;
         let spent = truth.known_to(unread);
         self.spent.get_or_default(key.clone()).join(&spent);
@@ -73,9 +86,16 @@ impl ContextOracle {
 
     /// Returns the writes by `last`'s actor with counters above `after`, up to and including `last`.
     pub fn writes_between(&self, key: &Key, after: u64, last: Dot) -> impl Iterator<Item = WriteId> {
-        let of_actor = self.writes.get(key).and_then(|writes| writes.get(&last.actor)).into_iter().flatten();
+        let of_actor = self
+            .writes
+            .get(key)
+            .and_then(|writes| writes.get(&last.actor))
+            .into_iter()
+            .flatten();
         let later = of_actor.rev().take_while(move |(counter, ..)| *counter > after);
-        later.filter(move |(counter, ..)| *counter <= last.counter).map(|(_, write, _)| *write)
+        later
+            .filter(move |(counter, ..)| *counter <= last.counter)
+            .map(|(_, write, _)| *write)
     }
 
     pub fn on_request(&mut self, node: NodeId, call: CallId, key: &Key) {
@@ -88,7 +108,9 @@ impl ContextOracle {
             .flatten()
             .for_each(|writes| writes.forget_before(floor));
         if let Some(of_key) = self.writes.get_mut(key) {
-            of_key.values_mut().for_each(|writes| writes.retain(|(.., place)| *place >= floor));
+            of_key
+                .values_mut()
+                .for_each(|writes| writes.retain(|(.., place)| *place >= floor));
             of_key.retain(|_, writes| !writes.is_empty());
         }
     }
@@ -104,7 +126,9 @@ impl ContextOracle {
         answer: Option<&Answer>,
         findings: &mut Findings,
     ) {
-        let Some(key) = self.calls.remove(&call) else { return };
+        let Some(key) = self.calls.remove(&call) else {
+            return;
+        };
         let Some(answer) = answer else { return };
         client_view::check(snapshot.at_ns, call.0, &key, answer, findings);
         // The context of a single-value bucket is meant to cover the versions it hides.
@@ -115,7 +139,9 @@ impl ContextOracle {
         }
         findings.count(Promise::ContextTruth, 1);
         if let Some((dot, write)) = self.find_unknown_write(snapshot.truth, &key, answer) {
-            let facts = found(ViolationKind::Other, call.0, snapshot.at_ns).key(&key).write(write);
+            let facts = found(ViolationKind::Other, call.0, snapshot.at_ns)
+                .key(&key)
+                .write(write);
             findings.add(Promise::ContextTruth, facts, || {
                 let at = seconds(snapshot.at_ns);
                 format!(
@@ -132,12 +158,21 @@ impl ContextOracle {
     fn find_unknown_write(&self, truth: &Truth, key: &Key, answer: &Answer) -> Option<(Dot, WriteId)> {
         let writes = self.writes.get(key)?;
         let mut known = truth.known_in(&answer.siblings);
-        self.spent.get(key).into_iter().for_each(|spent| known.join(spent));
+        self.spent
+            .get(key)
+            .into_iter()
+            .for_each(|spent| known.join(spent));
         answer.context().0.entries().iter().find_map(|covered| {
             let of_actor = writes.get(&covered.actor)?.iter();
             let mut within = of_actor.filter(|(counter, ..)| *counter <= covered.counter);
             let (counter, write, _) = within.find(|(.., place)| !known.contains(*place))?;
-            Some((Dot { counter: *counter, ..*covered }, *write))
+            Some((
+                Dot {
+                    counter: *counter,
+                    ..*covered
+                },
+                *write,
+            ))
         })
     }
 }
@@ -164,7 +199,12 @@ mod tests {
         oracle.on_request(NodeId(3), CallId(1), &key());
         let siblings = siblings(&[version(dot(1, 2), &[dot(1, 1)], 2)]);
         let seen = Some(Context(seen.iter().copied().collect()));
-        let answer = Answer { siblings, seen, dot: None, by: Vec::new() };
+        let answer = Answer {
+            siblings,
+            seen,
+            dot: None,
+            by: Vec::new(),
+        };
         oracle.on_response(
             &history.snapshot(2_000_000),
             (NodeId(3), CallId(1)),
@@ -179,8 +219,10 @@ mod tests {
         assert_eq!(check_context(&[dot(1, 2)]), [] as [&str; 0]);
         assert_eq!(
             check_context(&[dot(1, 2), dot(2, 1)]),
-            ["n3 answered a request for b/k at 0.002 s with a context that covers w3 (n2.1.1:1), which \
-              the answer neither shows nor replaces"]
+            [
+                "n3 answered a request for b/k at 0.002 s with a context that covers w3 (n2.1.1:1), which \
+              the answer neither shows nor replaces"
+            ]
         );
     }
 }

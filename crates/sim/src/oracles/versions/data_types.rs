@@ -58,7 +58,12 @@ impl DataTypeOracle {
         let mut settings = History::default();
         settings.names_remembered = limits.names_max;
         settings.retries_remembered = limits.retries_max.min(RETRIES_MIN);
-        Self { converges: scenario.cluster.converges(), lineage, settings, ..Self::default() }
+        Self {
+            converges: scenario.cluster.converges(),
+            lineage,
+            settings,
+            ..Self::default()
+        }
     }
 
     /// Records that a coordinator holding `before` created `version`.
@@ -70,10 +75,16 @@ impl DataTypeOracle {
 
     /// Called when a fault destroys copies of the keys that satisfy `is_hit`.
     pub fn on_copies_lost(&mut self, snapshot: &ClusterSnapshot<'_>, is_hit: impl Fn(&Key) -> bool) {
-        for (change, key) in
-            snapshot.truth.changes().iter().filter(|(change, key)| change.is_acked && is_hit(key))
+        for (change, key) in snapshot
+            .truth
+            .changes()
+            .iter()
+            .filter(|(change, key)| change.is_acked && is_hit(key))
         {
-            if !self.dots(change).any(|dot| snapshot.readable_copies(key).any(|held| has_seen(held, dot))) {
+            if !self
+                .dots(change)
+                .any(|dot| snapshot.readable_copies(key).any(|held| has_seen(held, dot)))
+            {
                 self.destroyed.insert(change.request);
             }
         }
@@ -89,15 +100,21 @@ impl DataTypeOracle {
         let has_any = |executions: &[Execution], dots: &BTreeSet<Dot>| {
             executions.iter().any(|execution| dots.contains(&execution.dot))
         };
-        let expired =
-            self.executions.iter().filter(|(_, all)| has_any(all, &mortal) && !has_any(all, &living));
+        let expired = self
+            .executions
+            .iter()
+            .filter(|(_, all)| has_any(all, &mortal) && !has_any(all, &living));
         self.expired = expired.map(|(request, _)| *request).collect();
         // A client that reads an add as expired has still seen it, and removes it along with its field.
         for (remove, _) in changes {
-            let Some(Effect::Remove(field, None)) = effect(&remove.op) else { continue };
+            let Some(Effect::Remove(field, None)) = effect(&remove.op) else {
+                continue;
+            };
             for (add, _) in changes.iter().filter(|(add, _)| add.key == remove.key) {
                 if matches!(effect(&add.op), Some(Effect::Add(path, _)) if path == field)
-                    && self.dots(add).any(|dot| mortal.contains(&dot) && had_read(remove, dot))
+                    && self
+                        .dots(add)
+                        .any(|dot| mortal.contains(&dot) && had_read(remove, dot))
                 {
                     self.expired.insert(add.request);
                 }
@@ -106,12 +123,20 @@ impl DataTypeOracle {
     }
 
     pub fn finish(&mut self, snapshot: &ClusterSnapshot<'_>, ring: &Ring, findings: &mut Findings) {
-        let changes = if self.is_of_application { &[] } else { snapshot.truth.changes() };
+        let changes = if self.is_of_application {
+            &[]
+        } else {
+            snapshot.truth.changes()
+        };
         let keys: BTreeMap<usize, &Key> = changes.iter().map(|change| (change.0.key, &change.1)).collect();
         findings.count(Promise::Merged, changes.len());
         let held_by_homes = |key: &Key| -> Vec<&Siblings> {
             let homes = ring.preference_list(key.token(), snapshot.n);
-            homes.homes().iter().map(|home| snapshot.disk(*home).read(key)).collect()
+            homes
+                .homes()
+                .iter()
+                .map(|home| snapshot.disk(*home).read(key))
+                .collect()
         };
         let merge = |all: Siblings, one: &Siblings| all.merge(one, Policy::KeepSiblings);
         let states: Vec<Siblings> = keys
@@ -127,7 +152,10 @@ impl DataTypeOracle {
                     format!("at the end the homes of {key} hold different values")
                 });
             }
-            let of_key = changes.iter().map(|(change, _)| change).filter(|change| change.key == key_index);
+            let of_key = changes
+                .iter()
+                .map(|(change, _)| change)
+                .filter(|change| change.key == key_index);
             self.check_key(key, &state, of_key, findings);
         }
     }
@@ -164,10 +192,14 @@ impl DataTypeOracle {
                 // Any update could be the missing remove.
                 _ => self.facts(state, executions.iter().map(|(change, _)| *change)),
             };
-            findings.add(Promise::Merged, facts.key(key), || paths::describe(key, &mismatch));
+            findings.add(Promise::Merged, facts.key(key), || {
+                paths::describe(key, &mismatch)
+            });
         }
-        let recounted =
-            self.recounts(&history, &executions).map(|id| executions[id].0.request).collect::<Vec<_>>();
+        let recounted = self
+            .recounts(&history, &executions)
+            .map(|id| executions[id].0.request)
+            .collect::<Vec<_>>();
         self.recounted.extend(recounted);
     }
 
@@ -183,7 +215,8 @@ impl DataTypeOracle {
         for change in changes {
             let all = self.executions.get(&change.request).into_iter().flatten();
             executions.extend(
-                all.filter(|execution| counts(change, execution)).map(|execution| (change, execution)),
+                all.filter(|execution| counts(change, execution))
+                    .map(|execution| (change, execution)),
             );
         }
         executions.sort_by_key(|(_, execution)| execution.number);
@@ -221,14 +254,29 @@ impl DataTypeOracle {
                 && !self.expired.contains(&change.request)
                 && !self.dots(change).any(|dot| has_seen(state, dot))
         };
-        let Some(change) = suspects.find(is_lost) else { return Violation::default() };
-        let exemption = self.destroyed.contains(&change.request).then_some(Exemption::LastCopyDestroyed);
-        let facts = Violation::of(ViolationKind::Lost).request(change.request.0).exemption(exemption);
-        facts.detail(effect(&change.op).map(|effect| describe(&effect)).unwrap_or_default())
+        let Some(change) = suspects.find(is_lost) else {
+            return Violation::default();
+        };
+        let exemption = self
+            .destroyed
+            .contains(&change.request)
+            .then_some(Exemption::LastCopyDestroyed);
+        let facts = Violation::of(ViolationKind::Lost)
+            .request(change.request.0)
+            .exemption(exemption);
+        facts.detail(
+            effect(&change.op)
+                .map(|effect| describe(&effect))
+                .unwrap_or_default(),
+        )
     }
 
     fn dots(&self, change: &Change) -> impl Iterator<Item = Dot> {
-        self.executions.get(&change.request).into_iter().flatten().map(|execution| execution.dot)
+        self.executions
+            .get(&change.request)
+            .into_iter()
+            .flatten()
+            .map(|execution| execution.dot)
     }
 }
 
@@ -244,5 +292,8 @@ fn describe(effect: &Effect) -> String {
 }
 
 fn had_read(remove: &Change, dot: Dot) -> bool {
-    remove.context.as_ref().is_none_or(|context| context.0.contains(dot))
+    remove
+        .context
+        .as_ref()
+        .is_none_or(|context| context.0.contains(dot))
 }

@@ -49,7 +49,10 @@ pub struct DotOracle {
 
 impl DotOracle {
     pub fn new(ignores_owners: bool) -> Self {
-        Self { ignores_owners, ..Self::default() }
+        Self {
+            ignores_owners,
+            ..Self::default()
+        }
     }
 
     pub fn on_start(&mut self, node: NodeIndex, start: NodeStart) {
@@ -65,8 +68,16 @@ impl DotOracle {
     pub fn on_dot_issued(&mut self, issued: IssuedDot<'_>, may_skip: bool, findings: &mut Findings) {
         findings.count(Promise::DotUnique, 1);
         findings.count(Promise::ClockMonotone, 1);
-        let IssuedDot { at_ns, node, key, dot, request } = issued;
-        let (first, first_ns) = *self.issued.get_or_insert_with((key.clone(), dot), || (request, at_ns));
+        let IssuedDot {
+            at_ns,
+            node,
+            key,
+            dot,
+            request,
+        } = issued;
+        let (first, first_ns) = *self
+            .issued
+            .get_or_insert_with((key.clone(), dot), || (request, at_ns));
         if first != request {
             let facts = found(ViolationKind::DotReused, node.id(), at_ns).key(key);
             findings.add(Promise::DotUnique, facts, || {
@@ -89,7 +100,12 @@ impl DotOracle {
                 format!("{node} issued {dot} for {key} at {at}, but that actor's counter was at {before}")
             });
         }
-        let Actor { node: owner, store, boot, .. } = dot.actor;
+        let Actor {
+            node: owner,
+            store,
+            boot,
+            ..
+        } = dot.actor;
         let is_own = self.starts.get(&node).is_some_and(|start| {
             owner == node.id()
                 && store == start.store
@@ -101,7 +117,11 @@ impl DotOracle {
                 let at = seconds(at_ns);
                 let start = self.starts.get(&node);
                 let may = start.map_or_else(String::new, |start| {
-                    let NodeStart { store, boot, continuous_since } = start;
+                    let NodeStart {
+                        store,
+                        boot,
+                        continuous_since,
+                    } = start;
                     format!(
                         ": its store is {:x}, its boots since the last unclean stop are \
                          {continuous_since} to {boot}",
@@ -123,7 +143,11 @@ mod tests {
 
     /// Counters from this value up represent the times of assignments.
     const TIME: u64 = 1_000;
-    const START: NodeStart = NodeStart { store: StoreId(1), boot: 1, continuous_since: 1 };
+    const START: NodeStart = NodeStart {
+        store: StoreId(1),
+        boot: 1,
+        continuous_since: 1,
+    };
 
     fn check_dots(start: NodeStart, dots: &[(Dot, u128)]) -> Findings {
         let mut oracle = DotOracle::default();
@@ -132,7 +156,13 @@ mod tests {
         for &(dot, request) in dots {
             let request = RequestId(request);
             oracle.on_dot_issued(
-                IssuedDot { at_ns: 5_000_000, node: NodeIndex::FIRST, key: &key(), dot, request },
+                IssuedDot {
+                    at_ns: 5_000_000,
+                    node: NodeIndex::FIRST,
+                    key: &key(),
+                    dot,
+                    request,
+                },
                 dot.counter >= TIME,
                 &mut findings,
             );
@@ -180,16 +210,44 @@ mod tests {
 
     #[test]
     fn actors_of_other_nodes_other_disks_and_boots_before_an_unclean_stop_are_reported() {
-        assert_eq!(check_dots(START, &[(dot(2, 1), 1)]).examples(Promise::ClockMonotone).len(), 1);
-        let wiped = NodeStart { store: StoreId(2), ..START };
-        assert_eq!(check_dots(wiped, &[(dot(1, 1), 1)]).examples(Promise::ClockMonotone).len(), 1);
-        let crashed = NodeStart { boot: 2, continuous_since: 2, ..START };
+        assert_eq!(
+            check_dots(START, &[(dot(2, 1), 1)])
+                .examples(Promise::ClockMonotone)
+                .len(),
+            1
+        );
+        let wiped = NodeStart {
+            store: StoreId(2),
+            ..START
+        };
+        assert_eq!(
+            check_dots(wiped, &[(dot(1, 1), 1)])
+                .examples(Promise::ClockMonotone)
+                .len(),
+            1
+        );
+        let crashed = NodeStart {
+            boot: 2,
+            continuous_since: 2,
+            ..START
+        };
         assert_eq!(
             check_dots(crashed, &[(dot(1, 1), 1)]).examples(Promise::ClockMonotone),
-            ["n1 issued n1.1.1.1:1 for b/k at 0.005 s, but may not use that actor: its store is 1, its \
-              boots since the last unclean stop are 2 to 2"]
+            [
+                "n1 issued n1.1.1.1:1 for b/k at 0.005 s, but may not use that actor: its store is 1, its \
+              boots since the last unclean stop are 2 to 2"
+            ]
         );
-        let stopped = NodeStart { boot: 2, continuous_since: 1, ..START };
-        assert_eq!(check_dots(stopped, &[(dot(1, 1), 1)]).examples(Promise::ClockMonotone).len(), 0);
+        let stopped = NodeStart {
+            boot: 2,
+            continuous_since: 1,
+            ..START
+        };
+        assert_eq!(
+            check_dots(stopped, &[(dot(1, 1), 1)])
+                .examples(Promise::ClockMonotone)
+                .len(),
+            0
+        );
     }
 }

@@ -66,7 +66,11 @@ enum Mortal {
 
 impl Mortal {
     fn put(self) -> Option<WriteId> {
-        if let Self::Put(write) = self { Some(write) } else { None }
+        if let Self::Put(write) = self {
+            Some(write)
+        } else {
+            None
+        }
     }
 }
 
@@ -98,7 +102,11 @@ impl Life {
     fn allow(&mut self, ttl: u32) {
         let ns = u64::from(ttl) * SECOND_NS;
         self.must_expire &= ns > 0;
-        self.ttl_ns = [self.ttl_ns, ns].into_iter().filter(|ns| *ns > 0).min().unwrap_or(0);
+        self.ttl_ns = [self.ttl_ns, ns]
+            .into_iter()
+            .filter(|ns| *ns > 0)
+            .min()
+            .unwrap_or(0);
         self.longest_ttl_ns = self.longest_ttl_ns.max(ns);
     }
 
@@ -110,7 +118,9 @@ impl Life {
 
 /// Returns the maximum by which a time within `ahead` can lead one within `behind`.
 fn gap_ns(behind: Option<Leads>, ahead: Option<Leads>) -> u64 {
-    let gap_us = behind.zip(ahead).map_or(0, |(behind, ahead)| ahead.most - behind.least);
+    let gap_us = behind
+        .zip(ahead)
+        .map_or(0, |(behind, ahead)| ahead.most - behind.least);
     // Wall clocks truncate to microseconds.
     (u64::try_from(gap_us).unwrap_or(0) + 1) * 1_000
 }
@@ -118,18 +128,25 @@ fn gap_ns(behind: Option<Leads>, ahead: Option<Leads>) -> u64 {
 /// Returns an update from `before` that `version` contains, although the data type had expired by the time
 /// `passed`.
 fn revived_change(before: &Siblings, version: &Version, passed: WallTime) -> Option<Dot> {
-    let Value::DataType(value) = &version.value else { return None };
+    let Value::DataType(value) = &version.value else {
+        return None;
+    };
     let held = || {
         let with_value = before.versions().iter().filter(|held| !held.has_expired());
         with_value.filter(|held| matches!(held.value, Value::DataType(_)))
     };
     let has_expired = held().all(|held| held.expiry.is_due(passed));
-    held().map(|held| held.dot).find(|dot| has_expired && value.clock().contains(*dot))
+    held()
+        .map(|held| held.dot)
+        .find(|dot| has_expired && value.clock().contains(*dot))
 }
 
 impl ExpiryOracle {
     pub fn new(scenario: &Scenario) -> Self {
-        Self { bucket_ttl: scenario.expiry.as_ref().map(|expiry| expiry.bucket_ttl), ..Self::default() }
+        Self {
+            bucket_ttl: scenario.expiry.as_ref().map(|expiry| expiry.bucket_ttl),
+            ..Self::default()
+        }
     }
 
     /// Switches to application mode. The checks are expensive, so they start only with the first time to
@@ -146,13 +163,21 @@ impl ExpiryOracle {
     }
 
     fn mortal(&self, write: Option<WriteId>, request: RequestId) -> Option<Mortal> {
-        write.map(Mortal::Put).or(self.requested_ttls.as_ref().map(|_| Mortal::Change(request)))
+        write
+            .map(Mortal::Put)
+            .or(self.requested_ttls.as_ref().map(|_| Mortal::Change(request)))
     }
 
     /// Called after `node` has handled an input, before its outputs are executed.
     pub fn on_step(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, outputs: &[Output]) {
         let is_gossip = |output: &Output| {
-            matches!(output, Output::Send { message: Message::Swim(_) | Message::Membership(_), .. })
+            matches!(
+                output,
+                Output::Send {
+                    message: Message::Swim(_) | Message::Membership(_),
+                    ..
+                }
+            )
         };
         if self.bucket_ttl.is_none() || outputs.iter().all(is_gossip) {
             return;
@@ -179,7 +204,10 @@ impl ExpiryOracle {
         self.note_changes(status.node(), outputs, WallTime(if is_sure { passed } else { 0 }));
         // A node that reports it is not starting requests needs no allowance for any.
         let takes_part = status.serves() || process.takes_part(at_ns);
-        let is_hurried = self.hurried_until_ns.get(&status.node()).is_some_and(|&until| at_ns <= until);
+        let is_hurried = self
+            .hurried_until_ns
+            .get(&status.node())
+            .is_some_and(|&until| at_ns <= until);
         let may_begin = !status.awaits_clocks(now) || is_hurried && errors.has_majority;
         if self.of_responses.is_some() && takes_part && may_begin {
             errors.of_reads.add_to(&mut self.of_listings);
@@ -212,7 +240,9 @@ impl ExpiryOracle {
         version: &Version,
         findings: &mut Findings,
     ) {
-        let Some(passed) = self.changes.remove(&(node, version.request)) else { return };
+        let Some(passed) = self.changes.remove(&(node, version.request)) else {
+            return;
+        };
         if let Some(dot) = revived_change(before, version, passed) {
             let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
             findings.add(Promise::Expires, facts, || {
@@ -225,7 +255,9 @@ impl ExpiryOracle {
     }
 
     fn note_time(&mut self, at_ns: u64, leads: Leads) {
-        self.latest_wall = self.latest_wall.max(WallTime((at_ns / 1_000).saturating_add_signed(leads.most)));
+        self.latest_wall = self
+            .latest_wall
+            .max(WallTime((at_ns / 1_000).saturating_add_signed(leads.most)));
     }
 
     /// Returns the earliest time that a listing may have used since `since_ns`.
@@ -234,8 +266,12 @@ impl ExpiryOracle {
     }
 
     pub fn on_request(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, request: &ClientRequest) {
-        let (ClientOp::Put { value: Value::Data(_), options, .. } | ClientOp::Update { options, .. }) =
-            &request.op
+        let (ClientOp::Put {
+            value: Value::Data(_),
+            options,
+            ..
+        }
+        | ClientOp::Update { options, .. }) = &request.op
         else {
             return;
         };
@@ -260,9 +296,16 @@ impl ExpiryOracle {
         }
         // A request that has to wait uses the bucket properties of a later moment.
         let now = process.clock.read(began_ns);
-        let status = snapshot.status(node).filter(|status| status.serves() && !status.awaits_clocks(now));
+        let status = snapshot
+            .status(node)
+            .filter(|status| status.serves() && !status.awaits_clocks(now));
         let knows_bucket = status.is_some_and(|status| status.effective_props_of_key(&request.key).ttl > 0);
-        let life = || Life { began_ns, stored_ns: began_ns, must_expire: true, ..Life::default() };
+        let life = || Life {
+            began_ns,
+            stored_ns: began_ns,
+            must_expire: true,
+            ..Life::default()
+        };
         let life = self.lives.get_or_insert_with(write, life);
         life.must_expire &= options.ttl.is_some() || knows_bucket;
         match ttl {
@@ -274,9 +317,11 @@ impl ExpiryOracle {
     /// Called when a coordinator updates a data type, after dropping what has expired at `now`.
     pub fn on_change(&self, key: &Key, before: &Siblings, now: WallTime, findings: &mut Findings) {
         if before.next_expiry().is_due(now) && !before.next_expiry().is_due(self.latest_wall) {
-            findings.add(Promise::Expires, Violation::of(ViolationKind::Other).key(key), || {
-                format!("a change emptied {key} before it had expired")
-            });
+            findings.add(
+                Promise::Expires,
+                Violation::of(ViolationKind::Other).key(key),
+                || format!("a change emptied {key} before it had expired"),
+            );
         }
     }
 
@@ -287,11 +332,18 @@ impl ExpiryOracle {
         write: &Write,
         findings: &mut Findings,
     ) {
-        let Some(id) = self.mortal(id, write.request) else { return };
-        let Some(life) = self.lives.get_mut(&id) else { return };
+        let Some(id) = self.mortal(id, write.request) else {
+            return;
+        };
+        let Some(life) = self.lives.get_mut(&id) else {
+            return;
+        };
         life.stored_ns = at_ns;
         if life.follows_bucket {
-            self.requested_ttls.iter().flat_map(|ttls| ttls.of(key)).for_each(|ttl| life.allow(ttl));
+            self.requested_ttls
+                .iter()
+                .flat_map(|ttls| ttls.of(key))
+                .for_each(|ttl| life.allow(ttl));
         }
         if life.must_expire && write.expiry == Expiry::NEVER {
             let facts = Violation::of(ViolationKind::Other).key(key).at_ns(at_ns);
@@ -313,7 +365,10 @@ impl ExpiryOracle {
             return;
         }
         let had_expired = |version: &Version| {
-            before.versions().iter().any(|old| old.dot == version.dot && old.has_expired())
+            before
+                .versions()
+                .iter()
+                .any(|old| old.dot == version.dot && old.has_expired())
         };
         for version in after.versions() {
             if version.has_expired() {
@@ -342,7 +397,12 @@ impl ExpiryOracle {
         state: &Siblings,
         findings: &mut Findings,
     ) {
-        for version in state.versions().iter().filter(|_| self.bucket_ttl.is_some()).collect::<Vec<_>>() {
+        for version in state
+            .versions()
+            .iter()
+            .filter(|_| self.bucket_ttl.is_some())
+            .collect::<Vec<_>>()
+        {
             if version.has_expired() {
                 let early_ns =
                     gap_ns(self.of_writes, self.of_tombstones).max(gap_ns(self.of_writes, self.of_responses));
@@ -352,7 +412,10 @@ impl ExpiryOracle {
             // The versions of a data type expire together, with the last one.
             let is_data_type = |other: &Version| matches!(other.value, Value::DataType(_));
             if is_data_type(version)
-                && state.versions().iter().any(|other| is_data_type(other) && other.expiry > version.expiry)
+                && state
+                    .versions()
+                    .iter()
+                    .any(|other| is_data_type(other) && other.expiry > version.expiry)
             {
                 continue;
             }
@@ -389,12 +452,15 @@ impl ExpiryOracle {
         if version.written_at == WallTime(0) && snapshot.truth.is_repeated(request) {
             return;
         }
-        let Some(write) = self.mortal(snapshot.truth.of_version(version), version.request) else { return };
+        let Some(write) = self.mortal(snapshot.truth.of_version(version), version.request) else {
+            return;
+        };
         let is_new = match write {
             Mortal::Put(write) => self.expired.insert(write),
-            Mortal::Change(_) => {
-                self.lives.get_mut(&write).is_some_and(|life| !std::mem::replace(&mut life.has_ended, true))
-            }
+            Mortal::Change(_) => self
+                .lives
+                .get_mut(&write)
+                .is_some_and(|life| !std::mem::replace(&mut life.has_ended, true)),
         };
         if is_new {
             self.expired_count += 1;
@@ -410,7 +476,10 @@ impl ExpiryOracle {
             Some(life) if snapshot.at_ns + early_ns < life.began_ns + life.ttl_ns => {
                 let facts = found(ViolationKind::WrongExpiry, node, snapshot.at_ns).write(write.put());
                 findings.add(Promise::Expires, facts, || {
-                    format!("{write} expired early on {node} at {at}: {}", life.describe(early_ns))
+                    format!(
+                        "{write} expired early on {node} at {at}: {}",
+                        life.describe(early_ns)
+                    )
                 });
             }
             Some(_) => {}
@@ -418,7 +487,8 @@ impl ExpiryOracle {
     }
 
     pub fn retain(&mut self, keep: impl Fn(&WriteId) -> bool) {
-        self.lives.retain(|write, _| !matches!(write, Mortal::Put(write) if !keep(write)));
+        self.lives
+            .retain(|write, _| !matches!(write, Mortal::Put(write) if !keep(write)));
         self.expired.retain(keep);
         self.changes.clear();
     }
@@ -433,10 +503,16 @@ mod tests {
     fn a_change_may_build_on_a_data_type_only_until_that_has_expired() {
         let counter =
             |number| foreign_export(Some(cartwheel_core::datatype::Kind::Counter), number, WallTime(1));
-        let old = Version { expiry: Expiry(WallTime(10)), ..counter(0).versions()[0].clone() };
+        let old = Version {
+            expiry: Expiry(WallTime(10)),
+            ..counter(0).versions()[0].clone()
+        };
         let before = Siblings::from_versions(vec![old.clone()]);
         assert_eq!(revived_change(&before, &old, WallTime(9)), None);
         assert_eq!(revived_change(&before, &old, WallTime(10)), Some(old.dot));
-        assert_eq!(revived_change(&before, &counter(1).versions()[0], WallTime(10)), None);
+        assert_eq!(
+            revived_change(&before, &counter(1).versions()[0], WallTime(10)),
+            None
+        );
     }
 }

@@ -35,7 +35,10 @@ impl GrowthOracle {
     pub fn new(scenario: &Scenario) -> Self {
         let room = (PAST_ENTRIES.max(scenario.cluster.past_entries_max as usize) / 2).max(RETRIES_MIN);
         let retries_max = room.min(scenario.further.cluster.record_limits().retries_max);
-        Self { actors: Lookup::default(), retries_max }
+        Self {
+            actors: Lookup::default(),
+            retries_max,
+        }
     }
 
     pub fn on_record_lost(&mut self, node: NodeIndex, key: &Key) {
@@ -61,12 +64,15 @@ impl GrowthOracle {
             self.on_record_lost(node, key);
         }
         let is_new = |dot: &_| update.write().is_some() && !before.context().0.contains(*dot);
-        let Some(dot) = change.dot.filter(is_new) else { return };
+        let Some(dot) = change.dot.filter(is_new) else {
+            return;
+        };
         findings.count(Promise::Bounded, 1);
         let mut report = |what: String| {
             let facts = found(ViolationKind::Other, node.id(), at_ns).key(key);
-            findings
-                .add(Promise::Bounded, facts, || format!("{node} wrote {key} at {} {what}", seconds(at_ns)));
+            findings.add(Promise::Bounded, facts, || {
+                format!("{node} wrote {key} at {} {what}", seconds(at_ns))
+            });
         };
 
         let actor = first_lane(dot.actor);
@@ -79,16 +85,31 @@ impl GrowthOracle {
             ));
         }
 
-        let version = change.siblings.versions().iter().find(|version| version.dot == dot);
+        let version = change
+            .siblings
+            .versions()
+            .iter()
+            .find(|version| version.dot == dot);
         let retries = version.map_or(0, |version| version.past.attempt_entries().len());
         // If there is a hidden version, a write inherits the causal histories of those it replaces, and only
         // the next write prunes them.
-        let has_hidden = matches!(update, Update::Coordinate { policy: Policy::OneValue, .. })
-            && change.siblings.versions().len() > 1;
-        let inherited = if has_hidden { inherited_retries(before, &change.siblings) } else { 0 };
+        let has_hidden = matches!(
+            update,
+            Update::Coordinate {
+                policy: Policy::OneValue,
+                ..
+            }
+        ) && change.siblings.versions().len() > 1;
+        let inherited = if has_hidden {
+            inherited_retries(before, &change.siblings)
+        } else {
+            0
+        };
         let retries_max = self.retries_max + inherited;
         if retries > retries_max {
-            report(format!("with {retries} retries in its causal history, the limit is {retries_max}"));
+            report(format!(
+                "with {retries} retries in its causal history, the limit is {retries_max}"
+            ));
         }
     }
 }
@@ -135,7 +156,11 @@ mod tests {
             let update = Update::Coordinate {
                 write: Arc::new(write),
                 made: None,
-                mint: Actor { boot, sequence, ..dot(1, 1).actor },
+                mint: Actor {
+                    boot,
+                    sequence,
+                    ..dot(1, 1).actor
+                },
                 continuous_since: boot,
                 past_entries_max: 256,
                 owed: None,
@@ -176,7 +201,9 @@ mod tests {
         let with_retries = |count| {
             let mut retried = version(dot(1, 1), &[], 1);
             for request in 1..=count {
-                retried.past.join(&Context::EMPTY.with_attempt(RequestId(request), 1).0);
+                retried
+                    .past
+                    .join(&Context::EMPTY.with_attempt(RequestId(request), 1).0);
             }
             siblings(&[retried])
         };

@@ -82,12 +82,24 @@ struct Claims {
 
 impl LedgerOracle {
     pub fn new(scenario: &Scenario) -> Self {
-        let own = entries::keys(scenario)
-            .into_iter()
-            .map(|(key, kind)| (key, Account { is_data_type: kind.is_some(), ..Account::default() }));
-        let shared = entries::shared_keys(scenario)
-            .into_iter()
-            .map(|(key, _)| (key, Account { is_shared: true, ..Account::default() }));
+        let own = entries::keys(scenario).into_iter().map(|(key, kind)| {
+            (
+                key,
+                Account {
+                    is_data_type: kind.is_some(),
+                    ..Account::default()
+                },
+            )
+        });
+        let shared = entries::shared_keys(scenario).into_iter().map(|(key, _)| {
+            (
+                key,
+                Account {
+                    is_shared: true,
+                    ..Account::default()
+                },
+            )
+        });
         Self(own.chain(shared).collect())
     }
 
@@ -117,7 +129,9 @@ impl LedgerOracle {
         intent: Intent,
         op: &ClientOp,
     ) {
-        let Some(account) = self.0.get_mut(key) else { return };
+        let Some(account) = self.0.get_mut(key) else {
+            return;
+        };
         let seen = read.context().0;
         let shown = entries::of(&read.siblings);
         let mut stored = snapshot.all_copies(key).flat_map(Siblings::versions);
@@ -138,7 +152,11 @@ impl LedgerOracle {
             ClientOp::Merge { siblings, .. } => siblings.next_expiry() != Expiry::NEVER,
             ClientOp::Get(_) => false,
         };
-        account.written = if let Intent::Write(entry) = intent { entry } else { 0 };
+        account.written = if let Intent::Write(entry) = intent {
+            entry
+        } else {
+            0
+        };
         match intent {
             Intent::Write(entry) => pending.present = entry,
             Intent::Remove(entry) => {
@@ -184,7 +202,10 @@ impl LedgerOracle {
     }
 
     pub fn on_read(&mut self, node: NodeId, key: &Key) {
-        self.0.get_mut(key).into_iter().for_each(|account| _ = account.readers.insert(node));
+        self.0
+            .get_mut(key)
+            .into_iter()
+            .for_each(|account| _ = account.readers.insert(node));
     }
 
     /// Called when `node` has applied `update`.
@@ -196,7 +217,9 @@ impl LedgerOracle {
         (before, after): (&Siblings, &Siblings),
         findings: &mut Findings,
     ) {
-        let Some(account) = self.0.get_mut(key) else { return };
+        let Some(account) = self.0.get_mut(key) else {
+            return;
+        };
         if let Update::Merge { siblings, .. } = update {
             account.on_merge(siblings);
         }
@@ -209,7 +232,9 @@ impl LedgerOracle {
             findings.exempt(Exemption::RepeatedByClient);
             account.claims.absent &= !applied_again;
         }
-        let WriteContent::Changed(mutation) = &write.value else { return };
+        let WriteContent::Changed(mutation) = &write.value else {
+            return;
+        };
         if write.expiry != Expiry::NEVER {
             account.on_expiring_update(entries::of(after));
         }
@@ -239,7 +264,9 @@ impl LedgerOracle {
     }
 
     pub fn on_acknowledged(&mut self, key: &Key) {
-        let Some(Account { claims, pending, .. }) = self.0.get_mut(key) else { return };
+        let Some(Account { claims, pending, .. }) = self.0.get_mut(key) else {
+            return;
+        };
         *claims = Claims {
             present: claims.present | pending.present,
             latest: pending.latest,
@@ -256,8 +283,16 @@ impl LedgerOracle {
         is_hit: impl Fn(&Key) -> bool,
         findings: &mut Findings,
     ) {
-        for (key, Account { claims, pending, imported, outdated_disks: outdated, .. }) in
-            self.0.iter_mut().filter(|(key, _)| is_hit(key))
+        for (
+            key,
+            Account {
+                claims,
+                pending,
+                imported,
+                outdated_disks: outdated,
+                ..
+            },
+        ) in self.0.iter_mut().filter(|(key, _)| is_hit(key))
         {
             outdated.clone_from(outdated_disks);
             let stored = merged(snapshot.readable_copies(key));
@@ -266,7 +301,11 @@ impl LedgerOracle {
             if claims.present & !copied != 0 && findings.one_value.period(key).is_none() {
                 findings.exempt(Exemption::LastCopyDestroyed);
             }
-            *claims = Claims { present: claims.present & copied, latest: 0, absent: claims.absent & !left };
+            *claims = Claims {
+                present: claims.present & copied,
+                latest: 0,
+                absent: claims.absent & !left,
+            };
             *pending = Claims::default();
         }
     }
@@ -279,7 +318,16 @@ impl LedgerOracle {
         node: NodeId,
         findings: &mut Findings,
     ) {
-        for (key, Account { claims, was_reaped, revived, .. }) in &mut self.0 {
+        for (
+            key,
+            Account {
+                claims,
+                was_reaped,
+                revived,
+                ..
+            },
+        ) in &mut self.0
+        {
             let kept = entries::of(snapshot.disk(node).read(key));
             if *was_reaped {
                 *revived |= kept;
@@ -294,12 +342,24 @@ impl LedgerOracle {
 
     /// Checks the final state, given that counters remember `names_max` request IDs.
     pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, names_max: usize, findings: &mut Findings) {
-        for (key, account @ Account { claims, is_pruned, .. }) in
-            self.0.iter().filter(|(_, account)| !account.is_shared)
+        for (
+            key,
+            account @ Account {
+                claims, is_pruned, ..
+            },
+        ) in self.0.iter().filter(|(_, account)| !account.is_shared)
         {
             let held = entries::of(&held_by_members(snapshot, key));
-            let present = if findings.one_value.contains(key) { claims.latest } else { claims.present };
-            let absent = if findings.skip_if(*is_pruned, Skip::MayReturn) { 0 } else { claims.absent };
+            let present = if findings.one_value.contains(key) {
+                claims.latest
+            } else {
+                claims.present
+            };
+            let absent = if findings.skip_if(*is_pruned, Skip::MayReturn) {
+                0
+            } else {
+                claims.absent
+            };
             let mut doubled = held & DOUBLED;
             for (excused, exemption) in [
                 (account.revived_beside_undelete(), Exemption::OldDataKept),
@@ -317,7 +377,12 @@ impl LedgerOracle {
                     present & !(held | held >> 1),
                     "is gone, although it was written or imported",
                 ),
-                (Promise::NoResurrect, absent, absent & held, "is back, although it was deleted or replaced"),
+                (
+                    Promise::NoResurrect,
+                    absent,
+                    absent & held,
+                    "is back, although it was deleted or replaced",
+                ),
                 (Promise::OncePerRequest, 0, doubled, "is counted twice"),
             ] {
                 findings.count(promise, cases.count_ones() as usize);
@@ -328,9 +393,11 @@ impl LedgerOracle {
                         Promise::NoResurrect => ViolationKind::Returned,
                         _ => ViolationKind::DoneTwice,
                     };
-                    findings.add(promise, Violation::of(kind).key(key).entry(entry).detail(what), || {
-                        format!("at the end, entry {entry} of {key} {what}")
-                    });
+                    findings.add(
+                        promise,
+                        Violation::of(kind).key(key).entry(entry).detail(what),
+                        || format!("at the end, entry {entry} of {key} {what}"),
+                    );
                 }
             }
         }
@@ -348,7 +415,10 @@ impl Account {
     /// before the attempts met.
     fn forgotten_retries(&self, names_max: usize) -> Entries {
         let newest_first = (0..entries::ENTRIES_MAX).rev().map(entries::entry);
-        let displaced: Entries = newest_first.filter(|entry| self.applied & entry != 0).skip(names_max).sum();
+        let displaced: Entries = newest_first
+            .filter(|entry| self.applied & entry != 0)
+            .skip(names_max)
+            .sum();
         (displaced & self.repeated & self.applied_apart) << 1
     }
 
@@ -370,9 +440,15 @@ impl Account {
     ) {
         let has_hint = |disk: &Disk| disk.hint_index.get(&node).is_some_and(|keys| keys.contains(key));
         let must_read = snapshot.homes(key).contains(&node)
-            && snapshot.processes.iter().any(|process| process.exists && has_hint(&process.disk));
+            && snapshot
+                .processes
+                .iter()
+                .any(|process| process.exists && has_hint(&process.disk));
         if must_read && !self.readers.contains(&node) && self.claims.absent & held != 0 {
-            if snapshot.status(node).is_none_or(|status| status.cluster().ring.members() != [node]) {
+            if snapshot
+                .status(node)
+                .is_none_or(|status| status.cluster().ring.members() != [node])
+            {
                 return;
             }
             findings.exempt(Exemption::OldDataKept);
@@ -423,7 +499,9 @@ fn held_by_members(snapshot: &ClusterSnapshot<'_>, key: &Key) -> Siblings {
 }
 
 fn merged<'a>(states: impl Iterator<Item = &'a Siblings>) -> Siblings {
-    states.fold(Siblings::default(), |all, state| all.merge(state, Policy::KeepSiblings))
+    states.fold(Siblings::default(), |all, state| {
+        all.merge(state, Policy::KeepSiblings)
+    })
 }
 
 #[cfg(test)]
@@ -442,14 +520,24 @@ mod tests {
     fn a_deleted_entry_may_be_written_again_only_by_a_retried_request() {
         let stays_deleted = |is_repeated| {
             let entry = entries::entry(3);
-            let claims = Claims { absent: entry, ..Claims::default() };
-            let account = Account { claims, written: entry, ..Account::default() };
+            let claims = Claims {
+                absent: entry,
+                ..Claims::default()
+            };
+            let account = Account {
+                claims,
+                written: entry,
+                ..Account::default()
+            };
             let mut oracle = LedgerOracle([(key(), account)].into());
             if is_repeated {
                 oracle.on_unknown_outcome(&key());
             }
             let value = Value::Data(vec![3_u8].into());
-            let after = siblings(&[Version { value: value.clone(), ..version(dot(1, 1), &[], 1) }]);
+            let after = siblings(&[Version {
+                value: value.clone(),
+                ..version(dot(1, 1), &[], 1)
+            }]);
             let write = Write {
                 request: RequestId(1),
                 context: Context::EMPTY,
@@ -469,7 +557,13 @@ mod tests {
             };
             let history = TestHistory::new(3);
             let place = (&history.snapshot(0), NodeId(1));
-            oracle.on_update(place, &key(), &update, (&siblings(&[]), &after), &mut Findings::default());
+            oracle.on_update(
+                place,
+                &key(),
+                &update,
+                (&siblings(&[]), &after),
+                &mut Findings::default(),
+            );
             oracle.0[&key()].claims.absent == entry
         };
         assert!(stays_deleted(false));
@@ -479,10 +573,18 @@ mod tests {
     #[test]
     fn only_a_tombstone_that_the_last_write_has_not_seen_may_replace_it() {
         let must_stay = |value: Value, counter| {
-            let mut account =
-                Account { claims: Claims { latest: 1, ..Claims::default() }, ..Account::default() };
+            let mut account = Account {
+                claims: Claims {
+                    latest: 1,
+                    ..Claims::default()
+                },
+                ..Account::default()
+            };
             account.seen.insert(dot(1, 1));
-            account.on_merge(&siblings(&[Version { value, ..version(dot(1, counter), &[], 1) }]));
+            account.on_merge(&siblings(&[Version {
+                value,
+                ..version(dot(1, counter), &[], 1)
+            }]));
             account.claims.latest == 1
         };
         assert!(!must_stay(Value::Tombstone, 2));
@@ -495,14 +597,25 @@ mod tests {
         let first = entries::entry(1);
         let second = entries::entry(2);
         let must_stay = |expiring, repeated, covered| {
-            let claims = Claims { present: second, ..Claims::default() };
-            let mut account = Account { claims, expiring, repeated, ..Account::default() };
+            let claims = Claims {
+                present: second,
+                ..Claims::default()
+            };
+            let mut account = Account {
+                claims,
+                expiring,
+                repeated,
+                ..Account::default()
+            };
             account.on_expiring_update(covered);
             account.claims.present == second
         };
         assert!(!must_stay(first, first, first | second));
         assert!(must_stay(first, first, first), "the update did not see the entry");
-        assert!(must_stay(first, 0, first | second), "the update was acknowledged in time");
+        assert!(
+            must_stay(first, 0, first | second),
+            "the update was acknowledged in time"
+        );
         assert!(must_stay(0, first, first | second), "the client asked for no TTL");
     }
 
@@ -519,8 +632,13 @@ mod tests {
             simulator.run();
             let holder = simulator.nodes.iter_mut().last().unwrap();
             holder.disk.hint_index.entry(NodeId(1)).or_default().insert(key());
-            let mut account =
-                Account { claims: Claims { absent: 1, ..Claims::default() }, ..Account::default() };
+            let mut account = Account {
+                claims: Claims {
+                    absent: 1,
+                    ..Claims::default()
+                },
+                ..Account::default()
+            };
             simulator.inform(|_, snapshot| {
                 account.on_grow_only_update((snapshot, NodeId(1)), &key(), 1, &mut Findings::default());
             });
@@ -533,9 +651,18 @@ mod tests {
     #[test]
     fn after_a_loss_only_a_stored_tombstone_keeps_an_entry_deleted() {
         let value = Value::Data(vec![3_u8].into());
-        let old = siblings(&[Version { value, ..version(dot(1, 1), &[], 1) }]);
-        let deleted = siblings(&[Version { value: Value::Tombstone, ..version(dot(1, 2), &[dot(1, 1)], 2) }]);
-        assert_eq!(entries_that_may_remain(&old, [&deleted].into_iter()), entries::entry(3));
+        let old = siblings(&[Version {
+            value,
+            ..version(dot(1, 1), &[], 1)
+        }]);
+        let deleted = siblings(&[Version {
+            value: Value::Tombstone,
+            ..version(dot(1, 2), &[dot(1, 1)], 2)
+        }]);
+        assert_eq!(
+            entries_that_may_remain(&old, [&deleted].into_iter()),
+            entries::entry(3)
+        );
         assert_eq!(entries_that_may_remain(&deleted, [&old].into_iter()), 0);
     }
 
@@ -562,8 +689,14 @@ mod tests {
     fn a_fault_excuses_a_replaced_entry_only_if_it_was_imported() {
         let entry = entries::entry(3);
         let value = Value::Data(vec![3_u8].into());
-        let old = siblings(&[Version { value, ..version(dot(1, 1), &[], 1) }]);
-        let deleted = siblings(&[Version { value: Value::Tombstone, ..version(dot(1, 2), &[dot(1, 1)], 2) }]);
+        let old = siblings(&[Version {
+            value,
+            ..version(dot(1, 1), &[], 1)
+        }]);
+        let deleted = siblings(&[Version {
+            value: Value::Tombstone,
+            ..version(dot(1, 2), &[dot(1, 1)], 2)
+        }]);
         assert_eq!(entries_that_must_remain(&[&old, &deleted], entry), 0);
         assert_eq!(entries_that_must_remain(&[&old, &deleted], 0), entry);
         assert_eq!(entries_that_must_remain(&[&old], entry), entry);
@@ -572,7 +705,11 @@ mod tests {
     #[test]
     fn the_copy_on_a_members_outdated_disk_must_remain() {
         crate::oracles::test_history::with_running_cluster(|snapshot| {
-            let key = snapshot.disks().flat_map(Disk::keys).next().expect("a key was written");
+            let key = snapshot
+                .disks()
+                .flat_map(Disk::keys)
+                .next()
+                .expect("a key was written");
             let all = snapshot.statuses().map(|status| status.node()).collect();
             let usable = snapshot.usable_copies(key, &all);
             assert!(!usable.is_empty());
@@ -583,8 +720,15 @@ mod tests {
     #[test]
     fn an_import_may_miss_a_delete_only_if_all_replies_came_from_outdated_disks() {
         crate::oracles::test_history::with_running_cluster(|snapshot| {
-            let stored = snapshot.disks().flat_map(Disk::keys).next().expect("a key was written");
-            let account = Account { outdated_disks: [NodeId(1)].into(), ..Account::default() };
+            let stored = snapshot
+                .disks()
+                .flat_map(Disk::keys)
+                .next()
+                .expect("a key was written");
+            let account = Account {
+                outdated_disks: [NodeId(1)].into(),
+                ..Account::default()
+            };
             let read = |by: &[NodeId]| Answer {
                 siblings: Siblings::default(),
                 seen: None,

@@ -30,7 +30,9 @@ impl UndoOracle {
         let is_exact = clock.offset_max.is_zero() && clock.tick.is_zero() && clock.drift_max_ppm == 0;
         let jumps = |fault: &Fault| matches!(fault, Fault::ClockJump { .. });
         let may_jump = scenario.nemesis.is_some_and(|nemesis| nemesis.clock_jump > 0);
-        Self { has_exact_clocks: is_exact && !may_jump && !scenario.all_faults().any(jumps) }
+        Self {
+            has_exact_clocks: is_exact && !may_jump && !scenario.all_faults().any(jumps),
+        }
     }
 
     /// Checks an update to `node`'s disk, which held or received `writes` of `key`, and now holds `after`.
@@ -44,8 +46,12 @@ impl UndoOracle {
     ) {
         let truth = snapshot.truth;
         let latest = after.visible(Policy::OneValue);
-        let Some(shown) = latest.versions().first() else { return };
-        let Some(winner) = truth.of_version(shown) else { return };
+        let Some(shown) = latest.versions().first() else {
+            return;
+        };
+        let Some(winner) = truth.of_version(shown) else {
+            return;
+        };
         if findings.skip_if(truth.is_write_repeated(winner), Skip::Retried) {
             return;
         }
@@ -86,8 +92,15 @@ mod tests {
         let mut history = TestHistory::new(3);
         let first = history.write(&[]);
         history.mark_acknowledged(first);
-        let second = if has_read { history.write(&[first]) } else { history.write(&[]) };
-        let at = |version, time| Version { written_at: WallTime(time), ..version };
+        let second = if has_read {
+            history.write(&[first])
+        } else {
+            history.write(&[])
+        };
+        let at = |version, time| Version {
+            written_at: WallTime(time),
+            ..version
+        };
         let after = siblings(&[
             at(version(dot(1, 1), &[], 1), if is_later { 9 } else { 5 }),
             at(version(dot(2, 1), &[], 2), 7),
@@ -119,8 +132,10 @@ mod tests {
         assert_eq!(check_siblings(false, false, true), [] as [&str; 0]);
         assert_eq!(
             check_siblings(true, false, true),
-            ["w1 of b/k is shown at n2 since 0.007 s, and undoes w2, whose writer had already been told \
-              that it was applied"]
+            [
+                "w1 of b/k is shown at n2 since 0.007 s, and undoes w2, whose writer had already been told \
+              that it was applied"
+            ]
         );
     }
 }

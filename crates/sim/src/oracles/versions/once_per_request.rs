@@ -109,7 +109,13 @@ impl OncePerRequestOracle {
         is_forgotten: impl Fn(u64) -> bool,
         findings: &mut Findings,
     ) {
-        let IssuedDot { at_ns, node, key, dot, request } = issued;
+        let IssuedDot {
+            at_ns,
+            node,
+            key,
+            dot,
+            request,
+        } = issued;
         findings.count(Promise::OncePerRequest, 1);
         let start = self.starts.get(&node).copied().unwrap_or(0);
         let count = self.puts.get(&node.id()).copied().unwrap_or(0);
@@ -119,14 +125,25 @@ impl OncePerRequestOracle {
             Some(max) => 2 * count <= max.into(),
             None => count - made.count <= PUTS_MIN as u64,
         };
-        let now = DotRecord { at_ns, node, start, count, dot };
+        let now = DotRecord {
+            at_ns,
+            node,
+            start,
+            count,
+            dot,
+        };
         let made = self.dots.get_or_insert_with(request, || Vec::with_capacity(1));
         let earlier = made.iter().find(|made| {
             (made.node, made.start) == (now.node, now.start)
                 && !findings.skip_if(!is_remembered(made) || is_forgotten(made.at_ns), Skip::Retried)
         });
         let facts = |kind| found(kind, node.id(), at_ns).key(key);
-        if let Some(&DotRecord { at_ns: before, dot: first, .. }) = earlier {
+        if let Some(&DotRecord {
+            at_ns: before,
+            dot: first,
+            ..
+        }) = earlier
+        {
             findings.add(Promise::OncePerRequest, facts(ViolationKind::DoneTwice), || {
                 let at = seconds(at_ns);
                 let before = seconds(before);
@@ -141,18 +158,34 @@ impl OncePerRequestOracle {
                 format!("{node} issued {dot} for {key} at {at}, although it held {held} of the same request")
             });
         } else if self.times_asked.get(&(request, node.id())).is_none() {
-            let kind = if made.is_empty() { ViolationKind::UnknownRequest } else { ViolationKind::DoneTwice };
+            let kind = if made.is_empty() {
+                ViolationKind::UnknownRequest
+            } else {
+                ViolationKind::DoneTwice
+            };
             findings.add(Promise::OncePerRequest, facts(kind), || {
                 let who = made.first().map_or_else(
                     || {
                         "no client had sent a request with this id to it, or to a node that forwarded it"
                             .to_string()
                     },
-                    |made| format!("{} had issued {} for the same request itself", made.node, made.dot),
+                    |made| {
+                        format!(
+                            "{} had issued {} for the same request itself",
+                            made.node, made.dot
+                        )
+                    },
                 );
-                format!("{node} issued {dot} for {key} at {}, although {who}", seconds(at_ns))
+                format!(
+                    "{node} issued {dot} for {key} at {}, although {who}",
+                    seconds(at_ns)
+                )
             });
-        } else if let Some(DotRecord { node: other, dot: first, .. }) = made.first().filter(|_| !is_repeated)
+        } else if let Some(DotRecord {
+            node: other,
+            dot: first,
+            ..
+        }) = made.first().filter(|_| !is_repeated)
         {
             findings.add(Promise::OncePerRequest, facts(ViolationKind::DoneTwice), || {
                 let at = seconds(at_ns);
@@ -184,8 +217,12 @@ impl OncePerRequestOracle {
     pub fn find_earlier_attempt(&self, state: &Siblings) -> Option<(Dot, Dot)> {
         let capacity = self.retries_max.map_or(RETRIES_MIN, |max| max as usize);
         // A history can cover a forgotten attempt through a later dot of its actor, without being full itself.
-        let may_forget =
-            || state.versions().iter().any(|version| version.past.attempt_entries().len() >= capacity);
+        let may_forget = || {
+            state
+                .versions()
+                .iter()
+                .any(|version| version.past.attempt_entries().len() >= capacity)
+        };
         let remembers = |request: RequestId, &(dot, number): &(Dot, u64)| {
             state.versions().iter().any(|version| {
                 version.dot == dot
@@ -199,10 +236,13 @@ impl OncePerRequestOracle {
             .filter(|version| state.versions().len() > 1 && !version.has_expired())
             .find_map(|version| {
                 let attempts = self.numbered.get(&version.request)?;
-                let own =
-                    attempts.iter().find(|(dot, _)| *dot == version.dot).map_or(0, |(_, number)| *number);
-                let (later, _) =
-                    attempts.iter().find(|attempt| attempt.1 > own && remembers(version.request, attempt))?;
+                let own = attempts
+                    .iter()
+                    .find(|(dot, _)| *dot == version.dot)
+                    .map_or(0, |(_, number)| *number);
+                let (later, _) = attempts
+                    .iter()
+                    .find(|attempt| attempt.1 > own && remembers(version.request, attempt))?;
                 Some((version.dot, *later))
             })
     }
@@ -219,12 +259,14 @@ impl OncePerRequestOracle {
     /// `may_be_held` returns whether a disk may still hold a version of a request.
     pub fn forget(&mut self, is_old: impl Fn(RequestId) -> bool, may_be_held: impl Fn(RequestId) -> bool) {
         self.dots.retain(|request, _| !is_old(*request));
-        self.numbered.retain(|request, _| !is_old(*request) || may_be_held(*request));
+        self.numbered
+            .retain(|request, _| !is_old(*request) || may_be_held(*request));
         self.last_attempts.retain(|(request, _), _| !is_old(*request));
         self.by_clients.retain(|(request, _), ()| !is_old(*request));
         self.times_asked.retain(|(request, _), _| !is_old(*request));
-        let forgotten =
-            self.applied_twice.extract_if(.., |request, _| is_old(*request) && !may_be_held(*request));
+        let forgotten = self
+            .applied_twice
+            .extract_if(.., |request, _| is_old(*request) && !may_be_held(*request));
         self.applied_twice_earlier += forgotten.count() as u64;
     }
 }
@@ -245,7 +287,13 @@ mod tests {
     ) {
         let node = NodeIndex::from_number(number);
         let dot = dot(number.into(), counter);
-        let issued = IssuedDot { at_ns: counter * 1_000_000, node, key: &key(), dot, request: RequestId(9) };
+        let issued = IssuedDot {
+            at_ns: counter * 1_000_000,
+            node,
+            key: &key(),
+            dot,
+            request: RequestId(9),
+        };
         oracle.on_client_request(node.id(), issued.request);
         oracle.on_dot_issued(issued, (held, true), |_| false, findings);
     }
@@ -261,7 +309,13 @@ mod tests {
             let at_ns = u64::from(number) * 1_000_000;
             let dot = dot(number.into(), 1);
             oracle.on_dot_issued(
-                IssuedDot { at_ns, node, key: &key(), dot, request },
+                IssuedDot {
+                    at_ns,
+                    node,
+                    key: &key(),
+                    dot,
+                    request,
+                },
                 (None, true),
                 |_| false,
                 findings,
@@ -291,7 +345,10 @@ mod tests {
     #[test]
     fn a_small_memory_excuses_a_second_dot_only_when_it_may_be_full() {
         let violations = |puts| {
-            let mut oracle = OncePerRequestOracle { puts_max: Some(8), ..OncePerRequestOracle::default() };
+            let mut oracle = OncePerRequestOracle {
+                puts_max: Some(8),
+                ..OncePerRequestOracle::default()
+            };
             let mut findings = Findings::new(Policy::KeepSiblings);
             issue(&mut oracle, &mut findings, 1, 1, None);
             for _ in 0..puts {
@@ -317,8 +374,10 @@ mod tests {
         issue(&mut oracle, &mut findings, 1, 3, None);
         assert_eq!(
             findings.examples(Promise::OncePerRequest),
-            ["n1 issued n1.1.1:3 for b/k at 0.003 s, although it had issued n1.1.1:2 for the same \
-                 request at 0.002 s"]
+            [
+                "n1 issued n1.1.1:3 for b/k at 0.003 s, although it had issued n1.1.1:2 for the same \
+                 request at 0.002 s"
+            ]
         );
     }
 
@@ -343,13 +402,18 @@ mod tests {
     #[test]
     fn an_earlier_attempt_is_reported_unless_a_full_history_may_have_forgotten_its_retry() {
         for (retries_max, remembered, is_reported) in [(1, 9, false), (2, 9, true), (1, 1, true)] {
-            let mut oracle =
-                OncePerRequestOracle { retries_max: Some(retries_max), ..OncePerRequestOracle::default() };
+            let mut oracle = OncePerRequestOracle {
+                retries_max: Some(retries_max),
+                ..OncePerRequestOracle::default()
+            };
             oracle.on_numbered_attempt(RequestId(1), dot(2, 1), 1);
             let mut successor = version(dot(2, 2), &[dot(2, 1)], 2);
             successor.past = Context(successor.past).with_attempt(RequestId(remembered), 1).0;
-            let state =
-                siblings(&[version(dot(1, 1), &[], 1), successor, version(dot(3, 1), &[dot(2, 1)], 3)]);
+            let state = siblings(&[
+                version(dot(1, 1), &[], 1),
+                successor,
+                version(dot(3, 1), &[dot(2, 1)], 3),
+            ]);
             assert_eq!(oracle.find_earlier_attempt(&state).is_some(), is_reported);
         }
     }

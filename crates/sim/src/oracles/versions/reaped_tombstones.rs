@@ -49,7 +49,11 @@ impl ReapedTombstones {
 
     /// Called when a write replaces tombstones that its client had not read. For gets, they count as reaped.
     pub fn on_replaced_unread(&mut self, key: &Key, known_to_them: &WriteSet) {
-        self.keys.entry(key.clone()).or_default().optional_writes.join(known_to_them);
+        self.keys
+            .entry(key.clone())
+            .or_default()
+            .optional_writes
+            .join(known_to_them);
     }
 
     pub fn forget_before(&mut self, key: &Key, floor: usize) {
@@ -78,15 +82,21 @@ impl ReapedTombstones {
 
     /// Returns whether gets need not return `write` any more.
     pub fn is_optional(&self, truth: &Truth, key: &Key, write: WriteId) -> bool {
-        self.keys.get(key).is_some_and(|known| truth.is_among(write, &known.optional_writes))
+        self.keys
+            .get(key)
+            .is_some_and(|known| truth.is_among(write, &known.optional_writes))
     }
 
     pub fn has_reaped_after(&self, key: &Key, write: WriteId) -> bool {
-        self.keys.get(key).is_some_and(|known| known.last_reaped > Some(write))
+        self.keys
+            .get(key)
+            .is_some_and(|known| known.last_reaped > Some(write))
     }
 
     pub fn are_optional(&self, truth: &Truth, key: &Key, state: &Siblings) -> bool {
-        truth.of_siblings(state).all(|write| self.is_optional(truth, key, write))
+        truth
+            .of_siblings(state)
+            .all(|write| self.is_optional(truth, key, write))
     }
 
     /// Checks an update to `node`'s disk, which receives `incoming` and then holds `after`.
@@ -99,7 +109,9 @@ impl ReapedTombstones {
         may_return: impl Fn(WriteId) -> bool,
         findings: &mut Findings,
     ) {
-        let Some(known) = self.keys.get_mut(key) else { return };
+        let Some(known) = self.keys.get_mut(key) else {
+            return;
+        };
         if !known.partly_reaped.is_empty() {
             let disks: Vec<Siblings> = snapshot.copies(key).map(|(_, held)| held.clone()).collect();
             known.update_reaped(snapshot, &disks);
@@ -111,7 +123,9 @@ impl ReapedTombstones {
                 && !findings.skip_if(may_return(*write), Skip::MayReturn)
         });
         if let Some(write) = returned {
-            let facts = found(ViolationKind::Returned, node, snapshot.at_ns).key(key).write(write);
+            let facts = found(ViolationKind::Returned, node, snapshot.at_ns)
+                .key(key)
+                .write(write);
             findings.add(Promise::NoResurrect, facts, || {
                 format!(
                     "{write} of {key} reached {node} at {}: it had been deleted, and all nodes had \
@@ -156,7 +170,11 @@ mod tests {
         let mut findings = Findings::new(Policy::KeepSiblings);
         oracle.on_reaped(&snapshot, &key(), &state(2));
         let left: Vec<Siblings> = left.iter().map(|request| state(*request)).collect();
-        oracle.keys.get_mut(&key()).unwrap().update_reaped(&snapshot, &left);
+        oracle
+            .keys
+            .get_mut(&key())
+            .unwrap()
+            .update_reaped(&snapshot, &left);
         let states = (&state(incoming), &state(incoming));
         oracle.on_merge(&snapshot, NodeId(3), &key(), states, |_| false, &mut findings);
         findings.examples(Promise::NoResurrect).to_vec()
@@ -168,7 +186,11 @@ mod tests {
             check_merge(1, &[]),
             ["w1 of b/k reached n3 at 0.002 s: it had been deleted, and all nodes had reaped the tombstone"]
         );
-        assert_eq!(check_merge(2, &[]), [] as [&str; 0], "the tombstone itself may, and is reaped again");
+        assert_eq!(
+            check_merge(2, &[]),
+            [] as [&str; 0],
+            "the tombstone itself may, and is reaped again"
+        );
     }
 
     #[test]

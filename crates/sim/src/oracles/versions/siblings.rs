@@ -39,7 +39,11 @@ pub fn pruned_dots(
     before: &Siblings,
     change: &Change,
 ) -> Vec<Dot> {
-    let version = change.siblings.versions().iter().find(|version| Some(version.dot) == change.dot);
+    let version = change
+        .siblings
+        .versions()
+        .iter()
+        .find(|version| Some(version.dot) == change.dot);
     let Some(past) = version
         .map(|version| &version.past)
         .filter(|past| past.entries().len() - past.attempt_entries().len() >= entries_max)
@@ -48,12 +52,23 @@ pub fn pruned_dots(
     };
     let is_parent = |actor| before.versions().iter().any(|version| version.dot.actor == actor);
     let keeps_older = |pruned: Actor| {
-        let of_store = past.entries().iter().filter(|kept| kept.actor.store == pruned.store);
-        of_store.map(|kept| kept.actor).any(|kept| first_lane(kept) < first_lane(pruned) && !is_parent(kept))
+        let of_store = past
+            .entries()
+            .iter()
+            .filter(|kept| kept.actor.store == pruned.store);
+        of_store
+            .map(|kept| kept.actor)
+            .any(|kept| first_lane(kept) < first_lane(pruned) && !is_parent(kept))
     };
     // In a single-value bucket, a write also replaces versions that are not in its context.
-    let replaced = before.versions().iter().filter(|version| past.contains(version.dot));
-    let known = context.entries().iter().chain(replaced.flat_map(|version| version.past.entries()));
+    let replaced = before
+        .versions()
+        .iter()
+        .filter(|version| past.contains(version.dot));
+    let known = context
+        .entries()
+        .iter()
+        .chain(replaced.flat_map(|version| version.past.entries()));
     let keeps_newer = |pruned: Actor| {
         past.entries()
             .iter()
@@ -79,7 +94,8 @@ impl SiblingOracle {
     ) {
         for last in pruned_dots(context, entries_max, before, change) {
             let through = self.pruned_through.entry((key.clone(), last.actor)).or_default();
-            self.forgotten.extend(contexts.writes_between(key, *through, last));
+            self.forgotten
+                .extend(contexts.writes_between(key, *through, last));
             *through = last.counter.max(*through);
         }
     }
@@ -175,8 +191,10 @@ mod tests {
     fn a_sibling_whose_client_had_seen_the_other_is_reported() {
         assert_eq!(
             check_siblings(false, false),
-            ["n2 holds w1 (n1.1.1:1) of b/k beside w2 (n2.1.1:1) since 0.007 s, although the client that \
-              wrote w2 had read w1"]
+            [
+                "n2 holds w1 (n1.1.1:1) of b/k beside w2 (n2.1.1:1) since 0.007 s, although the client that \
+              wrote w2 had read w1"
+            ]
         );
     }
 

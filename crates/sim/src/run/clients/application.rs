@@ -69,9 +69,14 @@ pub fn run<'a>(
     let indexer = application.indexer();
     let mut listed = BTreeMap::<_, Vec<_>>::new();
     for visit in &scenario.app_visit {
-        listed.entry(visit.client as usize - 1).or_default().push(visit.clone());
+        listed
+            .entry(visit.client as usize - 1)
+            .or_default()
+            .push(visit.clone());
     }
-    listed.values_mut().for_each(|visits| visits.sort_by_key(|visit| std::cmp::Reverse(visit.at)));
+    listed
+        .values_mut()
+        .for_each(|visits| visits.sort_by_key(|visit| std::cmp::Reverse(visit.at)));
     simulator.host = Some(Box::new(Host {
         application: Some(application),
         indexer,
@@ -88,12 +93,23 @@ pub fn run<'a>(
     simulator.run();
     let fault = simulator.faults.spelled_out(scenario);
     let app_visit = std::mem::take(&mut simulator.host().visits);
-    let Simulator { oracle, clients, faults, .. } = &mut simulator;
+    let Simulator {
+        oracle,
+        clients,
+        faults,
+        ..
+    } = &mut simulator;
     oracle.check_change_logs(clients.final_states(), &faults.undone_periods());
     clients.complete_application_writes(&oracle.data_types.destroyed, |key| oracle.has_expired(key));
     (
         simulator.finish(seed),
-        Scenario { seed: Some(seed), app_visit, fault, nemesis: None, ..scenario.clone() },
+        Scenario {
+            seed: Some(seed),
+            app_visit,
+            fault,
+            nemesis: None,
+            ..scenario.clone()
+        },
     )
 }
 
@@ -143,10 +159,11 @@ impl Cluster<'_, '_> {
 
     /// Returns whether this bucket type is active on any running node.
     pub fn has_type(&self, name: &[u8]) -> bool {
-        self.0
-            .nodes
-            .iter()
-            .any(|process| process.status().is_some_and(|status| status.cluster().has_type(name)))
+        self.0.nodes.iter().any(|process| {
+            process
+                .status()
+                .is_some_and(|status| status.cluster().has_type(name))
+        })
     }
 
     /// Schedules a client's next visit.
@@ -154,10 +171,17 @@ impl Cluster<'_, '_> {
         let now = self.0.queue.now();
         let simulator = &mut *self.0;
         let pause = if simulator.scenario.app_visit.is_empty() {
-            let Some(pause) = simulator.clients.draw_pause(client, now) else { return };
+            let Some(pause) = simulator.clients.draw_pause(client, now) else {
+                return;
+            };
             pause
         } else {
-            let Some(visit) = simulator.host().listed.get(&client).and_then(|visits| visits.last()) else {
+            let Some(visit) = simulator
+                .host()
+                .listed
+                .get(&client)
+                .and_then(|visits| visits.last())
+            else {
                 return;
             };
             visit.at.ns().saturating_sub(now)
@@ -176,7 +200,9 @@ impl Cluster<'_, '_> {
     /// Pauses all nodes, so that the time until `until_ns` passes without their background events.
     #[doc(hidden)]
     pub fn pause_until(&mut self, until_ns: u64) {
-        let Simulator { nodes, oracle, queue, .. } = &mut *self.0;
+        let Simulator {
+            nodes, oracle, queue, ..
+        } = &mut *self.0;
         for node in nodes.indexes() {
             nodes[node].downtime.paused_until_ns = until_ns;
             oracle.node_outages.on_pause(queue.now(), node, until_ns);
@@ -192,10 +218,14 @@ impl Cluster<'_, '_> {
     /// Returns whether any disk holds the effect of a write.
     #[doc(hidden)]
     pub fn holds(&self, key: &Key, request: RequestId) -> bool {
-        self.0.nodes.iter().map(|process| process.disk.read(key)).any(|state| {
-            state.versions().iter().any(|version| version.request == request)
-                || self.updates_in(key, state).contains(&request)
-        })
+        self.0
+            .nodes
+            .iter()
+            .map(|process| process.disk.read(key))
+            .any(|state| {
+                state.versions().iter().any(|version| version.request == request)
+                    || self.updates_in(key, state).contains(&request)
+            })
     }
 
     pub fn link(&mut self, client: usize, node: u32) -> Link {
@@ -204,14 +234,20 @@ impl Cluster<'_, '_> {
         if simulator.network.cuts_off(client, node).contains(&true) {
             return Link::Cut;
         }
-        let seed = simulator.queue.seed(EventPlace::Request { node }, Subject::number(0));
+        let seed = simulator
+            .queue
+            .seed(EventPlace::Request { node }, Subject::number(0));
         let mut draws = seed.draws();
         let round_trip_ns = simulator.network.request_latency_ns(client, node, &mut draws)
             + simulator.network.response_latency_ns(client, node, &mut draws);
         let process = &simulator.nodes[node];
         match process.node {
             Some(_) => Link::Open(
-                round_trip_ns + process.downtime.paused_until_ns.saturating_sub(simulator.queue.now()),
+                round_trip_ns
+                    + process
+                        .downtime
+                        .paused_until_ns
+                        .saturating_sub(simulator.queue.now()),
             ),
             None => Link::Refused(round_trip_ns),
         }
@@ -228,8 +264,17 @@ impl Cluster<'_, '_> {
         let simulator = &mut *self.0;
         let timeout =
             timeout.map(|duration| Span::from_ns(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)));
-        let sent = OutgoingRequest { node: node as usize, request, key, op, crash_after: None, timeout };
-        let attempt = simulator.clients.begin_application_attempt(client, simulator.queue.now(), sent);
+        let sent = OutgoingRequest {
+            node: node as usize,
+            request,
+            key,
+            op,
+            crash_after: None,
+            timeout,
+        };
+        let attempt = simulator
+            .clients
+            .begin_application_attempt(client, simulator.queue.now(), sent);
         let call = simulator.send_request(client, attempt.request.clone());
         simulator.host().attempts.insert(call, (ticket, attempt));
         call
@@ -288,8 +333,16 @@ impl Cluster<'_, '_> {
 fn is_unconditional(op: &ClientOp) -> bool {
     match op {
         ClientOp::Put { options, .. } => options.condition.is_none(),
-        ClientOp::Update { op: Op::Set(op), context, .. } => context.is_some() || op.removes.is_empty(),
-        ClientOp::Update { op: Op::Map(_), context, .. } => context.is_some(),
+        ClientOp::Update {
+            op: Op::Set(op),
+            context,
+            ..
+        } => context.is_some() || op.removes.is_empty(),
+        ClientOp::Update {
+            op: Op::Map(_),
+            context,
+            ..
+        } => context.is_some(),
         ClientOp::Update { .. } | ClientOp::Merge { .. } | ClientOp::Get(_) => true,
     }
 }
@@ -305,8 +358,11 @@ impl<'a> Simulator<'a> {
 
     pub fn run_application(&mut self, input: AppInput) {
         self.host().last_input_ns = self.queue.now();
-        let application =
-            self.host().application.take().expect("the application is not handling another input");
+        let application = self
+            .host()
+            .application
+            .take()
+            .expect("the application is not handling another input");
         application.handle(&mut Cluster(self), input);
         self.host().application = Some(application);
     }
@@ -328,7 +384,10 @@ impl<'a> Simulator<'a> {
     /// Notifies the application of convergence, once. Returns `true` if it had already been notified, because
     /// the final reads must follow its last writes.
     pub fn finish_application(&mut self) -> bool {
-        let is_new = self.host.as_mut().is_some_and(|host| !std::mem::replace(&mut host.has_converged, true));
+        let is_new = self
+            .host
+            .as_mut()
+            .is_some_and(|host| !std::mem::replace(&mut host.has_converged, true));
         if is_new {
             self.run_application(AppInput::Converged);
         }
@@ -341,7 +400,10 @@ impl<'a> Simulator<'a> {
         let visit = listed.map(|visit| AppVisit { at, ..visit }).unwrap_or_else(|| {
             let drawn = self.clients.draw(client);
             let host = self.host();
-            let names = host.application.as_ref().map_or(&[][..], |application| application.visits());
+            let names = host
+                .application
+                .as_ref()
+                .map_or(&[][..], |application| application.visits());
             let name = names[(drawn >> 32) as usize % names.len()].clone();
             AppVisit {
                 at,
@@ -365,7 +427,9 @@ impl<'a> Simulator<'a> {
         result: Result<Answer, AttemptFailure>,
         is_abandoned: bool,
     ) {
-        let Some((ticket, mut attempt)) = self.host().attempts.remove(&id) else { return };
+        let Some((ticket, mut attempt)) = self.host().attempts.remove(&id) else {
+            return;
+        };
         if call.is_not_applied && !is_abandoned && matches!(result, Err(AttemptFailure::Error(_))) {
             attempt.is_not_applied = true;
             self.host().not_applied.insert(ticket);
@@ -382,22 +446,31 @@ impl<'a> Simulator<'a> {
             _ => None,
         };
         if result.is_ok() {
-            self.meter.timeline.record_request(self.queue.now(), self.queue.now() - attempt.began_ns);
+            self.meter
+                .timeline
+                .record_request(self.queue.now(), self.queue.now() - attempt.began_ns);
         }
-        self.clients.end_application_attempt(attempt, self.queue.now(), result.as_ref(), failure);
+        self.clients
+            .end_application_attempt(attempt, self.queue.now(), result.as_ref(), failure);
         self.measure_finished_request();
         self.notify_application(0, AppInput::Executed(ticket, result));
     }
 
     pub fn on_application_listing(&mut self, reply: &ListingReply) {
-        let (Some(host), call) = (&mut self.host, reply.call) else { return };
-        let Some(&(ticket, node, start)) = host.calls.get(&call) else { return };
+        let (Some(host), call) = (&mut self.host, reply.call) else {
+            return;
+        };
+        let Some(&(ticket, node, start)) = host.calls.get(&call) else {
+            return;
+        };
         let mut entries = host.entries.remove(&call).unwrap_or_default();
         if let Ok(part) = &reply.result {
             entries.extend(part.entries.iter().cloned());
             if !part.is_last {
                 host.entries.insert(call, entries);
-                return self.queue.schedule(0, Event::ContinueListing { node, start, call });
+                return self
+                    .queue
+                    .schedule(0, Event::ContinueListing { node, start, call });
             }
         }
         host.calls.remove(&call);

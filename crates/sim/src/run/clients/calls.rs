@@ -76,14 +76,20 @@ impl Calls {
     }
 
     pub fn received_by(&self, node: NodeIndex) -> Vec<CallId> {
-        let received = self.running.iter().filter(|(_, call)| call.node == node && call.has_reached_node);
+        let received = self
+            .running
+            .iter()
+            .filter(|(_, call)| call.node == node && call.has_reached_node);
         received.map(|(id, _)| *id).collect()
     }
 
     /// Schedules the timeouts of pending calls to `node`, which has just been paused.
     pub fn schedule_timeouts(&mut self, queue: &mut EventQueue, node: NodeIndex) {
         for (call, Call { expires_ns, .. }) in self.running.iter().filter(|(_, call)| call.node == node) {
-            queue.schedule_at((*expires_ns).max(queue.now()), Event::ClientTimeout { call: *call });
+            queue.schedule_at(
+                (*expires_ns).max(queue.now()),
+                Event::ClientTimeout { call: *call },
+            );
         }
     }
 }
@@ -91,5 +97,7 @@ impl Calls {
 /// Returns when a client times out an attempt that reaches its node at `arrives_ns`.
 pub fn call_expires_ns(scenario: &Scenario, arrives_ns: u64, timeout: Option<Span>) -> u64 {
     let timeout = timeout.unwrap_or(scenario.cluster.request_timeout);
-    arrives_ns.saturating_add(timeout.ns()).saturating_add(RESPONSE_TIME_NS)
+    arrives_ns
+        .saturating_add(timeout.ns())
+        .saturating_add(RESPONSE_TIME_NS)
 }

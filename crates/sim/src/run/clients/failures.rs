@@ -19,8 +19,12 @@ use crate::workload::OutgoingRequest;
 impl Simulator<'_> {
     /// Records what a request needs, according to the node at which it has just arrived.
     pub fn note_demand(&mut self, node: NodeIndex, request: &ClientRequest) {
-        let Some(status) = self.nodes[node].status() else { return };
-        let Some(needs) = needs_of(&status, &request.key, &request.op) else { return };
+        let Some(status) = self.nodes[node].status() else {
+            return;
+        };
+        let Some(needs) = needs_of(&status, &request.key, &request.op) else {
+            return;
+        };
         let ring = &status.cluster().ring;
         let accesses: &[Access] = match request.op {
             ClientOp::Get(_) => &[Access::Read],
@@ -30,7 +34,10 @@ impl Simulator<'_> {
         };
         for home in ring.read_homes(ring.partition(request.key.token()), needs.n) {
             for access in accesses {
-                self.oracle.facts.queues.on_demand(self.queue.now(), NodeIndex::from_id(*home), *access);
+                self.oracle
+                    .facts
+                    .queues
+                    .on_demand(self.queue.now(), NodeIndex::from_id(*home), *access);
             }
         }
         if self.nodes.links.is_some() {
@@ -54,7 +61,9 @@ impl Simulator<'_> {
     pub fn note_failure(&mut self, call: &Call, error: Option<&ClientError>) {
         self.note_late_messages();
         let request = self.clients.ask(call.client);
-        let Some(failure) = self.failure_of(call, &request, error) else { return };
+        let Some(failure) = self.failure_of(call, &request, error) else {
+            return;
+        };
         if matches!(&request.op, ClientOp::Put { options, .. } if options.condition.is_some()) {
             return self.note_failed_conditional_put(call, failure, error);
         }
@@ -71,8 +80,10 @@ impl Simulator<'_> {
             self.clients.explain_failure(call.client, failure);
         }
         if shows_load {
-            let facts =
-                Violation::default().key(&call.key).client(call.client as u32 + 1).node(call.node.number());
+            let facts = Violation::default()
+                .key(&call.key)
+                .client(call.client as u32 + 1)
+                .node(call.node.number());
             self.oracle.facts.service.log.last_failure = Some(facts.at_ns(self.queue.now()));
             self.oracle.facts.service.count(call.sent_ns, Err(()));
         }
@@ -81,17 +92,32 @@ impl Simulator<'_> {
     /// Records a failed conditional put. It starts with a get that cannot be a sloppy read, so it must
     /// succeed only if all homes can answer that get.
     fn note_failed_conditional_put(&mut self, call: &Call, failure: Failure, error: Option<&ClientError>) {
-        let notfound_ok =
-            self.nodes[call.node].status().map(|status| status.effective_props_of_key(&call.key).notfound_ok);
-        let get =
-            self.failed_get(call, &ReadOptions { notfound_ok, ..ReadOptions::default() }, failure.clone());
+        let notfound_ok = self.nodes[call.node]
+            .status()
+            .map(|status| status.effective_props_of_key(&call.key).notfound_ok);
+        let get = self.failed_get(
+            call,
+            &ReadOptions {
+                notfound_ok,
+                ..ReadOptions::default()
+            },
+            failure.clone(),
+        );
         let homes = failure.homes.concat();
         if homes.iter().all(|home| get.fillers.contains(home))
             && !matches!(error, Some(ClientError::Unfit(_)))
         {
             let all = failure.homes.iter().map(Vec::len).max().unwrap_or(0);
             let timeout_ns = failure.timeout_ns / 2;
-            self.clients.explain_failure(call.client, Failure { w: all, pw: all, timeout_ns, ..failure });
+            self.clients.explain_failure(
+                call.client,
+                Failure {
+                    w: all,
+                    pw: all,
+                    timeout_ns,
+                    ..failure
+                },
+            );
         }
     }
 
@@ -103,8 +129,9 @@ impl Simulator<'_> {
     ) -> Option<Failure> {
         let nodes = &self.nodes;
         let key = &request.key;
-        let status =
-            nodes[call.node].status().or_else(|| nodes.iter().find_map(|process| process.status()))?;
+        let status = nodes[call.node]
+            .status()
+            .or_else(|| nodes.iter().find_map(|process| process.status()))?;
         let needs = needs_of(&status, key, &request.op)?;
         // If the bucket properties or the ring changed in the meantime, the node may have used either
         // version.
@@ -120,30 +147,54 @@ impl Simulator<'_> {
         // A member that has handed off everything does not accept new writes on behalf of a failing disk.
         let is_drained = |node: NodeIndex| {
             cluster.status(node.id()) == Some(MemberStatus::Leaving)
-                && !cluster.ring.preference_list(key.token(), needs[0].n).nodes().contains(&node.id())
+                && !cluster
+                    .ring
+                    .preference_list(key.token(), needs[0].n)
+                    .nodes()
+                    .contains(&node.id())
                 && self.oracle.facts.had_disk_fault(call.sent_ns, call.node)
         };
         let partition = cluster.ring.partition(key.token());
         let has_met = |fact| !call.is_get && self.oracle.facts.has_happened(call.sent_ns, key, fact);
         let is_coordinator = |node| has_met(KeyFact::PassedOn(call.node, node));
         // A coordinator may learn of new homes before the node that received the request.
-        let coordinators =
-            nodes.indexes().filter(|node| is_coordinator(*node)).filter_map(|node| nodes[node].status());
-        let rings =
-            call.ring.iter().chain([&cluster.ring]).chain(coordinators.map(|status| &status.cluster().ring));
+        let coordinators = nodes
+            .indexes()
+            .filter(|node| is_coordinator(*node))
+            .filter_map(|node| nodes[node].status());
+        let rings = call
+            .ring
+            .iter()
+            .chain([&cluster.ring])
+            .chain(coordinators.map(|status| &status.cluster().ring));
         let homes: Vec<Vec<u32>> = if call.is_get {
-            rings.map(|ring| numbers(ring.read_homes(partition, needs[0].n))).collect()
+            rings
+                .map(|ring| numbers(ring.read_homes(partition, needs[0].n)))
+                .collect()
         } else {
-            rings.flat_map(|ring| ring.write_home_sets(partition, needs[0].n)).map(numbers).collect()
+            rings
+                .flat_map(|ring| ring.write_home_sets(partition, needs[0].n))
+                .map(numbers)
+                .collect()
         };
         let is_fallback = |node: NodeIndex| !homes.iter().flatten().any(|home| *home == node.number());
 
         Some(Failure {
             error: error.map_or_else(|| "the connection broke".into(), ToString::to_string),
             limit: self.reached_limit(call, request),
-            timeout_ns: request.timeout.unwrap_or(self.scenario.cluster.request_timeout).ns(),
+            timeout_ns: request
+                .timeout
+                .unwrap_or(self.scenario.cluster.request_timeout)
+                .ns(),
             w: most(|needs| needs.total).into(),
-            pw: most(|needs| if needs.sloppy { needs.homes } else { needs.homes.max(needs.total) }).into(),
+            pw: most(|needs| {
+                if needs.sloppy {
+                    needs.homes
+                } else {
+                    needs.homes.max(needs.total)
+                }
+            })
+            .into(),
             members: self.select(|node| is_member(node) && !is_drained(node)),
             offered_to: self.select(is_coordinator),
             full_fallbacks: self.select(|node| is_fallback(node) && has_met(KeyFact::NoRoom(node))),
@@ -172,9 +223,12 @@ impl Simulator<'_> {
             .zip(call.needs)
             .map(|(ring, needs)| ring.preference_list(key.token(), needs.n));
         let may_answer = |node: NodeIndex| {
-            list.as_ref().is_some_and(|list| list.nodes().contains(&node.id()))
+            list.as_ref()
+                .is_some_and(|list| list.nodes().contains(&node.id()))
                 && !facts.has_withheld(*sent_ns, node, call.node)
-                && self.nodes[node].status().is_some_and(|status| !status.cluster().is_gone(call.node.id()))
+                && self.nodes[node]
+                    .status()
+                    .is_some_and(|status| !status.cluster().is_gone(call.node.id()))
         };
         let has_copy = |node: NodeIndex| {
             !self.nodes[node].disk.read(key).is_empty()
@@ -207,7 +261,11 @@ impl Simulator<'_> {
     }
 
     fn select(&self, is_selected: impl Fn(NodeIndex) -> bool) -> Vec<u32> {
-        self.nodes.indexes().filter(|node| is_selected(*node)).map(NodeIndex::number).collect()
+        self.nodes
+            .indexes()
+            .filter(|node| is_selected(*node))
+            .map(NodeIndex::number)
+            .collect()
     }
 }
 
@@ -216,18 +274,30 @@ fn bytes_to_transfer(request: &ClientRequest, state: &Siblings) -> u64 {
     /// A generous size for the delta of a large data type.
     const DELTA_BYTES: u64 = 4_096;
     let written = match &request.op {
-        ClientOp::Put { value: Value::Data(data), .. } => data.len() as u64,
+        ClientOp::Put {
+            value: Value::Data(data),
+            ..
+        } => data.len() as u64,
         ClientOp::Update { op, .. } => op.value_bytes(),
         _ => 0,
     };
     // Sending the base of a delta extends only the default timeout.
     let needs_only_delta = request.timeout.is_none()
-        && state.versions().iter().all(|version| matches!(version.value, Value::DataType(_)));
-    written + state.value_bytes().min(if needs_only_delta { DELTA_BYTES } else { u64::MAX })
+        && state
+            .versions()
+            .iter()
+            .all(|version| matches!(version.value, Value::DataType(_)));
+    written
+        + state
+            .value_bytes()
+            .min(if needs_only_delta { DELTA_BYTES } else { u64::MAX })
 }
 
 fn numbers(nodes: &[NodeId]) -> Vec<u32> {
-    nodes.iter().map(|node| NodeIndex::from_id(*node).number()).collect()
+    nodes
+        .iter()
+        .map(|node| NodeIndex::from_id(*node).number())
+        .collect()
 }
 
 fn needs_of(status: &Status<'_>, key: &Key, op: &ClientOp) -> Option<Needs> {

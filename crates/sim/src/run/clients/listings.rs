@@ -63,21 +63,33 @@ impl Listings {
         self.begun += 1;
         nodes[node].node.as_ref()?;
         self.running.insert(call, (node, nodes[node].starts));
-        let mut listing = Listing { query, after: None, limit: None, timeout: None };
+        let mut listing = Listing {
+            query,
+            after: None,
+            limit: None,
+            timeout: None,
+        };
         // Two listings in five ask for a page. The final ones are compared with all keys.
         if self.final_round.is_none() && self.begun % 5 >= 3 {
             listing.after.clone_from(&self.cursor);
             listing.limit = Some(1 + self.begun as u32 % 7);
         }
-        Some(ListingRequest { call, op: ListingOp::Begin(Box::new(listing)) })
+        Some(ListingRequest {
+            call,
+            op: ListingOp::Begin(Box::new(listing)),
+        })
     }
 
     pub fn on_reply(&mut self, queue: &mut EventQueue, meter: &mut Meter, reply: &ListingReply) {
-        let Some((node, start)) = self.running.get(&reply.call).copied() else { return };
+        let Some((node, start)) = self.running.get(&reply.call).copied() else {
+            return;
+        };
         if let (Some(round), Ok(part)) = (&mut self.final_round, &reply.result)
             && round.call == Some(reply.call)
         {
-            round.names.extend(part.entries.iter().map(|entry| entry.key.clone()));
+            round
+                .names
+                .extend(part.entries.iter().map(|entry| entry.key.clone()));
         }
         if let Ok(Part { entries, .. }) = &reply.result
             && entries.len() > 1
@@ -86,14 +98,25 @@ impl Listings {
         }
         match &reply.result {
             Ok(Part { is_last: false, .. }) => {
-                queue.schedule(PART_NS, Event::ContinueListing { node, start, call: reply.call });
+                queue.schedule(
+                    PART_NS,
+                    Event::ContinueListing {
+                        node,
+                        start,
+                        call: reply.call,
+                    },
+                );
                 return;
             }
             Ok(_) => meter.count(Counter::Listings),
             Err(_) => meter.count(Counter::ListingsFailed),
         }
         self.running.remove(&reply.call);
-        if let Some(round) = self.final_round.as_mut().filter(|round| round.call == Some(reply.call)) {
+        if let Some(round) = self
+            .final_round
+            .as_mut()
+            .filter(|round| round.call == Some(reply.call))
+        {
             round.call = None;
             let names = std::mem::take(&mut round.names);
             if let Some(number) = round.remaining.pop_if(|_| reply.result.is_ok()) {
@@ -105,7 +128,10 @@ impl Listings {
     /// Returns the number of the next listing of the final round, unless one is running.
     pub fn next_final(&mut self, scenario: &Scenario) -> Option<u64> {
         let remaining = (0..queries(scenario)).collect();
-        let round = self.final_round.get_or_insert(FinalRound { remaining, ..FinalRound::default() });
+        let round = self.final_round.get_or_insert(FinalRound {
+            remaining,
+            ..FinalRound::default()
+        });
         round.remaining.last().copied().filter(|_| round.call.is_none())
     }
 
@@ -114,7 +140,9 @@ impl Listings {
     }
 
     pub fn are_complete(&self) -> bool {
-        self.final_round.as_ref().is_some_and(|round| round.remaining.is_empty())
+        self.final_round
+            .as_ref()
+            .is_some_and(|round| round.remaining.is_empty())
     }
 
     /// Returns the key listings of the final round, each paired with what the final reads found.
@@ -158,9 +186,14 @@ impl Listings {
 pub fn query(scenario: &Scenario, number: u64) -> Query {
     let number = number % queries(scenario);
     if number == u64::from(scenario.workload.buckets) {
-        return Query::Buckets { bucket_type: Bytes::from_static(Key::DEFAULT_TYPE) };
+        return Query::Buckets {
+            bucket_type: Bytes::from_static(Key::DEFAULT_TYPE),
+        };
     }
-    Query::Keys { bucket: bucket_of(scenario, number as u32), span: Span::default() }
+    Query::Keys {
+        bucket: bucket_of(scenario, number as u32),
+        span: Span::default(),
+    }
 }
 
 fn queries(scenario: &Scenario) -> u64 {

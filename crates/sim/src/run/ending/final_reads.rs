@@ -34,7 +34,11 @@ impl FinalReads {
 
     /// Takes up to `count` unread keys.
     pub fn next_keys(&mut self, clients: &Clients, count: usize) -> Vec<usize> {
-        let written = || (0..clients.keys().len()).filter(|key| clients.is_written(*key)).collect();
+        let written = || {
+            (0..clients.keys().len())
+                .filter(|key| clients.is_written(*key))
+                .collect()
+        };
         let unread = self.unread.get_or_insert_with(written);
         unread.drain(..count.min(unread.len())).collect()
     }
@@ -51,13 +55,18 @@ impl FinalReads {
         call: CallId,
         result: Option<Result<Answer, ClientError>>,
     ) {
-        let Some((key, node)) = self.running.remove(&call) else { return };
+        let Some((key, node)) = self.running.remove(&call) else {
+            return;
+        };
         let answer = match result {
             Some(Ok(answer)) => answer,
             // Such a key has no value. The checkers report a violation if a write to it was acknowledged.
-            Some(Err(ClientError::NoType)) if clients.serves_application() => {
-                Answer { siblings: Siblings::default(), seen: None, dot: None, by: Vec::new() }
-            }
+            Some(Err(ClientError::NoType)) if clients.serves_application() => Answer {
+                siblings: Siblings::default(),
+                seen: None,
+                dot: None,
+                by: Vec::new(),
+            },
             _ => return self.unread.get_or_insert_default().push_back(key),
         };
         self.last_ns = now_ns;

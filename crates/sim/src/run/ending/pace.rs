@@ -28,7 +28,14 @@ pub(crate) struct Pace {
 impl Default for Pace {
     fn default() -> Self {
         let (running, took_ns) = Default::default();
-        Self { size: FIRST_ROUND, began_ns: 0, running, took_ns, has_failed: false, quickest_ns: u64::MAX }
+        Self {
+            size: FIRST_ROUND,
+            began_ns: 0,
+            running,
+            took_ns,
+            has_failed: false,
+            quickest_ns: u64::MAX,
+        }
     }
 }
 
@@ -40,7 +47,11 @@ impl Pace {
             return 0;
         }
         self.took_ns.sort_unstable();
-        let median_ns = self.took_ns.get(self.took_ns.len() / 2).copied().unwrap_or(self.quickest_ns);
+        let median_ns = self
+            .took_ns
+            .get(self.took_ns.len() / 2)
+            .copied()
+            .unwrap_or(self.quickest_ns);
         self.quickest_ns = self.quickest_ns.min(median_ns);
         let has_queued = median_ns - self.quickest_ns > QUEUE_NS_MAX.min(cluster.replica_timeout.ns() / 4);
         if has_queued || self.has_failed || !self.running.is_empty() {
@@ -48,7 +59,12 @@ impl Pace {
         } else if self.took_ns.len() == self.size {
             self.size = ROUND_MAX.min(2 * self.size);
         }
-        *self = Self { size: self.size, began_ns: now_ns, quickest_ns: self.quickest_ns, ..Self::default() };
+        *self = Self {
+            size: self.size,
+            began_ns: now_ns,
+            quickest_ns: self.quickest_ns,
+            ..Self::default()
+        };
         self.size
     }
 

@@ -34,14 +34,18 @@ pub enum WorkKind {
 
 impl Work {
     pub fn other(description: impl Into<String>) -> Self {
-        Self { kind: WorkKind::Other, description: description.into() }
+        Self {
+            kind: WorkKind::Other,
+            description: description.into(),
+        }
     }
 }
 
 /// Describes the pending work lazily, because most callers only ask whether there is any.
 pub fn work_in_cluster(scenario: &Scenario, queue: &EventQueue, nodes: &Nodes) -> impl Iterator<Item = Work> {
-    let of_nodes =
-        nodes.existing_processes().flat_map(|(process, node)| work_of(scenario, queue, nodes, process, node));
+    let of_nodes = nodes
+        .existing_processes()
+        .flat_map(|(process, node)| work_of(scenario, queue, nodes, process, node));
     // This check comes last, because it is the slowest.
     let disagree = iter::once_with(|| nodes.cluster_states_agree())
         .filter(|agree| !agree)
@@ -55,17 +59,23 @@ fn changes_in_flight(queue: &EventQueue, nodes: &Nodes) -> impl Iterator<Item = 
     let scheduled = queue.iter().filter_map(|(due_ns, event)| {
         let (what, to) = match event {
             Event::Request { node, .. } => ("a client's request", *node),
-            Event::Deliver { from, to, message, .. } => (change_in(nodes, *from, *to, message)?, *to),
+            Event::Deliver {
+                from, to, message, ..
+            } => (change_in(nodes, *from, *to, message)?, *to),
             _ => return None,
         };
         let is_received = !nodes[to].is_gone();
         is_received.then(|| format!("{what} is in flight to {to} until {}", seconds(due_ns)))
     });
     let on_links =
-        nodes.links.iter().flat_map(|links| links.messages()).filter_map(|((from, to), message)| {
-            let what = change_in(nodes, from, to, message).filter(|_| !nodes[to].is_gone())?;
-            Some(format!("{what} is on the link from {from} to {to}"))
-        });
+        nodes
+            .links
+            .iter()
+            .flat_map(|links| links.messages())
+            .filter_map(|((from, to), message)| {
+                let what = change_in(nodes, from, to, message).filter(|_| !nodes[to].is_gone())?;
+                Some(format!("{what} is on the link from {from} to {to}"))
+            });
     scheduled.chain(on_links)
 }
 
@@ -76,7 +86,9 @@ fn change_in(nodes: &Nodes, from: NodeIndex, to: NodeIndex, message: &Message) -
         Message::Reap(_) => Some("a message about tombstones"),
         // A node ignores the state of a former member, which may keep sending it forever.
         Message::Membership(MembershipMessage::State { .. })
-            if !nodes[to].status().is_some_and(|status| status.cluster().is_gone(from.id())) =>
+            if !nodes[to]
+                .status()
+                .is_some_and(|status| status.cluster().is_gone(from.id())) =>
         {
             Some("the state of the cluster")
         }
@@ -88,8 +100,12 @@ fn change_in(nodes: &Nodes, from: NodeIndex, to: NodeIndex, message: &Message) -
 fn misjudged_members(nodes: &Nodes, status: &Status<'_>) -> usize {
     let is_live =
         |node: &NodeId| status.cluster().is_active(*node) && !nodes[NodeIndex::from_id(*node)].is_gone();
-    let failed: BTreeSet<NodeId> =
-        status.suspected().into_iter().chain(status.down()).filter(is_live).collect();
+    let failed: BTreeSet<NodeId> = status
+        .suspected()
+        .into_iter()
+        .chain(status.down())
+        .filter(is_live)
+        .collect();
     if is_live(&status.node()) { failed.len() } else { 0 }
 }
 
@@ -102,11 +118,18 @@ fn wall_time_near_deadline(
     process: &Process,
 ) -> WallTime {
     let settle_ns = scenario.settle.ns();
-    let end_ns = scenario.duration.ns().saturating_add(settle_ns - settle_ns / 8).max(queue.now());
+    let end_ns = scenario
+        .duration
+        .ns()
+        .saturating_add(settle_ns - settle_ns / 8)
+        .max(queue.now());
     if !process.config.compares_clocks {
         return process.clock.read(end_ns).wall;
     }
-    let mut times: Vec<WallTime> = nodes.remaining().map(|other| other.clock.read(end_ns).wall).collect();
+    let mut times: Vec<WallTime> = nodes
+        .remaining()
+        .map(|other| other.clock.read(end_ns).wall)
+        .collect();
     times.sort_unstable();
     times[(times.len() - 1) / 2]
 }
@@ -118,7 +141,9 @@ fn work_of(
     process: &Process,
     node: NodeIndex,
 ) -> Vec<Work> {
-    let Some(status) = process.status() else { return vec![Work::other(format!("{node} is down"))] };
+    let Some(status) = process.status() else {
+        return vec![Work::other(format!("{node} is down"))];
+    };
     let cluster = &scenario.cluster;
     // Nodes reap a tombstone once all homes have it. A node that has left can still have some on a stale
     // copy of its disk.
@@ -130,9 +155,15 @@ fn work_of(
         let end = wall_time_near_deadline(scenario, queue, nodes, process);
         let retention = process.config.tombstone_retention.unwrap_or_default();
         let stamped_by = WallTime(end.0.saturating_sub(retention.as_micros() as u64));
-        process.disk.scan_expired(end, stamped_by, u32::MAX).records.iter().any(|(key, state)| {
-            state.is_found() || (awaits_retained && status.cluster().ring.is_home(node.id(), key.token(), 1))
-        })
+        process
+            .disk
+            .scan_expired(end, stamped_by, u32::MAX)
+            .records
+            .iter()
+            .any(|(key, state)| {
+                state.is_found()
+                    || (awaits_retained && status.cluster().ring.is_home(node.id(), key.token(), 1))
+            })
     };
     let hints_counted = status.hints().iter().map(|(_, total)| total.keys as usize).sum();
     let is_leaving = status.cluster().status(status.node()) == Some(MemberStatus::Leaving);
@@ -147,20 +178,40 @@ fn work_of(
         (Other, status.fetches(), "exchange", " to fetch missing data"),
         (Other, status.handoff_open(), "partition", " to hand off"),
         (Other, status.rebuilding(), "record", " to rebuild"),
-        (Other, if reaps { process.disk.tombstones.len() } else { 0 }, "tombstone", ""),
-        (Other, misjudged_members(nodes, &status), "live member", " that it suspects or considers down"),
+        (
+            Other,
+            if reaps { process.disk.tombstones.len() } else { 0 },
+            "tombstone",
+            "",
+        ),
+        (
+            Other,
+            misjudged_members(nodes, &status),
+            "live member",
+            " that it suspects or considers down",
+        ),
     ] {
         if count > 0 {
-            work.push(Work { kind, description: format!("{node} has {}{rest}", counted(count, noun)) });
+            work.push(Work {
+                kind,
+                description: format!("{node} has {}{rest}", counted(count, noun)),
+            });
         }
     }
     for (kind, holds, what) in [
-        (Expiry, will_expire, "values that will expire, or retained tombstones"),
+        (
+            Expiry,
+            will_expire,
+            "values that will expire, or retained tombstones",
+        ),
         (Other, !status.membership_idle(), "pending membership updates"),
         (Other, is_leaving, "not left yet"),
     ] {
         if holds {
-            work.push(Work { kind, description: format!("{node} has {what}") });
+            work.push(Work {
+                kind,
+                description: format!("{node} has {what}"),
+            });
         }
     }
     work

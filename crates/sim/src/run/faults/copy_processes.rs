@@ -79,11 +79,33 @@ impl CopyProcesses {
         let core = Node::start(config, boot, now, &mut outbox);
         self.started += 1;
         let start = self.started;
-        self.by_node.insert(node, CopyProcess { node: core, disk, start, original: None });
+        self.by_node.insert(
+            node,
+            CopyProcess {
+                node: core,
+                disk,
+                start,
+                original: None,
+            },
+        );
         self.execute_outputs(queue, nodes, node, outbox);
-        self.handle(queue, nodes, node, Input::Storage(StorageCompletion::Holds { commits }));
-        damage.into_iter().for_each(|damage| self.handle(queue, nodes, node, damage));
-        queue.schedule(lasts.ns(), Event::Copy { of: node, start, event: CopyEvent::Stop });
+        self.handle(
+            queue,
+            nodes,
+            node,
+            Input::Storage(StorageCompletion::Holds { commits }),
+        );
+        damage
+            .into_iter()
+            .for_each(|damage| self.handle(queue, nodes, node, damage));
+        queue.schedule(
+            lasts.ns(),
+            Event::Copy {
+                of: node,
+                start,
+                event: CopyEvent::Stop,
+            },
+        );
         Ok(())
     }
 
@@ -93,7 +115,12 @@ impl CopyProcesses {
 
     pub fn on_timer(&mut self, queue: &mut EventQueue, nodes: &Nodes, of: NodeIndex) {
         let now = nodes[of].clock.read(queue.now()).monotonic;
-        if self.by_node.get(&of).and_then(|copy| copy.node.next_timeout()).is_some_and(|due| due <= now) {
+        if self
+            .by_node
+            .get(&of)
+            .and_then(|copy| copy.node.next_timeout())
+            .is_some_and(|due| due <= now)
+        {
             self.handle(queue, nodes, of, Input::Timeout);
         } else {
             self.schedule_timer(queue, nodes, of);
@@ -130,7 +157,9 @@ impl CopyProcesses {
         let name = of.id();
         let own = copy.node.status().boot_id();
         if let Some(ended) = copy.original.filter(|known| original != Some(*known)) {
-            callers.values_mut().for_each(|callers| callers.ended(name, ended));
+            callers
+                .values_mut()
+                .for_each(|callers| callers.ended(name, ended));
         }
         copy.original = original;
         if network.clear_since(of, peer).is_none() || nodes[peer].node.is_none() {
@@ -156,7 +185,15 @@ impl CopyProcesses {
         peer: NodeIndex,
         reply: MembershipMessage,
     ) {
-        self.handle(queue, nodes, of, Input::Peer { from: peer.id(), message: Message::Membership(reply) });
+        self.handle(
+            queue,
+            nodes,
+            of,
+            Input::Peer {
+                from: peer.id(),
+                message: Message::Membership(reply),
+            },
+        );
         self.schedule_connection(queue, of, peer, RECONNECT_NS);
     }
 
@@ -173,7 +210,9 @@ impl CopyProcesses {
 
     fn handle(&mut self, queue: &mut EventQueue, nodes: &Nodes, of: NodeIndex, input: Input) {
         let now = nodes[of].clock.read(queue.now());
-        let Some(copy) = self.by_node.get_mut(&of) else { return };
+        let Some(copy) = self.by_node.get_mut(&of) else {
+            return;
+        };
         let mut outbox = Outbox::new();
         copy.node.handle(now, input, &mut outbox);
         copy.node.check_invariants();
@@ -202,16 +241,32 @@ impl CopyProcesses {
 
     fn schedule_timer(&mut self, queue: &mut EventQueue, nodes: &Nodes, of: NodeIndex) {
         let Some(copy) = self.by_node.get(&of) else { return };
-        let Some(wanted) = copy.node.next_timeout() else { return };
+        let Some(wanted) = copy.node.next_timeout() else {
+            return;
+        };
         // Wait at least a microsecond, so that something is due at each timer event.
         let at = nodes[of].clock.true_time_of(wanted).max(queue.now() + 1_000);
-        queue.schedule_at(at, Event::Copy { of, start: copy.start, event: CopyEvent::Timer });
+        queue.schedule_at(
+            at,
+            Event::Copy {
+                of,
+                start: copy.start,
+                event: CopyEvent::Timer,
+            },
+        );
     }
 
     fn schedule_connection(&mut self, queue: &mut EventQueue, of: NodeIndex, peer: NodeIndex, after_ns: u64) {
         if let Some(CopyProcess { start, .. }) = self.by_node.get(&of) {
             let event = CopyEvent::Connect { peer };
-            queue.schedule(after_ns, Event::Copy { of, start: *start, event });
+            queue.schedule(
+                after_ns,
+                Event::Copy {
+                    of,
+                    start: *start,
+                    event,
+                },
+            );
         }
     }
 }

@@ -22,8 +22,11 @@ impl Simulator<'_> {
     pub fn inject_disk_fault(&mut self, origin: Origin, node: NodeIndex, fault: &Fault) -> Strike {
         let now = self.queue.now();
         let errors = &mut self.nodes[node].disk_errors;
-        let rate =
-            |lasts: Span, one_in| ErrorRate { until_ns: now + lasts.ns(), one_in, origin: Some(origin) };
+        let rate = |lasts: Span, one_in| ErrorRate {
+            until_ns: now + lasts.ns(),
+            one_in,
+            origin: Some(origin),
+        };
         match *fault {
             Fault::ReadErrors { lasts, one_in, .. } => errors.reads = rate(lasts, one_in),
             Fault::WriteErrors { lasts, one_in, .. } => errors.writes = rate(lasts, one_in),
@@ -32,23 +35,33 @@ impl Simulator<'_> {
                 errors.writes = rate(lasts, 1);
                 self.nodes[node].disk.log.set_full(true);
                 self.meter.count(Counter::FullDisks);
-                self.queue.schedule(lasts.ns(), Event::FaultEnd(FaultEnd::DiskFull { node }));
+                self.queue
+                    .schedule(lasts.ns(), Event::FaultEnd(FaultEnd::DiskFull { node }));
             }
             Fault::LyingSync { lasts, .. } => {
                 self.meter.count(Counter::LyingSyncs);
                 self.nodes[node].disk.set_lying(true);
-                self.queue.schedule(lasts.ns(), Event::FaultEnd(FaultEnd::LyingSync { node }));
+                self.queue
+                    .schedule(lasts.ns(), Event::FaultEnd(FaultEnd::LyingSync { node }));
             }
             Fault::WipeDisk { lasts, .. } => self.wipe_disk(node, lasts),
             Fault::RestoreDisk { lasts, back, .. } => self.restore_disk(node, lasts, back, 0),
-            Fault::StartCopy { lasts, back, starts, .. } => self.restore_disk(node, lasts, back, starts),
+            Fault::StartCopy {
+                lasts, back, starts, ..
+            } => self.restore_disk(node, lasts, back, starts),
             Fault::DamageDisk { lasts, what, .. } => self.damage_disk(node, lasts, what),
             _ => unreachable!("{} is not a disk fault", fault.name()),
         }
         // These faults take effect only when an operation fails.
-        let waits =
-            matches!(fault, Fault::ReadErrors { .. } | Fault::WriteErrors { .. } | Fault::SyncErrors { .. });
-        if waits { Err("no operation on the disk failed while it lasted") } else { Ok(()) }
+        let waits = matches!(
+            fault,
+            Fault::ReadErrors { .. } | Fault::WriteErrors { .. } | Fault::SyncErrors { .. }
+        );
+        if waits {
+            Err("no operation on the disk failed while it lasted")
+        } else {
+            Ok(())
+        }
     }
 
     /// Loses the records of `keys`. `lose` destroys one record, and returns whether it existed.
@@ -62,7 +75,9 @@ impl Simulator<'_> {
         let mut strike = Err("the node did not hold the key");
         for key in keys {
             // An application may have fewer keys than the workload.
-            let Some(key) = self.clients.keys().get(*key as usize).cloned() else { continue };
+            let Some(key) = self.clients.keys().get(*key as usize).cloned() else {
+                continue;
+            };
             if lose(&mut self.nodes[node].disk, &key) {
                 self.meter.count(counter);
                 strike = Ok(());
@@ -82,10 +97,12 @@ impl Simulator<'_> {
     fn restore_disk(&mut self, node: NodeIndex, lasts: Span, back: Span, starts: u32) {
         _ = self.crash(node, lasts);
         let process = &mut self.nodes[node];
-        let disk = process.copy_of(self.queue.now().saturating_sub(back.ns())).map(|mut copy| {
-            copy.boots += u64::from(starts);
-            copy
-        });
+        let disk = process
+            .copy_of(self.queue.now().saturating_sub(back.ns()))
+            .map(|mut copy| {
+                copy.boots += u64::from(starts);
+                copy
+            });
         let disk = disk.unwrap_or_else(|| process.new_disk());
         self.replace_disk(node, disk);
     }
@@ -128,9 +145,19 @@ impl Simulator<'_> {
         let now = self.queue.now();
         let kept_ns = self.scenario.all_faults().map(back).fold(KEPT_NS_MIN, u64::max);
         for process in self.nodes.iter_mut() {
-            process.copies.extend(process.node.is_some().then(|| (now, process.disk.snapshot())));
-            let older = process.copies.partition_point(|(taken_ns, _)| *taken_ns + kept_ns <= now);
-            process.copies.drain(..if process.exists { older.saturating_sub(1) } else { older });
+            process
+                .copies
+                .extend(process.node.is_some().then(|| (now, process.disk.snapshot())));
+            let older = process
+                .copies
+                .partition_point(|(taken_ns, _)| *taken_ns + kept_ns <= now);
+            process.copies.drain(
+                ..if process.exists {
+                    older.saturating_sub(1)
+                } else {
+                    older
+                },
+            );
         }
         if self.queue.is_fault_phase() {
             self.queue.schedule_at(now + COPY_INTERVAL_NS, Event::CopyDisks);
@@ -155,8 +182,11 @@ impl Simulator<'_> {
         // Each node's block covers different keys, so together they destroy at most one copy of each key.
         let share = u64::MAX / self.nodes.count() as u64;
         let Process { disk, copies, .. } = &mut self.nodes[node];
-        let earlier: Vec<&Disk> =
-            copies.iter().map(|(_, copy)| copy).filter(|copy| copy.store == disk.store).collect();
+        let earlier: Vec<&Disk> = copies
+            .iter()
+            .map(|(_, copy)| copy)
+            .filter(|copy| copy.store == disk.store)
+            .collect();
         let loss = match what {
             DiskDamage::Block => {
                 let parts = 1 << draws.below(3);
@@ -165,13 +195,16 @@ impl Simulator<'_> {
                 let earlier = earlier.get(draws.index(earlier.len() + 1));
                 disk.damage_tables(first..=first + share / parts - 1, earlier.copied())
             }
-            DiskDamage::Table => {
-                disk.damage_tables(0..=u64::MAX, earlier.get(draws.index(earlier.len().max(1))).copied())
-            }
+            DiskDamage::Table => disk.damage_tables(
+                0..=u64::MAX,
+                earlier.get(draws.index(earlier.len().max(1))).copied(),
+            ),
             _ => disk.damage(what, &mut draws),
         };
         if what == DiskDamage::ClusterFile {
-            self.oracle.operator_acts.on_saved_state_lost(self.queue.now(), node.id());
+            self.oracle
+                .operator_acts
+                .on_saved_state_lost(self.queue.now(), node.id());
         }
         self.meter.count(Counter::DamagedDisks);
         self.report_loss(node, &loss);

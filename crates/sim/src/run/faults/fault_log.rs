@@ -34,15 +34,17 @@ const TOO_LATE: Strike = Err("it was due after all faults had ended");
 
 impl FaultLog {
     pub fn new(scenario: &Scenario) -> Self {
-        let listed = scenario
-            .fault
-            .iter()
-            .map(|fault| Entry { source: Source::Listed(fault.clone()), strike: TOO_LATE });
-        let weights = scenario.nemesis.iter().flat_map(|nemesis| nemesis.weights());
-        let drawn = weights.filter(|(.., weight)| *weight > 0).map(|(kind, name, _)| Entry {
-            source: Source::Drawn(kind, name),
-            strike: Err("it was never picked"),
+        let listed = scenario.fault.iter().map(|fault| Entry {
+            source: Source::Listed(fault.clone()),
+            strike: TOO_LATE,
         });
+        let weights = scenario.nemesis.iter().flat_map(|nemesis| nemesis.weights());
+        let drawn = weights
+            .filter(|(.., weight)| *weight > 0)
+            .map(|(kind, name, _)| Entry {
+                source: Source::Drawn(kind, name),
+                strike: Err("it was never picked"),
+            });
         Self(listed.chain(drawn).collect())
     }
 
@@ -59,9 +61,18 @@ impl FaultLog {
 
     /// Returns the origin for `part`, one of the faults triggered by the `after` fault `whole`.
     pub fn part(&mut self, whole: Origin, part: &Fault) -> Origin {
-        let Some(Entry { source: Source::Listed(_), strike }) = self.0.get_mut(whole.0) else { return whole };
+        let Some(Entry {
+            source: Source::Listed(_),
+            strike,
+        }) = self.0.get_mut(whole.0)
+        else {
+            return whole;
+        };
         *strike = Ok(());
-        self.0.push(Entry { source: Source::Aimed(part.clone()), strike: TOO_LATE });
+        self.0.push(Entry {
+            source: Source::Aimed(part.clone()),
+            strike: TOO_LATE,
+        });
         Origin(self.0.len() - 1)
     }
 
@@ -78,10 +89,17 @@ impl FaultLog {
             let reason = strike.err()?;
             Some(match source {
                 Source::Listed(fault) => {
-                    format!("the fault at {} ({}) never struck: {reason}", fault.at(), describe::fault(fault))
+                    format!(
+                        "the fault at {} ({}) never struck: {reason}",
+                        fault.at(),
+                        describe::fault(fault)
+                    )
                 }
                 Source::Aimed(fault) => {
-                    format!("the fault after an event ({}) never struck: {reason}", describe::fault(fault))
+                    format!(
+                        "the fault after an event ({}) never struck: {reason}",
+                        describe::fault(fault)
+                    )
                 }
                 Source::Drawn(_, name) => unused_fault_kind(name, reason),
             })
@@ -92,7 +110,11 @@ impl FaultLog {
     pub fn unused_kinds(&self) -> BTreeMap<String, String> {
         let mut kinds = BTreeMap::new();
         for entry in &self.0 {
-            if let Entry { source: Source::Drawn(_, name), strike: Err(reason) } = *entry {
+            if let Entry {
+                source: Source::Drawn(_, name),
+                strike: Err(reason),
+            } = *entry
+            {
                 kinds.insert(name.into(), reason.into());
             }
         }

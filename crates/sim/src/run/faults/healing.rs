@@ -29,7 +29,11 @@ pub(crate) struct Healing {
 
 impl Healing {
     pub fn new(scenario: &Scenario) -> Self {
-        Self { request_timeout_ns: scenario.cluster.request_timeout.ns(), earliest_ns: 0, unequal_keys: None }
+        Self {
+            request_timeout_ns: scenario.cluster.request_timeout.ns(),
+            earliest_ns: 0,
+            unequal_keys: None,
+        }
     }
 
     pub fn note_possible_loss(&mut self, now_ns: u64, fault: &Fault, after_ns: u64) {
@@ -42,7 +46,9 @@ impl Healing {
 
     /// Records that a disk will lose data `after_ns` from now.
     pub fn note_loss(&mut self, now_ns: u64, after_ns: u64) {
-        let earliest_ns = now_ns.saturating_add(after_ns).saturating_add(self.request_timeout_ns);
+        let earliest_ns = now_ns
+            .saturating_add(after_ns)
+            .saturating_add(self.request_timeout_ns);
         self.earliest_ns = earliest_ns.max(self.earliest_ns);
         self.unequal_keys = None;
     }
@@ -51,8 +57,9 @@ impl Healing {
         let now_ns = snapshot.at_ns;
         let ring = nodes.latest_ring();
         let is_healthy = |process: &Process| {
-            let is_idle =
-                process.status().is_some_and(|status| status.recovering() == 0 && status.membership_idle());
+            let is_idle = process
+                .status()
+                .is_some_and(|status| status.recovering() == 0 && status.membership_idle());
             is_idle
                 && process.takes_part(now_ns)
                 && !process.disk.has_lied
@@ -62,7 +69,10 @@ impl Healing {
         if !is_steady {
             return false;
         }
-        let mut keys = self.unequal_keys.take().unwrap_or_else(|| clients.keys().to_vec());
+        let mut keys = self
+            .unequal_keys
+            .take()
+            .unwrap_or_else(|| clients.keys().to_vec());
         keys.retain(|key| {
             let homes = ring.read_homes(ring.partition(key.token()), nodes.rings.n);
             let first = nodes[NodeIndex::from_id(homes[0])].disk.read(key);

@@ -46,20 +46,30 @@ impl Simulator<'_> {
         let is_steady = |process: &Process| {
             process.node.is_some() && process.downtime.is_steady(now_ns) && !process.is_gone()
         };
-        self.faults.census(now_ns, existing.map(|(process, node)| (node, is_steady(process))))
+        self.faults
+            .census(now_ns, existing.map(|(process, node)| (node, is_steady(process))))
     }
 
     pub fn inject(&mut self, origin: Origin, fault: &Fault) {
         if !matches!(fault, Fault::After { .. }) {
             self.record(|recorder, snapshot| recorder.record_fault(snapshot, fault));
-            self.oracle.facts.on_fault(self.queue.now(), fault, self.scenario.duration.ns());
+            self.oracle
+                .facts
+                .on_fault(self.queue.now(), fault, self.scenario.duration.ns());
             self.faults.healing.note_possible_loss(self.queue.now(), fault, 0);
         }
-        let counters = [(Counter::Crashes, matches!(fault, Fault::Crash { .. })), (Counter::KeyWipes, true)];
+        let counters = [
+            (Counter::Crashes, matches!(fault, Fault::Crash { .. })),
+            (Counter::KeyWipes, true),
+        ];
         let before = counters.map(|(counter, _)| self.meter.count_of(counter));
         self.strike(origin, fault);
         for ((counter, is_own), before) in counters.into_iter().zip(before) {
-            if let parts @ 1.. = self.meter.count_of(counter).saturating_sub(before + u64::from(is_own)) {
+            if let parts @ 1.. = self
+                .meter
+                .count_of(counter)
+                .saturating_sub(before + u64::from(is_own))
+            {
                 *self.meter.parts_of_faults.entry(counter.name()).or_default() += parts;
             }
         }
@@ -81,7 +91,9 @@ impl Simulator<'_> {
             | Fault::SetQuorums { .. }
             | Fault::ResetProps { .. }
             | Fault::SetType { .. } => return self.request_setting(origin, fault),
-            Fault::After { event, node, then, .. } => {
+            Fault::After {
+                event, node, then, ..
+            } => {
                 return self.faults.aim(&mut self.queue, origin, *event, *node, then);
             }
             Fault::Partition { .. }
@@ -95,7 +107,9 @@ impl Simulator<'_> {
             Fault::CrashLoop { .. } | Fault::Flapping { .. } | Fault::RollingRestart { .. } => {
                 return self.inject_repeatedly(origin, fault);
             }
-            Fault::RestoreCluster { lasts, back, empty, .. } => self.restore_cluster(*lasts, *back, empty),
+            Fault::RestoreCluster {
+                lasts, back, empty, ..
+            } => self.restore_cluster(*lasts, *back, empty),
             Fault::CopyStopped { lasts, nodes, .. } => self.copy_stopped(*lasts, nodes),
             Fault::RollBack { lasts, nodes, .. } => self.roll_back(*lasts, nodes),
             _ => self.inject_node_fault(origin, fault),
@@ -116,7 +130,9 @@ impl Simulator<'_> {
             Fault::Crash { .. } | Fault::Kill { .. } | Fault::Pause { .. } | Fault::DiskStall { .. } => {
                 self.inject_common_fault(fault)
             }
-            Fault::Restart { .. } => self.check_stop(node).and_then(|()| self.inject_common_fault(fault)),
+            Fault::Restart { .. } => self
+                .check_stop(node)
+                .and_then(|()| self.inject_common_fault(fault)),
             Fault::Suspend { lasts, .. } => self.pause(node, lasts).map(|paused_ns| {
                 self.nodes[node].clock.suspended_ns += paused_ns;
                 self.meter.count(Counter::Suspends);
@@ -128,7 +144,9 @@ impl Simulator<'_> {
                 Ok(())
             }
             Fault::CopyBeside { lasts, back, .. } => {
-                self.faults.copy_processes.start(&mut self.queue, &self.nodes, node, lasts, back)?;
+                self.faults
+                    .copy_processes
+                    .start(&mut self.queue, &self.nodes, node, lasts, back)?;
                 self.meter.count(Counter::CopiesBeside);
                 Ok(())
             }
@@ -215,8 +233,12 @@ impl Simulator<'_> {
             }
             // Otherwise, a value written under a clock that was far ahead would not expire before the run
             // ends.
-            let behind_us =
-                self.oracle.expiry.latest_wall.0.saturating_sub(process.clock.read(self.queue.now()).wall.0);
+            let behind_us = self
+                .oracle
+                .expiry
+                .latest_wall
+                .0
+                .saturating_sub(process.clock.read(self.queue.now()).wall.0);
             process.clock.jump(behind_us as i64);
         }
         for node in self.nodes.indexes() {
@@ -280,21 +302,30 @@ impl FaultTarget for Simulator<'_> {
     }
 
     fn on_pause(&mut self, node: NodeIndex) {
-        self.oracle.node_outages.on_pause(self.queue.now(), node, self.nodes[node].downtime.paused_until_ns);
+        self.oracle
+            .node_outages
+            .on_pause(self.queue.now(), node, self.nodes[node].downtime.paused_until_ns);
         self.calls.schedule_timeouts(&mut self.queue, node);
     }
 
     fn schedule_start(&mut self, after_ns: u64, node: NodeIndex) {
-        let end = FaultEnd::Restart { node, start: self.nodes[node].starts };
+        let end = FaultEnd::Restart {
+            node,
+            start: self.nodes[node].starts,
+        };
         self.queue.schedule(after_ns, Event::FaultEnd(end));
     }
 
     fn schedule_reconnect(&mut self, failure: LinkFailure) {
-        let end = FaultEnd::Links { links: failure.links, fault: failure.effect };
+        let end = FaultEnd::Links {
+            links: failure.links,
+            fault: failure.effect,
+        };
         self.queue.schedule(failure.lasts_ns, Event::FaultEnd(end));
     }
 
     fn schedule_part(&mut self, after_ns: u64, origin: Origin, part: Fault) {
-        self.queue.schedule(after_ns, Event::PartOfFault(origin, Box::new(part)));
+        self.queue
+            .schedule(after_ns, Event::PartOfFault(origin, Box::new(part)));
     }
 }

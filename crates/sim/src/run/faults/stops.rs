@@ -39,7 +39,10 @@ impl Simulator<'_> {
                 self.wipe_disk(node, lasts);
             }
             let disk = &mut self.nodes[node].disk;
-            disk.cluster = disk.cluster.take().map(|state| Arc::new(state.restored(node.id())));
+            disk.cluster = disk
+                .cluster
+                .take()
+                .map(|state| Arc::new(state.restored(node.id())));
             disk.stopped_cleanly = false;
             if back.is_zero() {
                 self.inform(|oracle, snapshot| oracle.on_backup_restored(snapshot, node));
@@ -71,11 +74,15 @@ impl Simulator<'_> {
         if copies.is_empty() || nodes.iter().filter(is_founder).any(|node| copy(node).is_none()) {
             return Err("no copy_stopped had copied the disk");
         }
-        nodes.iter().for_each(|node| _ = self.take_down(*node, Stop::Clean, lasts));
+        nodes
+            .iter()
+            .for_each(|node| _ = self.take_down(*node, Stop::Clean, lasts));
         if nodes == self.nodes.existing() {
             self.undo_since_copies(copies, &[]);
         } else {
-            copies.into_iter().for_each(|(node, (_, disk))| self.replace_disk(node, disk));
+            copies
+                .into_iter()
+                .for_each(|(node, (_, disk))| self.replace_disk(node, disk));
         }
         self.meter.count(Counter::Rollbacks);
         Ok(())
@@ -84,14 +91,23 @@ impl Simulator<'_> {
     /// Restores the copies while all nodes are down. A node without a copy had not joined yet, and stays off
     /// unless it is listed in `empty`.
     fn undo_since_copies(&mut self, copies: Vec<(NodeIndex, (u64, Disk))>, empty: &[u32]) {
-        let copied_ns = copies.iter().map(|(_, (taken_ns, _))| *taken_ns).min().unwrap_or(self.queue.now());
-        self.faults.rollbacks.push(Rollback { copied_ns, at_ns: self.queue.now() });
+        let copied_ns = copies
+            .iter()
+            .map(|(_, (taken_ns, _))| *taken_ns)
+            .min()
+            .unwrap_or(self.queue.now());
+        self.faults.rollbacks.push(Rollback {
+            copied_ns,
+            at_ns: self.queue.now(),
+        });
         for node in self.nodes.existing() {
             if !empty.contains(&node.number()) && copies.iter().all(|(copied, _)| *copied != node) {
                 self.destroy(node);
             }
         }
-        copies.into_iter().for_each(|(node, (_, disk))| self.replace_disk(node, disk));
+        copies
+            .into_iter()
+            .for_each(|(node, (_, disk))| self.replace_disk(node, disk));
         // No connection survives the restore, so no message from the undone period arrives afterwards.
         self.queue.retain(|event| !matches!(event, Event::Deliver { .. }));
         self.faults.copy_processes.stop_all();

@@ -50,10 +50,12 @@ pub(crate) trait FaultTarget {
             Fault::Kill { lasts, node, .. } => self.take_down(index(node), Stop::Kill, lasts),
             Fault::Restart { lasts, node, .. } => self.take_down(index(node), Stop::Clean, lasts),
             Fault::PowerCut { lasts, .. } => self.crash_all(lasts).map(|()| self.count(Counter::PowerCuts)),
-            Fault::Pause { lasts, node, .. } => {
-                self.pause(index(node), lasts).map(|_| self.count(Counter::Pauses))
-            }
-            Fault::DiskStall { lasts, node, what, .. } => {
+            Fault::Pause { lasts, node, .. } => self
+                .pause(index(node), lasts)
+                .map(|_| self.count(Counter::Pauses)),
+            Fault::DiskStall {
+                lasts, node, what, ..
+            } => {
                 let until_ns = self.now_ns().saturating_add(lasts.ns()).min(self.faults_end_ns());
                 self.disk_errors(index(node)).stall(what, until_ns);
                 self.count(Counter::DiskStalls);
@@ -94,7 +96,9 @@ pub(crate) trait FaultTarget {
     }
 
     fn existing_nodes(&self) -> Vec<NodeIndex> {
-        NodeIndex::all(self.node_count()).filter(|node| self.exists(*node)).collect()
+        NodeIndex::all(self.node_count())
+            .filter(|node| self.exists(*node))
+            .collect()
     }
 
     fn crash(&mut self, node: NodeIndex, lasts: Span) -> Strike {
@@ -102,7 +106,10 @@ pub(crate) trait FaultTarget {
     }
 
     fn crash_all(&mut self, lasts: Span) -> Strike {
-        let strikes = self.existing_nodes().into_iter().map(|node| self.crash(node, lasts));
+        let strikes = self
+            .existing_nodes()
+            .into_iter()
+            .map(|node| self.crash(node, lasts));
         strikes.fold(Err("all nodes were down"), Result::or)
     }
 
@@ -122,7 +129,11 @@ pub(crate) trait FaultTarget {
             downtime.down_until_ns = downtime.down_until_ns.max(until_ns);
             self.schedule_start(lasts.ns(), node);
         }
-        if has_stopped || is_longer { Ok(()) } else { NODE_IS_DOWN }
+        if has_stopped || is_longer {
+            Ok(())
+        } else {
+            NODE_IS_DOWN
+        }
     }
 
     /// Pauses a node, at most until all faults end, and returns the time added to its pause. Its events are
@@ -132,7 +143,10 @@ pub(crate) trait FaultTarget {
             NODE_IS_DOWN?;
         }
         let begin_ns = self.now_ns().max(self.downtime(node).paused_until_ns);
-        let end_ns = begin_ns.saturating_add(lasts.ns()).min(self.faults_end_ns()).max(begin_ns);
+        let end_ns = begin_ns
+            .saturating_add(lasts.ns())
+            .min(self.faults_end_ns())
+            .max(begin_ns);
         self.downtime(node).paused_until_ns = end_ns;
         self.on_pause(node);
         Ok(end_ns - begin_ns)
@@ -143,7 +157,10 @@ pub(crate) trait FaultTarget {
         for (from, to) in &failure.links {
             self.network().add_fault(now_ns, *from, *to, failure.effect);
         }
-        let has_effect = failure.links.iter().any(|(from, to)| self.exists(*from) && self.exists(*to));
+        let has_effect = failure
+            .links
+            .iter()
+            .any(|(from, to)| self.exists(*from) && self.exists(*to));
         let counter = failure.counter;
         self.schedule_reconnect(failure);
         has_effect.then(|| self.count(counter)).ok_or(NO_LINK)

@@ -92,12 +92,17 @@ impl Faults {
             return;
         };
         // A data loss that is waiting for another trigger could happen at any moment.
-        let mut others =
-            self.aimed.iter().filter(|aimed| aimed.event != Trigger::Healed).flat_map(|aimed| &aimed.then);
+        let mut others = self
+            .aimed
+            .iter()
+            .filter(|aimed| aimed.event != Trigger::Healed)
+            .flat_map(|aimed| &aimed.then);
         if others.all(|fault| lossy_nodes(fault).is_empty())
             && operator.is_idle()
             && self.copy_processes.is_empty()
-            && self.healing.has_healed(&nodes.snapshot(queue, clients.truth(), network), nodes, clients)
+            && self
+                .healing
+                .has_healed(&nodes.snapshot(queue, clients.truth(), network), nodes, clients)
         {
             self.release(queue, meter, index);
         }
@@ -115,8 +120,10 @@ impl Faults {
             let part = self.log.part(origin, &fault);
             let delay_ns = fault.at().ns();
             self.healing.note_possible_loss(queue.now(), &fault, delay_ns);
-            queue
-                .schedule_at(queue.now().saturating_add(delay_ns), Event::PartOfFault(part, Box::new(fault)));
+            queue.schedule_at(
+                queue.now().saturating_add(delay_ns),
+                Event::PartOfFault(part, Box::new(fault)),
+            );
         }
     }
 }

@@ -41,7 +41,13 @@ impl Run<'_> {
             NextStep::Ask(ask) => {
                 let backoff_ns = self.clients.take_backoff_ns(client);
                 let crash_after_ns = ask.crash_after.map(Span::ns);
-                self.schedule(backoff_ns, Event::Attempt { client, crash_after_ns });
+                self.schedule(
+                    backoff_ns,
+                    Event::Attempt {
+                        client,
+                        crash_after_ns,
+                    },
+                );
             }
             NextStep::Think(pause_ns) => self.schedule(pause_ns, Event::Visit { client }),
             NextStep::Rest => {}
@@ -64,18 +70,43 @@ impl Run<'_> {
         let (key, put) = self.clients.key_and_put(client);
         let node = NodeIndex::from_position(ask.node);
         let group = self.groups.of_key(&ask.key);
-        let request = Rc::new(Request { client, id: ask.request, key, group, put });
+        let request = Rc::new(Request {
+            client,
+            id: ask.request,
+            key,
+            group,
+            put,
+        });
         self.calls_begun += 1;
         let call = CallId(self.calls_begun);
-        let seed = self.seeds.seed(self.now_ns, EventPlace::Request { node }, Subject::key(&ask.key));
-        self.calls.insert(call, Call { request: Rc::clone(&request), node, has_reached_node: false, seed });
+        let seed = self
+            .seeds
+            .seed(self.now_ns, EventPlace::Request { node }, Subject::key(&ask.key));
+        self.calls.insert(
+            call,
+            Call {
+                request: Rc::clone(&request),
+                node,
+                has_reached_node: false,
+                seed,
+            },
+        );
         let latency_ns = self.network.request_latency_ns(client, node, &mut seed.draws());
         // As in the leaderless design, a lost request with a long timeout fails soon after all faults have
         // ended.
-        let latest_ns =
-            call_expires_ns(self.scenario, self.scenario.duration.ns().max(self.now_ns + latency_ns), None);
+        let latest_ns = call_expires_ns(
+            self.scenario,
+            self.scenario.duration.ns().max(self.now_ns + latency_ns),
+            None,
+        );
         let expires_ns = call_expires_ns(self.scenario, self.now_ns + latency_ns, ask.timeout).min(latest_ns);
-        self.queue.push(expires_ns, Event::Response { call, response: Response::Timeout });
+        self.queue.push(
+            expires_ns,
+            Event::Response {
+                call,
+                response: Response::Timeout,
+            },
+        );
         if let Some(after_ns) = crash_after_ns {
             self.schedule(after_ns, Event::ClientCrash { call });
         }
@@ -83,7 +114,15 @@ impl Run<'_> {
             return self.meter.count(Counter::ClientMessagesLost);
         }
         let timeout_ns = ask.timeout.unwrap_or(self.scenario.cluster.request_timeout).ns();
-        self.schedule(latency_ns, Event::Arrival { node, call, request, timeout_ns });
+        self.schedule(
+            latency_ns,
+            Event::Arrival {
+                node,
+                call,
+                request,
+                timeout_ns,
+            },
+        );
     }
 
     pub(super) fn on_arrival(
@@ -96,13 +135,30 @@ impl Run<'_> {
         if !self.node(node).is_running {
             return self.respond(call, Response::Broken);
         }
-        self.calls.entry(call).and_modify(|call| call.has_reached_node = true);
+        self.calls
+            .entry(call)
+            .and_modify(|call| call.has_reached_node = true);
         self.node(node).client_requests += u64::from(self.clients.is_measuring(self.now_ns));
-        self.handle(node, NodeInput::Client { call, request, timeout_ns });
+        self.handle(
+            node,
+            NodeInput::Client {
+                call,
+                request,
+                timeout_ns,
+            },
+        );
     }
 
     pub(super) fn respond(&mut self, call: CallId, response: Response) {
-        let Some(&Call { ref request, node, seed, .. }) = self.calls.get(&call) else { return };
+        let Some(&Call {
+            ref request,
+            node,
+            seed,
+            ..
+        }) = self.calls.get(&call)
+        else {
+            return;
+        };
         if let [_, true] = self.network.cuts_off(request.client, node) {
             return self.meter.count(Counter::ClientMessagesLost);
         }
@@ -112,24 +168,41 @@ impl Run<'_> {
     }
 
     pub(super) fn break_connections(&mut self, node: NodeIndex) {
-        let received = self.calls.iter().filter(|(_, call)| call.node == node && call.has_reached_node);
+        let received = self
+            .calls
+            .iter()
+            .filter(|(_, call)| call.node == node && call.has_reached_node);
         let received: Vec<CallId> = received.map(|(id, _)| *id).collect();
-        received.into_iter().for_each(|call| self.respond(call, Response::Broken));
+        received
+            .into_iter()
+            .for_each(|call| self.respond(call, Response::Broken));
     }
 
     pub(super) fn on_response(&mut self, call: CallId, response: Response) {
-        let Some(Call { request, has_reached_node, .. }) = self.calls.remove(&call) else { return };
+        let Some(Call {
+            request,
+            has_reached_node,
+            ..
+        }) = self.calls.remove(&call)
+        else {
+            return;
+        };
         let client = request.client;
         let now_ns = self.now_ns;
         let result = match response {
             Response::Done(outcome) => {
-                self.meter.add_to_digest(&[now_ns, call.0, outcome.write().map_or(0, |write| write.0)]);
+                self.meter
+                    .add_to_digest(&[now_ns, call.0, outcome.write().map_or(0, |write| write.0)]);
                 let answer = answer(&outcome);
                 if request.put.is_some() && !outcome.has_written {
                     self.clients.on_conflict(client, now_ns, &answer);
                     return self.begin_attempt(client, None);
                 }
-                if request.put.as_ref().is_some_and(|put| put.value == Value::Tombstone) {
+                if request
+                    .put
+                    .as_ref()
+                    .is_some_and(|put| put.value == Value::Tombstone)
+                {
                     self.meter.count(Counter::Deletes);
                 }
                 let began_ns = self.clients.waiting_since(client).unwrap_or(now_ns);
@@ -150,18 +223,34 @@ impl Run<'_> {
 
     /// Crashes the client of `call`, which retries the request after it restarts.
     pub(super) fn crash_client(&mut self, call: CallId) {
-        let Some(Call { request, .. }) = self.calls.remove(&call) else { return };
+        let Some(Call { request, .. }) = self.calls.remove(&call) else {
+            return;
+        };
         let downtime_ns = self.clients.on_crash(request.client);
-        self.schedule(downtime_ns, Event::Attempt { client: request.client, crash_after_ns: None });
+        self.schedule(
+            downtime_ns,
+            Event::Attempt {
+                client: request.client,
+                crash_after_ns: None,
+            },
+        );
     }
 }
 
 /// Converts an outcome to a response of Cartwheel's core, the only kind that clients understand. A record
 /// becomes a single sibling whose dot holds its version.
 pub(super) fn answer(outcome: &Outcome) -> Answer {
-    let actor = Actor { node: NodeIndex::FIRST.id(), store: StoreId(0), boot: 0, sequence: 0 };
+    let actor = Actor {
+        node: NodeIndex::FIRST.id(),
+        store: StoreId(0),
+        boot: 0,
+        sequence: 0,
+    };
     let version = |record: &Rc<Record>| Version {
-        dot: Dot { actor, counter: record.version },
+        dot: Dot {
+            actor,
+            counter: record.version,
+        },
         past: VersionVector::EMPTY,
         request: record.request,
         written_at: WallTime::default(),
@@ -169,5 +258,10 @@ pub(super) fn answer(outcome: &Outcome) -> Answer {
         expiry: Expiry::default(),
     };
     let siblings = Siblings::from_versions(outcome.record.iter().map(version).collect());
-    Answer { siblings, seen: None, dot: None, by: Vec::new() }
+    Answer {
+        siblings,
+        seen: None,
+        dot: None,
+        by: Vec::new(),
+    }
 }

@@ -16,7 +16,10 @@ use crate::world::nodes::process::Downtime;
 impl Run<'_> {
     pub(super) fn schedule_faults(&mut self) {
         for (index, fault) in self.scenario.fault.iter().enumerate() {
-            self.queue.push(fault.at().ns(), Event::Fault(FaultLog::listed(index), fault.clone()));
+            self.queue.push(
+                fault.at().ns(),
+                Event::Fault(FaultLog::listed(index), fault.clone()),
+            );
         }
         if let Some(at_ns) = self.faults.first_draw_ns(self.scenario) {
             self.queue.push(at_ns, Event::NemesisFault);
@@ -28,9 +31,13 @@ impl Run<'_> {
         if !self.is_fault_phase() {
             return;
         }
-        let are_steady =
-            self.nodes.iter().map(|node| node.is_running && node.downtime.is_steady(self.now_ns));
-        let census = self.faults.census(self.now_ns, NodeIndex::all(self.nodes.len()).zip(are_steady));
+        let are_steady = self
+            .nodes
+            .iter()
+            .map(|node| node.is_running && node.downtime.is_steady(self.now_ns));
+        let census = self
+            .faults
+            .census(self.now_ns, NodeIndex::all(self.nodes.len()).zip(are_steady));
         let (pause_ns, drawn) = self.faults.draw(self.now_ns, &census);
         self.schedule(pause_ns, Event::NemesisFault);
         if let Some((origin, fault)) = drawn {
@@ -60,7 +67,10 @@ impl Run<'_> {
     pub(super) fn resume(&mut self, node: NodeIndex) {
         if self.node(node).downtime.paused_until_ns <= self.now_ns {
             let deferred = self.node(node).deferred.take();
-            deferred.into_iter().flatten().for_each(|input| self.handle(node, input));
+            deferred
+                .into_iter()
+                .flatten()
+                .for_each(|input| self.handle(node, input));
         }
     }
 
@@ -152,7 +162,8 @@ impl FaultTarget for Run<'_> {
     fn on_pause(&mut self, node: NodeIndex) {
         let process = &mut self.nodes[node.position()];
         process.deferred.get_or_insert_default();
-        self.queue.push(process.downtime.paused_until_ns, Event::Resume { node });
+        self.queue
+            .push(process.downtime.paused_until_ns, Event::Resume { node });
     }
 
     fn schedule_start(&mut self, after_ns: u64, node: NodeIndex) {
@@ -160,7 +171,13 @@ impl FaultTarget for Run<'_> {
     }
 
     fn schedule_reconnect(&mut self, failure: LinkFailure) {
-        self.schedule(failure.lasts_ns, Event::Reconnect { links: failure.links, effect: failure.effect });
+        self.schedule(
+            failure.lasts_ns,
+            Event::Reconnect {
+                links: failure.links,
+                effect: failure.effect,
+            },
+        );
     }
 
     fn schedule_part(&mut self, after_ns: u64, origin: Origin, part: Fault) {

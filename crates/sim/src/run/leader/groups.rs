@@ -45,7 +45,11 @@ impl Groups {
             })
         };
         let of_partition = (0..ring.partitions()).map(group_of).collect();
-        Self { ring, groups, of_partition }
+        Self {
+            ring,
+            groups,
+            of_partition,
+        }
     }
 
     pub fn of_key(&self, key: &Key) -> usize {

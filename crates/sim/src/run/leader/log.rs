@@ -55,15 +55,27 @@ impl Log {
     }
 
     pub fn begin_sync(&self) {
-        let Copies { present, unchanged, syncing, .. } = &mut *self.0.borrow_mut();
-        *syncing =
-            Some((*unchanged, Acceptor { entries: present.entries[*unchanged..].to_vec(), ..*present }));
+        let Copies {
+            present,
+            unchanged,
+            syncing,
+            ..
+        } = &mut *self.0.borrow_mut();
+        *syncing = Some((
+            *unchanged,
+            Acceptor {
+                entries: present.entries[*unchanged..].to_vec(),
+                ..*present
+            },
+        ));
         *unchanged = present.entries.len();
     }
 
     pub fn end_sync(&self) {
         let Copies { durable, syncing, .. } = &mut *self.0.borrow_mut();
-        let Some((from, mut batch)) = syncing.take() else { return };
+        let Some((from, mut batch)) = syncing.take() else {
+            return;
+        };
         let mut entries = std::mem::take(&mut durable.entries);
         entries.truncate(from);
         entries.append(&mut batch.entries);
@@ -77,14 +89,21 @@ impl Log {
     }
 
     pub fn lose_power(&self) {
-        let Copies { present, durable, unchanged, syncing } = &mut *self.0.borrow_mut();
+        let Copies {
+            present,
+            durable,
+            unchanged,
+            syncing,
+        } = &mut *self.0.borrow_mut();
         *present = durable.clone();
         *unchanged = durable.entries.len();
         *syncing = None;
     }
 
     fn write(&self, ops: impl IntoIterator<Item = StorageOp<Command>>) -> StorageResult<()> {
-        let Copies { present, unchanged, .. } = &mut *self.0.borrow_mut();
+        let Copies {
+            present, unchanged, ..
+        } = &mut *self.0.borrow_mut();
         let mut has_changed = false;
         for op in ops {
             has_changed |= match op {
@@ -167,7 +186,14 @@ impl Storage<Command> for Log {
     }
 
     fn get_entries(&self, from: usize, to: usize) -> StorageResult<Vec<Command>> {
-        Ok(self.0.borrow().present.entries.get(from..to).unwrap_or_default().to_vec())
+        Ok(self
+            .0
+            .borrow()
+            .present
+            .entries
+            .get(from..to)
+            .unwrap_or_default()
+            .to_vec())
     }
 
     fn get_log_len(&self) -> StorageResult<usize> {

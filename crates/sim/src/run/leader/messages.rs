@@ -65,24 +65,37 @@ impl Message {
             Self::Forward { call, request } => {
                 label(1, request.traffic(), request.value_bytes(), [call.0, 0])
             }
-            Self::Answer { call, outcome, traffic, .. } => {
-                let bytes = outcome.record.as_ref().map_or(0, |record| value_bytes(&record.value));
+            Self::Answer {
+                call,
+                outcome,
+                traffic,
+                ..
+            } => {
+                let bytes = outcome
+                    .record
+                    .as_ref()
+                    .map_or(0, |record| value_bytes(&record.value));
                 label(2, *traffic, bytes, [call.0, outcome.version()])
             }
             Self::Elected(ballot) => label(3, Traffic::Gossip, 0, [ballot.n.into(), 0]),
-            Self::AskIfLeader(question) => {
-                Label { leg: Leg::Read, ..label(6, Traffic::Gets, 0, [question.call.0, 0]) }
-            }
-            Self::StillLeader(question) => {
-                Label { leg: Leg::Response, ..label(7, Traffic::Gets, 0, [question.call.0, 0]) }
-            }
+            Self::AskIfLeader(question) => Label {
+                leg: Leg::Read,
+                ..label(6, Traffic::Gets, 0, [question.call.0, 0])
+            },
+            Self::StillLeader(question) => Label {
+                leg: Leg::Response,
+                ..label(7, Traffic::Gets, 0, [question.call.0, 0])
+            },
             Self::Paxos(Paxos::BLE(heartbeat)) => match &heartbeat.msg {
                 HeartbeatMsg::Request(request) => {
                     label(4, Traffic::FailureDetection, 0, [request.round.into(), 0])
                 }
-                HeartbeatMsg::Reply(reply) => {
-                    label(5, Traffic::FailureDetection, 0, [reply.round.into(), reply.leader.n.into()])
-                }
+                HeartbeatMsg::Reply(reply) => label(
+                    5,
+                    Traffic::FailureDetection,
+                    0,
+                    [reply.round.into(), reply.leader.n.into()],
+                ),
             },
             Self::Paxos(Paxos::SequencePaxos(message)) => label_of_log(&message.msg),
         }
@@ -115,12 +128,22 @@ fn label_of_log(message: &PaxosMsg<Command>) -> Label {
         Command::Seal => HEADER_BYTES,
     };
     let bytes = HEADER_BYTES + entries.iter().map(size).sum::<u64>();
-    Label { kind, leg, traffic: Traffic::Log, bytes, numbers: [ballot.n.into(), index as u64] }
+    Label {
+        kind,
+        leg,
+        traffic: Traffic::Log,
+        bytes,
+        numbers: [ballot.n.into(), index as u64],
+    }
 }
 
 impl Request {
     pub fn traffic(&self) -> Traffic {
-        if self.put.is_some() { Traffic::Puts } else { Traffic::Gets }
+        if self.put.is_some() {
+            Traffic::Puts
+        } else {
+            Traffic::Gets
+        }
     }
 
     fn value_bytes(&self) -> u64 {
@@ -129,18 +152,32 @@ impl Request {
 }
 
 fn value_bytes(value: &Value) -> u64 {
-    if let Value::Data(bytes) = value { bytes.len() as u64 } else { 0 }
+    if let Value::Data(bytes) = value {
+        bytes.len() as u64
+    } else {
+        0
+    }
 }
 
 impl Run<'_> {
     /// Sends a message. Delivery to the sender itself is immediate, and duplicates are ignored.
     pub(super) fn send(&mut self, (from, to): (NodeIndex, NodeIndex), group: usize, message: Message) {
-        let Label { kind, leg, traffic, bytes, .. } = message.label();
+        let Label {
+            kind,
+            leg,
+            traffic,
+            bytes,
+            ..
+        } = message.label();
         let now_ns = self.now_ns;
         let mut delay_ns = 0;
         if from != to {
             let identity = (kind, Subject::number(group as u32));
-            let Some(first_ns) = self.network.send_sized(now_ns, from, to, identity, leg, bytes).min() else {
+            let Some(first_ns) = self
+                .network
+                .send_sized(now_ns, from, to, identity, leg, bytes)
+                .min()
+            else {
                 return;
             };
             delay_ns = first_ns;
@@ -150,7 +187,11 @@ impl Run<'_> {
         } else if self.node(to).is_running {
             self.log_messages_sent += 1;
             let number = self.log_messages_sent;
-            self.node(to).log_messages.entry((group, from)).or_default().push_back((number, message));
+            self.node(to)
+                .log_messages
+                .entry((group, from))
+                .or_default()
+                .push_back((number, message));
             self.schedule_input(delay_ns, to, NodeInput::LogMessage { from, group, number });
         }
     }

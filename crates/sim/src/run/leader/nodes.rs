@@ -93,7 +93,10 @@ impl Run<'_> {
         }
         for node in NodeIndex::all(self.nodes.len()) {
             self.node(node).is_running = true;
-            let mut stream = self.streams.stream(Component::Boot { node: node.index(), at_ns: 0 });
+            let mut stream = self.streams.stream(Component::Boot {
+                node: node.index(),
+                at_ns: 0,
+            });
             self.schedule_input(stream.below(self.round_ns()), node, NodeInput::Tick);
         }
     }
@@ -138,13 +141,33 @@ impl Run<'_> {
         }
         self.meter.add_to_digest(&[self.now_ns, node.index().into()]);
         match input {
-            NodeInput::Client { call, request, timeout_ns } => self.route(node, call, request, timeout_ns),
+            NodeInput::Client {
+                call,
+                request,
+                timeout_ns,
+            } => self.route(node, call, request, timeout_ns),
             NodeInput::Peer { from, group, message } => self.on_message((from, node), group, message),
             NodeInput::LogMessage { from, group, number } => self.on_log_message(from, node, group, number),
-            NodeInput::Answer(Waiter { router, call, request }, outcome) => {
+            NodeInput::Answer(
+                Waiter {
+                    router,
+                    call,
+                    request,
+                },
+                outcome,
+            ) => {
                 let ballot = self.node(node).replicas[&request.group].ballot();
                 let traffic = request.traffic();
-                self.send((node, router), request.group, Message::Answer { call, outcome, ballot, traffic });
+                self.send(
+                    (node, router),
+                    request.group,
+                    Message::Answer {
+                        call,
+                        outcome,
+                        ballot,
+                        traffic,
+                    },
+                );
             }
             NodeInput::Synced => {
                 self.node(node).logs.values().for_each(Log::end_sync);
@@ -166,7 +189,8 @@ impl Run<'_> {
         message: Message,
     ) {
         let label = message.label();
-        self.meter.add_to_digest(&[from.index().into(), group as u64, label.kind.into(), label.bytes]);
+        self.meter
+            .add_to_digest(&[from.index().into(), group as u64, label.kind.into(), label.bytes]);
         self.meter.add_to_digest(&label.numbers);
         if from != node {
             *self.meter.bytes.entry(label.traffic).or_default() += label.bytes;
@@ -176,10 +200,22 @@ impl Run<'_> {
             Message::Forward { call, request } => {
                 let reads = self.scenario.further.cluster.leader_reads.unwrap_or_default();
                 self.step(node, group, |replica| {
-                    replica.on_request(Waiter { router: from, call, request }, reads);
+                    replica.on_request(
+                        Waiter {
+                            router: from,
+                            call,
+                            request,
+                        },
+                        reads,
+                    );
                 });
             }
-            Message::Answer { call, outcome, ballot, .. } => {
+            Message::Answer {
+                call,
+                outcome,
+                ballot,
+                ..
+            } => {
                 self.on_answer(node, call, outcome);
                 self.learn_leader(node, group, ballot);
             }
@@ -226,13 +262,22 @@ impl Run<'_> {
             self.send((node, to), group, Message::Paxos(message));
         }
         for question in questions {
-            for home in self.groups[group].homes.clone().into_iter().filter(|home| *home != node) {
+            for home in self.groups[group]
+                .homes
+                .clone()
+                .into_iter()
+                .filter(|home| *home != node)
+            {
                 self.send((node, home), group, Message::AskIfLeader(question));
             }
         }
         for (waiter, outcome) in answers {
             let is_read = waiter.request.put.is_none();
-            let took_ns = if is_read { self.disk_time_ns(node, DiskWork::Read) } else { 0 };
+            let took_ns = if is_read {
+                self.disk_time_ns(node, DiskWork::Read)
+            } else {
+                0
+            };
             self.schedule_input(took_ns, node, NodeInput::Answer(waiter, outcome));
         }
         if ballot != old_ballot {
@@ -265,7 +310,10 @@ impl Run<'_> {
         self.node(node).disk_requests += u64::from(
             work != DiskWork::Sync && self.is_fault_phase() && self.clients.is_measuring(self.now_ns),
         );
-        let seed = self.seeds.seed(self.now_ns, EventPlace::Disk { node, work }, Subject::NONE);
-        self.disk_speeds.took_ns(node.number(), self.now_ns, latency.sample(&mut seed.draws()))
+        let seed = self
+            .seeds
+            .seed(self.now_ns, EventPlace::Disk { node, work }, Subject::NONE);
+        self.disk_speeds
+            .took_ns(node.number(), self.now_ns, latency.sample(&mut seed.draws()))
     }
 }

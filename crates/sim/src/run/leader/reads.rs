@@ -35,7 +35,11 @@ struct PendingRead {
 
 impl PendingReads {
     pub fn begin(&mut self, waiter: Waiter, ballot: Ballot, index: usize) {
-        let question = Question { client: waiter.request.client, call: waiter.call, ballot };
+        let question = Question {
+            client: waiter.request.client,
+            call: waiter.call,
+            ballot,
+        };
         let known = self.reads.get(&question.client).map(|read| read.question);
         if known.is_some_and(|known| known.call > question.call) {
             return;
@@ -43,14 +47,23 @@ impl PendingReads {
         if known != Some(question) {
             self.reads.insert(
                 question.client,
-                PendingRead { waiter, question, index, confirmed_by: BTreeSet::new() },
+                PendingRead {
+                    waiter,
+                    question,
+                    index,
+                    confirmed_by: BTreeSet::new(),
+                },
             );
         }
         self.unsent.push(question);
     }
 
     pub fn confirm(&mut self, follower: NodeIndex, question: Question) {
-        if let Some(read) = self.reads.get_mut(&question.client).filter(|read| read.question == question) {
+        if let Some(read) = self
+            .reads
+            .get_mut(&question.client)
+            .filter(|read| read.question == question)
+        {
             read.confirmed_by.insert(follower);
         }
     }

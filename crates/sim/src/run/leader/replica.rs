@@ -55,7 +55,11 @@ pub struct Waiter {
 impl Replica {
     pub fn start(group: &Group, node: NodeIndex, log: Log) -> Self {
         let nodes = (1..=group.homes.len() as u64).collect();
-        let cluster = ClusterConfig { configuration_id: 1, nodes, flexible_quorum: None };
+        let cluster = ClusterConfig {
+            configuration_id: 1,
+            nodes,
+            flexible_quorum: None,
+        };
         let server = ServerConfig {
             pid: group.pid(node),
             election_tick_timeout: 1,
@@ -66,7 +70,9 @@ impl Replica {
         };
         Self {
             recovered: log.get_promise().expect("a simulated log has no errors"),
-            paxos: cluster.build_for_server(server, log.clone()).expect("a group has several homes"),
+            paxos: cluster
+                .build_for_server(server, log.clone())
+                .expect("a group has several homes"),
             log,
             store: Store::default(),
             applied: 0,
@@ -125,14 +131,22 @@ impl Replica {
     /// keeps its promise to its own ballot, but `omnipaxos` stops campaigning for it. If the others never
     /// heard of that ballot, they keep a leader with a lower one.
     fn is_shut_out_by(&self, message: &Paxos) -> bool {
-        let Paxos::BLE(BLEMessage { msg: HeartbeatMsg::Reply(peer), .. }) = message else { return false };
+        let Paxos::BLE(BLEMessage {
+            msg: HeartbeatMsg::Reply(peer),
+            ..
+        }) = message
+        else {
+            return false;
+        };
         let own = self.ballot();
         let has_stood = own.pid == self.paxos.get_pid() && self.recovered == Some(own);
         has_stood && peer.happy && peer.leader == peer.ballot && peer.ballot < own
     }
 
     pub fn on_synced(&mut self) {
-        std::mem::take(&mut self.early_acks).into_iter().for_each(|ack| self.receive(ack));
+        std::mem::take(&mut self.early_acks)
+            .into_iter()
+            .for_each(|ack| self.receive(ack));
     }
 
     /// Proposes an entry. A follower forwards it to its leader.
@@ -142,15 +156,27 @@ impl Replica {
 
     pub fn on_request(&mut self, waiter: Waiter, reads: LeaderReads) {
         let request = Rc::clone(&waiter.request);
-        let reads = if request.put.is_none() && self.is_leader() { reads } else { LeaderReads::Log };
+        let reads = if request.put.is_none() && self.is_leader() {
+            reads
+        } else {
+            LeaderReads::Log
+        };
         if reads == LeaderReads::Local {
             self.answers.push((waiter, self.store.read(request.key)));
         } else if let Some(outcome) = self.store.outcome_of(&request) {
             self.answers.push((waiter, outcome));
         } else if reads == LeaderReads::Confirmed {
             self.note_leadership();
-            self.reads.begin(waiter, self.ballot(), self.paxos.get_decided_idx().max(self.inherited.1));
-        } else if self.waiters.get(&request.client).is_none_or(|other| other.call <= waiter.call) {
+            self.reads.begin(
+                waiter,
+                self.ballot(),
+                self.paxos.get_decided_idx().max(self.inherited.1),
+            );
+        } else if self
+            .waiters
+            .get(&request.client)
+            .is_none_or(|other| other.call <= waiter.call)
+        {
             self.waiters.insert(request.client, waiter);
             // The request may already be in the log, but another entry lets the followers detect whether they
             // missed one.
@@ -168,21 +194,30 @@ impl Replica {
 
     fn note_leadership(&mut self) {
         if self.is_leader() && self.inherited.0 != self.ballot() {
-            self.inherited = (self.ballot(), self.log.get_log_len().expect("a simulated log has no errors"));
+            self.inherited = (
+                self.ballot(),
+                self.log.get_log_len().expect("a simulated log has no errors"),
+            );
         }
     }
 
     /// Applies the entries that have been decided, and returns the requests that have an outcome.
     pub fn take_answers(&mut self) -> Vec<(Waiter, Outcome)> {
         for entry in self.paxos.read_decided_suffix(self.applied).unwrap_or_default() {
-            let LogEntry::Decided(command) = entry else { unreachable!("no log is compacted") };
+            let LogEntry::Decided(command) = entry else {
+                unreachable!("no log is compacted")
+            };
             self.store.apply(&command);
             self.applied += 1;
             if let Command::Request(request) = command
                 && let Some(waiter) = self.waiters.get(&request.client)
                 && let Some(outcome) = self.store.outcome_of(&waiter.request)
             {
-                self.answers.extend(self.waiters.remove(&request.client).map(|waiter| (waiter, outcome)));
+                self.answers.extend(
+                    self.waiters
+                        .remove(&request.client)
+                        .map(|waiter| (waiter, outcome)),
+                );
             }
         }
         self.note_leadership();
@@ -202,27 +237,39 @@ impl Replica {
         let synced = self.log.synced_writes();
         let mut blocked = Vec::new();
         let may_leave = |(writes, message): &mut (u64, Paxos)| {
-            let Paxos::SequencePaxos(PaxosMessage { to, .. }) = message else { return true };
+            let Paxos::SequencePaxos(PaxosMessage { to, .. }) = message else {
+                return true;
+            };
             if *writes > synced {
                 blocked.push(*to);
             }
             !blocked.contains(to)
         };
-        self.held.extract_if(.., may_leave).map(|(_, message)| message).collect()
+        self.held
+            .extract_if(.., may_leave)
+            .map(|(_, message)| message)
+            .collect()
     }
 
     fn hold(&mut self, messages: Vec<Paxos>) {
         for message in messages {
             let content = content(&message);
             self.has_just_promised |= matches!(content, Some(PaxosMsg::Promise(_)));
-            let needs_sync =
-                matches!(content, Some(PaxosMsg::Prepare(_) | PaxosMsg::Promise(_) | PaxosMsg::Accepted(_)));
-            self.held.push((if needs_sync { self.log.writes() } else { 0 }, message));
+            let needs_sync = matches!(
+                content,
+                Some(PaxosMsg::Prepare(_) | PaxosMsg::Promise(_) | PaxosMsg::Accepted(_))
+            );
+            self.held
+                .push((if needs_sync { self.log.writes() } else { 0 }, message));
         }
     }
 }
 
 /// Returns `None` for a heartbeat.
 fn content(message: &Paxos) -> Option<&PaxosMsg<Command>> {
-    if let Paxos::SequencePaxos(message) = message { Some(&message.msg) } else { None }
+    if let Paxos::SequencePaxos(message) = message {
+        Some(&message.msg)
+    } else {
+        None
+    }
 }

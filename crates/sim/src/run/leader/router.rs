@@ -37,14 +37,19 @@ impl Run<'_> {
         }
         self.forward((node, leader), call, &request);
         let expires_ns = self.now_ns.saturating_add(timeout_ns);
-        self.node(node).router.requests.insert(call, (request, expires_ns));
+        self.node(node)
+            .router
+            .requests
+            .insert(call, (request, expires_ns));
         self.await_answer(node, call, expires_ns);
     }
 
     /// Resends an unanswered request to all homes: a message may have been lost, the leader may have changed,
     /// or only a follower may be able to reach it.
     pub(super) fn on_unanswered(&mut self, node: NodeIndex, call: CallId) {
-        let Some((request, expires_ns)) = self.node(node).router.requests.get(&call).cloned() else { return };
+        let Some((request, expires_ns)) = self.node(node).router.requests.get(&call).cloned() else {
+            return;
+        };
         if self.now_ns >= expires_ns {
             self.node(node).router.requests.remove(&call);
             return self.respond(call, Response::Timeout);
@@ -69,23 +74,40 @@ impl Run<'_> {
         }
         ballots.insert(group, ballot);
         let waiting = requests.iter().filter(|(_, (request, _))| request.group == group);
-        let waiting: Vec<_> = waiting.map(|(call, (request, _))| (*call, Rc::clone(request))).collect();
+        let waiting: Vec<_> = waiting
+            .map(|(call, (request, _))| (*call, Rc::clone(request)))
+            .collect();
         let leader = self.known_leader(node, group);
-        waiting.iter().for_each(|(call, request)| self.forward((node, leader), *call, request));
+        waiting
+            .iter()
+            .for_each(|(call, request)| self.forward((node, leader), *call, request));
     }
 
     fn known_leader(&self, node: NodeIndex, group: usize) -> NodeIndex {
         let ballot = self.nodes[node.position()].router.ballots.get(&group);
-        ballot.map_or(self.groups[group].first_leader, |ballot| self.groups[group].home(ballot.pid))
+        ballot.map_or(self.groups[group].first_leader, |ballot| {
+            self.groups[group].home(ballot.pid)
+        })
     }
 
     fn forward(&mut self, link: (NodeIndex, NodeIndex), call: CallId, request: &Rc<Request>) {
-        self.send(link, request.group, Message::Forward { call, request: Rc::clone(request) });
+        self.send(
+            link,
+            request.group,
+            Message::Forward {
+                call,
+                request: Rc::clone(request),
+            },
+        );
     }
 
     /// Waits for an answer, allowing for two round trips: to the leader, and from there to a follower.
     fn await_answer(&mut self, node: NodeIndex, call: CallId, expires_ns: u64) {
         let timeout_ns = self.scenario.cluster.replica_timeout.ns().saturating_mul(2);
-        self.schedule_input(timeout_ns.min(expires_ns - self.now_ns), node, NodeInput::Unanswered { call });
+        self.schedule_input(
+            timeout_ns.min(expires_ns - self.now_ns),
+            node,
+            NodeInput::Unanswered { call },
+        );
     }
 }

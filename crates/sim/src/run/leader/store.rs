@@ -62,13 +62,22 @@ pub struct Store {
 
 impl Store {
     pub fn apply(&mut self, command: &Command) {
-        let Command::Request(request) = command else { return self.is_sealed = true };
-        if self.is_sealed || self.sessions.get(&request.client).is_some_and(|(id, _)| *id >= request.id) {
+        let Command::Request(request) = command else {
+            return self.is_sealed = true;
+        };
+        if self.is_sealed
+            || self
+                .sessions
+                .get(&request.client)
+                .is_some_and(|(id, _)| *id >= request.id)
+        {
             return;
         }
         let mut outcome = self.read(request.key);
-        let (version, present) =
-            outcome.record.as_ref().map_or((0, None), |record| (record.version, Some(record.write)));
+        let (version, present) = outcome
+            .record
+            .as_ref()
+            .map_or((0, None), |record| (record.version, Some(record.write)));
         if let Some(put) = request.put.as_ref().filter(|put| put.condition.admits(present)) {
             let write = put.write;
             let record = Rc::new(Record {
@@ -79,13 +88,19 @@ impl Store {
             });
             self.records.insert(request.key, Rc::clone(&record));
             self.effects.push(write);
-            outcome = Outcome { record: Some(record), has_written: true };
+            outcome = Outcome {
+                record: Some(record),
+                has_written: true,
+            };
         }
         self.sessions.insert(request.client, (request.id, outcome));
     }
 
     pub fn read(&self, key: usize) -> Outcome {
-        Outcome { record: self.records.get(&key).cloned(), has_written: false }
+        Outcome {
+            record: self.records.get(&key).cloned(),
+            has_written: false,
+        }
     }
 
     /// Returns the outcome of `request`, or `None` unless it is its client's last applied request.

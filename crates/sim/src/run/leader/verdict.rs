@@ -24,9 +24,13 @@ impl Run<'_> {
     pub(super) fn finish(mut self, seed: u64) -> Report {
         self.has_converged = self.open_groups().count() == 0;
         let diverged = self.read_replicas();
-        self.observers.emit_results(self.scenario, seed, &self.clients, &self.faults);
+        self.observers
+            .emit_results(self.scenario, seed, &self.clients, &self.faults);
         let (lost, judgement) = self.judge_writes();
-        let acked_writes = self.writes().filter(|(.., outcome)| *outcome == Outcome::Acked).count() as u64;
+        let acked_writes = self
+            .writes()
+            .filter(|(.., outcome)| *outcome == Outcome::Acked)
+            .count() as u64;
         let (gets, puts) = self.clients.requests();
         let counts = self.counters();
         let mut report = Report {
@@ -59,9 +63,14 @@ impl Run<'_> {
         };
         report.set_counts(&counts);
         report.add_linearizability(self.scenario, &self.clients);
-        let verdict = Verdict { diverged, ..Verdict::default() };
-        let mut report =
-            Report { acked_writes, ..report.judge(verdict, self.scenario, self.clients.keys().len() as u64) };
+        let verdict = Verdict {
+            diverged,
+            ..Verdict::default()
+        };
+        let mut report = Report {
+            acked_writes,
+            ..report.judge(verdict, self.scenario, self.clients.keys().len() as u64)
+        };
         if !self.has_converged {
             report.oracles.insert(NO_LOST_ACK.into(), not_checked(NO_END));
         }
@@ -73,8 +82,12 @@ impl Run<'_> {
     }
 
     fn unfinished(&self) -> Vec<String> {
-        let lagging =
-            |group: usize| format!("the group of {} has not converged", and(&self.groups[group].homes));
+        let lagging = |group: usize| {
+            format!(
+                "the group of {} has not converged",
+                and(&self.groups[group].homes)
+            )
+        };
         let mut work: Vec<String> = if self.clients.is_quiet() {
             self.open_groups().map(lagging).collect()
         } else {
@@ -95,17 +108,23 @@ impl Run<'_> {
         let mut diverged = Vec::new();
         for key in self.writes().map(|(key, ..)| key).collect::<BTreeSet<_>>() {
             let group = self.groups.of_key(&self.clients.keys()[key]);
-            let mut reads: Vec<_> = self.stores(group).map(|(home, store)| (home, store.read(key))).collect();
+            let mut reads: Vec<_> = self
+                .stores(group)
+                .map(|(home, store)| (home, store.read(key)))
+                .collect();
             if reads.iter().any(|(_, read)| read.write() != reads[0].1.write()) {
                 let copies = reads.iter().map(|(home, copy)| Copy {
                     node: home.to_string(),
                     versions: copy.write().into_iter().collect(),
                 });
-                diverged
-                    .push(DivergedKey { key: self.clients.key_name(key).into(), copies: copies.collect() });
+                diverged.push(DivergedKey {
+                    key: self.clients.key_name(key).into(),
+                    copies: copies.collect(),
+                });
             }
             if let Some((_, read)) = reads.pop().filter(|_| self.has_converged) {
-                self.clients.transcribe_final_read(key, self.now_ns, &answer(&read).siblings);
+                self.clients
+                    .transcribe_final_read(key, self.now_ns, &answer(&read).siblings);
             }
         }
         diverged
@@ -115,8 +134,14 @@ impl Run<'_> {
     /// verdicts.
     fn judge_writes(&self) -> (Violations, Judgement) {
         let mut judgement = Judgement::default();
-        judgement.guarantees.extend(Guarantee::ALL.map(|guarantee| (guarantee, not_checked(OTHER_DESIGN))));
-        judgement.service.extend(Service::ALL.iter().map(|service| (*service, not_checked(OTHER_DESIGN))));
+        judgement
+            .guarantees
+            .extend(Guarantee::ALL.map(|guarantee| (guarantee, not_checked(OTHER_DESIGN))));
+        judgement.service.extend(
+            Service::ALL
+                .iter()
+                .map(|service| (*service, not_checked(OTHER_DESIGN))),
+        );
         let mut lost = Violations::default();
         let mut surplus = Violations::default();
         if !self.has_converged {
@@ -127,7 +152,10 @@ impl Run<'_> {
         }
         let mut effects = BTreeMap::<WriteId, u64>::new();
         for (_, store) in (0..self.groups.len()).flat_map(|group| self.stores(group).take(1)) {
-            store.effects.iter().for_each(|write| *effects.entry(*write).or_default() += 1);
+            store
+                .effects
+                .iter()
+                .for_each(|write| *effects.entry(*write).or_default() += 1);
         }
         let mut writes = 0;
         let mut acked = 0;
@@ -137,7 +165,9 @@ impl Run<'_> {
             acked += u64::from(outcome == Outcome::Acked);
             match (effects.get(&write), outcome) {
                 (None, Outcome::Acked) => {
-                    lost.add(format!("{write} to {key} was acknowledged, but is not in the final log"));
+                    lost.add(format!(
+                        "{write} to {key} was acknowledged, but is not in the final log"
+                    ));
                 }
                 (Some(_), Outcome::Refused) => {
                     surplus.add(format!("{write} to {key} was refused, but took effect"));
@@ -146,8 +176,13 @@ impl Run<'_> {
                 _ => {}
             }
         }
-        judgement.guarantees.insert(Guarantee::Kept, lost.clone().ruling(acked, "no write was acknowledged"));
-        judgement.guarantees.insert(Guarantee::Once, surplus.ruling(writes, "no client wrote"));
+        judgement.guarantees.insert(
+            Guarantee::Kept,
+            lost.clone().ruling(acked, "no write was acknowledged"),
+        );
+        judgement
+            .guarantees
+            .insert(Guarantee::Once, surplus.ruling(writes, "no client wrote"));
         (lost, judgement)
     }
 
@@ -157,7 +192,13 @@ impl Run<'_> {
             (Counter::MessagesDuplicated, self.network.duplicated),
             (Counter::MessagesDelayed, self.network.delayed),
         ];
-        let all = self.meter.counters.clone().into_iter().chain(self.clients.counts().clone()).chain(network);
+        let all = self
+            .meter
+            .counters
+            .clone()
+            .into_iter()
+            .chain(self.clients.counts().clone())
+            .chain(network);
         all.filter(|(_, count)| *count > 0).collect()
     }
 
@@ -166,9 +207,17 @@ impl Run<'_> {
             let process = &self.nodes[node.position()];
             NodeLoad {
                 node: node.to_string(),
-                zone: self.network.sites.zone_of_node(node.position()).map(str::to_owned),
+                zone: self
+                    .network
+                    .sites
+                    .zone_of_node(node.position())
+                    .map(str::to_owned),
                 is_member: true,
-                copies: process.replicas.values().map(|replica| replica.store.records.len() as u64).sum(),
+                copies: process
+                    .replicas
+                    .values()
+                    .map(|replica| replica.store.records.len() as u64)
+                    .sum(),
                 client_requests: process.client_requests,
                 disk_requests: process.disk_requests,
             }
@@ -182,7 +231,10 @@ impl Run<'_> {
             converge_us: self
                 .has_converged
                 .then(|| self.now_ns.saturating_sub(self.scenario.duration.ns()) / 1_000),
-            ..self.clients.measurements().with_nodes(NodeIndex::all(self.nodes.len()).map(load).collect())
+            ..self
+                .clients
+                .measurements()
+                .with_nodes(NodeIndex::all(self.nodes.len()).map(load).collect())
         }
     }
 }

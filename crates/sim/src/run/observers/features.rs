@@ -53,10 +53,22 @@ impl Features {
 
     pub fn on_request(&mut self, status: Status<'_>, request: &ClientRequest) {
         let (kind, options) = match &request.op {
-            ClientOp::Put { value: Value::Tombstone, options, .. } => (Feature::Delete, options),
+            ClientOp::Put {
+                value: Value::Tombstone,
+                options,
+                ..
+            } => (Feature::Delete, options),
             ClientOp::Put { options, .. } => (Feature::PlainValue, options),
-            ClientOp::Update { op: Op::Counter(_), options, .. } => (Feature::Counter, options),
-            ClientOp::Update { op: Op::Map(_), options, .. } => (Feature::Map, options),
+            ClientOp::Update {
+                op: Op::Counter(_),
+                options,
+                ..
+            } => (Feature::Counter, options),
+            ClientOp::Update {
+                op: Op::Map(_),
+                options,
+                ..
+            } => (Feature::Map, options),
             ClientOp::Update { options, .. } => (Feature::Set, options),
             ClientOp::Merge { options, .. } => (Feature::Import, options),
             ClientOp::Get(_) => return,
@@ -64,7 +76,10 @@ impl Features {
         let props = status.effective_props_of_key(&request.key);
         let further = [
             (Feature::Condition, options.condition.is_some()),
-            (Feature::Expiry, kind < Feature::Delete && options.ttl.unwrap_or(props.ttl) > 0),
+            (
+                Feature::Expiry,
+                kind < Feature::Delete && options.ttl.unwrap_or(props.ttl) > 0,
+            ),
             (Feature::OneValue, props.policy != Policy::KeepSiblings),
             (Feature::FewerHomes, props.n < status.cluster().homes_per_get()),
         ];
@@ -72,7 +87,8 @@ impl Features {
             .iter()
             .filter(|(_, applies)| *applies)
             .fold(kind.bit(), |all, (feature, _)| all | feature.bit());
-        self.of_writes.insert(request.call, (request.key.clone(), features));
+        self.of_writes
+            .insert(request.call, (request.key.clone(), features));
     }
 
     pub fn on_response(&mut self, call: CallId, has_succeeded: bool) {
@@ -120,12 +136,21 @@ impl Features {
                 Some(_) => {}
             }
         }
-        if self.of_disks.values().filter(|feature| **feature == Feature::OldCopy).count() > 1 {
+        if self
+            .of_disks
+            .values()
+            .filter(|feature| **feature == Feature::OldCopy)
+            .count()
+            > 1
+        {
             self.note(Feature::SeveralOldCopies);
         }
         let lasting = self.of_disks.values().chain(self.ends_ns.keys());
-        let moment = lasting.fold(std::mem::take(&mut self.of_moment), |all, feature| all | feature.bit());
-        self.pairs.meet(moment, moment | std::mem::take(&mut self.of_recent_keys));
+        let moment = lasting.fold(std::mem::take(&mut self.of_moment), |all, feature| {
+            all | feature.bit()
+        });
+        self.pairs
+            .meet(moment, moment | std::mem::take(&mut self.of_recent_keys));
         self.ends_ns.retain(|_, end_ns| *end_ns > now_ns);
         let is_caught_up = |status: Status<'_>| status.serves() && status.recovering() == 0;
         self.of_disks

@@ -107,11 +107,16 @@ impl Meter {
 
     pub fn on_suspicion(&mut self, now_ns: u64, suspect: NodeId, nodes: &Nodes) {
         let node = NodeIndex::from_id(suspect);
-        let Some((since_ns, is_noticed)) = self.undetected.get_mut(&node) else { return };
+        let Some((since_ns, is_noticed)) = self.undetected.get_mut(&node) else {
+            return;
+        };
         if !std::mem::replace(is_noticed, true) {
             self.detect_first_ns.add(now_ns - *since_ns);
         }
-        let mut members = nodes.iter().filter_map(Process::status).filter(|status| status.serves());
+        let mut members = nodes
+            .iter()
+            .filter_map(Process::status)
+            .filter(|status| status.serves());
         if members.all(|status| status.suspected().contains(&suspect)) {
             self.detect_all_ns.add(now_ns - *since_ns);
             self.undetected.remove(&node);
@@ -172,7 +177,9 @@ impl Meter {
         self.on_get(request.answer.as_ref().filter(|_| request.kind == "get")?);
         let returned = clients.plain_read(request)?;
         let key = &clients.keys()[request.key];
-        let shown = oracle.reaped_tombstones().shown_by(clients.truth(), key, returned);
+        let shown = oracle
+            .reaped_tombstones()
+            .shown_by(clients.truth(), key, returned);
         let keeps_one_value = oracle.findings.one_value.contains(key);
         Some(clients.measure_get(request, returned, shown, keeps_one_value))
     }
@@ -283,7 +290,11 @@ impl Meter {
             node: node.to_string(),
             zone: network.sites.zone_of_node(node.position()).map(str::to_owned),
             is_member: !process.is_gone(),
-            copies: if process.exists { process.disk.keys().count() as u64 } else { 0 },
+            copies: if process.exists {
+                process.disk.keys().count() as u64
+            } else {
+                0
+            },
             client_requests: process.client_requests,
             disk_requests: process.disk_requests,
         };
@@ -303,7 +314,13 @@ impl Meter {
             clock_entries_max: self.clock_entries_max,
             ..clients.measurements()
         }
-        .with_nodes(nodes.indexed().filter(|(process, _)| process.starts > 0).map(load).collect())
+        .with_nodes(
+            nodes
+                .indexed()
+                .filter(|(process, _)| process.starts > 0)
+                .map(load)
+                .collect(),
+        )
     }
 
     pub fn trace_digest(&self) -> String {

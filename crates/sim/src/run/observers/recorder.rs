@@ -63,8 +63,9 @@ pub(crate) struct Recorder {
 
 impl Recorder {
     pub fn new(scenario: &Scenario, nodes: u32, clients: u32, (ring, n): (Ring, u8)) -> Self {
-        let buckets =
-            (0..scenario.workload.buckets).map(|number| scenario.workload.kind.bucket(number)).collect();
+        let buckets = (0..scenario.workload.buckets)
+            .map(|number| scenario.workload.kind.bucket(number))
+            .collect();
         let slow_disks = scenario.further.disk.slow.clone().unwrap_or_default();
         let has_device = scenario.disk.device.is_some();
         let settings = Some(Box::new(Settings {
@@ -74,15 +75,27 @@ impl Recorder {
             has_connections: scenario.has_connections(),
             buckets,
         }));
-        let recording =
-            Recording { nodes, clients, rings: vec![(0, ring)], n, settings, ..Recording::default() };
-        Self { recording, ..Self::default() }
+        let recording = Recording {
+            nodes,
+            clients,
+            rings: vec![(0, ring)],
+            n,
+            settings,
+            ..Recording::default()
+        };
+        Self {
+            recording,
+            ..Self::default()
+        }
     }
 
     pub fn finish(mut self, at_ns: u64) -> Recording {
         self.recording.end_ns = at_ns;
         for fault in &mut self.recording.faults {
-            fault.until_ns = fault.until_ns.min(self.recording.peace_ns.unwrap_or(at_ns)).max(fault.at_ns);
+            fault.until_ns = fault
+                .until_ns
+                .min(self.recording.peace_ns.unwrap_or(at_ns))
+                .max(fault.at_ns);
         }
         self.recording
     }
@@ -113,8 +126,15 @@ impl Recorder {
     fn message_step(&mut self, at_ns: u64, lane: Lane, what: StepKind, index: usize) -> &mut Step {
         let message = &self.recording.messages[index];
         let is_copy = message.copy_of.is_some() && what != StepKind::Send;
-        let text = if is_copy { format!("{} (a second copy)", message.text) } else { String::new() };
-        self.recording.steps.push_mut(Step { text, ..message.step(index, at_ns, lane, what) })
+        let text = if is_copy {
+            format!("{} (a second copy)", message.text)
+        } else {
+            String::new()
+        };
+        self.recording.steps.push_mut(Step {
+            text,
+            ..message.step(index, at_ns, lane, what)
+        })
     }
 
     /// Records a sent message. `arrivals` has one time per copy: none if it is lost, two if it is duplicated.
@@ -136,15 +156,25 @@ impl Recorder {
             copy_of: Some(original),
             ..trace.clone()
         });
-        self.add_messages([MessageTrace { outcome: outcome(first), ..trace }].into_iter().chain(copy));
+        self.add_messages(
+            [MessageTrace {
+                outcome: outcome(first),
+                ..trace
+            }]
+            .into_iter()
+            .chain(copy),
+        );
         for (index, due) in (original..).zip(arrivals) {
             if let Some(due) = due {
-                self.in_flight.entry((from, to, due)).or_default().push_back(index);
+                self.in_flight
+                    .entry((from, to, due))
+                    .or_default()
+                    .push_back(index);
             }
         }
         let holdup = snapshot.network.last_holdup;
-        self.message_step(snapshot.at_ns, Lane::Node(from.index()), StepKind::Send, original).detail =
-            (holdup.late_ns > 0 || holdup.queued_ns > 0).then(|| Box::new(Detail::Holdup(holdup)));
+        self.message_step(snapshot.at_ns, Lane::Node(from.index()), StepKind::Send, original)
+            .detail = (holdup.late_ns > 0 || holdup.queued_ns > 0).then(|| Box::new(Detail::Holdup(holdup)));
     }
 
     /// Records a message queued on a link, and returns its number. The links' own reports are not recorded.
@@ -162,7 +192,10 @@ impl Recorder {
         let index = self.recording.messages.len();
         let number = self.messages;
         self.on_links.insert(number, index);
-        self.add_messages([MessageTrace { outcome: MessageOutcome::UnderWay(None), ..trace }]);
+        self.add_messages([MessageTrace {
+            outcome: MessageOutcome::UnderWay(None),
+            ..trace
+        }]);
         self.message_step(snapshot.at_ns, Lane::Node(from.index()), StepKind::Send, index);
         Some(number)
     }
@@ -174,11 +207,16 @@ impl Recorder {
         (from, to): (NodeIndex, NodeIndex),
         due: Option<u64>,
     ) {
-        let Some(index) = number.and_then(|number| self.on_links.remove(&number)) else { return };
+        let Some(index) = number.and_then(|number| self.on_links.remove(&number)) else {
+            return;
+        };
         self.recording.messages[index].outcome =
             due.map_or(MessageOutcome::Lost, |_| MessageOutcome::UnderWay(due));
         if let Some(due) = due {
-            self.in_flight.entry((from, to, due)).or_default().push_back(index);
+            self.in_flight
+                .entry((from, to, due))
+                .or_default()
+                .push_back(index);
         }
     }
 
@@ -190,8 +228,12 @@ impl Recorder {
         traffic: Traffic,
         message: &Message,
     ) -> MessageTrace {
-        let mut trace = self.ops.trace(message, snapshot.truth, from.index(), to.index(), snapshot.at_ns);
-        trace.fields.extend([Field::Purpose(traffic), Field::Bytes(message_size(message))]);
+        let mut trace = self
+            .ops
+            .trace(message, snapshot.truth, from.index(), to.index(), snapshot.at_ns);
+        trace
+            .fields
+            .extend([Field::Purpose(traffic), Field::Bytes(message_size(message))]);
         trace
     }
 
@@ -211,13 +253,16 @@ impl Recorder {
         let lane = Lane::Node(node.index());
         let is_up = snapshot.processes[node.position()].node.is_some();
         match input {
-            Input::Peer { message: Message::Link(_), .. } => {}
+            Input::Peer {
+                message: Message::Link(_),
+                ..
+            } => {}
             Input::Peer { from, .. } => self.record_arrival(at, NodeIndex::from_id(*from), node, is_up),
             Input::Client(request) => {
                 if let Some(Call { request_message, .. }) = self.calls.get(&request.call).copied() {
                     self.recording.messages[request_message].outcome = MessageOutcome::Heard(at);
-                    self.message_step(at, lane, StepKind::Receive, request_message).detail =
-                        Some(Box::new(Detail::Arrival(arrival(snapshot, node, &request.key))));
+                    self.message_step(at, lane, StepKind::Receive, request_message)
+                        .detail = Some(Box::new(Detail::Arrival(arrival(snapshot, node, &request.key))));
                     self.end_abandoned_call(request.call);
                 }
             }
@@ -235,7 +280,10 @@ impl Recorder {
     pub fn record_delay(&mut self, at: u64, from: NodeIndex, to: NodeIndex, until: u64) {
         if let Some(message) = self.take_arrived(at, from, to) {
             self.recording.messages[message].outcome = MessageOutcome::UnderWay(Some(until));
-            self.in_flight.entry((from, to, until)).or_default().push_back(message);
+            self.in_flight
+                .entry((from, to, until))
+                .or_default()
+                .push_back(message);
         }
     }
 
@@ -251,7 +299,9 @@ impl Recorder {
     }
 
     fn record_arrival(&mut self, at: u64, from: NodeIndex, to: NodeIndex, is_up: bool) {
-        let Some(message) = self.take_arrived(at, from, to) else { return };
+        let Some(message) = self.take_arrived(at, from, to) else {
+            return;
+        };
         let (outcome, what) = if is_up {
             (MessageOutcome::Heard(at), StepKind::Receive)
         } else {
@@ -267,15 +317,27 @@ impl Recorder {
         let lane = Lane::Node(node.index());
         match output {
             Output::Reply(reply) => {
-                let waiting = self.calls.get(&reply.call).copied().filter(|call| !call.is_abandoned);
+                let waiting = self
+                    .calls
+                    .get(&reply.call)
+                    .copied()
+                    .filter(|call| !call.is_abandoned);
                 let Some(call) = waiting else { return };
                 let lanes = (lane, Lane::Client(call.client));
                 let text = describe::response(&reply.result, snapshot.truth);
                 let response_message = Some(self.send_client_message(at, lanes, text, call.request));
-                self.calls.insert(reply.call, Call { response_message, ..call });
+                self.calls.insert(
+                    reply.call,
+                    Call {
+                        response_message,
+                        ..call
+                    },
+                );
             }
             _ => {
-                let Some((what, keys, text)) = describe::output(output) else { return };
+                let Some((what, keys, text)) = describe::output(output) else {
+                    return;
+                };
                 let step = self.step(at, lane, what);
                 step.keys = keys;
                 step.text = text;
@@ -309,7 +371,9 @@ impl Recorder {
         let client = client as u32;
         let at = snapshot.at_ns;
         let index = *self.requests.entry(request.request.0).or_insert_with(|| {
-            self.recording.requests.push(RequestTrace::new(request, client, at));
+            self.recording
+                .requests
+                .push(RequestTrace::new(request, client, at));
             self.recording.requests.len() - 1
         });
         self.recording.requests[index].begin_attempt(node.index(), at);
@@ -329,7 +393,9 @@ impl Recorder {
 
     /// Records that the node of `call` is down, and misses the request if it is still in flight.
     pub fn record_broken_connection(&mut self, snapshot: &ClusterSnapshot<'_>, call: CallId) {
-        let Some(Call { request_message, .. }) = self.calls.get(&call).copied() else { return };
+        let Some(Call { request_message, .. }) = self.calls.get(&call).copied() else {
+            return;
+        };
         let message = &mut self.recording.messages[request_message];
         if let (MessageOutcome::UnderWay(_), to) = (message.outcome, message.to) {
             message.outcome = MessageOutcome::Unheard(snapshot.at_ns);
@@ -347,7 +413,9 @@ impl Recorder {
     /// Records the loss of the request of `call`, of its response, or of the notice that its connection
     /// broke.
     pub fn record_lost_client_message(&mut self, call: CallId) {
-        let Some(call) = self.calls.get_mut(&call) else { return };
+        let Some(call) = self.calls.get_mut(&call) else {
+            return;
+        };
         call.is_cut_off = true;
         let message = &mut self.recording.messages[call.response_message.unwrap_or(call.request_message)];
         if let MessageOutcome::UnderWay(_) = message.outcome {
@@ -368,14 +436,26 @@ impl Recorder {
     }
 
     fn abandon_call(&mut self, at: u64, call: CallId, outcome: &str, text: &str) {
-        let Some(entry) = self.calls.get_mut(&call) else { return };
+        let Some(entry) = self.calls.get_mut(&call) else {
+            return;
+        };
         entry.is_abandoned = true;
-        let Call { client, request_message, response_message, request, is_cut_off, .. } = *entry;
+        let Call {
+            client,
+            request_message,
+            response_message,
+            request,
+            is_cut_off,
+            ..
+        } = *entry;
         if let Some(message) = response_message.filter(|_| !is_cut_off) {
             self.recording.messages[message].outcome = MessageOutcome::Unheard(at);
         }
         // Only a request that is still in flight can have more steps.
-        if !matches!(self.recording.messages[request_message].outcome, MessageOutcome::UnderWay(_)) {
+        if !matches!(
+            self.recording.messages[request_message].outcome,
+            MessageOutcome::UnderWay(_)
+        ) {
             self.calls.remove(&call);
         }
         self.recording.requests[request].end_attempt(at, false, outcome.into());
@@ -400,7 +480,15 @@ impl Recorder {
         result: Option<&Result<Answer, ClientError>>,
     ) {
         let waiting = self.calls.remove(&call).filter(|call| !call.is_abandoned);
-        let Some(Call { client, response_message, request, .. }) = waiting else { return };
+        let Some(Call {
+            client,
+            response_message,
+            request,
+            ..
+        }) = waiting
+        else {
+            return;
+        };
         let at = snapshot.at_ns;
         let outcome = match result {
             Some(Ok(_)) => "ok".into(),
@@ -413,7 +501,12 @@ impl Recorder {
                 self.recording.messages[message].outcome = MessageOutcome::Heard(at);
                 self.message_step(at, Lane::Client(client), StepKind::Receive, message);
             }
-            _ => self.break_request(at, client, request, "the connection broke before a response arrived"),
+            _ => self.break_request(
+                at,
+                client,
+                request,
+                "the connection broke before a response arrived",
+            ),
         }
     }
 
@@ -429,11 +522,18 @@ impl Recorder {
         let id = node.id();
         let disk = snapshot.disk(id);
         let change = result.as_ref().ok().map(|change| RecordChange {
-            hints: disk.record(key).iter().flat_map(|record| record.hints.iter().copied()).collect(),
+            hints: disk
+                .record(key)
+                .iter()
+                .flat_map(|record| record.hints.iter().copied())
+                .collect(),
             homes: snapshot.read_homes(id, key).to_vec(),
             ..RecordChange::new(update, [before, disk.read(key)], change, snapshot.truth)
         });
-        self.copies.entry(node).or_default().insert(key.clone(), disk.read(key).clone());
+        self.copies
+            .entry(node)
+            .or_default()
+            .insert(key.clone(), disk.read(key).clone());
         let text = describe::update(update, result, snapshot.truth);
         let siblings = disk.read(key).versions().len() as u32;
         let hints = disk.hints() as u32;
@@ -449,7 +549,9 @@ impl Recorder {
     pub fn record_ring(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         let rings = &mut self.recording.rings;
         if let Some(ring) = snapshot.ring(node.id())
-            && rings.last().is_none_or(|(_, last)| last.version() < ring.version())
+            && rings
+                .last()
+                .is_none_or(|(_, last)| last.version() < ring.version())
         {
             rings.push((snapshot.at_ns, ring.clone()));
         }
@@ -484,7 +586,10 @@ impl Recorder {
         let at = snapshot.at_ns;
         self.record_disk(snapshot, node, |_| Occasion::Start);
         let downs = self.recording.downs.iter_mut();
-        if let Some(down) = downs.rev().find(|down| down.node == node.index() && down.until_ns.is_none()) {
+        if let Some(down) = downs
+            .rev()
+            .find(|down| down.node == node.index() && down.until_ns.is_none())
+        {
             down.until_ns = Some(at);
         }
         let step = self.step(at, Lane::Node(node.index()), StepKind::Up);
@@ -495,21 +600,38 @@ impl Recorder {
     pub fn record_stop(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         // Every other kind of stop has already reported its loss.
         self.record_disk(snapshot, node, |_| Occasion::StartOver);
-        self.recording.downs.push(Downtime { node: node.index(), from_ns: snapshot.at_ns, until_ns: None });
-        self.step(snapshot.at_ns, Lane::Node(node.index()), StepKind::Down).text = "is down".into();
+        self.recording.downs.push(Downtime {
+            node: node.index(),
+            from_ns: snapshot.at_ns,
+            until_ns: None,
+        });
+        self.step(snapshot.at_ns, Lane::Node(node.index()), StepKind::Down)
+            .text = "is down".into();
     }
 
     fn sample(&mut self, snapshot: &ClusterSnapshot<'_>) {
         let at_ns = snapshot.at_ns;
-        if self.sampled_ns.is_some_and(|last| at_ns < last + SAMPLE_INTERVAL_NS) {
+        if self
+            .sampled_ns
+            .is_some_and(|last| at_ns < last + SAMPLE_INTERVAL_NS)
+        {
             return;
         }
         self.sampled_ns = Some(at_ns);
         let disks = snapshot.processes.iter().map(|process| &process.disk);
-        let states = disks.clone().flat_map(|disk| disk.keys().map(|key| disk.read(key)));
-        let siblings_max = states.map(|state| state.versions().len() as u32).max().unwrap_or(0);
+        let states = disks
+            .clone()
+            .flat_map(|disk| disk.keys().map(|key| disk.read(key)));
+        let siblings_max = states
+            .map(|state| state.versions().len() as u32)
+            .max()
+            .unwrap_or(0);
         let hints = disks.map(|disk| disk.hints() as u32).collect();
-        self.recording.samples.push(Sample { at_ns, hints, siblings_max });
+        self.recording.samples.push(Sample {
+            at_ns,
+            hints,
+            siblings_max,
+        });
     }
 }
 

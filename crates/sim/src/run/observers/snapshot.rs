@@ -32,10 +32,17 @@ impl Scenario {
     pub fn replay(&self, seed: u64, question: &Question) -> Result<(Situation, Recording), ReplayError> {
         // The situation needs the recording before the run is checked, so it is taken directly from the
         // audience below.
-        let observers =
-            Observers { on_recording: Some(&mut drop), wants_whole_recording: true, ..Observers::default() };
+        let observers = Observers {
+            on_recording: Some(&mut drop),
+            wants_whole_recording: true,
+            ..Observers::default()
+        };
         let mut simulator = Simulator::new(self, seed, observers);
-        let key = question.key.as_deref().map(|name| find_key(simulator.clients.keys(), name)).transpose()?;
+        let key = question
+            .key
+            .as_deref()
+            .map(|name| find_key(simulator.clients.keys(), name))
+            .transpose()?;
         let node = question
             .node
             .as_deref()
@@ -49,8 +56,22 @@ impl Scenario {
             return Err(ReplayError::After { given, end_ns });
         }
         let recording = simulator.audience.finish_recording(&simulator.queue, end_ns);
-        let Simulator { queue, nodes, clients, meter, .. } = &simulator;
-        let stopped = StoppedRun { scenario: self, seed, is_over, queue, nodes, clients, meter };
+        let Simulator {
+            queue,
+            nodes,
+            clients,
+            meter,
+            ..
+        } = &simulator;
+        let stopped = StoppedRun {
+            scenario: self,
+            seed,
+            is_over,
+            queue,
+            nodes,
+            clients,
+            meter,
+        };
         let mut situation = stopped.situation(&recording, key.as_ref(), node);
         if is_over {
             let report = simulator.finish(seed);
@@ -64,16 +85,22 @@ impl Scenario {
 fn find_node(nodes: u32, name: &str) -> Result<NodeIndex, ReplayError> {
     let number = name.strip_prefix('n').unwrap_or(name).parse().ok();
     let known = number.filter(|number| (1..=nodes).contains(number));
-    known.map(NodeIndex::from_number).ok_or_else(|| ReplayError::Node { given: name.to_owned(), nodes })
+    known
+        .map(NodeIndex::from_number)
+        .ok_or_else(|| ReplayError::Node {
+            given: name.to_owned(),
+            nodes,
+        })
 }
 
 fn find_key(keys: &[Key], name: &str) -> Result<Key, ReplayError> {
     let has_name = |key: &&Key| key.to_string() == name || key.key().escape_ascii().to_string() == name;
     match keys.iter().filter(has_name).collect::<Vec<_>>()[..] {
         [key] => Ok(key.clone()),
-        _ => {
-            Err(ReplayError::Key { given: name.to_owned(), keys: keys.iter().map(Key::to_string).collect() })
-        }
+        _ => Err(ReplayError::Key {
+            given: name.to_owned(),
+            keys: keys.iter().map(Key::to_string).collect(),
+        }),
     }
 }
 
@@ -91,9 +118,13 @@ impl StoppedRun<'_> {
     fn situation(&self, recording: &Recording, key: Option<&Key>, node: Option<NodeIndex>) -> Situation {
         let ring = self.nodes.latest_ring();
         let key_place = key.map(|key| self.key_place(&ring, key));
-        let selected = self.nodes.indexes().filter(|other| node.is_none_or(|node| node == *other));
-        let nodes =
-            selected.map(|node| self.node_state(recording, node, key.zip(key_place.as_ref()))).collect();
+        let selected = self
+            .nodes
+            .indexes()
+            .filter(|other| node.is_none_or(|node| node == *other));
+        let nodes = selected
+            .map(|node| self.node_state(recording, node, key.zip(key_place.as_ref())))
+            .collect();
         Situation {
             scenario: self.scenario.name.clone(),
             seed: self.seed,
@@ -103,7 +134,11 @@ impl StoppedRun<'_> {
             faults_strike: recording.peace_ns.is_none(),
             trace_digest: self.meter.trace_digest(),
             ring: ring.version().to_string(),
-            keys: if key.is_none() { self.key_copies(&ring) } else { Vec::new() },
+            keys: if key.is_none() {
+                self.key_copies(&ring)
+            } else {
+                Vec::new()
+            },
             key: key_place,
             nodes,
             under_way: messages_in_flight(recording, key, node),
@@ -115,7 +150,11 @@ impl StoppedRun<'_> {
     fn key_place(&self, ring: &Ring, key: &Key) -> KeyPlace {
         let placement = ring.placement(key.token(), self.nodes.rings.n);
         let homes = placement.homes();
-        let fallbacks = placement.list.fallbacks().iter().filter(|node| !homes.contains(node));
+        let fallbacks = placement
+            .list
+            .fallbacks()
+            .iter()
+            .filter(|node| !homes.contains(node));
         KeyPlace {
             key: key.to_string(),
             fallbacks: fallbacks.map(NodeId::to_string).collect(),
@@ -125,8 +164,11 @@ impl StoppedRun<'_> {
 
     fn key_copies(&self, ring: &Ring) -> Vec<KeyCopies> {
         let copies = |key: &Key| {
-            let mut digests: Vec<_> =
-                self.nodes.home_states(ring, key).map(|(_, state)| state.digest()).collect();
+            let mut digests: Vec<_> = self
+                .nodes
+                .home_states(ring, key)
+                .map(|(_, state)| state.digest())
+                .collect();
             digests.dedup();
             let existing = self.nodes.existing_processes();
             let copies = existing
@@ -134,9 +176,18 @@ impl StoppedRun<'_> {
                 .filter(|(_, state)| !state.is_empty())
                 .map(|(node, state)| (node.to_string(), siblings_in_words(state, self.clients.truth())))
                 .collect();
-            KeyCopies { key: key.to_string(), copies, agrees: digests.len() <= 1 }
+            KeyCopies {
+                key: key.to_string(),
+                copies,
+                agrees: digests.len() <= 1,
+            }
         };
-        self.clients.keys().iter().map(copies).filter(|copies| !copies.copies.is_empty()).collect()
+        self.clients
+            .keys()
+            .iter()
+            .map(copies)
+            .filter(|copies| !copies.copies.is_empty())
+            .collect()
     }
 
     fn node_state(
@@ -147,9 +198,16 @@ impl StoppedRun<'_> {
     ) -> NodeState {
         let process = &self.nodes[node];
         let is_up = process.node.is_some();
-        let stopped =
-            recording.downs.iter().rev().find(|down| down.node == node.index() && down.until_ns.is_none());
-        let since_ns = if is_up { process.started_ns } else { stopped.map_or(0, |down| down.from_ns) };
+        let stopped = recording
+            .downs
+            .iter()
+            .rev()
+            .find(|down| down.node == node.index() && down.until_ns.is_none());
+        let since_ns = if is_up {
+            process.started_ns
+        } else {
+            stopped.map_or(0, |down| down.from_ns)
+        };
         let hint = |(home, total): (NodeId, cartwheel_core::replica::HintTotal)| HomeHints {
             home: home.to_string(),
             keys: total.keys,
@@ -178,7 +236,12 @@ impl StoppedRun<'_> {
         };
         RecordState {
             role: role.into(),
-            siblings: record.siblings.versions().iter().map(|version| self.version_state(version)).collect(),
+            siblings: record
+                .siblings
+                .versions()
+                .iter()
+                .map(|version| self.version_state(version))
+                .collect(),
             is_durable: *disk.durable(key) == record.siblings,
             counts_on: record.last_dot.map(|dot| dot.to_string()),
             owed_to: record.hints.iter().map(NodeId::to_string).collect(),
@@ -203,16 +266,27 @@ impl StoppedRun<'_> {
         let process = &self.nodes[node];
         let mut begun: Vec<(u64, String)> = Vec::new();
         for (due, event) in self.queue.iter() {
-            if let Event::Storage { node: target, start, request } = event
+            if let Event::Storage {
+                node: target,
+                start,
+                request,
+            } = event
                 && (*target, *start) == (node, process.starts)
             {
                 begun.extend(describe_op(&request.op, key).map(|what| (due, what)));
             }
         }
         begun.sort();
-        let begun = begun.into_iter().map(|(due, what)| format!("{what}, done at {}", seconds(due)));
-        let waiting = process.device.waiting().filter_map(|request| describe_op(&request.op, key));
-        begun.chain(waiting.map(|what| format!("{what}, waits for its turn"))).collect()
+        let begun = begun
+            .into_iter()
+            .map(|(due, what)| format!("{what}, done at {}", seconds(due)));
+        let waiting = process
+            .device
+            .waiting()
+            .filter_map(|request| describe_op(&request.op, key));
+        begun
+            .chain(waiting.map(|what| format!("{what}, waits for its turn")))
+            .collect()
     }
 }
 
@@ -239,7 +313,9 @@ fn messages_in_flight(
             && node.is_none_or(|node| node == *from || node == *to)
     };
     let under_way = |message: &MessageTrace| {
-        let MessageOutcome::UnderWay(due_ns) = message.outcome else { return None };
+        let MessageOutcome::UnderWay(due_ns) = message.outcome else {
+            return None;
+        };
         Some(PendingMessage {
             from: message.from.to_string(),
             to: message.to.to_string(),
@@ -250,5 +326,10 @@ fn messages_in_flight(
             due_ns,
         })
     };
-    recording.messages.iter().filter(is_selected).filter_map(under_way).collect()
+    recording
+        .messages
+        .iter()
+        .filter(is_selected)
+        .filter_map(under_way)
+        .collect()
 }

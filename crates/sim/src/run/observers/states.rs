@@ -31,7 +31,10 @@ struct Occurrences {
 impl Default for States {
     fn default() -> Self {
         let occurrences = vec![Occurrences::default(); State::VARIANTS.len() * Situation::VARIANTS.len()];
-        Self { reached: ReachedStates::default(), occurrences }
+        Self {
+            reached: ReachedStates::default(),
+            occurrences,
+        }
     }
 }
 
@@ -44,13 +47,18 @@ impl States {
         }
         earlier.beginnings += 1;
         self.reached.insert(state, situation);
-        Some(Beginning { rarity: state.rarity() + situation.rarity(), count: earlier.beginnings })
+        Some(Beginning {
+            rarity: state.rarity() + situation.rarity(),
+            count: earlier.beginnings,
+        })
     }
 }
 
 /// Returns the situation of a node. One that is down counts as starting.
 pub(crate) fn situation_of(process: &Process, now_ns: u64) -> Situation {
-    let Some(status) = process.status() else { return Situation::Starting };
+    let Some(status) = process.status() else {
+        return Situation::Starting;
+    };
     if !status.serves() {
         match status.held_back(process.clock.read(now_ns).monotonic) {
             Some(NotReadyReason::OldCopy { .. }) => return Situation::Yielding,
@@ -127,8 +135,12 @@ fn of_replica_message(message: &ReplicaMessage, status: Status<'_>) -> Option<St
         ReplicaMessage::Held { .. } | ReplicaMessage::WriteReply { result: Ok(()), .. } => {
             State::WriteAcknowledged
         }
-        ReplicaMessage::ReadReply { result: Err(error), .. }
-        | ReplicaMessage::WriteReply { result: Err(error), .. } => match error {
+        ReplicaMessage::ReadReply {
+            result: Err(error), ..
+        }
+        | ReplicaMessage::WriteReply {
+            result: Err(error), ..
+        } => match error {
             ReplicaError::Overloaded => State::ReplicaOverloaded,
             ReplicaError::Recovering => State::ReplicaRecovering,
             ReplicaError::Fenced(_) => State::WriteFenced,
@@ -192,7 +204,9 @@ mod tests {
     fn a_state_begins_after_a_pause_and_in_each_situation() {
         let mut states = States::default();
         let mut count = |ms: u64, situation| {
-            states.note(ms * 1_000_000, State::HintSent, situation).map(|beginning| beginning.count)
+            states
+                .note(ms * 1_000_000, State::HintSent, situation)
+                .map(|beginning| beginning.count)
         };
         assert_eq!(count(0, Situation::Normal), Some(1));
         assert_eq!(count(200, Situation::Normal), None);

@@ -62,7 +62,10 @@ impl Operator {
         if let Change::Reshare(_) = change {
             let is_earlier =
                 |task: &&mut MembershipTask| task.node == node && matches!(task.change, Change::Reshare(_));
-            self.tasks.iter_mut().filter(is_earlier).for_each(|task| task.step = Step::Done);
+            self.tasks
+                .iter_mut()
+                .filter(is_earlier)
+                .for_each(|task| task.step = Step::Done);
         }
         self.tasks.push(MembershipTask {
             node,
@@ -79,7 +82,9 @@ impl Operator {
 
     /// Returns whether `node` is waiting to become a member, but no remaining task could make it one.
     pub fn never_joins(&self, nodes: &Nodes, node: NodeIndex) -> bool {
-        let status = nodes[node].status().map(|status| status.cluster().status(node.id()));
+        let status = nodes[node]
+            .status()
+            .map(|status| status.cluster().status(node.id()));
         status == Some(Some(MemberStatus::Joining)) && self.tasks.iter().all(MembershipTask::is_done)
     }
 
@@ -113,7 +118,11 @@ impl Operator {
                 |task: &&MembershipTask| !matches!(task.change, Change::Join(_) | Change::Reshare(_));
             leaving.contains(&node.id())
                 || self.dismissed.contains(&node.id())
-                || self.tasks.iter().filter(is_departure).any(|task| task.node == node && !task.has_failed())
+                || self
+                    .tasks
+                    .iter()
+                    .filter(is_departure)
+                    .any(|task| task.node == node && !task.has_failed())
         };
         let stays = |node: &NodeIndex| {
             (!is_unused_spare(scenario, nodes, *node) || is_to_join(scenario, *node)) && !departs(*node)
@@ -152,18 +161,29 @@ impl Operator {
         let entry = &mut self.tasks[task];
         if !entry.is_done() && entry.named_nodes().any(|node| is_lost_unheard(console, node)) {
             entry.step = Step::Done;
-            console.fault_log.note(entry.origin, Err("the node was gone before the cluster had heard of it"));
+            console.fault_log.note(
+                entry.origin,
+                Err("the node was gone before the cluster had heard of it"),
+            );
         }
         if entry.is_done() {
             return None;
         }
         self.schedule_attempt(console.queue, task, RETRY_NS);
-        let MembershipTask { node: subject, ref change, .. } = self.tasks[task];
+        let MembershipTask {
+            node: subject,
+            ref change,
+            ..
+        } = self.tasks[task];
         let is_last = console.nodes[subject]
             .status()
             .is_some_and(|status| status.cluster().active().eq([subject.id()]));
         let may_ask_subject = matches!(change, Change::Reshare(_)) || (is_last && *change == Change::Leave);
-        let target = console.nodes.serving().into_iter().find(|node| *node != subject || may_ask_subject);
+        let target = console
+            .nodes
+            .serving()
+            .into_iter()
+            .find(|node| *node != subject || may_ask_subject);
         let target = target?;
         // A node that crashed instead of answering the commit may have lost the staged change too.
         let staged = console.nodes[target]
@@ -183,7 +203,11 @@ impl Operator {
     /// Ends a task if all nodes have the change, and restarts it if none does, because the change was lost.
     fn check_change(&mut self, console: &mut Console<'_>, task: usize) {
         let entry = &self.tasks[task];
-        let serving = console.nodes.iter().filter_map(Process::status).filter(|status| status.serves());
+        let serving = console
+            .nodes
+            .iter()
+            .filter_map(Process::status)
+            .filter(|status| status.serves());
         let is_known: Vec<bool> = serving.map(|status| entry.is_done_in(status.cluster())).collect();
         let all = !is_known.contains(&false);
         let none = !is_known.contains(&true);
@@ -204,7 +228,9 @@ impl Operator {
             console.meter.count(counter);
             console.fault_log.note(origin, Ok(()));
         } else if entry.step == Step::Done {
-            console.fault_log.note(origin, Err("the status of the node did not allow the change"));
+            console
+                .fault_log
+                .note(origin, Err("the status of the node did not allow the change"));
         }
     }
 
@@ -228,7 +254,9 @@ impl Operator {
     }
 
     pub fn on_membership_reply(&mut self, console: &mut Console<'_>, reply: &AdminReply) {
-        let Some(index) = self.tasks.iter().position(|task| task.call == Some(reply.call)) else { return };
+        let Some(index) = self.tasks.iter().position(|task| task.call == Some(reply.call)) else {
+            return;
+        };
         let task = &mut self.tasks[index];
         task.on_reply(&reply.result);
         if task.step == Step::Abandon {
@@ -255,8 +283,11 @@ fn is_to_join(scenario: &Scenario, node: NodeIndex) -> bool {
 /// Returns whether `node` will never run again, and no other node has heard of it. During the fault phase,
 /// its announcement may still be in flight.
 fn is_lost_unheard(console: &Console<'_>, node: NodeIndex) -> bool {
-    let is_unaware =
-        |other: &Process| other.status().is_some_and(|status| status.cluster().status(node.id()).is_none());
+    let is_unaware = |other: &Process| {
+        other
+            .status()
+            .is_some_and(|status| status.cluster().status(node.id()).is_none())
+    };
     !console.queue.is_fault_phase()
         && !console.nodes[node].exists
         && console.nodes.remaining().all(is_unaware)
@@ -281,7 +312,10 @@ impl MembershipTask {
 
     fn op(&self) -> Option<AdminOp> {
         match self.step {
-            Step::Stage => Some(AdminOp::Stage { node: self.node.id(), change: self.change.clone() }),
+            Step::Stage => Some(AdminOp::Stage {
+                node: self.node.id(),
+                change: self.change.clone(),
+            }),
             Step::Commit => Some(AdminOp::Commit { shown: None }),
             Step::Clear | Step::Abandon => Some(AdminOp::Clear),
             Step::Verify | Step::CheckConflict | Step::Done => None,
@@ -313,14 +347,18 @@ impl MembershipTask {
     fn is_done_in(&self, cluster: &Cluster) -> bool {
         // A cancelled leave counts as done too, and still shows in the member's entry.
         let at_least = |node: NodeId, status: MemberStatus| {
-            cluster.members.get(&node).is_some_and(|member| member.status >= status)
+            cluster
+                .members
+                .get(&node)
+                .is_some_and(|member| member.status >= status)
         };
         let node = self.node.id();
         match &self.change {
             Change::Join(_) => at_least(node, MemberStatus::Member),
-            Change::Reshare(share) => {
-                cluster.members.get(&node).is_some_and(|member| member.share.value == *share)
-            }
+            Change::Reshare(share) => cluster
+                .members
+                .get(&node)
+                .is_some_and(|member| member.share.value == *share),
             Change::Leave => at_least(node, MemberStatus::Leaving),
             Change::Remove => at_least(node, MemberStatus::Left),
             Change::Replace { with, .. } => {

@@ -30,14 +30,33 @@ pub(crate) struct PlanTask {
 impl Operator {
     pub fn request_plan_change(&mut self, queue: &mut EventQueue, origin: Origin, fault: &Fault) -> Strike {
         let (op, reason) = match fault {
-            Fault::RaiseN { n, .. } => (AdminOp::StageN { n: *n }, "the cluster never accepted the higher N"),
+            Fault::RaiseN { n, .. } => (
+                AdminOp::StageN { n: *n },
+                "the cluster never accepted the higher N",
+            ),
             _ => {
-                let dead = fault.nodes().into_iter().map(|node| NodeIndex::from_number(node).id()).collect();
+                let dead = fault
+                    .nodes()
+                    .into_iter()
+                    .map(|node| NodeIndex::from_number(node).id())
+                    .collect();
                 (AdminOp::Cancel { dead }, "no change could be cancelled")
             }
         };
-        queue.schedule(0, Event::PlanTask { task: self.plans.len() });
-        self.plans.push(PlanTask { op, is_staged: false, call: None, attempts: 0, origin, is_done: false });
+        queue.schedule(
+            0,
+            Event::PlanTask {
+                task: self.plans.len(),
+            },
+        );
+        self.plans.push(PlanTask {
+            op,
+            is_staged: false,
+            call: None,
+            attempts: 0,
+            origin,
+            is_done: false,
+        });
         Err(reason)
     }
 
@@ -62,13 +81,27 @@ impl Operator {
                 console.fault_log.note(origin, Ok(()));
             } else if let Some(node) = serving.first().filter(|_| is_staged) {
                 let call = console.calls.next_id();
-                return Some((*node, AdminRequest { call, op: AdminOp::Clear }));
+                return Some((
+                    *node,
+                    AdminRequest {
+                        call,
+                        op: AdminOp::Clear,
+                    },
+                ));
             }
             return None;
         }
-        let pause = if let AdminOp::Cancel { .. } = task.op { CANCEL_RETRY_NS } else { RETRY_NS / 2 };
+        let pause = if let AdminOp::Cancel { .. } = task.op {
+            CANCEL_RETRY_NS
+        } else {
+            RETRY_NS / 2
+        };
         task.attempts += usize::from(!task.is_staged);
-        let op = if task.is_staged { AdminOp::Commit { shown: None } } else { task.op.clone() };
+        let op = if task.is_staged {
+            AdminOp::Commit { shown: None }
+        } else {
+            task.op.clone()
+        };
         let node = task.attempts.checked_rem(serving.len()).map(|turn| serving[turn]);
         console.queue.schedule(pause, Event::PlanTask { task: index });
         let call = console.calls.next_id();
@@ -111,5 +144,8 @@ impl Operator {
 fn dismissed_by_cancel(process: &Process, dead: &[NodeId]) -> Vec<NodeId> {
     let cluster = process.status().map(|status| status.cluster());
     let is_accepted = |cluster: &&Cluster| Cluster::clone(cluster).cancel(dead).is_ok();
-    cluster.filter(is_accepted).map(Cluster::newcomers).unwrap_or_default()
+    cluster
+        .filter(is_accepted)
+        .map(Cluster::newcomers)
+        .unwrap_or_default()
 }

@@ -40,7 +40,12 @@ impl Operator {
         op: AdminOp,
         origin: Option<Origin>,
     ) -> Option<Command> {
-        self.settings.push(SettingTask { node, op, origin, state: SettingState::Open });
+        self.settings.push(SettingTask {
+            node,
+            op,
+            origin,
+            state: SettingState::Open,
+        });
         self.attempt_setting_task(console, self.settings.len() - 1)
     }
 
@@ -58,7 +63,9 @@ impl Operator {
         let node = task.node;
         let op = task.op.clone();
         let is_up = process.up_since(console.queue.now()).is_some();
-        console.queue.schedule(RETRY_NS, Event::SettingTask { task: index });
+        console
+            .queue
+            .schedule(RETRY_NS, Event::SettingTask { task: index });
         if !is_up {
             return None;
         }
@@ -72,10 +79,16 @@ impl Operator {
         let is_open_creation = |task: &SettingTask| {
             matches!(task.op, AdminOp::CreateType { .. }) && task.state != SettingState::Done
         };
-        let has_types =
-            |process: &Process| process.status().is_none_or(|status| !status.cluster().types.is_empty());
+        let has_types = |process: &Process| {
+            process
+                .status()
+                .is_none_or(|status| !status.cluster().types.is_empty())
+        };
         let may_get_type = self.settings.iter().any(is_open_creation)
-            || console.nodes.iter().any(|process| process.exists && !process.is_gone() && has_types(process));
+            || console
+                .nodes
+                .iter()
+                .any(|process| process.exists && !process.is_gone() && has_types(process));
         let task = self.settings.iter_mut().find(|task| task.state == requested);
         let Some(task) = task else { return };
         let counter = match task.op {
@@ -84,9 +97,11 @@ impl Operator {
         };
         // A node that could not save an active type forgets it when it stops.
         let is_saved = match &task.op {
-            AdminOp::CreateType { name, .. } | AdminOp::ActivateType { name } => {
-                console.nodes[task.node].disk.cluster.as_ref().is_some_and(|saved| saved.has_type(name))
-            }
+            AdminOp::CreateType { name, .. } | AdminOp::ActivateType { name } => console.nodes[task.node]
+                .disk
+                .cluster
+                .as_ref()
+                .is_some_and(|saved| saved.has_type(name)),
             _ => true,
         };
         let strike = match &reply.result {
@@ -107,7 +122,9 @@ impl Operator {
             Err(_) => return,
         };
         task.state = SettingState::Done;
-        task.origin.into_iter().for_each(|origin| console.fault_log.note(origin, strike));
+        task.origin
+            .into_iter()
+            .for_each(|origin| console.fault_log.note(origin, strike));
         if strike.is_ok() {
             console.meter.count(counter);
             console.meter.features.note(Feature::PropsChange);
@@ -119,23 +136,86 @@ impl Operator {
 /// Returns the node that `fault` specifies, and the request to send to it.
 pub fn setting_of(scenario: &Scenario, fault: &Fault) -> Option<(NodeIndex, AdminOp)> {
     let (node, op) = match *fault {
-        Fault::SetBucketProps { node, bucket, node_confirms, allow_mult, last_write_wins, .. }
-        | Fault::SetProps { node, bucket, node_confirms, allow_mult, last_write_wins, .. } => {
-            let n_val = if let Fault::SetBucketProps { n_val, .. } = *fault { n_val } else { None };
-            let props = Props { n_val, node_confirms, allow_mult, last_write_wins, ..Props::default() };
-            (node, AdminOp::SetProps { bucket: bucket_of(scenario, bucket), props })
+        Fault::SetBucketProps {
+            node,
+            bucket,
+            node_confirms,
+            allow_mult,
+            last_write_wins,
+            ..
         }
-        Fault::SetQuorums { node, bucket, r, w, pr, pw, dw, notfound_ok, basic_quorum, .. } => {
+        | Fault::SetProps {
+            node,
+            bucket,
+            node_confirms,
+            allow_mult,
+            last_write_wins,
+            ..
+        } => {
+            let n_val = if let Fault::SetBucketProps { n_val, .. } = *fault {
+                n_val
+            } else {
+                None
+            };
+            let props = Props {
+                n_val,
+                node_confirms,
+                allow_mult,
+                last_write_wins,
+                ..Props::default()
+            };
+            (
+                node,
+                AdminOp::SetProps {
+                    bucket: bucket_of(scenario, bucket),
+                    props,
+                },
+            )
+        }
+        Fault::SetQuorums {
+            node,
+            bucket,
+            r,
+            w,
+            pr,
+            pw,
+            dw,
+            notfound_ok,
+            basic_quorum,
+            ..
+        } => {
             let [r, w, pr, pw, dw] = [r, w, pr, pw, dw].map(|quorum| quorum.map(|QuorumSpec(quorum)| quorum));
-            let props = Props { r, w, pr, pw, dw, notfound_ok, basic_quorum, ..Props::default() };
-            (node, AdminOp::SetProps { bucket: bucket_of(scenario, bucket), props })
+            let props = Props {
+                r,
+                w,
+                pr,
+                pw,
+                dw,
+                notfound_ok,
+                basic_quorum,
+                ..Props::default()
+            };
+            (
+                node,
+                AdminOp::SetProps {
+                    bucket: bucket_of(scenario, bucket),
+                    props,
+                },
+            )
         }
-        Fault::ResetProps { node, bucket, .. } => {
-            (node, AdminOp::ResetProps { bucket: bucket_of(scenario, bucket) })
-        }
-        Fault::SetType { node, ref name, step, node_confirms, .. } => {
-            (node, type_op(name, step, node_confirms))
-        }
+        Fault::ResetProps { node, bucket, .. } => (
+            node,
+            AdminOp::ResetProps {
+                bucket: bucket_of(scenario, bucket),
+            },
+        ),
+        Fault::SetType {
+            node,
+            ref name,
+            step,
+            node_confirms,
+            ..
+        } => (node, type_op(name, step, node_confirms)),
         _ => return None,
     };
     Some((NodeIndex::from_number(node), op))
@@ -143,12 +223,18 @@ pub fn setting_of(scenario: &Scenario, fault: &Fault) -> Option<(NodeIndex, Admi
 
 pub fn bucket_of(scenario: &Scenario, number: u32) -> Bucket {
     let name = scenario.workload.kind.bucket(number).into_bytes();
-    Bucket { bucket_type: Key::DEFAULT_TYPE.to_vec(), name }
+    Bucket {
+        bucket_type: Key::DEFAULT_TYPE.to_vec(),
+        name,
+    }
 }
 
 fn type_op(name: &str, step: TypeStep, node_confirms: Option<u8>) -> AdminOp {
     let name = name.as_bytes().to_vec();
-    let props = Props { node_confirms, ..Props::default() };
+    let props = Props {
+        node_confirms,
+        ..Props::default()
+    };
     match step {
         TypeStep::Create => AdminOp::CreateType { name, props },
         TypeStep::Activate => AdminOp::ActivateType { name },

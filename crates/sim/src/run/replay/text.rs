@@ -10,7 +10,11 @@ const LINES_MAX: usize = 40;
 
 impl fmt::Display for Situation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let flaw = self.flaw.as_ref().map(|flaw| format!(", flaw {flaw}")).unwrap_or_default();
+        let flaw = self
+            .flaw
+            .as_ref()
+            .map(|flaw| format!(", flaw {flaw}"))
+            .unwrap_or_default();
         writeln!(f, "scenario      {}, seed {}{flaw}", self.scenario, self.seed)?;
         let phase = match (self.is_over, self.faults_strike) {
             (true, _) => "the run is over",
@@ -22,8 +26,16 @@ impl fmt::Display for Situation {
         if let Some(place) = &self.key {
             let homes = place.homes.join(" ");
             let fallbacks = place.fallbacks.join(" ");
-            let fallbacks = if fallbacks.is_empty() { "none".into() } else { fallbacks };
-            writeln!(f, "key           {}: homes {homes}; fallbacks: {fallbacks}", place.key)?;
+            let fallbacks = if fallbacks.is_empty() {
+                "none".into()
+            } else {
+                fallbacks
+            };
+            writeln!(
+                f,
+                "key           {}: homes {homes}; fallbacks: {fallbacks}",
+                place.key
+            )?;
         }
         self.copies(f)?;
         for node in &self.nodes {
@@ -33,7 +45,9 @@ impl fmt::Display for Situation {
         self.messages(f)?;
         if let Some(verdict) = &self.verdict {
             writeln!(f, "\nverdict       {verdict}")?;
-            self.findings.iter().try_for_each(|finding| writeln!(f, "              {finding}"))?;
+            self.findings
+                .iter()
+                .try_for_each(|finding| writeln!(f, "              {finding}"))?;
         }
         write!(f, "trace digest  {}", self.trace_digest)
     }
@@ -49,8 +63,15 @@ impl Situation {
         }
         for (number, copies) in self.keys.iter().take(LINES_MAX).enumerate() {
             let label = if number == 0 { "keys" } else { "" };
-            let held = join(copies.copies.iter().map(|(node, held)| format!("{node} {held}")), ", ");
-            let agrees = if copies.agrees { "homes agree" } else { "homes DIFFER, or one lacks it" };
+            let held = join(
+                copies.copies.iter().map(|(node, held)| format!("{node} {held}")),
+                ", ",
+            );
+            let agrees = if copies.agrees {
+                "homes agree"
+            } else {
+                "homes DIFFER, or one lacks it"
+            };
             writeln!(f, "{label:<13} {}: {agrees}; {}", copies.key, held)?;
         }
         cut(f, self.keys.len())
@@ -64,13 +85,27 @@ impl Situation {
         let count = self.under_way.len();
         let plural = if count == 1 { "" } else { "s" };
         writeln!(f, "\nunder way     {count} message{plural}{about}")?;
-        for PendingMessage { from, to, kind, text, keys, sent_ns, due_ns } in
-            self.under_way.iter().take(LINES_MAX)
+        for PendingMessage {
+            from,
+            to,
+            kind,
+            text,
+            keys,
+            sent_ns,
+            due_ns,
+        } in self.under_way.iter().take(LINES_MAX)
         {
             let due = due_ns.map_or_else(|| "later".into(), precise_seconds);
-            let keys = if self.key.is_some() { String::new() } else { format!(" {}", keys.join(" ")) };
+            let keys = if self.key.is_some() {
+                String::new()
+            } else {
+                format!(" {}", keys.join(" "))
+            };
             let sent = precise_seconds(*sent_ns);
-            writeln!(f, "  {from} -> {to}  {kind}{keys} {text}  (sent {sent}, arrives {due})")?;
+            writeln!(
+                f,
+                "  {from} -> {to}  {kind}{keys} {text}  (sent {sent}, arrives {due})"
+            )?;
         }
         cut(f, self.under_way.len())
     }
@@ -83,15 +118,31 @@ fn precise_seconds(ns: u64) -> String {
 
 fn cut(f: &mut fmt::Formatter<'_>, lines: usize) -> fmt::Result {
     if lines > LINES_MAX {
-        writeln!(f, "              ... and {} more (--json lists all)", lines - LINES_MAX)?;
+        writeln!(
+            f,
+            "              ... and {} more (--json lists all)",
+            lines - LINES_MAX
+        )?;
     }
     Ok(())
 }
 
 impl fmt::Display for NodeState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { node, exists, is_up, since_ns, boot, record, hints, view } = self;
-        let role = record.as_ref().map(|record| format!("{}, ", record.role)).unwrap_or_default();
+        let Self {
+            node,
+            exists,
+            is_up,
+            since_ns,
+            boot,
+            record,
+            hints,
+            view,
+        } = self;
+        let role = record
+            .as_ref()
+            .map(|record| format!("{}, ", record.role))
+            .unwrap_or_default();
         let since = seconds(*since_ns);
         let state = match (exists, is_up, *boot) {
             (false, _, 0) => "not started yet".to_owned(),
@@ -109,7 +160,10 @@ impl fmt::Display for NodeState {
         }
         for HomeHints { home, keys, bytes } in hints {
             let noun = if *keys == 1 { "key" } else { "keys" };
-            writeln!(f, "    hints     {keys} {noun}, {bytes} bytes for {home} in total")?;
+            writeln!(
+                f,
+                "    hints     {keys} {noun}, {bytes} bytes for {home} in total"
+            )?;
         }
         view.as_ref().map_or(Ok(()), |view| view.fmt(f))
     }
@@ -125,33 +179,61 @@ impl fmt::Display for RecordState {
             writeln!(f, "    {label:<9} {version}")?;
         }
         if !self.is_durable {
-            writeln!(f, "              not yet durable: a crash now may leave something else")?;
+            writeln!(
+                f,
+                "              not yet durable: a crash now may leave something else"
+            )?;
         }
         if !self.owed_to.is_empty() {
-            writeln!(f, "    hint      the key is still to be delivered to {}", self.owed_to.join(" "))?;
+            writeln!(
+                f,
+                "    hint      the key is still to be delivered to {}",
+                self.owed_to.join(" ")
+            )?;
         }
         if let Some(dot) = &self.counts_on {
             writeln!(f, "    counts    on from its last dot, {dot}")?;
         }
-        self.disk_waits.iter().try_for_each(|what| writeln!(f, "    disk      has a request {what}"))
+        self.disk_waits
+            .iter()
+            .try_for_each(|what| writeln!(f, "    disk      has a request {what}"))
     }
 }
 
 impl fmt::Display for VersionState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { write, dot, past, value, request, written_at, .. } = self;
+        let Self {
+            write,
+            dot,
+            past,
+            value,
+            request,
+            written_at,
+            ..
+        } = self;
         let write = write.as_deref().unwrap_or("?");
         let past = past.join(" ");
-        write!(f, "{write} {value}  dot {dot}  past {{{past}}}  request {request}, written at {written_at}")
+        write!(
+            f,
+            "{write} {value}  dot {dot}  past {{{past}}}  request {request}, written at {written_at}"
+        )
     }
 }
 
 impl fmt::Display for View {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let serves = if self.serves { "serving" } else { "NOT serving" };
-        let phase = self.phase.as_ref().map(|phase| format!(", {phase}")).unwrap_or_default();
+        let phase = self
+            .phase
+            .as_ref()
+            .map(|phase| format!(", {phase}"))
+            .unwrap_or_default();
         let describe = |member: &MemberView| {
-            let MemberView { node, status, liveness } = member;
+            let MemberView {
+                node,
+                status,
+                liveness,
+            } = member;
             match (status.as_str(), liveness.as_str()) {
                 ("member", "alive") => None,
                 ("member", _) => Some(format!("{node} {liveness}")),
@@ -170,6 +252,10 @@ impl fmt::Display for View {
             1 => "; coordinating a request".into(),
             running => format!("; coordinating {running} requests"),
         };
-        writeln!(f, "    sees      ring {}{phase}, {serves}; {unusual}{running}", self.ring)
+        writeln!(
+            f,
+            "    sees      ring {}{phase}, {serves}; {unusual}{running}",
+            self.ring
+        )
     }
 }

@@ -18,7 +18,8 @@ impl<R: Rng> Stream<R> {
 impl Latency {
     /// Samples a duration, and adds a sample from `more`.
     pub(crate) fn sample_with<R: Rng>(&self, more: Option<&Self>, stream: &mut Stream<R>) -> u64 {
-        self.sample(stream).saturating_add(more.map_or(0, |more| more.sample(stream)))
+        self.sample(stream)
+            .saturating_add(more.map_or(0, |more| more.sample(stream)))
     }
 
     /// Returns the fixed part of each duration, or the median if the distribution is defined by one.
@@ -39,9 +40,9 @@ impl Latency {
         match self {
             Self::Fixed { value } => value.ns(),
             Self::Uniform { min, max } => stream.between(min.ns(), max.ns()),
-            Self::Exponential { min, mean } => {
-                min.ns().saturating_add((-libm::log(stream.unit()) * mean.ns() as f64) as u64)
-            }
+            Self::Exponential { min, mean } => min
+                .ns()
+                .saturating_add((-libm::log(stream.unit()) * mean.ns() as f64) as u64),
             Self::LogNormal { median, sigma } => stream.log_normal(median.ns(), *sigma),
             Self::Pareto { min, alpha, max } => {
                 let times = libm::exp(-libm::log(stream.unit()) / alpha);
@@ -85,26 +86,60 @@ mod tests {
     fn samples_have_the_expected_quantiles() {
         assert_eq!(quantiles(&Latency::Fixed { value: ms(3) }), (3_000, 3_000));
         // The median is ln 2 times the mean, and the 99th percentile ln 100 times.
-        let (p50, p99) = quantiles(&Latency::Exponential { min: ms(0), mean: ms(10) });
-        assert!((6_700..7_200).contains(&p50) && (43_500..49_000).contains(&p99), "{p50} {p99}");
+        let (p50, p99) = quantiles(&Latency::Exponential {
+            min: ms(0),
+            mean: ms(10),
+        });
+        assert!(
+            (6_700..7_200).contains(&p50) && (43_500..49_000).contains(&p99),
+            "{p50} {p99}"
+        );
         // The 99th percentile is exp(0.5 * 2.326) = 3.2 times the median.
-        let (p50, p99) = quantiles(&Latency::LogNormal { median: ms(10), sigma: 0.5 });
-        assert!((9_800..10_200).contains(&p50) && (30_500..33_500).contains(&p99), "{p50} {p99}");
-        let (p50, p99) = quantiles(&Latency::Uniform { min: ms(0), max: ms(10) });
-        assert!((4_850..5_150).contains(&p50) && (9_850..9_950).contains(&p99), "{p50} {p99}");
+        let (p50, p99) = quantiles(&Latency::LogNormal {
+            median: ms(10),
+            sigma: 0.5,
+        });
+        assert!(
+            (9_800..10_200).contains(&p50) && (30_500..33_500).contains(&p99),
+            "{p50} {p99}"
+        );
+        let (p50, p99) = quantiles(&Latency::Uniform {
+            min: ms(0),
+            max: ms(10),
+        });
+        assert!(
+            (4_850..5_150).contains(&p50) && (9_850..9_950).contains(&p99),
+            "{p50} {p99}"
+        );
         // The median is 2^(1/2) times the minimum, and the 99th percentile 100^(1/2) times.
-        let pareto = Latency::Pareto { min: ms(10), alpha: 2.0, max: ms(1_000) };
+        let pareto = Latency::Pareto {
+            min: ms(10),
+            alpha: 2.0,
+            max: ms(1_000),
+        };
         let (p50, p99) = quantiles(&pareto);
-        assert!((14_000..14_300).contains(&p50) && (95_000..106_000).contains(&p99), "{p50} {p99}");
+        assert!(
+            (14_000..14_300).contains(&p50) && (95_000..106_000).contains(&p99),
+            "{p50} {p99}"
+        );
         // Nine of ten samples come from the body, so the 99th percentile is the 90th percentile of the tail.
         let share = |weight, latency| Share { weight, latency };
-        let tail = Latency::Uniform { min: ms(100), max: ms(200) };
+        let tail = Latency::Uniform {
+            min: ms(100),
+            max: ms(200),
+        };
         let of = vec![share(9, Latency::Fixed { value: ms(1) }), share(1, tail)];
         let (p50, p99) = quantiles(&Latency::Mixture { of });
         assert!(p50 == 1_000 && (185_000..195_000).contains(&p99), "{p50} {p99}");
-        let bucket = |up_to, count| Bucket { up_to: ms(up_to), count };
+        let bucket = |up_to, count| Bucket {
+            up_to: ms(up_to),
+            count,
+        };
         let buckets = vec![bucket(1, 0), bucket(2, 75), bucket(4, 20), bucket(100, 5)];
         let (p50, p99) = quantiles(&Latency::Histogram { buckets });
-        assert!((1_640..1_700).contains(&p50) && (78_000..83_500).contains(&p99), "{p50} {p99}");
+        assert!(
+            (1_640..1_700).contains(&p50) && (78_000..83_500).contains(&p99),
+            "{p50} {p99}"
+        );
     }
 }

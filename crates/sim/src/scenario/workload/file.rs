@@ -141,7 +141,10 @@ fn arrivals(think: Option<Latency>, rate: Option<f64>) -> Result<ArrivalSpec, St
 }
 
 fn default_restart_after() -> Latency {
-    Latency::Exponential { min: Span::default(), mean: Span::from_ms(500) }
+    Latency::Exponential {
+        min: Span::default(),
+        mean: Span::from_ms(500),
+    }
 }
 
 fn half() -> Probability {

@@ -52,11 +52,20 @@ pub struct UnusualVisit {
 impl UnusualVisit {
     /// Returns an entry for `visit` in which nothing is unusual.
     pub(crate) fn of(visit: &VisitSpec) -> Self {
-        Self { at: visit.at, client: visit.client, ..Self::default() }
+        Self {
+            at: visit.at,
+            client: visit.client,
+            ..Self::default()
+        }
     }
 
     pub(crate) fn is_usual(&self) -> bool {
-        *self == Self { at: self.at, client: self.client, ..Self::default() }
+        *self
+            == Self {
+                at: self.at,
+                client: self.client,
+                ..Self::default()
+            }
     }
 }
 

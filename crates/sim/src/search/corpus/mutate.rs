@@ -18,7 +18,11 @@ const TRIES: usize = 20;
 pub fn mutate(base: &Scenario, donor: &Scenario, stream: &mut Stream) -> Scenario {
     let is_budget_required = base.is_within_budget();
     for _ in 0..TRIES {
-        let mut mutant = Scenario { seed: None, flaw: None, ..base.clone() };
+        let mut mutant = Scenario {
+            seed: None,
+            flaw: None,
+            ..base.clone()
+        };
         for _ in 0..=stream.below(3) {
             change(&mut mutant, donor, stream);
         }
@@ -27,7 +31,11 @@ pub fn mutate(base: &Scenario, donor: &Scenario, stream: &mut Stream) -> Scenari
             return mutant;
         }
     }
-    Scenario { seed: None, flaw: None, ..base.clone() }
+    Scenario {
+        seed: None,
+        flaw: None,
+        ..base.clone()
+    }
 }
 
 /// Returns `true` if every node is a member by the time an operator removes it. Otherwise the operator would
@@ -82,7 +90,11 @@ fn move_fault(mutant: &mut Scenario, chosen: usize, stream: &mut Stream) {
 fn change_duration(mutant: &mut Scenario, chosen: usize, stream: &mut Stream) {
     let fault = &mut mutant.fault[chosen];
     if let Some(lasts) = fault.lasts_mut() {
-        *lasts = Span::from_ns((lasts.ns() / 4).saturating_mul(1 + stream.below(15)).max(1_000_000));
+        *lasts = Span::from_ns(
+            (lasts.ns() / 4)
+                .saturating_mul(1 + stream.below(15))
+                .max(1_000_000),
+        );
     }
     end_in_time(fault, mutant.duration);
 }
@@ -91,7 +103,10 @@ fn change_duration(mutant: &mut Scenario, chosen: usize, stream: &mut Stream) {
 fn redirect(mutant: &mut Scenario, chosen: usize, stream: &mut Stream) {
     let affected = mutant.fault[chosen].nodes();
     let members = mutant.cluster.nodes;
-    let Some(from) = affected.get(stream.index(affected.len())).copied().filter(|node| *node <= members)
+    let Some(from) = affected
+        .get(stream.index(affected.len()))
+        .copied()
+        .filter(|node| *node <= members)
     else {
         return;
     };
@@ -105,8 +120,16 @@ fn redirect(mutant: &mut Scenario, chosen: usize, stream: &mut Stream) {
 
 /// Copies a fault from another scenario, without the nodes that do not exist in this one.
 fn copy_from(mutant: &mut Scenario, donor: &Scenario, stream: &mut Stream) {
-    let Some(mut fault) = donor.fault.get(stream.index(donor.fault.len())).cloned() else { return };
-    if let Fault::SetBucketProps { n_val, allow_mult, last_write_wins, .. } = fault {
+    let Some(mut fault) = donor.fault.get(stream.index(donor.fault.len())).cloned() else {
+        return;
+    };
+    if let Fault::SetBucketProps {
+        n_val,
+        allow_mult,
+        last_write_wins,
+        ..
+    } = fault
+    {
         // Only anti-entropy copies existing keys when their replica count changes.
         if n_val.is_some() && !mutant.cluster.anti_entropy {
             return;

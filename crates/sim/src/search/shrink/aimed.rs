@@ -24,7 +24,9 @@ pub fn simplify_aimed_faults(search: &mut Search<'_>) {
                 let when = Span::from_ns(at.ns().saturating_add(fault.at().ns()));
                 fault.struck_at(when)
             };
-            candidate.fault.splice(index..index, then.into_iter().map(at_fixed_time));
+            candidate
+                .fault
+                .splice(index..index, then.into_iter().map(at_fixed_time));
             search.try_two_seeds(&candidate);
         }
     }

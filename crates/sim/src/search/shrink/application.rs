@@ -7,7 +7,10 @@ use crate::report::Report;
 use crate::scenario::AppVisit;
 use crate::scenario::file::Scenario;
 
-const SMALL: Size = Size { visits: 6, ..Size::SMALL };
+const SMALL: Size = Size {
+    visits: 6,
+    ..Size::SMALL
+};
 
 /// Returns the smallest scenario that fails in the same way as `failing`, and the number of runs it took to
 /// find.
@@ -23,12 +26,22 @@ pub fn shrink(
     let mut search = Search::new(failing, report, trial, may_continue);
     search.small.visits = SMALL.visits;
     search.repeat(round);
-    (Scenario { seed: Some(search.seed), ..search.best }.into_variant(), search.runs)
+    (
+        Scenario {
+            seed: Some(search.seed),
+            ..search.best
+        }
+        .into_variant(),
+        search.runs,
+    )
 }
 
 fn round(search: &mut Search<'_>) {
     end_early(search);
-    search.try_two_seeds(&Scenario { fault: Vec::new(), ..search.best.clone() });
+    search.try_two_seeds(&Scenario {
+        fault: Vec::new(),
+        ..search.best.clone()
+    });
     steps::remove_faults(search);
     remove_visits(search);
     remove_pauses(search);
@@ -45,7 +58,10 @@ fn round(search: &mut Search<'_>) {
 fn end_early(search: &mut Search<'_>) {
     let mut count = 8;
     while let Some(end) = search.best.app_visit.get(count).map(|visit| visit.at) {
-        let mut candidate = Scenario { duration: end, ..search.best.clone() };
+        let mut candidate = Scenario {
+            duration: end,
+            ..search.best.clone()
+        };
         candidate.app_visit.truncate(count);
         candidate.fault.retain(|fault| fault.at() < end);
         if search.try_two_seeds(&candidate) {
@@ -89,7 +105,10 @@ fn remove_single_visits(search: &mut Search<'_>) {
             other.at = one.at;
         }
         if !search.try_two_seeds(&candidate) {
-            candidate.app_visit.iter_mut().for_each(|visit| visit.seed = search.effort);
+            candidate
+                .app_visit
+                .iter_mut()
+                .for_each(|visit| visit.seed = search.effort);
             search.try_two_seeds(&candidate);
         }
     }
@@ -98,7 +117,9 @@ fn remove_single_visits(search: &mut Search<'_>) {
 /// Renumbers the visits and their clients from 1.
 fn renumber(search: &mut Search<'_>) {
     let mut candidate = search.best.clone();
-    (1..).zip(&mut candidate.app_visit).for_each(|(id, visit)| visit.id = id);
+    (1..)
+        .zip(&mut candidate.app_visit)
+        .for_each(|(id, visit)| visit.id = id);
     search.try_some_seeds(&candidate);
 
     let mut candidate = search.best.clone();

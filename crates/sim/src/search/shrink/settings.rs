@@ -14,9 +14,20 @@ const SECTIONS: [&str; 6] = ["cluster", "network", "disk", "clock", "workload", 
 
 /// The keys that define the failure, or that other steps shrink.
 const KEPT: [&[&str]; 3] = [
-    &["name", "about", "duration", "settle", "expect", "visit", "app_visit", "fault"],
+    &[
+        "name",
+        "about",
+        "duration",
+        "settle",
+        "expect",
+        "visit",
+        "app_visit",
+        "fault",
+    ],
     &["nodes", "spares", "partitions", "n", "r", "w", "latency"],
-    &["clients", "carts", "keys", "of", "mix", "think", "rate", "retries", "file"],
+    &[
+        "clients", "carts", "keys", "of", "mix", "think", "rate", "retries", "file",
+    ],
 ];
 
 type Path = Vec<String>;
@@ -25,7 +36,9 @@ type Path = Vec<String>;
 pub fn remove_settings(search: &mut Search<'_>) {
     // These two have simpler values than their defaults.
     let mut candidate = search.best.clone();
-    candidate.network.latency = Latency::Fixed { value: Span::from_ms(1) };
+    candidate.network.latency = Latency::Fixed {
+        value: Span::from_ms(1),
+    };
     search.try_some_seeds(&candidate);
     let mut candidate = search.best.clone();
     candidate.workload.retries = 0;
@@ -52,9 +65,16 @@ pub fn remove_settings(search: &mut Search<'_>) {
 
 fn file_of(scenario: &Scenario) -> Table {
     // A table cannot hold every seed.
-    let scenario = Scenario { seed: None, ..scenario.clone() }.into_variant();
-    let text =
-        if scenario.app_visit.is_empty() { scenario.to_file() } else { scenario.to_file_for_application() };
+    let scenario = Scenario {
+        seed: None,
+        ..scenario.clone()
+    }
+    .into_variant();
+    let text = if scenario.app_visit.is_empty() {
+        scenario.to_file()
+    } else {
+        scenario.to_file_for_application()
+    };
     text.parse().expect("a scenario is written as TOML")
 }
 
@@ -77,12 +97,23 @@ fn removable_keys(table: &Table, workload: &str) -> Vec<Path> {
 fn without(scenario: &Scenario, keys: &[Path]) -> Option<Scenario> {
     let mut file = file_of(scenario);
     for (key, sections) in keys.iter().filter_map(|path| path.split_last()) {
-        sections.iter().try_fold(&mut file, |table, name| table.get_mut(name)?.as_table_mut())?.remove(key);
+        sections
+            .iter()
+            .try_fold(&mut file, |table, name| table.get_mut(name)?.as_table_mut())?
+            .remove(key);
     }
-    let parse = if scenario.app_visit.is_empty() { Scenario::parse } else { Scenario::parse_for_application };
+    let parse = if scenario.app_visit.is_empty() {
+        Scenario::parse
+    } else {
+        Scenario::parse_for_application
+    };
     let mut candidate = parse("", &file.to_string()).ok()?.with_bug(scenario.bug());
     candidate.seed = scenario.seed;
     candidate.custom_read_policy = scenario.custom_read_policy;
-    candidate.further.workload.requests.clone_from(&scenario.further.workload.requests);
+    candidate
+        .further
+        .workload
+        .requests
+        .clone_from(&scenario.further.workload.requests);
     Some(candidate)
 }

@@ -48,14 +48,22 @@ fn keep_surroundings_of_failure(search: &mut Search<'_>) {
     let key = named_key(search);
     let shown_ns = violations(search).next().and_then(|violation| violation.at_ns);
     let failure_ns = shown_ns.unwrap_or(u64::MAX).min(search.best.duration.ns());
-    let Some(key) = key.filter(|_| search.has_too_many(|size| size.visits)) else { return };
+    let Some(key) = key.filter(|_| search.has_too_many(|size| size.visits)) else {
+        return;
+    };
     let nodes_max = (Size::SMALL.nodes as u32).max(u32::from(search.best.cluster.n));
     for visits in [usize::MAX, 2 * Size::SMALL.visits, Size::SMALL.visits] {
-        let Some(candidate) = keep_last_visits(&search.best, key, failure_ns, visits) else { return };
+        let Some(candidate) = keep_last_visits(&search.best, key, failure_ns, visits) else {
+            return;
+        };
         let partitions = candidate.cluster.partitions;
         let on_few_nodes = with_nodes(&candidate, nodes_max, partitions, key, SurplusNodes::Dropped);
         let on_few_nodes = on_few_nodes.filter(|_| candidate.cluster.nodes > nodes_max);
-        if on_few_nodes.into_iter().chain([candidate]).any(|candidate| search.try_most_seeds(&candidate)) {
+        if on_few_nodes
+            .into_iter()
+            .chain([candidate])
+            .any(|candidate| search.try_most_seeds(&candidate))
+        {
             return;
         }
     }
@@ -75,7 +83,9 @@ fn keep_last_visits(scenario: &Scenario, key: u32, failure_ns: u64, visits_max: 
     // A clock stays wrong after its jump.
     let still_acts =
         |fault: &Fault| matches!(fault, Fault::ClockJump { .. }) || end_ns(fault) + WAIT_NS >= first;
-    candidate.fault.retain(|fault| fault.at().ns() <= failure_ns && still_acts(fault));
+    candidate
+        .fault
+        .retain(|fault| fault.at().ns() <= failure_ns && still_acts(fault));
     candidate.duration = candidate.duration.min(Span::from_ns(failure_ns + WAIT_NS));
     let begin_ns = event_times(&candidate).min()?.ns().saturating_sub(WAIT_NS);
     Some(move_times(&candidate, |ns| ns.saturating_sub(begin_ns)))
@@ -83,20 +93,32 @@ fn keep_last_visits(scenario: &Scenario, key: u32, failure_ns: u64, visits_max: 
 
 fn keep_named_key(search: &mut Search<'_>) {
     if let Some(key) = named_key(search) {
-        keep_visits(search, |_, visit| (visit.cart..visit.cart + visit.reads).contains(&key));
+        keep_visits(search, |_, visit| {
+            (visit.cart..visit.cart + visit.reads).contains(&key)
+        });
     }
 }
 
 /// Tries to keep only the visits for which `keep(index, visit)` is `true`. Returns whether that succeeded.
 fn keep_visits(search: &mut Search<'_>, keep: impl Fn(usize, &VisitSpec) -> bool) -> bool {
-    let kept = search.best.visit.iter().enumerate().filter(|(index, visit)| keep(*index, visit));
-    let candidate = Scenario { visit: kept.map(|(_, visit)| visit.clone()).collect(), ..search.best.clone() };
+    let kept = search
+        .best
+        .visit
+        .iter()
+        .enumerate()
+        .filter(|(index, visit)| keep(*index, visit));
+    let candidate = Scenario {
+        visit: kept.map(|(_, visit)| visit.clone()).collect(),
+        ..search.best.clone()
+    };
     // A scenario that lists no visits would generate random ones.
     !candidate.visit.is_empty() && search.try_many_seeds(&candidate, search.has_too_many(|size| size.visits))
 }
 
 fn violations<'a>(search: &'a Search<'_>) -> impl Iterator<Item = &'a Violation> {
-    Failure::of(&search.report).into_iter().flat_map(|failure| failure.violations(&search.report))
+    Failure::of(&search.report)
+        .into_iter()
+        .flat_map(|failure| failure.violations(&search.report))
 }
 
 /// Returns the index of the first violation's key.
@@ -128,7 +150,10 @@ fn end_at_failure(search: &mut Search<'_>) {
 fn shorten_settle_time(search: &mut Search<'_>) {
     for part in [16, 4, 2] {
         let settle = rounded(Span::from_ns(search.best.settle.ns() / part), 1_000_000_000);
-        if search.try_one_seed(&Scenario { settle, ..search.best.clone() }) {
+        if search.try_one_seed(&Scenario {
+            settle,
+            ..search.best.clone()
+        }) {
             return;
         }
     }
@@ -189,10 +214,14 @@ fn merge_faults(search: &mut Search<'_>) {
     while index < search.best.fault.len() {
         let succeeded = (index + 1..search.best.fault.len()).any(|other| {
             let pairs = [(index, other), (other, index)];
-            let candidates: Vec<Scenario> =
-                pairs.into_iter().filter_map(|(kept, removed)| merged(&search.best, kept, removed)).collect();
+            let candidates: Vec<Scenario> = pairs
+                .into_iter()
+                .filter_map(|(kept, removed)| merged(&search.best, kept, removed))
+                .collect();
             let too_many = search.has_too_many(|size| size.faults);
-            candidates.iter().any(|candidate| search.try_many_seeds(candidate, too_many))
+            candidates
+                .iter()
+                .any(|candidate| search.try_many_seeds(candidate, too_many))
         });
         index += usize::from(!succeeded);
     }
@@ -226,7 +255,9 @@ fn end_ns(fault: &Fault) -> u64 {
 fn reduce_nodes_at_once(search: &mut Search<'_>) {
     let n = u32::from(search.best.cluster.n);
     let key = named_key(search).or(search.best.visit.first().map(|visit| visit.cart));
-    let small = (Size::SMALL.nodes as u32).saturating_sub(search.best.cluster.spares).max(n);
+    let small = (Size::SMALL.nodes as u32)
+        .saturating_sub(search.best.cluster.spares)
+        .max(n);
     let quick = (n..search.best.cluster.nodes).map(|nodes| (nodes, false));
     let thorough = (n..=small).rev().map(|nodes| (nodes, true));
     for (nodes, is_thorough) in quick.chain(thorough) {
@@ -280,7 +311,9 @@ fn with_nodes(
             && place(node).is_none_or(|place| place >= after.len());
         if is_dropped { None } else { successor(node) }
     };
-    Some(rename_nodes(candidate, rename, |node| successor(node).unwrap_or(1)))
+    Some(rename_nodes(candidate, rename, |node| {
+        successor(node).unwrap_or(1)
+    }))
 }
 
 /// Renumbers the nodes in all faults and requests, and removes faults that are left without effect.
@@ -291,17 +324,28 @@ fn rename_nodes(
 ) -> Scenario {
     scenario.fault.retain_mut(|fault| fault.retain_nodes(&in_fault));
     let requests = scenario.visit.iter_mut().flat_map(VisitSpec::requests_mut);
-    requests.flat_map(RequestSpec::nodes_mut).for_each(|node| *node = in_request(*node));
+    requests
+        .flat_map(RequestSpec::nodes_mut)
+        .for_each(|node| *node = in_request(*node));
     scenario
 }
 
 /// Returns the founding members in the order of the preference list of `key`, homes first.
 fn preference_list(scenario: &Scenario, key: u32) -> Option<Vec<u32>> {
-    scenario.check_zones().and_then(|()| scenario.cluster.check_homes()).ok()?;
+    scenario
+        .check_zones()
+        .and_then(|()| scenario.cluster.check_homes())
+        .ok()?;
     let ring = scenario.first_ring().ok()?;
     let keyspace = Keyspace::new(&scenario.workload, Streams::new(0));
     let token = keyspace.keys().get(key as usize)?.token();
-    Some(ring.preference_list(token, scenario.cluster.n).nodes().iter().map(|node| node.0 as u32).collect())
+    Some(
+        ring.preference_list(token, scenario.cluster.n)
+            .nodes()
+            .iter()
+            .map(|node| node.0 as u32)
+            .collect(),
+    )
 }
 
 /// Tries to remove each node, including spares.
@@ -328,7 +372,9 @@ fn without_node(scenario: &Scenario, removed: u32) -> Option<Scenario> {
         return None;
     }
     let rename = |node: u32| (node != removed).then_some(if node > removed { node - 1 } else { node });
-    Some(rename_nodes(candidate, rename, |node| rename(node).unwrap_or(1 + removed % nodes).min(nodes)))
+    Some(rename_nodes(candidate, rename, |node| {
+        rename(node).unwrap_or(1 + removed % nodes).min(nodes)
+    }))
 }
 
 /// Moves all events to earlier times: first by a common factor, then by shortening the wait before the first
@@ -353,8 +399,11 @@ pub(super) fn move_events_earlier(search: &mut Search<'_>) {
 }
 
 fn event_times(scenario: &Scenario) -> impl Iterator<Item = Span> {
-    let visits =
-        scenario.visit.iter().map(|visit| visit.at).chain(scenario.app_visit.iter().map(|visit| visit.at));
+    let visits = scenario
+        .visit
+        .iter()
+        .map(|visit| visit.at)
+        .chain(scenario.app_visit.iter().map(|visit| visit.at));
     scenario.fault.iter().map(Fault::at).chain(visits)
 }
 
@@ -362,9 +411,20 @@ fn move_times(scenario: &Scenario, new_ns: impl Fn(u64) -> u64) -> Scenario {
     let move_to = |span: Span| Span::from_ns(new_ns(span.ns()));
     let mut candidate = scenario.clone();
     candidate.duration = move_to(candidate.duration);
-    candidate.visit.iter_mut().for_each(|visit| visit.at = move_to(visit.at));
-    candidate.app_visit.iter_mut().for_each(|visit| visit.at = move_to(visit.at));
-    candidate.workload.requests.listed.iter_mut().for_each(|visit| visit.at = move_to(visit.at));
+    candidate
+        .visit
+        .iter_mut()
+        .for_each(|visit| visit.at = move_to(visit.at));
+    candidate
+        .app_visit
+        .iter_mut()
+        .for_each(|visit| visit.at = move_to(visit.at));
+    candidate
+        .workload
+        .requests
+        .listed
+        .iter_mut()
+        .for_each(|visit| visit.at = move_to(visit.at));
     for fault in &mut candidate.fault {
         *fault = fault.clone().struck_at(move_to(fault.at()));
     }
@@ -379,14 +439,27 @@ fn remove_unused_clients_and_keys(search: &mut Search<'_>) {
     named.dedup();
     candidate.workload.clients = named.len().max(1) as u32;
     let place = |client: u32| named.partition_point(|other| *other < client) as u32 + 1;
-    candidate.visit.iter_mut().for_each(|visit| visit.client = place(visit.client));
-    candidate.workload.requests.listed.iter_mut().for_each(|visit| visit.client = place(visit.client));
+    candidate
+        .visit
+        .iter_mut()
+        .for_each(|visit| visit.client = place(visit.client));
+    candidate
+        .workload
+        .requests
+        .listed
+        .iter_mut()
+        .for_each(|visit| visit.client = place(visit.client));
     let wiped = candidate.all_faults().flat_map(|fault| match fault {
         Fault::WipeKey { carts, .. } | Fault::CorruptRecord { carts, .. } => carts.clone(),
         _ => Vec::new(),
     });
-    let last =
-        candidate.visit.iter().map(|visit| visit.cart + visit.reads - 1).chain(wiped).max().unwrap_or(0);
+    let last = candidate
+        .visit
+        .iter()
+        .map(|visit| visit.cart + visit.reads - 1)
+        .chain(wiped)
+        .max()
+        .unwrap_or(0);
     candidate.workload.keys = (last + 1).clamp(candidate.workload.buckets, candidate.workload.keys);
     search.try_some_seeds(&candidate);
 
@@ -493,12 +566,22 @@ mod tests {
     #[test]
     fn on_a_smaller_ring_nodes_keep_their_roles_for_the_key() {
         let mut scenario = crate::search::swarm::scenario(1);
-        scenario.cluster = ClusterSpec { n: 3, ..ClusterSpec::of(8) };
+        scenario.cluster = ClusterSpec {
+            n: 3,
+            ..ClusterSpec::of(8)
+        };
         let at = Span::default();
         let lasts = Span::from_ms(1);
         for key in 0..scenario.workload.keys {
             let before = preference_list(&scenario, key).unwrap();
-            scenario.fault = before.iter().map(|node| Fault::Crash { at, lasts, node: *node }).collect();
+            scenario.fault = before
+                .iter()
+                .map(|node| Fault::Crash {
+                    at,
+                    lasts,
+                    node: *node,
+                })
+                .collect();
             let smaller = |surplus| with_nodes(&scenario, 5, 8, key, surplus).unwrap();
             let after = preference_list(&smaller(SurplusNodes::Dropped), key).unwrap();
             let named = |small: Scenario| small.fault.iter().flat_map(Fault::nodes).collect::<Vec<_>>();

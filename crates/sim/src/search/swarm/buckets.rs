@@ -25,8 +25,15 @@ pub(super) fn draw_replicas(stream: &mut Stream, scenario: &mut Scenario) {
         let node_confirms = None;
         let allow_mult = None;
         let last_write_wins = None;
-        let props =
-            Fault::SetBucketProps { at, node, bucket, n_val, node_confirms, allow_mult, last_write_wins };
+        let props = Fault::SetBucketProps {
+            at,
+            node,
+            bucket,
+            n_val,
+            node_confirms,
+            allow_mult,
+            last_write_wins,
+        };
         scenario.fault.push(props);
     }
     scenario.cluster.spares = scenario.cluster.spares.max(2);
@@ -89,8 +96,13 @@ pub(super) fn draw_changes(stream: &mut Stream, scenario: &mut Scenario) {
     let keeps_one_value = |fault: &Fault| {
         matches!(
             fault,
-            Fault::SetBucketProps { allow_mult: Some(false), .. }
-                | Fault::SetBucketProps { last_write_wins: Some(true), .. }
+            Fault::SetBucketProps {
+                allow_mult: Some(false),
+                ..
+            } | Fault::SetBucketProps {
+                last_write_wins: Some(true),
+                ..
+            }
         )
     };
     if scenario.fault.iter().any(keeps_one_value) {
@@ -121,12 +133,26 @@ fn draw_change(stream: &mut Stream, scenario: &Scenario, at: Span) -> Fault {
         _ => {
             let [r, w, pr, pw, dw] = [2, 2, 4, 4, 4].map(|one_in| {
                 let count = Quorum::Count(stream.between(1, n) as u8);
-                let quorum = pick(stream, &[count, count, Quorum::One, Quorum::Majority, Quorum::All]);
+                let quorum = pick(
+                    stream,
+                    &[count, count, Quorum::One, Quorum::Majority, Quorum::All],
+                );
                 (stream.below(one_in) == 0).then_some(QuorumSpec(quorum))
             });
             let [notfound_ok, basic_quorum] =
                 [(); 2].map(|()| pick(stream, &[None, Some(false), Some(true)]));
-            Fault::SetQuorums { at, node, bucket, r, w, pr, pw, dw, notfound_ok, basic_quorum }
+            Fault::SetQuorums {
+                at,
+                node,
+                bucket,
+                r,
+                w,
+                pr,
+                pw,
+                dw,
+                notfound_ok,
+                basic_quorum,
+            }
         }
     }
 }

@@ -10,7 +10,10 @@ use crate::streams::Stream;
 
 pub(super) fn draw(stream: &mut Stream) -> ClusterSpec {
     // Most bugs need few nodes and partitions, whereas background traffic grows with both.
-    let nodes: u32 = pick(stream, &[3, 3, 3, 3, 3, 3, 4, 4, 4, 4, 4, 4, 4, 5, 5, 5, 5, 6, 7, 9]);
+    let nodes: u32 = pick(
+        stream,
+        &[3, 3, 3, 3, 3, 3, 4, 4, 4, 4, 4, 4, 4, 5, 5, 5, 5, 6, 7, 9],
+    );
     let partitions = pick(stream, &[8, 8, 8, 8, 8, 8, 8, 8, 8, 8, 16, 16, 16, 16, 32, 128]);
     let n = stream.between(1, u64::from(nodes.min(5))) as u8;
     let mut quorum = || QuorumSpec(Quorum::Count(stream.between(1, u64::from(n)) as u8));
@@ -52,7 +55,11 @@ pub(super) fn draw_background_throttling(stream: &mut Stream, cluster: &mut Clus
 /// Sometimes makes nodes reap tombstones so early that messages with older versions can still be in flight.
 pub(super) fn draw_early_reaping(stream: &mut Stream, cluster: &mut ClusterSpec) {
     let soon = Span::from_ms(stream.between(20, 300));
-    cluster.reap_after = if stream.below(3) == 0 { soon } else { cluster.reap_after };
+    cluster.reap_after = if stream.below(3) == 0 {
+        soon
+    } else {
+        cluster.reap_after
+    };
 }
 
 /// Sometimes disables one or two repair mechanisms, because a working one can mask a broken one.
@@ -115,7 +122,12 @@ pub(super) fn draw_long_timeouts(stream: &mut Stream, scenario: &mut Scenario) {
         cluster.replica_timeout = Span::from_ms(stream.between(800, 3_000));
         cluster.request_timeout = Span::from_ms(8_000);
         // A sole founding member that is cut off on an old disk cannot know that others lack its tombstones.
-        if cluster.nodes > 1 || !scenario.fault.iter().any(|fault| matches!(fault, Fault::RollBack { .. })) {
+        if cluster.nodes > 1
+            || !scenario
+                .fault
+                .iter()
+                .any(|fault| matches!(fault, Fault::RollBack { .. }))
+        {
             cluster.reap_after = Span::from_ms(stream.between(20, 150));
         }
         cluster.gossip_interval = Span::from_ms(100);

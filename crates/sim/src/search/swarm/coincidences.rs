@@ -15,7 +15,11 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     let loses_data = scenario.all_faults().any(|fault| !lossy_nodes(fault).is_empty());
     if loses_data && scenario.cluster.nodes > 2 && coincide.value() > 0.0 {
         let lasts = Span::from_ms(300);
-        scenario.nemesis.get_or_insert(NemesisSpec { every: lasts, lasts, ..NemesisSpec::default() });
+        scenario.nemesis.get_or_insert(NemesisSpec {
+            every: lasts,
+            lasts,
+            ..NemesisSpec::default()
+        });
     }
     if let Some(nemesis) = &mut scenario.nemesis {
         nemesis.coincide = coincide;

@@ -27,11 +27,20 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.network.bandwidth_kib = scenario.network.bandwidth_kib.max(100);
     let is_padded = scenario.further.workload.value_bytes.is_some();
     // A rollback is survivable only after N has been raised, which a saturated link would delay.
-    let must_grow_in_time = scenario.fault.iter().any(|fault| matches!(fault, Fault::RaiseN { .. }))
-        && scenario.fault.iter().any(|fault| matches!(fault, Fault::RollBack { .. }));
+    let must_grow_in_time = scenario
+        .fault
+        .iter()
+        .any(|fault| matches!(fault, Fault::RaiseN { .. }))
+        && scenario
+            .fault
+            .iter()
+            .any(|fault| matches!(fault, Fault::RollBack { .. }));
     match scenario.workload.kind {
         _ if must_grow_in_time => {}
-        KindSpec::DataTypes { of: TypeSpec::Set | TypeSpec::Map, .. } if !is_padded => {
+        KindSpec::DataTypes {
+            of: TypeSpec::Set | TypeSpec::Map,
+            ..
+        } if !is_padded => {
             large_values::draw(stream, scenario);
         }
         KindSpec::Registers { .. } if !is_padded && has_no_size_limits(scenario) => {
@@ -51,7 +60,13 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
 
 /// Has many clients change one large set for a moment, so that its versions queue up on the links.
 pub(super) fn share_one_large_set(scenario: &mut Scenario) {
-    let is_set = matches!(scenario.workload.kind, KindSpec::DataTypes { of: TypeSpec::Set, .. });
+    let is_set = matches!(
+        scenario.workload.kind,
+        KindSpec::DataTypes {
+            of: TypeSpec::Set,
+            ..
+        }
+    );
     if !is_set
         || !scenario.fault.is_empty()
         || !is_light(scenario)
@@ -77,7 +92,14 @@ pub(super) fn share_one_large_set(scenario: &mut Scenario) {
 /// Removes the settings that apply only to single messages.
 pub(super) fn use_streams(network: &mut NetworkSpec) {
     let NetworkSpec {
-        latency, between_zones, client, loss, reordering, reordering_delay, bandwidth_kib, ..
+        latency,
+        between_zones,
+        client,
+        loss,
+        reordering,
+        reordering_delay,
+        bandwidth_kib,
+        ..
     } = network.clone();
     *network = NetworkSpec {
         latency,

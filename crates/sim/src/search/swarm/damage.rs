@@ -25,12 +25,21 @@ pub(super) fn draw_blocks_everywhere(stream: &mut Stream, scenario: &mut Scenari
     cluster.spares = 0;
     let mut at_ms = stream.between(1_500, 3_000);
     let side = vec![stream.between(1, nodes.into()) as u32];
-    scenario.fault = vec![Fault::Partition { at: Span::from_ms(at_ms), lasts: Span::from_ms(2_000), side }];
+    scenario.fault = vec![Fault::Partition {
+        at: Span::from_ms(at_ms),
+        lasts: Span::from_ms(2_000),
+        side,
+    }];
     at_ms += 1_000;
     for turn in 0..nodes + stream.below(4) as u32 {
         let at = Span::from_ms(at_ms);
         let lasts = Span::from_ms(50);
-        scenario.fault.push(Fault::DamageDisk { at, lasts, node: turn % nodes + 1, what: DiskDamage::Block });
+        scenario.fault.push(Fault::DamageDisk {
+            at,
+            lasts,
+            node: turn % nodes + 1,
+            what: DiskDamage::Block,
+        });
         at_ms += stream.between(60, 600);
     }
     scenario.duration = Span::from_ms(at_ms + 1_000);
@@ -41,7 +50,9 @@ pub(super) fn draw_blocks_everywhere(stream: &mut Stream, scenario: &mut Scenari
 /// otherwise use up the fault budget first.
 pub(super) fn draw_journals(stream: &mut Stream, scenario: &mut Scenario) {
     let may_lose_data = |nemesis: &&mut NemesisSpec| nemesis.wipe_disk + nemesis.damage_disk > 0;
-    let Some(nemesis) = scenario.nemesis.as_mut().filter(may_lose_data) else { return };
+    let Some(nemesis) = scenario.nemesis.as_mut().filter(may_lose_data) else {
+        return;
+    };
     if stream.below(8) == 0 {
         let all: u32 = nemesis.weights().iter().map(|(.., weight)| weight).sum();
         *nemesis = NemesisSpec {

@@ -55,7 +55,13 @@ pub(super) fn draw_weights(stream: &mut Stream, scenario: &mut Scenario, weights
 
 /// Generates the pace of the nemesis, and the weights that share one distribution.
 pub(super) fn draw(stream: &mut Stream) -> NemesisSpec {
-    let mut weight = || if stream.below(2) == 0 { 0 } else { 1 + stream.below(3) as u32 };
+    let mut weight = || {
+        if stream.below(2) == 0 {
+            0
+        } else {
+            1 + stream.below(3) as u32
+        }
+    };
     NemesisSpec {
         crash: 1 + weight(),
         partition: weight(),

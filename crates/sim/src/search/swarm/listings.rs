@@ -19,7 +19,14 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     let n = scenario.cluster.n;
     let mut increases = scenario.fault.clone();
     increases.retain_mut(|fault| {
-        let Fault::SetBucketProps { at: when, n_val: Some(homes), .. } = fault else { return false };
+        let Fault::SetBucketProps {
+            at: when,
+            n_val: Some(homes),
+            ..
+        } = fault
+        else {
+            return false;
+        };
         let is_increased = *homes < n && pick(stream, &[true, true, false]);
         *when = at;
         *homes = n;

@@ -7,7 +7,10 @@ use crate::streams::Stream;
 
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     let keys = &mut scenario.further.workload;
-    keys.routing = pick(stream, &[None, None, None, None, Some(Routing::Sticky), Some(Routing::Ring)]);
+    keys.routing = pick(
+        stream,
+        &[None, None, None, None, Some(Routing::Sticky), Some(Routing::Ring)],
+    );
     keys.backoff = pick(stream, &[None, None, None, None, Some(10), Some(300)]).map(Span::from_ms);
     // Runs with disk queues must keep their load at a chosen fraction of the disks' capacity.
     if scenario.disk.device.is_some() {
@@ -31,7 +34,11 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(10) == 0 {
         let node = stream.between(1, scenario.cluster.nodes.into()) as u32;
         let lasts = pick(stream, &[None, Some(second)]);
-        scenario.further.disk.slow =
-            Some(vec![SlowDisk { node, factor: pick(stream, &[3, 20]), at: first, lasts }]);
+        scenario.further.disk.slow = Some(vec![SlowDisk {
+            node,
+            factor: pick(stream, &[3, 20]),
+            at: first,
+            lasts,
+        }]);
     }
 }

@@ -7,7 +7,10 @@ use crate::streams::Stream;
 
 pub(super) fn draw_disk(stream: &mut Stream) -> DiskSpec {
     DiskSpec {
-        sync: Latency::LogNormal { median: Span::from_us(stream.between(100, 20_000)), sigma: 0.7 },
+        sync: Latency::LogNormal {
+            median: Span::from_us(stream.between(100, 20_000)),
+            sigma: 0.7,
+        },
         ..DiskSpec::default()
     }
 }

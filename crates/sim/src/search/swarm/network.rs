@@ -13,8 +13,14 @@ pub(super) fn draw(stream: &mut Stream) -> NetworkSpec {
     let late_by = Span::from_ms(pick(stream, &[5, 50, 500]));
     NetworkSpec {
         reordering: Probability::new(reordering).unwrap_or_default(),
-        reordering_delay: Latency::Exponential { min: Span::default(), mean: late_by },
-        latency: Latency::LogNormal { median, sigma: pick(stream, &[1, 5, 12]) as f64 / 10.0 },
+        reordering_delay: Latency::Exponential {
+            min: Span::default(),
+            mean: late_by,
+        },
+        latency: Latency::LogNormal {
+            median,
+            sigma: pick(stream, &[1, 5, 12]) as f64 / 10.0,
+        },
         loss: Probability::new(loss).unwrap_or_default(),
         duplication: Probability::new(duplication).unwrap_or_default(),
         ..NetworkSpec::default()

@@ -17,12 +17,19 @@ pub(super) fn draw_unreplicated_writes(stream: &mut Stream, scenario: &mut Scena
     let (node, at_ms) = draw_stale_disk(stream, scenario);
     let at = Span::from_ms(at_ms);
     let alone_ms = stream.between(1_500, 3_500);
-    scenario.fault.push(Fault::Partition { at, lasts: Span::from_ms(alone_ms), side: vec![node] });
+    scenario.fault.push(Fault::Partition {
+        at,
+        lasts: Span::from_ms(alone_ms),
+        side: vec![node],
+    });
     set_w(scenario, Span::from_ms(at_ms + 500), node, 1);
     for _ in 0..pick(stream, &[0, 0, 1, 2]) {
         let at = Span::from_ms(at_ms + stream.between(600, alone_ms + 300));
         let lasts = Span::from_ms(50);
-        let stops = [Fault::Crash { at, lasts, node }, Fault::Restart { at, lasts, node }];
+        let stops = [
+            Fault::Crash { at, lasts, node },
+            Fault::Restart { at, lasts, node },
+        ];
         scenario.fault.push(stops[stream.index(2)].clone());
     }
     scenario.fault.sort_by_key(Fault::at);
@@ -40,9 +47,18 @@ pub(super) fn draw_second_loss(stream: &mut Stream, scenario: &mut Scenario) {
     let lasts = Span::from_ms(200);
     scenario.fault.push(match stream.below(4) {
         0 => Fault::Remove { at, node },
-        1 => Fault::Replace { at, node, with: nodes + 1 },
+        1 => Fault::Replace {
+            at,
+            node,
+            with: nodes + 1,
+        },
         2 => Fault::WipeDisk { at, lasts, node },
-        _ => Fault::RestoreDisk { at, lasts, node, back: Span::from_ms(1_000) },
+        _ => Fault::RestoreDisk {
+            at,
+            lasts,
+            node,
+            back: Span::from_ms(1_000),
+        },
     });
     scenario.fault.sort_by_key(Fault::at);
     scenario.cluster.spares = 1;
@@ -56,8 +72,17 @@ pub(super) fn draw_two_stale_disks(stream: &mut Stream, scenario: &mut Scenario)
     let side = vec![first, first % scenario.cluster.nodes + 1];
     let lasts = Span::from_ms(100);
     let back = Span::from_ms(stream.between(500, 2_400));
-    scenario.fault.push(Fault::RestoreDisk { at, lasts, node: side[1], back });
-    scenario.fault.push(Fault::Partition { at, lasts: Span::from_ms(stream.between(1_500, 3_500)), side });
+    scenario.fault.push(Fault::RestoreDisk {
+        at,
+        lasts,
+        node: side[1],
+        back,
+    });
+    scenario.fault.push(Fault::Partition {
+        at,
+        lasts: Span::from_ms(stream.between(1_500, 3_500)),
+        side,
+    });
     set_w(scenario, Span::from_ms(1), 1, 3);
     set_w(scenario, Span::from_ms(at_ms + 500), first, 2);
     scenario.fault.sort_by_key(Fault::at);
@@ -93,7 +118,11 @@ pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.further.cluster.founding_wait = Some(Span::from_ms(1_000));
     let lasts = Span::from_ms(100);
     let copied: Vec<u32> = (1..=founders).collect();
-    let mut faults = vec![Fault::CopyStopped { at: Span::from_ms(2_000), lasts, nodes: copied.clone() }];
+    let mut faults = vec![Fault::CopyStopped {
+        at: Span::from_ms(2_000),
+        lasts,
+        nodes: copied.clone(),
+    }];
     let at = Span::from_ms(2_500);
     faults.extend((founders + 1..=4).map(|node| Fault::Join { at, node }));
     faults.push(Fault::RaiseN { at, n: 3 });
@@ -101,16 +130,30 @@ pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut Scenario) {
     // not contact it.
     let leaving = if founders == 1 { 0 } else { stream.below(3) as u32 };
     if copied.contains(&leaving) {
-        faults.push(Fault::Leave { at: Span::from_ms(5_000), node: leaving });
+        faults.push(Fault::Leave {
+            at: Span::from_ms(5_000),
+            node: leaving,
+        });
     }
     let side = if leaving == 2 { copied } else { vec![1] };
     let at_ms = stream.between(11_000, 12_000);
     let alone_ms = stream.between(300, 1_500);
-    faults.push(Fault::RollBack { at: Span::from_ms(at_ms), lasts, nodes: side.clone() });
-    faults.push(Fault::Partition { at: Span::from_ms(at_ms), lasts: Span::from_ms(alone_ms), side });
+    faults.push(Fault::RollBack {
+        at: Span::from_ms(at_ms),
+        lasts,
+        nodes: side.clone(),
+    });
+    faults.push(Fault::Partition {
+        at: Span::from_ms(at_ms),
+        lasts: Span::from_ms(alone_ms),
+        side,
+    });
     for _ in 0..pick(stream, &[0, 1, 2]) {
         let at = Span::from_ms(at_ms + stream.between(100, alone_ms + 200));
-        let stops = [Fault::Crash { at, lasts, node: 1 }, Fault::Restart { at, lasts, node: 1 }];
+        let stops = [
+            Fault::Crash { at, lasts, node: 1 },
+            Fault::Restart { at, lasts, node: 1 },
+        ];
         faults.push(stops[stream.index(2)].clone());
     }
     faults.sort_by_key(Fault::at);
@@ -189,7 +232,10 @@ pub(super) fn make_losable_writes_blind(scenario: &mut Scenario) {
     let is_of_one = |fault: &Fault| matches!(fault, Fault::RollBack { nodes, .. } if nodes.len() == 1);
     if scenario.cluster.n == 1 && scenario.cluster.nodes > 1 && scenario.fault.iter().any(is_of_one) {
         scenario.workload.requests = RequestMix::default();
-        scenario.workload.kind = KindSpec::Cart { remove: tenths(0), blind: tenths(10) };
+        scenario.workload.kind = KindSpec::Cart {
+            remove: tenths(0),
+            blind: tenths(10),
+        };
         scenario.workload.keys = 150;
         scenario.workload.delete = tenths(0);
     }
@@ -211,8 +257,16 @@ fn draw_stale_disk(stream: &mut Stream, scenario: &mut Scenario) -> (u32, u64) {
     let copied_ms = stream.between(1_500, 2_500);
     let at_ms = stream.between(3_500, 5_000);
     scenario.fault = vec![
-        Fault::CopyStopped { at: Span::from_ms(copied_ms), lasts, nodes: vec![node] },
-        Fault::RollBack { at: Span::from_ms(at_ms), lasts, nodes: vec![node] },
+        Fault::CopyStopped {
+            at: Span::from_ms(copied_ms),
+            lasts,
+            nodes: vec![node],
+        },
+        Fault::RollBack {
+            at: Span::from_ms(at_ms),
+            lasts,
+            nodes: vec![node],
+        },
     ];
     scenario.duration = Span::from_ms(at_ms + 4_000);
     (node, at_ms)
@@ -226,6 +280,17 @@ fn set_w(scenario: &mut Scenario, at: Span, node: u32, w: u8) {
     let dw = None;
     let notfound_ok = None;
     let basic_quorum = None;
-    let set = |bucket| Fault::SetQuorums { at, node, bucket, r, w, pr, pw, dw, notfound_ok, basic_quorum };
+    let set = |bucket| Fault::SetQuorums {
+        at,
+        node,
+        bucket,
+        r,
+        w,
+        pr,
+        pw,
+        dw,
+        notfound_ok,
+        basic_quorum,
+    };
     scenario.fault.extend((0..scenario.workload.buckets).map(set));
 }

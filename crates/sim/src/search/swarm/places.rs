@@ -16,8 +16,10 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         draw_zones(stream, scenario);
     }
     let network = &mut scenario.network;
-    let slow =
-        Some(Latency::Exponential { min: Span::default(), mean: Span::from_ms(stream.between(1, 20)) });
+    let slow = Some(Latency::Exponential {
+        min: Span::default(),
+        mean: Span::from_ms(stream.between(1, 20)),
+    });
     match stream.below(32) {
         0 => network.published = Some(PublishedLatencies::LnkdDisk),
         1 => network.published = Some(PublishedLatencies::Ymmr),
@@ -37,11 +39,16 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 fn draw_zones(stream: &mut Stream, scenario: &mut Scenario) {
-    let zone = |number| ZoneSpec { name: format!("z{number}"), ..ZoneSpec::default() };
+    let zone = |number| ZoneSpec {
+        name: format!("z{number}"),
+        ..ZoneSpec::default()
+    };
     scenario.zone = (1..=stream.between(2, 4)).map(zone).collect();
     scenario.cluster.zones = 0;
     // The first zone often gets more than its share of the nodes.
-    scenario.zone[0].nodes = (1..=stream.below(3) as u32).take(scenario.cluster.nodes as usize).collect();
+    scenario.zone[0].nodes = (1..=stream.below(3) as u32)
+        .take(scenario.cluster.nodes as usize)
+        .collect();
     let min = Span::from_ms(pick(stream, &[0, 2, 10, 25]));
     // With the short timeout of a large cluster, no reply from a distant zone would ever arrive in time. A
     // longer timeout is no better if a get needs a second node, the one-way latency is at least the timeout,
@@ -49,8 +56,15 @@ fn draw_zones(stream: &mut Stream, scenario: &mut Scenario) {
     let cluster = &scenario.cluster;
     let is_too_far = cluster.replica_timeout < Span::from_ms(20)
         || (cluster.r.0 != Quorum::Count(1) && cluster.replica_timeout <= min && cluster.suspect_after == 1);
-    let min = if is_too_far { min.min(Span::from_ms(2)) } else { min };
-    scenario.network.between_zones = Some(Latency::Exponential { min, mean: Span::from_ms(1) });
+    let min = if is_too_far {
+        min.min(Span::from_ms(2))
+    } else {
+        min
+    };
+    scenario.network.between_zones = Some(Latency::Exponential {
+        min,
+        mean: Span::from_ms(1),
+    });
 }
 
 /// Lists the homes explicitly. They are unbalanced, but each founding member is in at least one list.

@@ -22,7 +22,12 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     if kind == 0 && cluster.homes.is_empty() && scenario.zone.is_empty() {
         resize(&mut drawn, founders, cluster.partitions);
     }
-    let Scenario { cluster, fault, duration, .. } = &mut drawn;
+    let Scenario {
+        cluster,
+        fault,
+        duration,
+        ..
+    } = &mut drawn;
     speed_up(cluster);
     let mut at = Span::from_ms(stream.between(500, duration.ns() / 2_000_000));
     let joins = stream.between(1, 2) as u32;
@@ -32,13 +37,20 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     if kind < 3 {
         // The faults generated so far rely on W, so it must not decrease.
         if stream.below(2) == 0
-            && cluster.w.0.resolve(Quorum::Majority, cluster.n).is_ok_and(|w| w <= cluster.n / 2 + 1)
+            && cluster
+                .w
+                .0
+                .resolve(Quorum::Majority, cluster.n)
+                .is_ok_and(|w| w <= cluster.n / 2 + 1)
         {
             cluster.r = QuorumSpec(Quorum::Majority);
             cluster.w = QuorumSpec(Quorum::Majority);
         }
         at = Span::from_ns(at.ns() + pick(stream, &[0, 0, 1_500]) * 1_000_000);
-        fault.push(Fault::RaiseN { at, n: cluster.n + stream.between(1, joins.into()) as u8 });
+        fault.push(Fault::RaiseN {
+            at,
+            n: cluster.n + stream.between(1, joins.into()) as u8,
+        });
     }
     if kind > 1 {
         let at = Span::from_ns(at.ns() + stream.between(0, 600) * 1_000_000);
@@ -71,11 +83,19 @@ pub(super) fn draw_interrupted_leave(stream: &mut Stream, scenario: &mut Scenari
         return;
     }
     let mut drawn = scenario.clone();
-    let Scenario { cluster, fault, duration, .. } = &mut drawn;
+    let Scenario {
+        cluster,
+        fault,
+        duration,
+        ..
+    } = &mut drawn;
     speed_up(cluster);
     let leaves_at_ms = stream.between(500, duration.ns() / 2_000_000);
     let node = stream.between(1, cluster.nodes.into()) as u32;
-    fault.push(Fault::Leave { at: Span::from_ms(leaves_at_ms), node });
+    fault.push(Fault::Leave {
+        at: Span::from_ms(leaves_at_ms),
+        node,
+    });
     let at = Span::from_ms(leaves_at_ms + stream.between(0, 600));
     if stream.below(2) == 0 {
         fault.push(Fault::Cancel { at, dead: Vec::new() });
@@ -83,7 +103,10 @@ pub(super) fn draw_interrupted_leave(stream: &mut Stream, scenario: &mut Scenari
         fault.extend((at < *duration).then_some(Fault::Leave { at, node }));
     } else {
         cluster.spares += 1;
-        fault.push(Fault::Join { at, node: cluster.nodes + cluster.spares });
+        fault.push(Fault::Join {
+            at,
+            node: cluster.nodes + cluster.spares,
+        });
     }
     // These changes move the keys once more.
     drawn.settle = Span::from_ns(2 * drawn.settle.max(settle(&drawn.cluster)).ns());
@@ -113,11 +136,25 @@ pub(super) fn draw_sole_founder(stream: &mut Stream, scenario: &mut Scenario) {
     let grows_at = Span::from_ms(2_600);
     let at = Span::from_ms(8_000);
     scenario.fault = vec![
-        Fault::Join { at: grows_at, node: 2 },
-        Fault::Join { at: grows_at, node: 3 },
+        Fault::Join {
+            at: grows_at,
+            node: 2,
+        },
+        Fault::Join {
+            at: grows_at,
+            node: 3,
+        },
         Fault::RaiseN { at: grows_at, n: 3 },
-        Fault::WipeDisk { at, lasts: Span::from_ms(stream.between(10, 1_000)), node: 1 },
-        Fault::Partition { at, lasts: Span::from_ms(stream.between(10, 1_500)), side: vec![1] },
+        Fault::WipeDisk {
+            at,
+            lasts: Span::from_ms(stream.between(10, 1_000)),
+            node: 1,
+        },
+        Fault::Partition {
+            at,
+            lasts: Span::from_ms(stream.between(10, 1_500)),
+            side: vec![1],
+        },
     ];
     scenario.nemesis = None;
     scenario.duration = Span::from_ms(11_000);

@@ -43,7 +43,10 @@ pub(super) fn draw_many_deletes(stream: &mut Stream, scenario: &mut Scenario) {
         draw_slow_disks(stream, scenario);
     }
     let workload = &mut scenario.workload;
-    workload.kind = KindSpec::Cart { remove: Probability::default(), blind: Probability::default() };
+    workload.kind = KindSpec::Cart {
+        remove: Probability::default(),
+        blind: Probability::default(),
+    };
     workload.clients = 40;
     workload.keys = 150;
     workload.arrivals = ArrivalSpec::Open { rate: 60.0 };
@@ -56,7 +59,9 @@ pub(super) fn draw_many_deletes(stream: &mut Stream, scenario: &mut Scenario) {
 fn draw_slow_links(stream: &mut Stream, scenario: &mut Scenario) {
     let one_way_ms = pick(stream, &[20, 50, 100]);
     scenario.network.client = Some(scenario.network.latency.clone());
-    scenario.network.latency = Latency::Fixed { value: Span::from_ms(one_way_ms) };
+    scenario.network.latency = Latency::Fixed {
+        value: Span::from_ms(one_way_ms),
+    };
     scenario.cluster.replica_timeout = Span::from_ms(3 * one_way_ms);
 }
 
@@ -69,7 +74,11 @@ fn draw_slow_disks(stream: &mut Stream, scenario: &mut Scenario) {
     let read_ms = pick(stream, &[20, 60, 150]);
     // The run can end only when no scan for tombstones is in progress.
     cluster.reap_after = cluster.reap_after.max(Span::from_ms(4 * read_ms));
-    scenario.disk.read = Latency::Fixed { value: Span::from_ms(read_ms) };
-    scenario.disk.sync = Latency::Fixed { value: Span::from_ms(pick(stream, &[1, 50])) };
+    scenario.disk.read = Latency::Fixed {
+        value: Span::from_ms(read_ms),
+    };
+    scenario.disk.sync = Latency::Fixed {
+        value: Span::from_ms(pick(stream, &[1, 50])),
+    };
     scenario.further.cluster.reap_batch_max = Some(pick(stream, &[1, 4, 16]));
 }

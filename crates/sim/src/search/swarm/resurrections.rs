@@ -37,8 +37,16 @@ pub(super) fn draw_without_other_faults(stream: &mut Stream, scenario: &mut Scen
     if stream.below(12) != 0 || shows_one_value {
         return;
     }
-    let Some(nemesis) = &mut scenario.nemesis else { return };
-    *nemesis = NemesisSpec { wipe_key, late_link, every, lasts: nemesis.lasts, ..NemesisSpec::default() };
+    let Some(nemesis) = &mut scenario.nemesis else {
+        return;
+    };
+    *nemesis = NemesisSpec {
+        wipe_key,
+        late_link,
+        every,
+        lasts: nemesis.lasts,
+        ..NemesisSpec::default()
+    };
     scenario.cluster.reap_after = soon;
     scenario.cluster.gossip_interval = Span::from_ms(100);
     scenario.workload.delete = tenths(3);

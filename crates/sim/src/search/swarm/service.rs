@@ -28,7 +28,12 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
 /// links.
 pub(super) fn draw_plain_cluster(stream: &mut Stream, scenario: &mut Scenario, request_timeout: Span) {
     let ClusterSpec {
-        read_policy, hedge_after, suspect_after, last_write_wins, digest_reply_bytes_min, ..
+        read_policy,
+        hedge_after,
+        suspect_after,
+        last_write_wins,
+        digest_reply_bytes_min,
+        ..
     } = scenario.cluster;
     scenario.cluster = ClusterSpec {
         partitions: 16,
@@ -57,16 +62,23 @@ fn draw_queues(stream: &mut Stream, scenario: &mut Scenario) {
     draw_plain_cluster(stream, scenario, Span::from_ms(2_000));
     let nodes = scenario.cluster.nodes;
     let access_ms = stream.between(5, 8);
-    let fixed = |ms| Latency::Fixed { value: Span::from_ms(ms) };
+    let fixed = |ms| Latency::Fixed {
+        value: Span::from_ms(ms),
+    };
     let disk = &mut scenario.disk;
     disk.read = fixed(access_ms);
     disk.write = fixed(access_ms);
     disk.sync = fixed(2);
-    disk.device = Some(DeviceSpec { scanned: Span::from_us(20), kib: Span::from_us(1) });
+    disk.device = Some(DeviceSpec {
+        scanned: Span::from_us(20),
+        kib: Span::from_us(1),
+    });
     let workload = &mut scenario.workload;
     let mut requests_per_visit = 2;
     if !matches!(workload.kind, KindSpec::DataTypes { .. }) {
-        workload.kind = KindSpec::Registers { read: tenths(stream.between(3, 7)) };
+        workload.kind = KindSpec::Registers {
+            read: tenths(stream.between(3, 7)),
+        };
         requests_per_visit = 1;
     }
     let percent = pick(stream, &[35, 45, 55, 55, 120]);
@@ -82,7 +94,12 @@ fn draw_queues(stream: &mut Stream, scenario: &mut Scenario) {
     let lasts = Span::from_ms(stream.between(200, 1_500));
     let what = pick(stream, &[Stall::Everything, Stall::Syncs]);
     scenario.fault = (1..=pick(stream, &[1, 2, nodes, nodes]))
-        .map(|node| Fault::DiskStall { at, lasts, node, what })
+        .map(|node| Fault::DiskStall {
+            at,
+            lasts,
+            node,
+            what,
+        })
         .collect();
     scenario.nemesis = None;
     scenario.duration = Span::from_ms(if percent > 100 { 5_000 } else { 11_500 });
@@ -93,7 +110,10 @@ fn draw_slow_links(stream: &mut Stream, scenario: &mut Scenario) {
     draw_plain_cluster(stream, scenario, Span::from_ms(5_000));
     let min = Span::from_ms(pick(stream, &[100, 150, 300, 600]));
     scenario.network.client = Some(scenario.network.latency.clone());
-    scenario.network.latency = Latency::Exponential { min, mean: Span::from_ms(5) };
+    scenario.network.latency = Latency::Exponential {
+        min,
+        mean: Span::from_ms(5),
+    };
     scenario.cluster.partitions = 8;
     scenario.cluster.swim_interval = Span::from_ns(10 * min.ns());
     scenario.settle = Span::from_ms(600_000);

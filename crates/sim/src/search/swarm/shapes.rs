@@ -30,19 +30,29 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     }
     if stream.below(5) == 0 {
         scenario.cluster.zones = pick(stream, &[0, 2, 3, 4]);
-        scenario.cluster.weights = (0..stream.below(4)).map(|_| stream.between(1, 4) as u16).collect();
+        scenario.cluster.weights = (0..stream.below(4))
+            .map(|_| stream.between(1, 4) as u16)
+            .collect();
         let reshare = u32::from(!has_rollback(scenario)) * pick(stream, &[0, 2]);
-        scenario.nemesis.iter_mut().for_each(|nemesis| nemesis.reshare = reshare);
+        scenario
+            .nemesis
+            .iter_mut()
+            .for_each(|nemesis| nemesis.reshare = reshare);
     }
 }
 
 pub(super) fn has_rollback(scenario: &Scenario) -> bool {
-    scenario.fault.iter().any(|fault| matches!(fault, Fault::RollBack { .. } | Fault::RestoreCluster { .. }))
+    scenario
+        .fault
+        .iter()
+        .any(|fault| matches!(fault, Fault::RollBack { .. } | Fault::RestoreCluster { .. }))
 }
 
 /// Sets the number of founding members to `nodes`, and drops the listed faults of all other nodes.
 pub(super) fn resize(scenario: &mut Scenario, nodes: u32, partitions: u32) {
-    scenario.fault.retain_mut(|fault| fault.retain_nodes(|node| (node <= nodes).then_some(node)));
+    scenario
+        .fault
+        .retain_mut(|fault| fault.retain_nodes(|node| (node <= nodes).then_some(node)));
     scenario.cluster.nodes = nodes;
     scenario.cluster.partitions = partitions;
 }
@@ -55,7 +65,11 @@ pub(super) fn speed_up(cluster: &mut ClusterSpec) {
 
 /// A small cluster changes its membership repeatedly, so that nodes lose partitions and get them back.
 fn draw_membership_churn(stream: &mut Stream, scenario: &mut Scenario) {
-    resize(scenario, u32::from(scenario.cluster.n).max(2), pick(stream, &[8, 16]));
+    resize(
+        scenario,
+        u32::from(scenario.cluster.n).max(2),
+        pick(stream, &[8, 16]),
+    );
     speed_up(&mut scenario.cluster);
     scenario.cluster.spares = 4;
     let nemesis = scenario.nemesis.get_or_insert_default();
@@ -106,19 +120,42 @@ fn draw_rollback(stream: &mut Stream, scenario: &mut Scenario) {
     let copied_at = Span::from_ms(copied_ms);
     scenario.fault.clear();
     if stream.below(2) == 0 {
-        scenario.fault.push(Fault::CopyStopped { at: copied_at, lasts, nodes: Vec::new() });
-        scenario.fault.push(Fault::RollBack { at, lasts, nodes: Vec::new() });
+        scenario.fault.push(Fault::CopyStopped {
+            at: copied_at,
+            lasts,
+            nodes: Vec::new(),
+        });
+        scenario.fault.push(Fault::RollBack {
+            at,
+            lasts,
+            nodes: Vec::new(),
+        });
     } else {
         let back = Span::from_ns(at.ns() - copied_at.ns());
-        scenario.fault.push(Fault::RestoreCluster { at, lasts, back, empty: Vec::new() });
+        scenario.fault.push(Fault::RestoreCluster {
+            at,
+            lasts,
+            back,
+            empty: Vec::new(),
+        });
     }
     keep_harmless_faults(scenario);
 }
 
 /// Restricts the nemesis to faults that change no membership and lose no data.
 pub(super) fn keep_harmless_faults(scenario: &mut Scenario) {
-    let NemesisSpec { every, lasts, crash, kill, restart, pause, partition, late_link, drop_acks, .. } =
-        scenario.nemesis.unwrap_or_default();
+    let NemesisSpec {
+        every,
+        lasts,
+        crash,
+        kill,
+        restart,
+        pause,
+        partition,
+        late_link,
+        drop_acks,
+        ..
+    } = scenario.nemesis.unwrap_or_default();
     let crash = crash.max(1);
     scenario.nemesis = Some(NemesisSpec {
         every,
@@ -147,9 +184,15 @@ pub(super) fn write_busily(scenario: &mut Scenario, duration: Span, keys: u32, r
     workload.crash = Probability::default();
     workload.arrivals = ArrivalSpec::Open { rate };
     workload.popularity = Some(PopularitySpec::Uniform);
-    scenario.network =
-        NetworkSpec { latency: Latency::Fixed { value: Span::from_us(300) }, ..NetworkSpec::default() };
-    scenario.disk.sync = Latency::Fixed { value: Span::from_ms(1) };
+    scenario.network = NetworkSpec {
+        latency: Latency::Fixed {
+            value: Span::from_us(300),
+        },
+        ..NetworkSpec::default()
+    };
+    scenario.disk.sync = Latency::Fixed {
+        value: Span::from_ms(1),
+    };
     scenario.listing = None;
 }
 
@@ -166,7 +209,11 @@ fn draw_many_nodes(stream: &mut Stream, scenario: &mut Scenario) {
     cluster.anti_entropy_interval = Span::from_ms(200);
     cluster.gossip_interval = cluster.gossip_interval.max(Span::from_ms(400));
     scenario.settle = settle(cluster);
-    let w = cluster.w.0.resolve(Quorum::Majority, cluster.n).map_or(1, u32::from);
+    let w = cluster
+        .w
+        .0
+        .resolve(Quorum::Majority, cluster.n)
+        .map_or(1, u32::from);
     let first = stream.between(1, (nodes - w).into()) as u32;
     scenario.fault.push(Fault::Partition {
         at: Span::from_ms(100),
@@ -179,13 +226,21 @@ fn draw_many_nodes(stream: &mut Stream, scenario: &mut Scenario) {
 /// timers.
 fn draw_many_keys(stream: &mut Stream, scenario: &mut Scenario) {
     resize(scenario, u32::from(scenario.cluster.n).max(3), 8);
-    write_busily(scenario, Span::from_ms(3_500), stream.between(1_000, 2_000) as u32, 600.0);
+    write_busily(
+        scenario,
+        Span::from_ms(3_500),
+        stream.between(1_000, 2_000) as u32,
+        600.0,
+    );
     let cluster = &mut scenario.cluster;
     let workload = &scenario.workload;
     let rate = pick(stream, &[50, 200]);
     cluster.background_rate_min = rate;
     cluster.background_rate_max = rate;
-    cluster.background_latency_target.0.get_or_insert(Span::from_ms(50));
+    cluster
+        .background_latency_target
+        .0
+        .get_or_insert(Span::from_ms(50));
     // Each copy of a key can be moved, repaired, expired, timestamped and reaped, and is scanned for these.
     let steps = 8 * u64::from(workload.keys) * u64::from(cluster.n);
     scenario.settle = Span::from_ns(scenario.settle.ns() + steps * 1_000_000_000 / u64::from(rate));

@@ -15,7 +15,11 @@ pub(super) fn draw(streams: Streams, data_type: Option<TypeSpec>) -> Scenario {
     let stream = &mut streams.stream(Component::Swarm);
     let mut scenario = draw_base(stream);
     // This must precede the options, some of which restrict the nemesis to harmless faults.
-    faults::draw_weights(&mut streams.of_swarm_subject(15), &mut scenario, faults::FURTHER_WEIGHTS);
+    faults::draw_weights(
+        &mut streams.of_swarm_subject(15),
+        &mut scenario,
+        faults::FURTHER_WEIGHTS,
+    );
     draw_options(stream, &mut scenario, data_type);
     scenario
 }
@@ -55,14 +59,30 @@ fn draw_options(stream: &mut Stream, scenario: &mut Scenario, data_type: Option<
     cluster::draw_background_throttling(stream, &mut scenario.cluster);
     faults::draw_weights(stream, scenario, &[faults::RESTART, faults::RESTORE_DISK]);
     workload::draw_more_keys(stream, scenario);
-    faults::draw_weights(stream, scenario, &[faults::PAUSE, faults::SUSPEND, faults::CRASH_LOOP]);
-    faults::draw_weights(stream, scenario, &[faults::FLAPPING, faults::ROLLING_RESTART, faults::LYING_SYNC]);
+    faults::draw_weights(
+        stream,
+        scenario,
+        &[faults::PAUSE, faults::SUSPEND, faults::CRASH_LOOP],
+    );
+    faults::draw_weights(
+        stream,
+        scenario,
+        &[faults::FLAPPING, faults::ROLLING_RESTART, faults::LYING_SYNC],
+    );
     network::draw_bandwidth(stream, scenario);
     machines::draw_clock_use(stream, scenario);
     cluster::draw_early_reaping(stream, &mut scenario.cluster);
     workload::draw_variant(stream, &mut scenario.workload);
-    faults::draw_weights(stream, scenario, &[faults::LATE_LINK, faults::READ_ERRORS, faults::WRITE_ERRORS]);
-    faults::draw_weights(stream, scenario, &[faults::DISK_FULL, faults::SET_PROPS, faults::CORRUPT_RECORD]);
+    faults::draw_weights(
+        stream,
+        scenario,
+        &[faults::LATE_LINK, faults::READ_ERRORS, faults::WRITE_ERRORS],
+    );
+    faults::draw_weights(
+        stream,
+        scenario,
+        &[faults::DISK_FULL, faults::SET_PROPS, faults::CORRUPT_RECORD],
+    );
     resurrections::draw_among_other_faults(stream, scenario);
     buckets::draw_one_value(stream, scenario);
     cluster::draw_repair_mechanisms(stream, &mut scenario.cluster);

@@ -22,12 +22,17 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     {
         return;
     }
-    let Some(nemesis) = &mut scenario.nemesis else { return };
+    let Some(nemesis) = &mut scenario.nemesis else {
+        return;
+    };
     let slower = |span: Span| Span::from_ns(SLOWDOWN * span.ns());
     nemesis.every = slower(nemesis.every);
     nemesis.lasts = slower(nemesis.lasts);
     scenario.duration = slower(scenario.duration);
-    scenario.listing.iter_mut().for_each(|listing| listing.every = slower(listing.every));
+    scenario
+        .listing
+        .iter_mut()
+        .for_each(|listing| listing.every = slower(listing.every));
 
     scenario.cluster = ClusterSpec {
         // A real node compares one partition per second, so a large ring idles for minutes after a loss.
@@ -36,7 +41,10 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         last_write_wins: scenario.cluster.last_write_wins,
         ..ClusterSpec::of(pick(stream, &[3, 3, 4, 5]))
     };
-    scenario.disk = DiskSpec { sync: scenario.disk.sync.clone(), ..DiskSpec::default() };
+    scenario.disk = DiskSpec {
+        sync: scenario.disk.sync.clone(),
+        ..DiskSpec::default()
+    };
     scenario.further.disk.slow = None;
     scenario.further.network = FurtherNetworkKeys::default();
     scenario.further.cluster = FurtherClusterKeys {
@@ -47,11 +55,17 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     };
     connections::use_streams(&mut scenario.network);
     *scenario = scenario.clone().with_defaults("");
-    scenario.settle = scenario.settle.max(Span::from_ns(4 * cluster::settle(&scenario.cluster).ns()));
+    scenario.settle = scenario
+        .settle
+        .max(Span::from_ns(4 * cluster::settle(&scenario.cluster).ns()));
 
     let mean = Span::from_ms(u64::from(scenario.workload.clients) * stream.between(60, 300));
-    scenario.workload.arrivals =
-        ArrivalSpec::Closed { think: Latency::Exponential { min: Span::default(), mean } };
+    scenario.workload.arrivals = ArrivalSpec::Closed {
+        think: Latency::Exponential {
+            min: Span::default(),
+            mean,
+        },
+    };
     scenario.workload.retries = 3;
     let keys = &mut scenario.further.workload;
     keys.routing = Some(Routing::Client);

@@ -18,8 +18,13 @@ pub(super) fn draw_limits(stream: &mut Stream, scenario: &mut Scenario) {
 /// The threshold for a large value is part of the formats and cannot be lowered, so this enlarges the
 /// elements instead.
 pub(super) fn draw_large_values(stream: &mut Stream, scenario: &mut Scenario) {
-    let has_elements =
-        matches!(scenario.workload.kind, KindSpec::DataTypes { of: TypeSpec::Set | TypeSpec::Map, .. });
+    let has_elements = matches!(
+        scenario.workload.kind,
+        KindSpec::DataTypes {
+            of: TypeSpec::Set | TypeSpec::Map,
+            ..
+        }
+    );
     if stream.below(3) == 0 && has_elements && is_light(scenario) && scenario.workload.clients <= 8 {
         large_values::draw(stream, scenario);
     }

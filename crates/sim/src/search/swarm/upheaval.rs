@@ -30,8 +30,11 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     cluster.anti_entropy_interval = Span::from_ms(100);
     cluster.reap_after = Span::from_ms(pick(stream, &[50, 1_500]));
     let [soon, at, lasts] = [300, 5_000, stream.between(10, 400)].map(Span::from_ms);
-    let mut faults =
-        vec![Fault::Leave { at: soon, node: 6 }, Fault::Join { at, node: 7 }, Fault::RaiseN { at, n: 5 }];
+    let mut faults = vec![
+        Fault::Leave { at: soon, node: 6 },
+        Fault::Join { at, node: 7 },
+        Fault::RaiseN { at, n: 5 },
+    ];
     let cancels_at = (stream.below(2) == 0).then(|| Span::from_ms(stream.between(5_000, 5_600)));
     faults.extend(cancels_at.map(|at| Fault::Cancel { at, dead: Vec::new() }));
     let at = Span::from_ms(stream.between(4_700, 5_800));
@@ -48,7 +51,12 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     let last_write_wins = None;
     faults.push(match stream.below(3) {
         0 => Fault::WipeDisk { at, lasts, node },
-        1 => Fault::DamageDisk { at, lasts, node, what: DiskDamage::Block },
+        1 => Fault::DamageDisk {
+            at,
+            lasts,
+            node,
+            what: DiskDamage::Block,
+        },
         _ => Fault::SetBucketProps {
             at: soon,
             node,
@@ -63,8 +71,17 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     let is_careful = stream.below(2) == 0;
     faults.push(match kind {
         // A careful operator runs `ok-to-stop` just as the ring change is being reverted.
-        0 => Fault::Restart { at: cancels_at.filter(|_| is_careful).unwrap_or(at), lasts, node: 5 },
-        1 => Fault::WriteErrors { at, lasts, node: 5, one_in: 2 },
+        0 => Fault::Restart {
+            at: cancels_at.filter(|_| is_careful).unwrap_or(at),
+            lasts,
+            node: 5,
+        },
+        1 => Fault::WriteErrors {
+            at,
+            lasts,
+            node: 5,
+            one_in: 2,
+        },
         _ => Fault::SetBucketProps {
             at,
             node: 5,

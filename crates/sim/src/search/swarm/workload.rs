@@ -33,7 +33,10 @@ pub(super) fn draw(stream: &mut Stream) -> WorkloadSpec {
         popularity: None,
         requests: RequestMix::default(),
         crash: Probability::default(),
-        restart_after: Latency::Exponential { min: Span::default(), mean: Span::from_ms(500) },
+        restart_after: Latency::Exponential {
+            min: Span::default(),
+            mean: Span::from_ms(500),
+        },
     }
 }
 
@@ -49,7 +52,10 @@ pub(super) fn draw_variant(stream: &mut Stream, workload: &mut WorkloadSpec) {
         _ => workload.kind = KindSpec::Ycsb { mix, scan_max },
     }
     let theta = pick(stream, &[50, 99, 99, 150]) as f64 / 100.0;
-    let hotspot = PopularitySpec::Hotspot { keys: tenths(2), operations: tenths(8) };
+    let hotspot = PopularitySpec::Hotspot {
+        keys: tenths(2),
+        operations: tenths(8),
+    };
     workload.popularity = match stream.below(8) {
         0 => Some(PopularitySpec::Uniform),
         1 => Some(PopularitySpec::Zipfian { theta }),
@@ -63,7 +69,10 @@ pub(super) fn draw_variant(stream: &mut Stream, workload: &mut WorkloadSpec) {
     }
     workload.crash = Probability::new(pick(stream, &[0, 0, 0, 1, 5]) as f64 / 100.0).unwrap_or_default();
     let away_ms = pick(stream, &[5, 100, 1_000, 4_000]);
-    workload.restart_after = Latency::Exponential { min: Span::default(), mean: Span::from_ms(away_ms) };
+    workload.restart_after = Latency::Exponential {
+        min: Span::default(),
+        mean: Span::from_ms(away_ms),
+    };
 }
 
 /// With many keys, some are used so rarely that nodes reap their tombstones during the run.
@@ -79,11 +88,20 @@ pub(super) fn draw_data_type(stream: &mut Stream, scenario: &mut Scenario, wante
     scenario.cluster.last_write_wins = false;
     scenario.expect.lost_writes_max = None;
     // Data type keys are in buckets of other bucket types, which these faults do not change.
-    scenario.fault.retain(|fault| !matches!(fault, Fault::SetBucketProps { .. }));
+    scenario
+        .fault
+        .retain(|fault| !matches!(fault, Fault::SetBucketProps { .. }));
     scenario.workload = WorkloadSpec {
-        kind: KindSpec::DataTypes { of, read: tenths(1), remove: tenths(2) },
+        kind: KindSpec::DataTypes {
+            of,
+            read: tenths(1),
+            remove: tenths(2),
+        },
         delete: Probability::default(),
-        requests: RequestMix { blind_delete: Probability::default(), ..scenario.workload.requests.clone() },
+        requests: RequestMix {
+            blind_delete: Probability::default(),
+            ..scenario.workload.requests.clone()
+        },
         retries: scenario.workload.retries + 1,
         ..scenario.workload.clone()
     };
@@ -95,11 +113,17 @@ pub(super) fn draw_data_type(stream: &mut Stream, scenario: &mut Scenario, wante
 pub(super) fn draw_unusual_requests(stream: &mut Stream, scenario: &mut Scenario) {
     let between = |weight, min, max| Share {
         weight,
-        latency: Latency::Uniform { min: Span::from_ms(min), max: Span::from_ms(max) },
+        latency: Latency::Uniform {
+            min: Span::from_ms(min),
+            max: Span::from_ms(max),
+        },
     };
     // The long timeouts outlast the faults and all background timers.
-    let of =
-        vec![between(1, 1, 300), between(6, 300, 3_000), between(pick(stream, &[1, 20]), 3_000, 900_000)];
+    let of = vec![
+        between(1, 1, 300),
+        between(6, 300, 3_000),
+        between(pick(stream, &[1, 20]), 3_000, 900_000),
+    ];
     let has_plain_values = !matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
     scenario.workload.requests = RequestMix {
         timeout: (stream.below(4) == 0).then_some(Latency::Mixture { of }),
@@ -111,7 +135,9 @@ pub(super) fn draw_unusual_requests(stream: &mut Stream, scenario: &mut Scenario
     };
     // With this interval, clients list only at the end, where a checker compares the listings with gets.
     if stream.below(2) == 0 {
-        scenario.listing.get_or_insert(ListingSpec { every: scenario.duration });
+        scenario.listing.get_or_insert(ListingSpec {
+            every: scenario.duration,
+        });
     }
 }
 

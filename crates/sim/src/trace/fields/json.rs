@@ -58,7 +58,10 @@ fn of_event(event: &Event) -> Vec<(&'static str, Value)> {
         | Event::Alive { node: peer }
         | Event::Foreign { node: peer } => vec![("peer", json!(peer.to_string()))],
         Event::MemberChanged { node, status } => {
-            vec![("peer", json!(node.to_string())), ("status", json!(variant(status)))]
+            vec![
+                ("peer", json!(node.to_string())),
+                ("status", json!(variant(status))),
+            ]
         }
         Event::OldCopy { seen, number } => vec![("seen", json!(seen)), ("number", json!(number))],
         Event::SiblingsRead { count, .. } => vec![("count", json!(count))],
@@ -70,7 +73,10 @@ fn of_event(event: &Event) -> Vec<(&'static str, Value)> {
         }
         Event::RingChanged { version, phase } => {
             let status = phase.as_ref().map(|phase| ("status", json!(variant(phase))));
-            [("epoch", json!(version.epoch.0))].into_iter().chain(status).collect()
+            [("epoch", json!(version.epoch.0))]
+                .into_iter()
+                .chain(status)
+                .collect()
         }
         Event::BackgroundThrottled { rate, .. } => vec![("count", json!(rate))],
         _ => Vec::new(),
@@ -78,9 +84,15 @@ fn of_event(event: &Event) -> Vec<(&'static str, Value)> {
 }
 
 fn of_fault(fault: &Fault) -> Vec<(&'static str, Value)> {
-    let nodes: Vec<NodeId> = fault.nodes().into_iter().map(|node| NodeId(node.into())).collect();
-    let mut settings =
-        json!(fault).as_object().and_then(|whole| whole.values().next().cloned()).unwrap_or_default();
+    let nodes: Vec<NodeId> = fault
+        .nodes()
+        .into_iter()
+        .map(|node| NodeId(node.into()))
+        .collect();
+    let mut settings = json!(fault)
+        .as_object()
+        .and_then(|whole| whole.values().next().cloned())
+        .unwrap_or_default();
     settings.as_object_mut().map(|settings| settings.remove("at"));
     let mut entries = vec![("nodes", names(&nodes)), ("settings", settings)];
     entries.extend(fault.lasts_ns().map(|ns| ("lasts_ns", json!(ns))));
@@ -94,7 +106,10 @@ fn names(items: &[impl ToString]) -> Value {
 /// Returns the name of a variant in snake case, such as `hint_stored`.
 pub(super) fn variant(value: &impl std::fmt::Debug) -> String {
     let mut name = String::new();
-    for letter in format!("{value:?}").chars().take_while(char::is_ascii_alphanumeric) {
+    for letter in format!("{value:?}")
+        .chars()
+        .take_while(char::is_ascii_alphanumeric)
+    {
         if letter.is_ascii_uppercase() && !name.is_empty() {
             name.push('_');
         }

@@ -72,24 +72,40 @@ impl ChangeHistory {
         let mut parts: Vec<Change> = op.adds.iter().map(|element| Change::Add(text(element))).collect();
         let value = read.and_then(|(state, _)| MergedValue::of_any(state));
         for element in &op.removes {
-            let is_shown =
-                value.iter().flat_map(|merged| elements(merged, &Path::new())).any(|shown| shown == element);
+            let is_shown = value
+                .iter()
+                .flat_map(|merged| elements(merged, &Path::new()))
+                .any(|shown| shown == element);
             match read.filter(|_| !op.adds.contains(element)) {
                 Some(_) if !is_shown => {}
-                Some(&(_, read_ns)) => parts.push(Change::Remove { elements: vec![text(element)], read_ns }),
-                None => self.unclear_removes.entry(request).or_default().push(text(element)),
+                Some(&(_, read_ns)) => parts.push(Change::Remove {
+                    elements: vec![text(element)],
+                    read_ns,
+                }),
+                None => self
+                    .unclear_removes
+                    .entry(request)
+                    .or_default()
+                    .push(text(element)),
             }
         }
         parts
     }
 
     pub fn note_maybe_applied(&mut self, request: RequestId) {
-        self.unclear_elements.extend(self.unclear_removes.remove(&request).into_iter().flatten());
+        self.unclear_elements
+            .extend(self.unclear_removes.remove(&request).into_iter().flatten());
     }
 
     pub fn finish(self, final_read: Option<(&Read, &Siblings)>) -> KeyHistory {
-        let Self { mut history, unclear_elements, .. } = self;
-        let Some((read, state)) = final_read else { return history };
+        let Self {
+            mut history,
+            unclear_elements,
+            ..
+        } = self;
+        let Some((read, state)) = final_read else {
+            return history;
+        };
         let is_clear = |element: &String| !unclear_elements.contains(element);
         let merged = MergedValue::of_any(state);
         let value = match history.kind {

@@ -17,11 +17,18 @@ const NIL: &str = "nil";
 impl Transcript {
     /// Writes the history, and returns the number of lines.
     pub fn write_jepsen(&self, out: &mut dyn Write) -> io::Result<u64> {
-        let unfinished = Moment { number: u64::MAX, ns: self.latest.ns };
+        let unfinished = Moment {
+            number: u64::MAX,
+            ns: self.latest.ns,
+        };
         let mut events = Vec::new();
         for entry in &self.entries {
             events.push((entry.began, entry, None));
-            events.push((entry.end.map_or(unfinished, |(moment, _)| moment), entry, Some(entry.outcome())));
+            events.push((
+                entry.end.map_or(unfinished, |(moment, _)| moment),
+                entry,
+                Some(entry.outcome()),
+            ));
         }
         events.sort_by_key(|(moment, ..)| *moment);
         // A Jepsen process runs one operation at a time, so a client needs one process per map field. The
@@ -41,7 +48,11 @@ impl Transcript {
                 };
                 let (f, value) = self.function_and_value(entry, field, outcome.is_some());
                 let key = string(&self.names[entry.key * self.names_per_key + field]);
-                let mark = if entry.client.is_none() { ", :final? true" } else { "" };
+                let mark = if entry.client.is_none() {
+                    ", :final? true"
+                } else {
+                    ""
+                };
                 writeln!(
                     out,
                     "{{:index {index}, :time {}, :type :{kind}, :process {process}, :f :{f}, :value [{key} {value}]{mark}}}",
@@ -68,16 +79,20 @@ impl Transcript {
         match &entry.operation {
             Operation::Read => {
                 let found = entry.found.as_ref().filter(|_| has_ended);
-                ("read", found.map_or(NIL.into(), |found| self.read_value(found, field)))
+                (
+                    "read",
+                    found.map_or(NIL.into(), |found| self.read_value(found, field)),
+                )
             }
             Operation::Write { id, edit, condition } => match (edit, condition) {
                 (Edit::Add, _) => ("add", id.0.to_string()),
                 (Edit::Remove(item), _) => ("remove", item.to_string()),
                 (Edit::Clear | Edit::Delete, _) if self.has_items => ("clear", NIL.into()),
                 (Edit::Assign, _) if self.has_items => ("reset", id.0.to_string()),
-                (_, PutCondition::Replaces(old)) => {
-                    ("cas", format!("[{} {}]", self.value_of(*old), self.value_of(Some(*id))))
-                }
+                (_, PutCondition::Replaces(old)) => (
+                    "cas",
+                    format!("[{} {}]", self.value_of(*old), self.value_of(Some(*id))),
+                ),
                 (_, PutCondition::Overwrites) => ("write", self.value_of(Some(*id))),
             },
             Operation::Change { id, change, .. } => match change {
@@ -92,7 +107,9 @@ impl Transcript {
     }
 
     fn value_of(&self, write: Option<WriteId>) -> String {
-        write.filter(|write| !self.deletes.contains(write)).map_or(NIL.into(), |write| write.0.to_string())
+        write
+            .filter(|write| !self.deletes.contains(write))
+            .map_or(NIL.into(), |write| write.0.to_string())
     }
 
     fn read_value(&self, found: &Found, field: usize) -> String {
@@ -101,9 +118,12 @@ impl Transcript {
             Some(Reading::Elements(elements)) => return set(elements.iter().map(|element| string(element))),
             Some(Reading::Versions(versions)) => versions.iter().map(|(write, _)| write.0).collect(),
             _ if self.has_items => return set(found.items.iter()),
-            _ => {
-                found.versions.iter().filter(|(_, is_delete)| !is_delete).map(|(write, _)| write.0).collect()
-            }
+            _ => found
+                .versions
+                .iter()
+                .filter(|(_, is_delete)| !is_delete)
+                .map(|(write, _)| write.0)
+                .collect(),
         };
         match writes[..] {
             [] => NIL.into(),

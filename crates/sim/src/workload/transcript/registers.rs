@@ -26,7 +26,9 @@ impl Transcript {
             if !scenario.has_leader() {
                 drop_ambiguous_reads(entries, scenario.expiry.is_some());
             }
-            let Some(violation) = first_violation(entries) else { continue };
+            let Some(violation) = first_violation(entries) else {
+                continue;
+            };
             let name = &self.names[*key];
             let sentence = format!("The history of {name} is not linearizable: {}", violation.detail);
             violations.add(format!("{sentence}."));
@@ -34,19 +36,34 @@ impl Transcript {
                 facts.push(violation.key(name).found_by(Report::LINEARIZABLE, sentence));
             }
         }
-        (violations.ruling(keys.len() as u64, "no request succeeded"), facts)
+        (
+            violations.ruling(keys.len() as u64, "no request succeeded"),
+            facts,
+        )
     }
 }
 
 /// Drops the gets that found no value because of a delete or an expiry. Their clients cannot tell which write
 /// they observed.
 fn drop_ambiguous_reads(entries: &mut Vec<&Entry>, may_expire: bool) {
-    let is_delete = |entry: &&&Entry| matches!(entry.operation, Operation::Write { edit: Edit::Delete, .. });
+    let is_delete = |entry: &&&Entry| {
+        matches!(
+            entry.operation,
+            Operation::Write {
+                edit: Edit::Delete,
+                ..
+            }
+        )
+    };
     let first_delete = entries.iter().find(is_delete).map(|entry| entry.began);
     entries.retain(|entry| {
-        let may_follow_delete = first_delete.zip(entry.end).is_some_and(|(began, (ended, _))| began < ended);
-        let finds_nothing =
-            entry.found.as_ref().is_some_and(|found| found.versions.iter().all(|(_, is_delete)| *is_delete));
+        let may_follow_delete = first_delete
+            .zip(entry.end)
+            .is_some_and(|(began, (ended, _))| began < ended);
+        let finds_nothing = entry
+            .found
+            .as_ref()
+            .is_some_and(|found| found.versions.iter().all(|(_, is_delete)| *is_delete));
         !finds_nothing || !(may_expire || may_follow_delete)
     });
 }
@@ -54,7 +71,11 @@ fn drop_ambiguous_reads(entries: &mut Vec<&Entry>, may_expire: bool) {
 fn first_violation(entries: &[&Entry]) -> Option<Violation> {
     let has_siblings = |entry: &&&Entry| entry.found.as_ref().is_some_and(|found| found.versions.len() > 1);
     if let Some(entry) = entries.iter().find(has_siblings) {
-        let writes = and(entry.found.iter().flat_map(|found| &found.versions).map(|(write, _)| write));
+        let writes = and(entry
+            .found
+            .iter()
+            .flat_map(|found| &found.versions)
+            .map(|(write, _)| write));
         let detail = format!(
             "{} got {writes} as siblings at {}, but a register has one value",
             entry.who(),
@@ -63,9 +84,15 @@ fn first_violation(entries: &[&Entry]) -> Option<Violation> {
         return Some(entry.violation(detail));
     }
     let operation = |entry: &&Entry| {
-        let ended =
-            entry.end.filter(|(_, outcome)| *outcome != Outcome::Unknown).map(|(moment, _)| moment.number);
-        Some(linearizability::Operation::new(entry.access()?, entry.began.number, ended))
+        let ended = entry
+            .end
+            .filter(|(_, outcome)| *outcome != Outcome::Unknown)
+            .map(|(moment, _)| moment.number);
+        Some(linearizability::Operation::new(
+            entry.access()?,
+            entry.began.number,
+            ended,
+        ))
     };
     let history: Vec<_> = entries.iter().filter_map(operation).collect();
     Some(match linearizability::check(&history).err()? {
@@ -80,8 +107,9 @@ fn first_violation(entries: &[&Entry]) -> Option<Violation> {
                 Some((old, new)) => (new, old, Some((newer, stale))),
                 None => (stale, newer, proof),
             };
-            let mut reason =
-                proof.map(|(old, new)| proof_of_order(entries[old], entries[new])).unwrap_or_default();
+            let mut reason = proof
+                .map(|(old, new)| proof_of_order(entries[old], entries[new]))
+                .unwrap_or_default();
             let value = |index: usize| history[index].access.value();
             if proof.is_some_and(|(old, new)| value(old) != value(stale) || value(new) != value(newer)) {
                 reason +=
@@ -94,7 +122,9 @@ fn first_violation(entries: &[&Entry]) -> Option<Violation> {
                 entries[newer].describe(),
                 entries[newer].ended(),
             );
-            entries[stale].violation(detail).write(history[newer].access.value())
+            entries[stale]
+                .violation(detail)
+                .write(history[newer].access.value())
         }
         Anomaly::ReplacedTwice(first, second) => {
             let both = and([first, second].map(|index| entries[index].describe()));
@@ -126,7 +156,12 @@ impl Entry {
     /// Returns `None` for a request that says nothing about the register.
     fn access(&self) -> Option<Access> {
         match (&self.found, &self.operation) {
-            (Some(Found { is_incomplete: true, .. }), _) => None,
+            (
+                Some(Found {
+                    is_incomplete: true, ..
+                }),
+                _,
+            ) => None,
             (Some(found), _) => Some(Access::Read(found.versions.first().map(|(write, _)| *write))),
             (None, &Operation::Write { id, condition, .. }) if self.outcome() != Outcome::Refused => {
                 Some(match condition {
@@ -139,7 +174,8 @@ impl Entry {
     }
 
     fn who(&self) -> String {
-        self.client.map_or("the final read".into(), |client| format!("client {}", client + 1))
+        self.client
+            .map_or("the final read".into(), |client| format!("client {}", client + 1))
     }
 
     fn describe(&self) -> String {
@@ -154,13 +190,17 @@ impl Entry {
     }
 
     fn ended(&self) -> String {
-        self.end.map_or("an unknown time".into(), |(moment, _)| seconds(moment.ns))
+        self.end
+            .map_or("an unknown time".into(), |(moment, _)| seconds(moment.ns))
     }
 
     fn violation(&self, detail: String) -> Violation {
         let mut violation = Violation::of(ViolationKind::NotLinearizable).detail(detail);
         if let Some((client, (ended, _))) = self.client.zip(self.end) {
-            violation = violation.client(client as u32 + 1).request(self.request.0).at_ns(ended.ns);
+            violation = violation
+                .client(client as u32 + 1)
+                .request(self.request.0)
+                .at_ns(ended.ns);
         }
         violation
     }

@@ -41,9 +41,21 @@ impl Truth {
         let ids = self.writes_by_key.get(&key).into_iter();
         let ids = ids.flat_map(|of_key| of_key.public.without(shown).filter_map(|place| of_key.at(place)));
         ids.filter_map(move |id| {
-            let WriteRecord { began_ns, acknowledged_ns, client: writer, ref readers, .. } = *self.get(id)?;
+            let WriteRecord {
+                began_ns,
+                acknowledged_ns,
+                client: writer,
+                ref readers,
+                ..
+            } = *self.get(id)?;
             let is_read = readers.binary_search(&(client as u32)).is_ok();
-            Some(UnseenWrite { id, began_ns, acknowledged_ns, is_own: writer == client, is_read })
+            Some(UnseenWrite {
+                id,
+                began_ns,
+                acknowledged_ns,
+                is_own: writer == client,
+                is_read,
+            })
         })
     }
 
@@ -54,7 +66,11 @@ impl Truth {
             };
             if let Err(place) = write.readers.binary_search(&(client as u32)) {
                 write.readers.insert(place, client as u32);
-                self.writes_by_key.entry(write.key).or_default().public.insert(write.place);
+                self.writes_by_key
+                    .entry(write.key)
+                    .or_default()
+                    .public
+                    .insert(write.place);
             }
         }
     }
@@ -63,12 +79,19 @@ impl Truth {
     /// everything that the delete had seen.
     pub(crate) fn shown_with_deletes(&self, key: usize, state: &Siblings) -> WriteSet {
         let mut shown = self.known_in(state);
-        let ids = self.writes_by_key.get(&key).filter(|of_key| !of_key.public.is_within(&shown));
+        let ids = self
+            .writes_by_key
+            .get(&key)
+            .filter(|of_key| !of_key.public.is_within(&shown));
         let floor = shown.floor();
-        let ids =
-            ids.into_iter().flat_map(|of_key| of_key.ids.iter().skip(floor.saturating_sub(of_key.first)));
+        let ids = ids
+            .into_iter()
+            .flat_map(|of_key| of_key.ids.iter().skip(floor.saturating_sub(of_key.first)));
         for delete in ids.filter_map(|id| self.get(*id)).filter(|write| write.deletes) {
-            if !self.of_siblings(state).any(|write| self.is_among(write, &delete.known_writes)) {
+            if !self
+                .of_siblings(state)
+                .any(|write| self.is_among(write, &delete.known_writes))
+            {
                 shown.join(&delete.known_writes);
             }
         }
@@ -102,7 +125,10 @@ impl Truth {
 
     /// Returns the position of the latest write of each key that has several.
     pub(crate) fn last_places(&self) -> impl Iterator<Item = (usize, usize)> {
-        let with_several = self.writes_by_key.iter().filter(|(_, of_key)| of_key.ids.len() > 1);
+        let with_several = self
+            .writes_by_key
+            .iter()
+            .filter(|(_, of_key)| of_key.ids.len() > 1);
         with_several.map(|(key, of_key)| (*key, of_key.first + of_key.ids.len() - 1))
     }
 
@@ -119,7 +145,9 @@ impl Truth {
     /// belong to one key.
     pub(crate) fn first_disputed(&self, writes: &BTreeSet<WriteId>) -> Option<WriteId> {
         let by_any = self.known_to(writes.iter().copied());
-        let unseen = writes.iter().filter_map(|id| by_any.without(&self.get(*id)?.known_writes).next());
+        let unseen = writes
+            .iter()
+            .filter_map(|id| by_any.without(&self.get(*id)?.known_writes).next());
         self.write_at(*writes.first()?, unseen.min()?)
     }
 }

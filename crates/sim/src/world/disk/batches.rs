@@ -44,16 +44,34 @@ impl WrittenBatches {
 
     fn find_error(&self, replayed: &[Batch], report: &DamageReport) -> Option<String> {
         let is_reported = |batch: &Batch| {
-            report.damaged.iter().any(|(first, last)| (*first..=*last).contains(&batch.sequence))
+            report
+                .damaged
+                .iter()
+                .any(|(first, last)| (*first..=*last).contains(&batch.sequence))
         };
-        if let Some(pair) = replayed.windows(2).find(|pair| pair[0].sequence >= pair[1].sequence) {
-            return Some(format!("returned batch {} after batch {}", pair[1].sequence, pair[0].sequence));
+        if let Some(pair) = replayed
+            .windows(2)
+            .find(|pair| pair[0].sequence >= pair[1].sequence)
+        {
+            return Some(format!(
+                "returned batch {} after batch {}",
+                pair[1].sequence, pair[0].sequence
+            ));
         }
-        if let Some(batch) = replayed.iter().find(|batch| self.batches.iter().all(|(own, _)| own != *batch)) {
-            return Some(format!("returned other bytes for batch {} than were written", batch.sequence));
+        if let Some(batch) = replayed
+            .iter()
+            .find(|batch| self.batches.iter().all(|(own, _)| own != *batch))
+        {
+            return Some(format!(
+                "returned other bytes for batch {} than were written",
+                batch.sequence
+            ));
         }
         if let Some(batch) = replayed.iter().find(|batch| is_reported(batch)) {
-            return Some(format!("returned batch {}, and reported it as damaged", batch.sequence));
+            return Some(format!(
+                "returned batch {}, and reported it as damaged",
+                batch.sequence
+            ));
         }
         if report.is_loss() && !self.is_damaged {
             return Some(format!("reported a loss although nothing was damaged: {report}"));
@@ -62,10 +80,17 @@ impl WrittenBatches {
         let must_be_accounted_for = |(batch, was_missing): &&(Batch, bool)| {
             !was_missing && batch.sequence + u64::from(self.is_damaged) <= self.synced
         };
-        let (lost, _) = self.batches.iter().filter(must_be_accounted_for).find(|(batch, _)| {
-            !replayed.contains(batch) && !is_reported(batch) && report.lost_segments.is_empty()
-        })?;
-        Some(format!("has lost the synced batch {} without reporting it", lost.sequence))
+        let (lost, _) = self
+            .batches
+            .iter()
+            .filter(must_be_accounted_for)
+            .find(|(batch, _)| {
+                !replayed.contains(batch) && !is_reported(batch) && report.lost_segments.is_empty()
+            })?;
+        Some(format!(
+            "has lost the synced batch {} without reporting it",
+            lost.sequence
+        ))
     }
 }
 
@@ -74,14 +99,27 @@ mod tests {
     use super::*;
 
     fn batch(sequence: u64) -> Batch {
-        Batch { sequence, hash: sequence }
+        Batch {
+            sequence,
+            hash: sequence,
+        }
     }
 
     /// Checks a replay after three batches were synced and a fourth was written.
     fn check(is_damaged: bool, replayed: &[Batch], damaged: &[(u64, u64)]) -> Result<(), String> {
-        let mut written = WrittenBatches { synced: 3, is_damaged, ..WrittenBatches::default() };
+        let mut written = WrittenBatches {
+            synced: 3,
+            is_damaged,
+            ..WrittenBatches::default()
+        };
         (1..=4).for_each(|sequence| written.push(batch(sequence)));
-        written.check_replay(replayed, &DamageReport { damaged: damaged.to_vec(), ..DamageReport::default() })
+        written.check_replay(
+            replayed,
+            &DamageReport {
+                damaged: damaged.to_vec(),
+                ..DamageReport::default()
+            },
+        )
     }
 
     #[test]
@@ -99,10 +137,16 @@ mod tests {
             (check(true, &[1, 3].map(batch), &[]), "synced batch 2"),
             (check(true, &changed, &[]), "other bytes"),
             (check(false, &[1, 2, 3, 3].map(batch), &[]), "after batch 3"),
-            (check(true, &[1, 3].map(batch), &[(2, 3)]), "reported it as damaged"),
+            (
+                check(true, &[1, 3].map(batch), &[(2, 3)]),
+                "reported it as damaged",
+            ),
             (check(false, &[1, 3].map(batch), &[(2, 2)]), "nothing was damaged"),
         ] {
-            assert!(result.as_ref().is_err_and(|error| error.contains(problem)), "{problem}: {result:?}");
+            assert!(
+                result.as_ref().is_err_and(|error| error.contains(problem)),
+                "{problem}: {result:?}"
+            );
         }
     }
 }

@@ -34,7 +34,10 @@ struct Stores {
 impl Stores {
     fn new() -> Self {
         let directory = TempDir::new().expect("a directory");
-        let identity = Identity { cluster: "shop".into(), node: "alpha".into() };
+        let identity = Identity {
+            cluster: "shop".into(),
+            node: "alpha".into(),
+        };
         let (sender, completions) = mpsc::channel();
         let opened = Store::open(directory.path(), &identity).expect("a store opens in an empty directory");
         let (real, workers) = opened.start_stepped(PARTITIONS, move |done| drop(sender.send(done)), || {});
@@ -57,14 +60,29 @@ impl Stores {
             simulated.push(self.simulated.execute(ticket, op.clone(), false));
             self.real.submit(StorageRequest { ticket, op });
         }
-        while self.workers.iter().map(Worker::step).filter(|step| *step == Step::Done).count() > 0 {}
+        while self
+            .workers
+            .iter()
+            .map(Worker::step)
+            .filter(|step| *step == Step::Done)
+            .count()
+            > 0
+        {}
         let mut real: Vec<_> = self.completions.try_iter().flatten().collect();
         real.retain(|done| {
-            !matches!(done, StorageCompletion::Holds { .. } | StorageCompletion::Synced { .. })
+            !matches!(
+                done,
+                StorageCompletion::Holds { .. } | StorageCompletion::Synced { .. }
+            )
         });
         // Values can be megabytes long, so truncate the message.
         let brief = |all: &[StorageCompletion]| format!("{all:?}").chars().take(2_000).collect::<String>();
-        assert!(real == simulated, "real: {}\nsimulated: {}", brief(&real), brief(&simulated));
+        assert!(
+            real == simulated,
+            "real: {}\nsimulated: {}",
+            brief(&real),
+            brief(&simulated)
+        );
         real
     }
 
@@ -73,7 +91,10 @@ impl Stores {
     }
 
     fn list(&mut self, partition: u32, after: Option<Entry>) -> EntryPage {
-        let query = Query::Keys { bucket: Bucket::of(&key(0)), span: Span::default() };
+        let query = Query::Keys {
+            bucket: Bucket::of(&key(0)),
+            span: Span::default(),
+        };
         let scan = Box::new(Scan::new(query, [Partition(partition)].into(), after, u32::MAX));
         match self.execute(StorageOp::Scan { scan }) {
             StorageCompletion::Found { result: Ok(page), .. } => page,
@@ -106,7 +127,12 @@ fn put_as(request: u64, key: Key, value: Value, hint_for: Option<NodeId>) -> Sto
     let update = Update::Coordinate {
         write: Arc::new(write),
         made: None,
-        mint: Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: request },
+        mint: Actor {
+            node: NodeId(1),
+            store: StoreId(1),
+            boot: 1,
+            sequence: request,
+        },
         continuous_since: 1,
         past_entries_max: 10,
         owed: hint_for,
@@ -119,27 +145,58 @@ fn put_as(request: u64, key: Key, value: Value, hint_for: Option<NodeId>) -> Sto
 #[test]
 fn reads_and_scans_give_the_same_results() {
     let mut stores = Stores::new();
-    let value = |number| if number % 3 == 0 { Value::Tombstone } else { data(10) };
+    let value = |number| {
+        if number % 3 == 0 {
+            Value::Tombstone
+        } else {
+            data(10)
+        }
+    };
     stores.execute_all(
         (0..24).map(|number| put(number, value(number), (number % 4 == 0).then_some(NodeId(2)))),
     );
     // This leaves a partition empty.
     let partition_of = |key: &Key| key.token().partition(PARTITIONS);
-    for key in (0..24).map(key).filter(|other| partition_of(other) == partition_of(&key(1))) {
+    for key in (0..24)
+        .map(key)
+        .filter(|other| partition_of(other) == partition_of(&key(1)))
+    {
         let held = stores.simulated.read(&key).digest();
-        stores.execute(StorageOp::Apply { key, update: Update::Drop { held } });
+        stores.execute(StorageOp::Apply {
+            key,
+            update: Update::Drop { held },
+        });
     }
     stores.execute(StorageOp::Occupied);
-    stores.execute(StorageOp::Names { keys: (0..30).map(key).collect() });
+    stores.execute(StorageOp::Names {
+        keys: (0..30).map(key).collect(),
+    });
     for (number, limit) in (0..30).zip([0, 1, 2, 100].into_iter().cycle()) {
         let key = key(number);
         let partition = partition_of(&key);
         let after = (number % 5 > 1).then(|| key.clone());
-        stores.execute(StorageOp::ScanHints { home: NodeId(2), after: after.clone(), limit });
-        stores.execute(StorageOp::ScanTombstones { after: after.clone(), limit });
-        stores.execute(StorageOp::ScanPartition { partition, after, limit });
-        stores.execute(StorageOp::TreeHashes { partition, nodes: vec![TreeNode::ROOT] });
-        stores.execute(StorageOp::LeafKeys { partition, leaves: vec![Leaf::of(key.token(), PARTITIONS)] });
+        stores.execute(StorageOp::ScanHints {
+            home: NodeId(2),
+            after: after.clone(),
+            limit,
+        });
+        stores.execute(StorageOp::ScanTombstones {
+            after: after.clone(),
+            limit,
+        });
+        stores.execute(StorageOp::ScanPartition {
+            partition,
+            after,
+            limit,
+        });
+        stores.execute(StorageOp::TreeHashes {
+            partition,
+            nodes: vec![TreeNode::ROOT],
+        });
+        stores.execute(StorageOp::LeafKeys {
+            partition,
+            leaves: vec![Leaf::of(key.token(), PARTITIONS)],
+        });
         stores.execute(StorageOp::Read { key });
         stores.list(partition.0, None);
     }
@@ -149,9 +206,19 @@ fn reads_and_scans_give_the_same_results() {
 fn both_refuse_a_record_beyond_the_limit_and_keep_the_old_one() {
     let mut stores = Stores::new();
     stores.execute(put(1, data(1), None));
-    let refused =
-        stores.execute(put_as(2, key(1), data(DiskSpec::default().record_bytes_max as usize), None));
-    assert!(matches!(refused, StorageCompletion::Applied { result: Err(StorageError::Failed), .. }));
+    let refused = stores.execute(put_as(
+        2,
+        key(1),
+        data(DiskSpec::default().record_bytes_max as usize),
+        None,
+    ));
+    assert!(matches!(
+        refused,
+        StorageCompletion::Applied {
+            result: Err(StorageError::Failed),
+            ..
+        }
+    ));
     stores.execute(StorageOp::Read { key: key(1) });
 }
 
@@ -161,10 +228,22 @@ fn pages_of_large_records_end_early_in_both() {
     let half = DiskSpec::default().page_bytes_max as usize / 2;
     let in_first = (0..).filter(|number| key(*number).token().partition(PARTITIONS) == Partition(0));
     let hint_for = |index| (index >= 3).then_some(NodeId(2));
-    stores.execute_all(in_first.zip(0..12).map(|(number, index)| put(number, data(half), hint_for(index))));
-    let page = stores.execute(StorageOp::ScanPartition { partition: Partition(0), after: None, limit: 100 });
+    stores.execute_all(
+        in_first
+            .zip(0..12)
+            .map(|(number, index)| put(number, data(half), hint_for(index))),
+    );
+    let page = stores.execute(StorageOp::ScanPartition {
+        partition: Partition(0),
+        after: None,
+        limit: 100,
+    });
     assert!(matches!(page, StorageCompletion::Page { result: Ok(page), .. } if page.records.len() == 2));
-    let hints = stores.execute(StorageOp::ScanHints { home: NodeId(2), after: None, limit: 100 });
+    let hints = stores.execute(StorageOp::ScanHints {
+        home: NodeId(2),
+        after: None,
+        limit: 100,
+    });
     assert!(matches!(hints, StorageCompletion::Hints { result: Ok(hints), .. } if hints.len() == 8));
 }
 
@@ -190,19 +269,26 @@ fn a_page_of_a_listing_ends_without_an_entry_in_both() {
 fn parallel_reads_return_a_state_from_their_own_time() {
     const KEYS: u64 = 50;
     let directory = TempDir::new().expect("a directory");
-    let identity = Identity { cluster: "shop".into(), node: "alpha".into() };
+    let identity = Identity {
+        cluster: "shop".into(),
+        node: "alpha".into(),
+    };
     let opened = Store::open(directory.path(), &identity).expect("opened");
     // Records come from tables, and are too large for the cache to keep them across an update.
     opened.set_memory_max(1 << 20);
     let (sender, completions) = mpsc::channel();
-    let real = opened.start(PARTITIONS, move |done| drop(sender.send(done))).expect("started");
+    let real = opened
+        .start(PARTITIONS, move |done| drop(sender.send(done)))
+        .expect("started");
     let mut simulated = Disk::new(StoreId(1), PARTITIONS);
     for round in 0..6 {
         let mut updates = Vec::new();
         let mut possible_reads = Vec::new();
         for number in round * KEYS..(round + 1) * KEYS {
             let [early, update, late] = [1, 2, 3].map(|offset| Ticket(3 * number + offset));
-            let read = StorageOp::Read { key: key(number % KEYS) };
+            let read = StorageOp::Read {
+                key: key(number % KEYS),
+            };
             let write = put_as(number, key(number % KEYS), data(20_000), None);
             possible_reads.extend([early, late].map(|ticket| simulated.execute(ticket, read.clone(), false)));
             updates.push(simulated.execute(update, write.clone(), false));

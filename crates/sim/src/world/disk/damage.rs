@@ -36,12 +36,17 @@ pub struct Gaps {
 impl Gaps {
     pub fn report(&self) -> StorageCompletion {
         let partitions = self.partitions.iter().copied().collect();
-        StorageCompletion::Damaged { partitions, may_hold_reaped: self.may_hold_reaped }
+        StorageCompletion::Damaged {
+            partitions,
+            may_hold_reaped: self.may_hold_reaped,
+        }
     }
 }
 
 pub fn is_removal(before: Option<&Record>, after: Option<&Record>) -> bool {
-    let Some(after) = after else { return before.is_some() };
+    let Some(after) = after else {
+        return before.is_some();
+    };
     after.is_reapable()
         && !before.is_some_and(|before| before.is_reapable() && before.siblings == after.siblings)
 }
@@ -50,7 +55,10 @@ impl Disk {
     /// Damages the journal, or a small file.
     pub fn damage(&mut self, damage: DiskDamage, draws: &mut Draws) -> Loss {
         self.is_sound = false;
-        if matches!(damage, DiskDamage::Page | DiskDamage::PageBeforeRecovery | DiskDamage::Segment) {
+        if matches!(
+            damage,
+            DiskDamage::Page | DiskDamage::PageBeforeRecovery | DiskDamage::Segment
+        ) {
             self.log.note_damage();
         }
         match damage {
@@ -83,7 +91,11 @@ impl Disk {
         self.is_sound = false;
         let mut loss = self.restart();
         let keys = self.keys().chain(earlier.into_iter().flat_map(Self::keys));
-        for key in keys.filter(|key| tokens.contains(&key.token().0)).cloned().collect::<BTreeSet<_>>() {
+        for key in keys
+            .filter(|key| tokens.contains(&key.token().0))
+            .cloned()
+            .collect::<BTreeSet<_>>()
+        {
             let older = earlier.and_then(|copy| copy.record(&key));
             if self.record(&key) != older {
                 self.replace_record(&key, older);

@@ -10,9 +10,14 @@ use super::log::LoggedUpdate;
 /// Returns whether `after` can be encoded as a delta against `before`, and asserts that the delta decodes
 /// correctly.
 pub fn has_delta_encoding(before: &Record, after: &Record) -> bool {
-    let Some(delta) = encode_record_delta(before, after) else { return false };
+    let Some(delta) = encode_record_delta(before, after) else {
+        return false;
+    };
     let read = decode_record_with_delta(before, &delta.into());
-    assert!(read.is_ok_and(|read| read == *after), "delta encoding changed a record");
+    assert!(
+        read.is_ok_and(|read| read == *after),
+        "delta encoding changed a record"
+    );
     true
 }
 

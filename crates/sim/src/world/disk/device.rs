@@ -44,9 +44,13 @@ impl Device {
     }
 
     pub fn waiting(&self) -> impl Iterator<Item = &StorageRequest> {
-        self.queue
-            .iter()
-            .filter_map(|job| if let Job::Request(request) = job { Some(&**request) } else { None })
+        self.queue.iter().filter_map(|job| {
+            if let Job::Request(request) = job {
+                Some(&**request)
+            } else {
+                None
+            }
+        })
     }
 }
 
@@ -68,26 +72,37 @@ pub(crate) fn latency_of<'a>(spec: &'a DiskSpec, op: &StorageOp) -> &'a Latency 
 /// Returns the work that `op` causes: the number of accesses, of records scanned, and of value bytes.
 pub(crate) fn work(disk: &Disk, op: &StorageOp) -> (usize, usize, u64) {
     let scan_of = |found: &[(Key, Siblings)]| {
-        (1, found.len(), found.iter().map(|(_, state)| state.value_bytes()).sum())
+        (
+            1,
+            found.len(),
+            found.iter().map(|(_, state)| state.value_bytes()).sum(),
+        )
     };
     match op {
         StorageOp::Read { key } => (1, 0, disk.read(key).value_bytes()),
-        StorageOp::Apply { update: Update::Merge { siblings, .. }, .. } => (1, 0, siblings.value_bytes()),
+        StorageOp::Apply {
+            update: Update::Merge { siblings, .. },
+            ..
+        } => (1, 0, siblings.value_bytes()),
         StorageOp::Apply { update, .. } => {
             (1, 0, update.write().map_or(0, |write| write.value.value_bytes()))
         }
         StorageOp::ScanHints { home, after, limit } => {
             scan_of(&disk.scan_hints(*home, after.as_ref(), *limit))
         }
-        StorageOp::ScanPartition { partition, after, limit } => {
-            scan_of(&disk.scan_partition(*partition, after.as_ref(), *limit).records)
-        }
+        StorageOp::ScanPartition {
+            partition,
+            after,
+            limit,
+        } => scan_of(&disk.scan_partition(*partition, after.as_ref(), *limit).records),
         StorageOp::ScanTombstones { after, limit } => {
             scan_of(&disk.scan_tombstones(after.as_ref(), *limit).records)
         }
-        StorageOp::ScanExpired { now, stamped_by, limit } => {
-            scan_of(&disk.scan_expired(*now, *stamped_by, *limit).records)
-        }
+        StorageOp::ScanExpired {
+            now,
+            stamped_by,
+            limit,
+        } => scan_of(&disk.scan_expired(*now, *stamped_by, *limit).records),
         StorageOp::Scan { scan } => (1, disk.scan(scan, indexer).entries.len(), 0),
         StorageOp::Names { keys } => (keys.len(), 0, 0),
         StorageOp::Occupied => (disk.occupied().len(), 0, 0),

@@ -29,7 +29,11 @@ impl DiskErrors {
     /// Returns the time since which reads and writes have been free of errors and stalls, or `None` if they
     /// are not now.
     pub fn none_since(&self, now_ns: u64) -> Option<u64> {
-        let until_ns = self.reads.until_ns.max(self.writes.until_ns).max(self.syncs_stall_until_ns);
+        let until_ns = self
+            .reads
+            .until_ns
+            .max(self.writes.until_ns)
+            .max(self.syncs_stall_until_ns);
         (until_ns <= now_ns).then_some(until_ns)
     }
 

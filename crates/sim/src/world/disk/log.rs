@@ -108,7 +108,10 @@ impl Log {
     pub fn add(&mut self, update: LoggedUpdate) {
         self.applied += 1;
         self.applied_ticket = update.ticket;
-        self.recent.push_back(LoggedUpdate { number: self.applied, ..update });
+        self.recent.push_back(LoggedUpdate {
+            number: self.applied,
+            ..update
+        });
     }
 
     pub fn ends_with_delta(&self) -> bool {
@@ -157,7 +160,10 @@ impl Log {
 
     /// Returns the index in `recent` of the first update after `number`. It is usually near the end.
     fn first_after(&self, number: u64) -> usize {
-        self.recent.iter().rposition(|update| update.number <= number).map_or(0, |index| index + 1)
+        self.recent
+            .iter()
+            .rposition(|update| update.number <= number)
+            .map_or(0, |index| index + 1)
     }
 
     /// Starts writing after a restart, and rewrites the last batch if it may be only in the page cache. Does
@@ -185,10 +191,16 @@ impl Log {
             return Ok(false);
         }
         let new = self.first_after(self.written);
-        let wiped = self.recent.back().is_none_or(|update| update.number < self.applied);
+        let wiped = self
+            .recent
+            .back()
+            .is_none_or(|update| update.number < self.applied);
         // Every batch contains the last number, because the journal treats an empty frame as a seal.
-        let numbers =
-            self.recent.range(new..).map(|update| update.number).chain(wiped.then_some(self.applied));
+        let numbers = self
+            .recent
+            .range(new..)
+            .map(|update| update.number)
+            .chain(wiped.then_some(self.applied));
         let numbers = numbers.flat_map(|number| std::iter::repeat_n(number, update_bytes / 8));
         let journal = self.journal.get_mut().expect("`begin` has created the journal");
         let mut hash = 0;
@@ -239,7 +251,11 @@ impl Log {
         } else if !self.is_lying && self.journal().last_sequence() >= self.in_tables.0 + BATCHES_MAX {
             let batch = self.journal().last_sequence();
             let update = self.synced;
-            self.flushing = self.journal_mut().rotate().ok().map(|segment| (segment, batch, update));
+            self.flushing = self
+                .journal_mut()
+                .rotate()
+                .ok()
+                .map(|segment| (segment, batch, update));
         }
     }
 
@@ -263,7 +279,10 @@ impl Log {
         let names = segments(self.journal().files());
         if let Some(name) = names.get(draws.index(names.len())) {
             let files = self.journal_mut().files_mut();
-            files.remove(name).and_then(|()| files.sync_directory()).expect("the file to remove exists");
+            files
+                .remove(name)
+                .and_then(|()| files.sync_directory())
+                .expect("the file to remove exists");
         }
     }
 
@@ -300,9 +319,15 @@ impl Log {
         let mut before_last_batch = update;
         let mut replayed = Vec::new();
         let (journal, damage) = Journal::open(directory, batch, salt, |sequence, payload| {
-            replayed.extend((sequence > batch).then(|| Batch { sequence, hash: xxh3_64(payload) }));
-            let numbers =
-                payload.as_chunks().0.chunk_by(PartialEq::eq).map(|same| u64::from_le_bytes(same[0]));
+            replayed.extend((sequence > batch).then(|| Batch {
+                sequence,
+                hash: xxh3_64(payload),
+            }));
+            let numbers = payload
+                .as_chunks()
+                .0
+                .chunk_by(PartialEq::eq)
+                .map(|same| u64::from_le_bytes(same[0]));
             before_last_batch = updates.last().copied().unwrap_or(update).max(update);
             updates.extend(numbers);
         })
@@ -322,7 +347,14 @@ impl Log {
         }
         // If the disk is full, the acknowledgement fails, and the next restart reports the loss again.
         self.batches.is_damaged = damage.is_loss() && self.journal_mut().acknowledge_losses().is_err();
-        (std::mem::take(&mut self.recent), JournalContents { updates, damage, replay })
+        (
+            std::mem::take(&mut self.recent),
+            JournalContents {
+                updates,
+                damage,
+                replay,
+            },
+        )
     }
 
     /// Keeps an update that [`open`](Self::open) returned and that is in the journal.
@@ -334,13 +366,21 @@ impl Log {
 /// Damages a random page of the segments: flips a bit in its first bytes, or overwrites the page with zeros.
 pub fn damage_page(files: &mut Directory, draws: &mut Draws) {
     let names = segments(files);
-    let size = |name: &String| files.read(name, 0..u64::MAX).map_or(0, |bytes| bytes.len() as u64);
+    let size = |name: &String| {
+        files
+            .read(name, 0..u64::MAX)
+            .map_or(0, |bytes| bytes.len() as u64)
+    };
     let sizes: Vec<u64> = names.iter().map(size).collect();
-    let Some(chosen) = draws.weighted(sizes.into_iter()) else { return };
+    let Some(chosen) = draws.weighted(sizes.into_iter()) else {
+        return;
+    };
     files.damage(&names[chosen], |bytes| {
         let page = draws.index(bytes.len() / PAGE_BYTES) * PAGE_BYTES;
         // A power cut can leave a new segment shorter than a page.
-        let Some(page) = bytes.get_mut(page..page + PAGE_BYTES) else { return };
+        let Some(page) = bytes.get_mut(page..page + PAGE_BYTES) else {
+            return;
+        };
         if draws.below(2) == 0 {
             page.fill(0);
         } else {

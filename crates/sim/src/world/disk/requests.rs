@@ -57,22 +57,29 @@ impl Limits {
         let is_small = self.record_bytes_max == cartwheel_wire::limits::RECORD_BYTES_MAX
             && record.siblings.value_bytes() <= SMALL_BYTES
             && versions.len() <= SIBLINGS_MAX / 16;
-        versions.iter().all(|version| entries(version) <= self.vector_entries_max)
+        versions
+            .iter()
+            .all(|version| entries(version) <= self.vector_entries_max)
             && (is_small || encode_record(record).is_ok_and(|bytes| bytes.len() <= self.record_bytes_max))
     }
 }
 
 fn attempt<T>(fails: bool, execute: impl FnOnce() -> T) -> Result<T, StorageError> {
-    if fails { Err(StorageError::Failed) } else { Ok(execute()) }
+    if fails {
+        Err(StorageError::Failed)
+    } else {
+        Ok(execute())
+    }
 }
 
 impl Disk {
     /// Executes `op`. If `fails` is set, it returns an I/O error and changes nothing.
     pub fn execute(&mut self, ticket: Ticket, op: StorageOp, fails: bool) -> StorageCompletion {
         match op {
-            StorageOp::Read { key } => {
-                StorageCompletion::Read { ticket, result: attempt(fails, || self.load(&key)).flatten() }
-            }
+            StorageOp::Read { key } => StorageCompletion::Read {
+                ticket,
+                result: attempt(fails, || self.load(&key)).flatten(),
+            },
             StorageOp::ScanHints { home, after, limit } => {
                 let result = attempt(fails, || self.scan_hints(home, after.as_ref(), limit));
                 StorageCompletion::Hints { ticket, result }
@@ -88,7 +95,11 @@ impl Disk {
                     result: attempt(fails || keys.len() > KEYS_PER_STEP_MAX, || keys),
                 }
             }
-            StorageOp::ScanPartition { partition, after, limit } => {
+            StorageOp::ScanPartition {
+                partition,
+                after,
+                limit,
+            } => {
                 let result = attempt(fails, || self.scan_partition(partition, after.as_ref(), limit));
                 StorageCompletion::Page { ticket, result }
             }
@@ -96,24 +107,31 @@ impl Disk {
                 let result = attempt(fails, || self.scan_tombstones(after.as_ref(), limit));
                 StorageCompletion::Page { ticket, result }
             }
-            StorageOp::ScanExpired { now, stamped_by, limit } => StorageCompletion::Page {
+            StorageOp::ScanExpired {
+                now,
+                stamped_by,
+                limit,
+            } => StorageCompletion::Page {
                 ticket,
                 result: attempt(fails, || self.scan_expired(now, stamped_by, limit)),
             },
-            StorageOp::Occupied => {
-                StorageCompletion::Occupied { ticket, result: attempt(fails, || self.occupied()) }
-            }
-            StorageOp::Scan { scan } => {
-                StorageCompletion::Found { ticket, result: attempt(fails, || self.scan(&scan, indexer)) }
-            }
+            StorageOp::Occupied => StorageCompletion::Occupied {
+                ticket,
+                result: attempt(fails, || self.occupied()),
+            },
+            StorageOp::Scan { scan } => StorageCompletion::Found {
+                ticket,
+                result: attempt(fails, || self.scan(&scan, indexer)),
+            },
             StorageOp::Names { keys } => {
                 self.removals.secured = self.log.known_synced();
                 let result = attempt(fails, || keys.iter().map(|key| self.name(key)).collect()).flatten();
                 StorageCompletion::Names { ticket, result }
             }
-            StorageOp::SaveCluster { cluster } => {
-                StorageCompletion::Saved { ticket, result: attempt(fails, || self.save_cluster(cluster)) }
-            }
+            StorageOp::SaveCluster { cluster } => StorageCompletion::Saved {
+                ticket,
+                result: attempt(fails, || self.save_cluster(cluster)),
+            },
             StorageOp::Apply { key, update } => {
                 let result = attempt(fails, || self.try_apply(ticket, &key, &update)).flatten();
                 StorageCompletion::Applied { ticket, result }
@@ -123,7 +141,12 @@ impl Disk {
 
     fn save_cluster(&mut self, cluster: Arc<Cluster>) {
         self.removals.secured = self.log.known_synced();
-        self.gaps.take_if(|_| cluster.members.values().any(|member| member.boots.contains_key(&self.store)));
+        self.gaps.take_if(|_| {
+            cluster
+                .members
+                .values()
+                .any(|member| member.boots.contains_key(&self.store))
+        });
         self.cluster = Some(cluster);
     }
 
@@ -150,11 +173,15 @@ impl Disk {
 
     #[cfg(test)]
     pub fn apply(&mut self, ticket: Ticket, key: &Key, update: &Update) -> Result<Change, UpdateError> {
-        self.try_apply(ticket, key, update).expect("the record is intact and small")
+        self.try_apply(ticket, key, update)
+            .expect("the record is intact and small")
     }
 
     fn page<'a>(&self, records: impl Iterator<Item = (&'a Key, &'a Record)>, limit: u32) -> Page {
-        let mut page = Page { records: Vec::new(), next: None };
+        let mut page = Page {
+            records: Vec::new(),
+            next: None,
+        };
         let mut bytes = 0;
         for (key, record) in records {
             if page.records.len() >= limit.max(1) as usize || bytes >= self.limits.page_bytes_max {
@@ -168,15 +195,19 @@ impl Disk {
     }
 
     pub fn scan_hints(&self, home: NodeId, after: Option<&Key>, limit: u32) -> Vec<(Key, Siblings)> {
-        let Some(keys) = self.hint_index.get(&home) else { return Vec::new() };
+        let Some(keys) = self.hint_index.get(&home) else {
+            return Vec::new();
+        };
         let lower = after.map_or(Bound::Unbounded, Bound::Excluded);
         let later = keys.range((lower, Bound::Unbounded)).take(limit as usize);
         let mut bytes = 0;
-        let with_room = later.map(|key| (key.clone(), self.read(key).clone())).take_while(|(_, state)| {
-            let has_room = bytes < HINT_PAGE_BYTES_MAX;
-            bytes += state.value_bytes();
-            has_room
-        });
+        let with_room = later
+            .map(|key| (key.clone(), self.read(key).clone()))
+            .take_while(|(_, state)| {
+                let has_room = bytes < HINT_PAGE_BYTES_MAX;
+                bytes += state.value_bytes();
+                has_room
+            });
         with_room.collect()
     }
 
@@ -201,9 +232,14 @@ impl Disk {
     /// Returns a page of a partition's records, skipping those with hints.
     pub fn scan_partition(&self, partition: Partition, after: Option<&Key>, limit: u32) -> Page {
         let bits = self.partitions.trailing_zeros();
-        let first = if bits == 0 { 0 } else { u64::from(partition.0) << (64 - bits) };
-        let start =
-            after.map_or(Bound::Included(Key::before(Token(first))), |key| Bound::Excluded(key.clone()));
+        let first = if bits == 0 {
+            0
+        } else {
+            u64::from(partition.0) << (64 - bits)
+        };
+        let start = after.map_or(Bound::Included(Key::before(Token(first))), |key| {
+            Bound::Excluded(key.clone())
+        });
         let within = self.records.range((start, Bound::Unbounded));
         let within = within.take_while(|(key, _)| key.token().partition(self.partitions) == partition);
         self.page(within.filter(|(_, record)| record.hints.is_empty()), limit)
@@ -211,8 +247,10 @@ impl Disk {
 
     /// Returns the partitions that have records, in order.
     pub fn occupied(&self) -> Vec<Partition> {
-        let occupied =
-            self.trees.iter().filter(|(_, tree)| tree.hashes.hash(TreeNode::ROOT) != TreeHash::default());
+        let occupied = self
+            .trees
+            .iter()
+            .filter(|(_, tree)| tree.hashes.hash(TreeNode::ROOT) != TreeHash::default());
         occupied.map(|(partition, _)| *partition).collect()
     }
 
@@ -231,7 +269,10 @@ impl Disk {
         if self.records.len() < left {
             return page;
         }
-        let mut all = Scan { partitions: (0..self.partitions).map(Partition).collect(), ..scan.clone() };
+        let mut all = Scan {
+            partitions: (0..self.partitions).map(Partition).collect(),
+            ..scan.clone()
+        };
         while left > 0 {
             all.limit = left as u32;
             let scanned = page_of(&all);
@@ -256,7 +297,10 @@ impl Disk {
     }
 
     pub fn scan_expired(&self, now: WallTime, stamped_by: WallTime, limit: u32) -> Page {
-        let due = self.records.iter().filter(|(_, record)| record.is_due(now, stamped_by));
+        let due = self
+            .records
+            .iter()
+            .filter(|(_, record)| record.is_due(now, stamped_by));
         let mut due: Vec<_> = due.collect();
         due.sort_by_key(|(key, record)| (record.waits_since(), record.siblings.next_expiry(), *key));
         self.page(due.into_iter(), limit)

@@ -17,7 +17,11 @@ use crate::util::node_index::NodeIndex;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventPlace {
     /// A link between two nodes. `kind` is the number of the [message kind](crate::world::network).
-    Link { from: NodeIndex, to: NodeIndex, kind: u8 },
+    Link {
+        from: NodeIndex,
+        to: NodeIndex,
+        kind: u8,
+    },
     /// A client request in flight to a node. The client is omitted, because shrinking renumbers the clients.
     Request { node: NodeIndex },
     /// Each kind of `work` has its own random numbers.
@@ -91,7 +95,11 @@ impl EventSeeds {
 
     pub fn new(streams: Streams) -> Self {
         let root = streams.stream(Component::Luck).bits();
-        Self { root, interval: 0, counts: Lookup::default() }
+        Self {
+            root,
+            interval: 0,
+            counts: Lookup::default(),
+        }
     }
 
     pub fn seed(&mut self, now_ns: u64, place: EventPlace, subject: Subject) -> EventSeed {
@@ -147,7 +155,11 @@ mod tests {
         let mut draw = |(at_ms, back, subject): &(u16, bool, u8)| {
             let (from, to) = if *back { (B, A) } else { (A, B) };
             let place = EventPlace::Link { from, to, kind: 1 };
-            let seed = seeds.seed(u64::from(*at_ms) * 1_000_000, place, Subject::number(u32::from(*subject)));
+            let seed = seeds.seed(
+                u64::from(*at_ms) * 1_000_000,
+                place,
+                Subject::number(u32::from(*subject)),
+            );
             seed.draws().bits()
         };
         events.iter().map(&mut draw).collect()
@@ -207,7 +219,10 @@ mod tests {
     #[test]
     fn the_numbers_are_evenly_distributed() {
         let mut seeds = EventSeeds::new(Streams::new(2));
-        let place = |node| EventPlace::Disk { node, work: DiskWork::Read };
+        let place = |node| EventPlace::Disk {
+            node,
+            work: DiskWork::Read,
+        };
         let mut sixteenths = [0_u32; 16];
         for number in 0..10_000_u32 {
             let seed = seeds.seed(
@@ -218,6 +233,9 @@ mod tests {
             let mut draws = seed.draws();
             (0..4).for_each(|_| sixteenths[draws.index(16)] += 1);
         }
-        assert!(sixteenths.iter().all(|count| (2_300..2_700).contains(count)), "{sixteenths:?}");
+        assert!(
+            sixteenths.iter().all(|count| (2_300..2_700).contains(count)),
+            "{sixteenths:?}"
+        );
     }
 }

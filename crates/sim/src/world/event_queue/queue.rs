@@ -34,8 +34,14 @@ impl Entry {
     const SEQ_BITS: u32 = 40;
 
     fn new(at: u64, seq: u64, slot: usize) -> Self {
-        assert!(seq < 1 << Self::SEQ_BITS, "the run has more events than sequence numbers");
-        assert!(slot < 1 << Self::SLOT_BITS, "the queue holds more events than it has slots");
+        assert!(
+            seq < 1 << Self::SEQ_BITS,
+            "the run has more events than sequence numbers"
+        );
+        assert!(
+            slot < 1 << Self::SLOT_BITS,
+            "the queue holds more events than it has slots"
+        );
         Self(u128::from(at) << 64 | u128::from(seq << Self::SLOT_BITS | slot as u64))
     }
 
@@ -50,7 +56,13 @@ impl Entry {
 
 impl<E> Queue<E> {
     pub fn new() -> Self {
-        Self { soon: Vec::new(), now_ns: 0, heap: BinaryHeap::new(), events: Slab::new(), seq: 0 }
+        Self {
+            soon: Vec::new(),
+            now_ns: 0,
+            heap: BinaryHeap::new(),
+            events: Slab::new(),
+            seq: 0,
+        }
     }
 
     /// Schedules `event` for the time `at`, in nanoseconds.
@@ -77,7 +89,10 @@ impl<E> Queue<E> {
 
     /// Returns the events with their times, in no particular order.
     pub fn iter(&self) -> impl Iterator<Item = (u64, &E)> {
-        let entries = self.soon.iter().chain(self.heap.iter().map(|Reverse(entry)| entry));
+        let entries = self
+            .soon
+            .iter()
+            .chain(self.heap.iter().map(|Reverse(entry)| entry));
         entries.map(|entry| (entry.at(), &self.events[entry.slot()]))
     }
 
@@ -85,7 +100,8 @@ impl<E> Queue<E> {
     pub fn retain(&mut self, keep: impl Fn(&E) -> bool) {
         self.events.retain(|_, event| keep(event));
         self.soon.retain(|entry| self.events.contains(entry.slot()));
-        self.heap.retain(|Reverse(entry)| self.events.contains(entry.slot()));
+        self.heap
+            .retain(|Reverse(entry)| self.events.contains(entry.slot()));
     }
 
     pub fn is_empty(&self) -> bool {
@@ -94,16 +110,20 @@ impl<E> Queue<E> {
 
     pub fn next_time(&self) -> Option<u64> {
         let later = self.heap.peek().map(|Reverse(entry)| entry.at());
-        self.soon.last().map_or(later, |soon| Some(soon.at().min(later.unwrap_or(u64::MAX))))
+        self.soon
+            .last()
+            .map_or(later, |soon| Some(soon.at().min(later.unwrap_or(u64::MAX))))
     }
 
     #[inline(always)]
     pub fn pop(&mut self) -> Option<E> {
-        let entry =
-            match self.soon.pop_if(|soon| self.heap.peek().is_none_or(|Reverse(later)| *soon < *later)) {
-                Some(soon) => soon,
-                None => self.heap.pop()?.0,
-            };
+        let entry = match self
+            .soon
+            .pop_if(|soon| self.heap.peek().is_none_or(|Reverse(later)| *soon < *later))
+        {
+            Some(soon) => soon,
+            None => self.heap.pop()?.0,
+        };
         self.now_ns = entry.at();
         Some(self.events.remove(entry.slot()))
     }

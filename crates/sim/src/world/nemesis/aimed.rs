@@ -18,8 +18,12 @@ const EVENTS: [Trigger; 9] = [
 ];
 
 /// Triggers that are used only if the nemesis changes the ring.
-const RING_EVENTS: [Trigger; 4] =
-    [Trigger::ChangedRing, Trigger::ReportedRing, Trigger::ReportedRing, Trigger::Fetched];
+const RING_EVENTS: [Trigger; 4] = [
+    Trigger::ChangedRing,
+    Trigger::ReportedRing,
+    Trigger::ReportedRing,
+    Trigger::Fetched,
+];
 
 /// Faults that lose no data.
 const KINDS: [FaultKind; 9] = [
@@ -38,8 +42,11 @@ impl Nemesis {
     pub(super) fn draw_aimed(&mut self, node: u32, down: usize) -> Draw {
         let spec = self.spec;
         let changes_ring = spec.join + spec.leave + spec.replace + spec.reshare > 0;
-        let events: &[Trigger] =
-            if changes_ring && self.stream.below(2) == 0 { &RING_EVENTS } else { &EVENTS };
+        let events: &[Trigger] = if changes_ring && self.stream.below(2) == 0 {
+            &RING_EVENTS
+        } else {
+            &EVENTS
+        };
         let event = self.pick(events);
         let kinds = self.aimed_kinds();
         let mut then = Vec::new();
@@ -61,7 +68,12 @@ impl Nemesis {
             let lasts = self.draw_duration();
             self.next_fault = Some((kind, self.draw_settings(kind, lasts, node)?));
         }
-        Ok(Fault::After { at: Span::default(), event, node: Some(node), then })
+        Ok(Fault::After {
+            at: Span::default(),
+            event,
+            node: Some(node),
+            then,
+        })
     }
 
     /// Returns the kinds of fault that can target a node. Those that lose data are included only if they have
@@ -73,19 +85,30 @@ impl Nemesis {
             (FaultKind::DamageDisk, self.spec.damage_disk),
             (FaultKind::PowerCut, self.spec.power_cut),
         ];
-        let weighted = weighted.into_iter().filter(|(_, weight)| *weight > 0).map(|(kind, _)| kind);
+        let weighted = weighted
+            .into_iter()
+            .filter(|(_, weight)| *weight > 0)
+            .map(|(kind, _)| kind);
         KINDS.into_iter().chain(weighted).collect()
     }
 
     /// Samples a duration. Half are short enough to end before the peers notice or the protocol moves on.
     pub(super) fn draw_aimed_duration(&mut self) -> Span {
-        if self.stream.below(2) == 0 { self.draw_ms(1, 50) } else { self.draw_duration() }
+        if self.stream.below(2) == 0 {
+            self.draw_ms(1, 50)
+        } else {
+            self.draw_duration()
+        }
     }
 
     /// Generates a fault that hits only `node`. A partition isolates it from all others.
     pub(super) fn draw_at_node(&mut self, kind: FaultKind, lasts: Span, node: u32) -> Draw {
         match kind {
-            FaultKind::Partition => Ok(Fault::Partition { at: Span::default(), lasts, side: vec![node] }),
+            FaultKind::Partition => Ok(Fault::Partition {
+                at: Span::default(),
+                lasts,
+                side: vec![node],
+            }),
             kind => self.draw_settings(kind, lasts, node),
         }
     }

@@ -40,7 +40,11 @@ impl Budget {
     pub fn new(cluster: &ClusterSpec) -> Self {
         let w = cluster.w.0.resolve(Quorum::Majority, cluster.n).unwrap_or(1);
         Self {
-            lossy_nodes_max: if cluster.anti_entropy { usize::from(w) - 1 } else { 0 },
+            lossy_nodes_max: if cluster.anti_entropy {
+                usize::from(w) - 1
+            } else {
+                0
+            },
             down_max: (cluster.nodes as usize).saturating_sub(usize::from(w)),
             lossy_nodes: BTreeSet::new(),
         }
@@ -61,14 +65,23 @@ impl Budget {
         let w = of_buckets.map(resolve).fold(resolve(cluster.w), u8::min);
         let of_cluster = Self::new(cluster);
         let lossy_nodes_max = of_cluster.lossy_nodes_max.min(usize::from(w) - 1);
-        Self { lossy_nodes_max, ..of_cluster }
+        Self {
+            lossy_nodes_max,
+            ..of_cluster
+        }
     }
 
     /// Returns the budget that remains after the listed faults of `scenario`.
     pub(super) fn left_by(scenario: &Scenario) -> Self {
         let [down_max, lossy_nodes_max] = scenario.nemesis_limits().map(|limit| limit as usize);
-        let mut budget = Self { down_max, lossy_nodes_max, lossy_nodes: BTreeSet::new() };
-        budget.lossy_nodes.extend(scenario.all_faults().flat_map(lossy_nodes));
+        let mut budget = Self {
+            down_max,
+            lossy_nodes_max,
+            lossy_nodes: BTreeSet::new(),
+        };
+        budget
+            .lossy_nodes
+            .extend(scenario.all_faults().flat_map(lossy_nodes));
         budget
     }
 
@@ -85,7 +98,13 @@ impl Budget {
     /// Returns whether the data loss of `fault` is within the budget. If so, charges its nodes.
     fn affords(&mut self, fault: &Fault) -> bool {
         let nodes: BTreeSet<u32> = fault.parts().iter().flat_map(lossy_nodes).copied().collect();
-        if !matches!(fault, Fault::After { event: Trigger::Healed, .. }) {
+        if !matches!(
+            fault,
+            Fault::After {
+                event: Trigger::Healed,
+                ..
+            }
+        ) {
             return nodes.into_iter().all(|node| self.may_lose_data(node));
         }
         // The time of this fault is not known in advance, so it counts against all losses that do not wait
@@ -113,8 +132,12 @@ impl Budget {
         self.lossy_nodes_max = self.lossy_nodes_max.min(Self::of(scenario).lossy_nodes_max);
         let loses_little = scenario.fault.iter().all(|fault| self.affords(fault));
         let downtimes: Vec<(Span, Span)> = scenario.fault.iter().filter_map(Fault::downtime).collect();
-        let down_at =
-            |when: Span| downtimes.iter().filter(|(from, until)| *from <= when && when < *until).count();
+        let down_at = |when: Span| {
+            downtimes
+                .iter()
+                .filter(|(from, until)| *from <= when && when < *until)
+                .count()
+        };
         let members = scenario.cluster.nodes;
         let n = u32::from(scenario.cluster.n);
         let count = |is_counted: fn(&Fault) -> bool| {
@@ -132,7 +155,13 @@ impl Scenario {
     pub fn nemesis_limits(&self) -> [u32; 2] {
         let budget = Budget::of(self);
         let spec = self.nemesis.unwrap_or_default();
-        let usual = |limit: usize| if spec.budget == Some(false) { u32::MAX } else { limit as u32 };
+        let usual = |limit: usize| {
+            if spec.budget == Some(false) {
+                u32::MAX
+            } else {
+                limit as u32
+            }
+        };
         [
             spec.down_max.unwrap_or(usual(budget.down_max)),
             spec.losses_max.unwrap_or(usual(budget.lossy_nodes_max)),
@@ -150,7 +179,10 @@ pub(crate) fn lossy_nodes(fault: &Fault) -> &[u32] {
     /// A pseudo-node for all damaged blocks. No real node has this number.
     const ALL_BLOCKS: &[u32] = &[0];
     match fault {
-        Fault::DamageDisk { what: DiskDamage::Block, .. } => ALL_BLOCKS,
+        Fault::DamageDisk {
+            what: DiskDamage::Block,
+            ..
+        } => ALL_BLOCKS,
         Fault::WipeDisk { node, .. }
         | Fault::RestoreDisk { node, .. }
         | Fault::StartCopy { node, .. }
@@ -194,17 +226,36 @@ mod tests {
         .unwrap();
         let mut budget = Budget::new(&scenario.cluster);
         assert!(budget.may_lose_data(4) && budget.may_lose_data(2) && budget.may_lose_data(4));
-        assert!(!budget.may_lose_data(1), "W = 3 survives the loss of two nodes' data");
+        assert!(
+            !budget.may_lose_data(1),
+            "W = 3 survives the loss of two nodes' data"
+        );
         assert!(budget.may_go_down(1) && !budget.may_go_down(2));
         let at = Span::default();
         let lasts = Span::from_ms(500);
         let one_in = 1;
-        let failing = |node| Fault::WriteErrors { at, lasts, node, one_in };
-        let all_fail =
-            crate::scenario::file::Scenario { fault: (1..=5).map(failing).collect(), ..scenario.clone() };
-        assert!(all_fail.is_within_budget(), "a disk that rejects writes loses nothing");
+        let failing = |node| Fault::WriteErrors {
+            at,
+            lasts,
+            node,
+            one_in,
+        };
+        let all_fail = crate::scenario::file::Scenario {
+            fault: (1..=5).map(failing).collect(),
+            ..scenario.clone()
+        };
+        assert!(
+            all_fail.is_within_budget(),
+            "a disk that rejects writes loses nothing"
+        );
         let wipes = (1..=2).map(|node| Fault::WipeDisk { at, lasts, node }).collect();
-        let mut left = Budget::left_by(&Scenario { fault: wipes, ..scenario });
-        assert!(left.may_lose_data(2) && !left.may_lose_data(3), "the listed faults count");
+        let mut left = Budget::left_by(&Scenario {
+            fault: wipes,
+            ..scenario
+        });
+        assert!(
+            left.may_lose_data(2) && !left.may_lose_data(3),
+            "the listed faults count"
+        );
     }
 }

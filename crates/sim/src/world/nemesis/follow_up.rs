@@ -44,10 +44,15 @@ impl Nemesis {
                 | Fault::After { .. }
         );
         let nodes = fault.nodes();
-        let ([node], false) = (nodes.as_slice(), is_operator_action) else { return };
+        let ([node], false) = (nodes.as_slice(), is_operator_action) else {
+            return;
+        };
         if self.spec.follow_up.value() > 0.0 && self.stream.happens(self.spec.follow_up.chance()) {
             let downtime_ns = fault.downtime().map_or(0, |(from, until)| until.ns() - from.ns());
-            self.follow_up = Some(FollowUp { node: *node, downtime_ns });
+            self.follow_up = Some(FollowUp {
+                node: *node,
+                downtime_ns,
+            });
         }
     }
 
@@ -69,7 +74,11 @@ impl Nemesis {
         let FollowUp { node, .. } = follow_up;
         let fault = match kind {
             _ if !up.contains(&node) => Err("the node was down"),
-            FaultKind::Partition => Ok(Fault::Partition { at, lasts, side: vec![node] }),
+            FaultKind::Partition => Ok(Fault::Partition {
+                at,
+                lasts,
+                side: vec![node],
+            }),
             kind => self.fault(kind, lasts, node, down),
         };
         (kind, fault)

@@ -20,7 +20,9 @@ impl LinkFailure {
         let select = |is_affected: &dyn Fn(u32, u32) -> bool| {
             let links =
                 NodeIndex::all(nodes).flat_map(|from| NodeIndex::all(nodes).map(move |to| (from, to)));
-            links.filter(|(from, to)| from != to && is_affected(from.number(), to.number())).collect()
+            links
+                .filter(|(from, to)| from != to && is_affected(from.number(), to.number()))
+                .collect()
         };
         let between = |from: &[u32], to: &[u32]| select(&|a, b| from.contains(&a) && to.contains(&b));
         let (counter, effect, lasts, links) = match fault {
@@ -34,7 +36,9 @@ impl LinkFailure {
                 let links = select(&|a, b| pairs.contains(&[a, b]) || pairs.contains(&[b, a]));
                 (Counter::PartialPartitions, LinkFault::Cut, lasts, links)
             }
-            Fault::SlowNode { lasts, node, factor, .. } => (
+            Fault::SlowNode {
+                lasts, node, factor, ..
+            } => (
                 Counter::SlowNodes,
                 LinkFault::Slow(*factor),
                 lasts,
@@ -43,20 +47,43 @@ impl LinkFailure {
             Fault::OneWay { lasts, from, to, .. } => {
                 (Counter::OneWayCuts, LinkFault::Cut, lasts, between(from, to))
             }
-            Fault::DropAcks { lasts, from, to, .. } => {
-                (Counter::AckDrops, LinkFault::AcksDropped, lasts, between(from, to))
-            }
-            Fault::LateLink { lasts, from, to, percent, by, .. } => (
-                Counter::LateLinks,
-                LinkFault::Late { percent: *percent, by_ns: by.ns() },
+            Fault::DropAcks { lasts, from, to, .. } => (
+                Counter::AckDrops,
+                LinkFault::AcksDropped,
                 lasts,
                 between(from, to),
             ),
-            Fault::NarrowLink { lasts, from, to, kib, .. } => {
-                (Counter::NarrowLinks, LinkFault::Narrow(*kib), lasts, between(from, to))
-            }
+            Fault::LateLink {
+                lasts,
+                from,
+                to,
+                percent,
+                by,
+                ..
+            } => (
+                Counter::LateLinks,
+                LinkFault::Late {
+                    percent: *percent,
+                    by_ns: by.ns(),
+                },
+                lasts,
+                between(from, to),
+            ),
+            Fault::NarrowLink {
+                lasts, from, to, kib, ..
+            } => (
+                Counter::NarrowLinks,
+                LinkFault::Narrow(*kib),
+                lasts,
+                between(from, to),
+            ),
             _ => return None,
         };
-        Some(Self { counter, effect, lasts_ns: lasts.ns(), links })
+        Some(Self {
+            counter,
+            effect,
+            lasts_ns: lasts.ns(),
+            links,
+        })
     }
 }

@@ -80,7 +80,11 @@ impl Links {
         limits.charges_whole_values = scenario.bug() == Some(PlantedBug::DeltasFillQueue);
         scenario.has_connections().then(|| Self {
             limits,
-            version: if blocks { promised.min(DELTAS_VERSION) } else { promised },
+            version: if blocks {
+                promised.min(DELTAS_VERSION)
+            } else {
+                promised
+            },
             has_chunks: promised >= CHUNKS_VERSION,
             by_ends: BTreeMap::new(),
         })
@@ -88,7 +92,9 @@ impl Links {
 
     /// Returns each message that is in a queue or a connection, with its sender and its receiver.
     pub fn messages(&self) -> impl Iterator<Item = (Ends, &Message)> {
-        self.by_ends.values().flat_map(|link| link.tracked().map(|tracked| (link.ends, &tracked.message)))
+        self.by_ends
+            .values()
+            .flat_map(|link| link.tracked().map(|tracked| (link.ends, &tracked.message)))
     }
 }
 
@@ -102,7 +108,10 @@ impl Link {
     }
 
     pub(crate) fn tracked(&self) -> impl Iterator<Item = &Tracked> {
-        self.connection.iter().flat_map(|connection| &connection.written).chain(self.queued.values())
+        self.connection
+            .iter()
+            .flat_map(|connection| &connection.written)
+            .chain(self.queued.values())
     }
 }
 
@@ -154,11 +163,15 @@ impl Pipe {
         let total = bytes.len() as u64;
         self.bytes += total;
         let begins_ns = now_ns + segment.queued_ns + segment.latency_ns;
-        let pieces = (total / PACKET_BYTES).min(segment.transmission_ns / PIECE_NS).max(1);
+        let pieces = (total / PACKET_BYTES)
+            .min(segment.transmission_ns / PIECE_NS)
+            .max(1);
         for piece in 1..=pieces {
             let length = bytes.len() / (pieces - piece + 1) as usize;
-            self.segments
-                .push_back((begins_ns + segment.transmission_ns * piece / pieces, bytes.split_to(length)));
+            self.segments.push_back((
+                begins_ns + segment.transmission_ns * piece / pieces,
+                bytes.split_to(length),
+            ));
         }
     }
 

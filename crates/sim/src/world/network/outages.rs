@@ -36,20 +36,33 @@ pub struct LinkOutages {
 
 impl LinkOutages {
     pub fn begin(&mut self, now_ns: u64, link: (NodeIndex, NodeIndex), fault: LinkFault) {
-        let outage = LinkOutage { link, fault: Some(fault), from_ns: now_ns, until_ns: u64::MAX };
+        let outage = LinkOutage {
+            link,
+            fault: Some(fault),
+            from_ns: now_ns,
+            until_ns: u64::MAX,
+        };
         self.lasting.entry(link).or_default().push(outage);
     }
 
     pub fn end(&mut self, now_ns: u64, link: (NodeIndex, NodeIndex), fault: LinkFault) {
-        let Some(lasting) = self.lasting.get_mut(&link) else { return };
+        let Some(lasting) = self.lasting.get_mut(&link) else {
+            return;
+        };
         if let Some(index) = lasting.iter().position(|outage| outage.fault == Some(fault)) {
-            self.ended.push(LinkOutage { until_ns: now_ns, ..lasting.remove(index) });
+            self.ended.push(LinkOutage {
+                until_ns: now_ns,
+                ..lasting.remove(index)
+            });
         }
     }
 
     pub fn end_all(&mut self, now_ns: u64) {
         let lasting = std::mem::take(&mut self.lasting).into_values().flatten();
-        self.ended.extend(lasting.map(|outage| LinkOutage { until_ns: now_ns, ..outage }));
+        self.ended.extend(lasting.map(|outage| LinkOutage {
+            until_ns: now_ns,
+            ..outage
+        }));
     }
 
     /// Records the latency of a message. `takes_ns` is `None` if it was randomly lost.
@@ -69,12 +82,20 @@ impl LinkOutages {
     /// Records a single message that was lost or late.
     pub fn on_disruption(&mut self, link: (NodeIndex, NodeIndex), period: Range<u64>) {
         self.last_disruption_ns = self.last_disruption_ns.max(Some(period.end));
-        self.ended.push(LinkOutage { link, fault: None, from_ns: period.start, until_ns: period.end });
+        self.ended.push(LinkOutage {
+            link,
+            fault: None,
+            from_ns: period.start,
+            until_ns: period.end,
+        });
     }
 
     /// Records that the messages sent between two nodes until `until_ns` may be late or lost.
     pub fn hinder(&mut self, (from, to): (NodeIndex, NodeIndex), until_ns: u64) {
-        let known_ns = self.hindered_until_ns.entry((from.min(to), from.max(to))).or_default();
+        let known_ns = self
+            .hindered_until_ns
+            .entry((from.min(to), from.max(to)))
+            .or_default();
         *known_ns = until_ns.max(*known_ns);
     }
 

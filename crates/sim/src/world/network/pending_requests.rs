@@ -16,7 +16,11 @@ pub struct PendingRequests<T> {
 
 impl<T> Default for PendingRequests<T> {
     fn default() -> Self {
-        Self { rotated_ns: 0, recent: Lookup::default(), old: Lookup::default() }
+        Self {
+            rotated_ns: 0,
+            recent: Lookup::default(),
+            old: Lookup::default(),
+        }
     }
 }
 
@@ -33,11 +37,16 @@ impl<T: Copy> PendingRequests<T> {
 
     /// Returns the value for the request that `from` sent to `to`, keeping it for later replies.
     pub fn get(&self, (from, to): (NodeIndex, NodeIndex), op: OpId) -> Option<T> {
-        self.recent.get(&(from, to, op)).or_else(|| self.old.get(&(from, to, op))).copied()
+        self.recent
+            .get(&(from, to, op))
+            .or_else(|| self.old.get(&(from, to, op)))
+            .copied()
     }
 
     pub fn remove(&mut self, (from, to): (NodeIndex, NodeIndex), op: OpId) -> Option<T> {
-        self.recent.remove(&(from, to, op)).or_else(|| self.old.remove(&(from, to, op)))
+        self.recent
+            .remove(&(from, to, op))
+            .or_else(|| self.old.remove(&(from, to, op)))
     }
 }
 
@@ -55,15 +64,25 @@ mod tests {
         let mut requests = PendingRequests::default();
         let mut seeds = EventSeeds::new(Streams::new(1));
         let mut send = |requests: &mut PendingRequests<EventSeed>, at_s: u64| {
-            let seed = seeds.seed(at_s * 1_000_000_000, EventPlace::Request { node: B }, Subject::NONE);
+            let seed = seeds.seed(
+                at_s * 1_000_000_000,
+                EventPlace::Request { node: B },
+                Subject::NONE,
+            );
             requests.add(at_s * 1_000_000_000, (A, B), OpId(at_s), seed);
             seed
         };
         let first = send(&mut requests, 1);
         let second = send(&mut requests, 12);
-        assert_eq!((requests.get((A, B), OpId(1)), requests.get((B, A), OpId(1))), (Some(first), None));
+        assert_eq!(
+            (requests.get((A, B), OpId(1)), requests.get((B, A), OpId(1))),
+            (Some(first), None)
+        );
         send(&mut requests, 23);
-        assert_eq!((requests.get((A, B), OpId(1)), requests.remove((A, B), OpId(12))), (None, Some(second)));
+        assert_eq!(
+            (requests.get((A, B), OpId(1)), requests.remove((A, B), OpId(12))),
+            (None, Some(second))
+        );
         assert_eq!(requests.remove((A, B), OpId(12)), None);
     }
 }

@@ -53,7 +53,12 @@ impl Network {
             self.outages.hinder(ends, now_ns + latency_ns);
         }
         if self.is_healed {
-            return Segment { queued_ns: 0, transmission_ns: 0, latency_ns, is_reset: false };
+            return Segment {
+                queued_ns: 0,
+                transmission_ns: 0,
+                latency_ns,
+                is_reset: false,
+            };
         }
         let draw = draws.unit();
         let faults = self.faults_of(ends);
@@ -61,8 +66,11 @@ impl Network {
         let latency_ns = latency_ns.saturating_mul(slowness)
             + faults.iter().map(|fault| fault.lateness(draw)).sum::<u64>();
         let is_faulty = !faults.is_empty();
-        let late_by = if is_late { self.spec.reordering_delay.sample(&mut draws) } else { 0 }
-            + u64::from(is_lost) * RETRANSMISSION_NS;
+        let late_by = if is_late {
+            self.spec.reordering_delay.sample(&mut draws)
+        } else {
+            0
+        } + u64::from(is_lost) * RETRANSMISSION_NS;
         self.delayed += u64::from(late_by > 0);
         // A late segment blocks all later ones.
         if is_faulty || late_by > self.outages.late_ns {
@@ -72,8 +80,12 @@ impl Network {
         if is_faulty || is_reset || latency_ns + late_by > self.on_time_ns(ends) {
             self.outages.hinder(ends, now_ns + latency_ns + late_by);
         }
-        let mut segment =
-            Segment { queued_ns: 0, transmission_ns: 0, latency_ns: latency_ns + late_by, is_reset };
+        let mut segment = Segment {
+            queued_ns: 0,
+            transmission_ns: 0,
+            latency_ns: latency_ns + late_by,
+            is_reset,
+        };
         if let Some(kib) = self.bandwidth_kib(ends) {
             segment.queued_ns = self.transmit(now_ns, ends, 0, kib);
             segment.transmission_ns = self.transmit(now_ns, ends, bytes, kib) - segment.queued_ns;
@@ -83,7 +95,15 @@ impl Network {
 
     pub fn draws_of_link(&mut self, now_ns: u64, (from, to): Ends) -> Draws {
         self.event_seeds
-            .seed(now_ns, EventPlace::Link { from, to, kind: SEGMENT_KIND }, Subject::NONE)
+            .seed(
+                now_ns,
+                EventPlace::Link {
+                    from,
+                    to,
+                    kind: SEGMENT_KIND,
+                },
+                Subject::NONE,
+            )
             .draws()
     }
 
@@ -115,7 +135,9 @@ impl Network {
     /// Gives the ideal link the values of a client's request, once for a read and once for a write.
     pub fn note_demand(&mut self, now_ns: u64, value_bytes: u64) {
         let bytes = 2 * (value_bytes + REQUEST_BYTES);
-        let takes_ns = (bytes * 1_000_000_000).checked_div(self.spec.bandwidth_kib * 1_024).unwrap_or(0);
+        let takes_ns = (bytes * 1_000_000_000)
+            .checked_div(self.spec.bandwidth_kib * 1_024)
+            .unwrap_or(0);
         self.ideal_free_ns = self.ideal_free_ns.max(now_ns) + takes_ns;
         if self.ideal_free_ns > now_ns + self.outages.late_ns {
             self.strained_until_ns = self.strained_until_ns.max(Some(self.ideal_free_ns));
@@ -141,10 +163,15 @@ impl Network {
     /// Counts a late or lost message as an outage, unless the link has only itself to blame. Returns whether
     /// it counts.
     fn excuse(&mut self, ends: Ends, period: Range<u64>, faults_ns: Option<u64>) -> bool {
-        let cause_ns = faults_ns.max(self.strained_until_ns).max(self.outages.hindered_until_ns(ends));
+        let cause_ns = faults_ns
+            .max(self.strained_until_ns)
+            .max(self.outages.hindered_until_ns(ends));
         let drained_ns = cause_ns.map(|ns| ns.saturating_add(self.drain_ns));
-        let Some(drained_ns) = drained_ns.filter(|ns| *ns >= period.start) else { return false };
-        self.outages.on_disruption(ends, period.start..period.end.min(drained_ns));
+        let Some(drained_ns) = drained_ns.filter(|ns| *ns >= period.start) else {
+            return false;
+        };
+        self.outages
+            .on_disruption(ends, period.start..period.end.min(drained_ns));
         true
     }
 

@@ -32,11 +32,17 @@ impl Names {
             return None;
         }
         let latest = self.latest(base_name(&self.of(node)));
-        self.0.iter().find(|(heir, name)| **heir != node && **name == latest).map(|(heir, _)| *heir)
+        self.0
+            .iter()
+            .find(|(heir, name)| **heir != node && **name == latest)
+            .map(|(heir, _)| *heir)
     }
 
     pub fn pass_on(&mut self, gone: NodeIndex, heir: NodeIndex) {
-        self.0.insert(heir, next_name(&self.of(gone), |candidate| self.is_known(candidate)));
+        self.0.insert(
+            heir,
+            next_name(&self.of(gone), |candidate| self.is_known(candidate)),
+        );
     }
 
     /// Returns the node that receives a message that `from` addressed to `called`. A real node rejects a
@@ -45,6 +51,9 @@ impl Names {
         let takes = |heir: &NodeIndex| {
             Callee::of(&self.of(called), &self.of(*heir)).is_some_and(|callee| callee.accepts(message))
         };
-        self.heir(called).filter(|heir| *heir != from).filter(takes).unwrap_or(called)
+        self.heir(called)
+            .filter(|heir| *heir != from)
+            .filter(takes)
+            .unwrap_or(called)
     }
 }

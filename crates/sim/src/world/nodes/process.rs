@@ -78,8 +78,10 @@ impl Process {
             starts: 0,
             node: None,
             exists: node.index() < scenario.cluster.nodes,
-            disk: Disk::new(StoreId(store_ids.bits()), scenario.cluster.partitions)
-                .with_limits(Limits::of(&scenario.disk, scenario.further.cluster.record_limits())),
+            disk: Disk::new(StoreId(store_ids.bits()), scenario.cluster.partitions).with_limits(Limits::of(
+                &scenario.disk,
+                scenario.further.cluster.record_limits(),
+            )),
             clock: Clock {
                 offset_us: clock.between(0, 2 * offset_max) as i64 - offset_max as i64,
                 drift_ppb: clock.between(0, 2 * drift_max) as i64 - drift_max as i64,
@@ -125,7 +127,9 @@ impl Process {
     }
 
     pub fn is_gone(&self) -> bool {
-        let own = self.status().and_then(|status| status.cluster().status(status.node()));
+        let own = self
+            .status()
+            .and_then(|status| status.cluster().status(status.node()));
         !self.exists || own.is_some_and(MemberStatus::is_gone)
     }
 
@@ -133,7 +137,8 @@ impl Process {
     /// copy.
     pub fn takes_part(&self, now_ns: u64) -> bool {
         let now = self.clock.read(now_ns).monotonic;
-        self.status().is_some_and(|status| status.held_back(now).is_none())
+        self.status()
+            .is_some_and(|status| status.held_back(now).is_none())
     }
 
     /// Returns the time since which the process has run without pauses, disk errors or disk stalls.
@@ -169,7 +174,11 @@ impl Process {
 
     /// Removes an update from the queue, if at least `ahead` others precede it.
     pub(crate) fn take_update(&mut self, ticket: Ticket, ahead: usize) -> Option<Ticket> {
-        let index = self.queued_updates.binary_search(&ticket).ok().filter(|index| *index >= ahead)?;
+        let index = self
+            .queued_updates
+            .binary_search(&ticket)
+            .ok()
+            .filter(|index| *index >= ahead)?;
         self.queued_updates.remove(index)
     }
 
@@ -187,19 +196,29 @@ impl Process {
 /// Returns the settings of the first node. The others differ only in their ID.
 pub(crate) fn config(scenario: &Scenario, ring: Ring) -> NodeConfig {
     let FurtherClusterKeys {
-        fallbacks_fill_reads, storage_wait_max, tombstone_retention, founding_wait, ..
+        fallbacks_fill_reads,
+        storage_wait_max,
+        tombstone_retention,
+        founding_wait,
+        ..
     } = scenario.further.cluster;
     let mut config = NodeConfig::from(base_config(scenario, ring));
     config.fallbacks_fill_reads = fallbacks_fill_reads.unwrap_or(config.fallbacks_fill_reads);
-    config.request_memory_max =
-        scenario.further.cluster.puts_remembered_max.unwrap_or(config.request_memory_max);
+    config.request_memory_max = scenario
+        .further
+        .cluster
+        .puts_remembered_max
+        .unwrap_or(config.request_memory_max);
     config.founding_wait = founding_wait.map_or(config.founding_wait, Span::duration);
     if let Some(wait) = storage_wait_max {
         config.storage_wait_max = (!wait.is_zero()).then(|| wait.duration());
     }
-    config.storage_wait_max.take_if(|_| scenario.further.bug == Some(PlantedBug::OverloadFeedsItself));
-    config.tombstone_retention =
-        tombstone_retention.filter(|retention| !retention.is_zero()).map(Span::duration);
+    config
+        .storage_wait_max
+        .take_if(|_| scenario.further.bug == Some(PlantedBug::OverloadFeedsItself));
+    config.tombstone_retention = tombstone_retention
+        .filter(|retention| !retention.is_zero())
+        .map(Span::duration);
     config.keeps_inventory = scenario.further.cluster.keeps_inventory.unwrap_or(false);
     config.set_reap_limits(scenario.further.cluster.reap_limits());
     if let Some(chance) = scenario.further.cluster.read_repair_chance {
@@ -290,13 +309,27 @@ mod tests {
     fn further_keys_replace_the_defaults_of_a_node() {
         let scenario = crate::search::swarm::scenario(0);
         let with = |keys: &str| {
-            let further =
-                FurtherKeys { cluster: cartwheel_toml::parse(keys).unwrap(), ..FurtherKeys::default() };
-            config(&Scenario { further, ..scenario.clone() }, scenario.first_ring().unwrap())
+            let further = FurtherKeys {
+                cluster: cartwheel_toml::parse(keys).unwrap(),
+                ..FurtherKeys::default()
+            };
+            config(
+                &Scenario {
+                    further,
+                    ..scenario.clone()
+                },
+                scenario.first_ring().unwrap(),
+            )
         };
         assert!(with("").fallbacks_fill_reads && !with("fallbacks_fill_reads = false").fallbacks_fill_reads);
-        assert_eq!(with("").storage_wait_max, NodeConfig::from(with("").base).storage_wait_max);
-        assert_eq!(with("storage_wait_max = '7ms'").storage_wait_max, Some(Span::from_ms(7).duration()));
+        assert_eq!(
+            with("").storage_wait_max,
+            NodeConfig::from(with("").base).storage_wait_max
+        );
+        assert_eq!(
+            with("storage_wait_max = '7ms'").storage_wait_max,
+            Some(Span::from_ms(7).duration())
+        );
         assert_eq!(with("storage_wait_max = '0s'").storage_wait_max, None);
     }
 }

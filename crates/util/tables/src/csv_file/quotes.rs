@@ -17,7 +17,12 @@ pub struct Quotes {
 
 impl Quotes {
     pub fn new(separator: u8) -> Self {
-        Self { separator, state: State::CellStart, offset: 0, strays: Vec::new() }
+        Self {
+            separator,
+            state: State::CellStart,
+            offset: 0,
+            strays: Vec::new(),
+        }
     }
 
     pub fn scan(&mut self, bytes: &[u8]) {

@@ -83,9 +83,23 @@ impl Reader {
             reader.read_record()?;
         }
         let mut names: Vec<String> = reader.fields().map(|name| name.trim().to_owned()).collect();
-        names.truncate(names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1));
-        let is_padded = reader.fields().take(names.len()).skip(1).all(|name| name.starts_with(' '));
-        Ok(Self { rows_above_header, names, is_padded, ..reader })
+        names.truncate(
+            names
+                .iter()
+                .rposition(|name| !name.is_empty())
+                .map_or(0, |last| last + 1),
+        );
+        let is_padded = reader
+            .fields()
+            .take(names.len())
+            .skip(1)
+            .all(|name| name.starts_with(' '));
+        Ok(Self {
+            rows_above_header,
+            names,
+            is_padded,
+            ..reader
+        })
     }
 
     pub fn advance(&mut self) -> Result<bool, String> {
@@ -95,7 +109,10 @@ impl Reader {
                 continue;
             }
             if cells > self.names.len()
-                && self.fields().skip(self.names.len()).any(|cell| !cell.trim().is_empty())
+                && self
+                    .fields()
+                    .skip(self.names.len())
+                    .any(|cell| !cell.trim().is_empty())
             {
                 let columns = self.names.len();
                 let separator = char::from(self.separator);
@@ -110,13 +127,20 @@ impl Reader {
     }
 
     pub fn field(&self, column: usize) -> &str {
-        let field = self.record.as_ref().and_then(|record| record.get(column)).unwrap_or_default();
+        let field = self
+            .record
+            .as_ref()
+            .and_then(|record| record.get(column))
+            .unwrap_or_default();
         if !self.is_padded {
             return field;
         }
         // The parser does not recognize a quote after a space.
         let field = field.trim_matches(' ');
-        field.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(field)
+        field
+            .strip_prefix('"')
+            .and_then(|rest| rest.strip_suffix('"'))
+            .unwrap_or(field)
     }
 
     pub fn set_row_bytes_max(&mut self, bytes: usize) {
@@ -138,9 +162,16 @@ impl Reader {
     /// Reads the next record that has a non-blank cell.
     fn read_record(&mut self) -> Result<bool, String> {
         loop {
-            let mut bytes = self.record.take().map_or_else(ByteRecord::new, StringRecord::into_byte_record);
+            let mut bytes = self
+                .record
+                .take()
+                .map_or_else(ByteRecord::new, StringRecord::into_byte_record);
             self.csv.get_mut().begin_row();
-            if !self.csv.read_byte_record(&mut bytes).map_err(|error| error.to_string())? {
+            if !self
+                .csv
+                .read_byte_record(&mut bytes)
+                .map_err(|error| error.to_string())?
+            {
                 return Ok(false);
             }
             // A record's position includes the empty lines before it, so count back from its end instead.
@@ -148,7 +179,9 @@ impl Reader {
             self.line = self.csv.position().line() - inner_line_feeds as u64;
             if self.csv.get_ref().is_exhausted {
                 let limit = self.csv.get_ref().row_bytes_max;
-                return Err(format!("a quote is not closed, or the row has more than {limit} bytes"));
+                return Err(format!(
+                    "a quote is not closed, or the row has more than {limit} bytes"
+                ));
             }
             let end = self.bytes_read();
             self.has_stray_quote = self.csv.get_mut().quotes.take_strays_before(end);

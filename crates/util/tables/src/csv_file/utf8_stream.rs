@@ -59,12 +59,22 @@ impl Utf8Stream {
         const CHUNK_BYTES: u64 = 8 << 10;
         self.converted.clear();
         self.position = 0;
-        if self.file.by_ref().take(CHUNK_BYTES).read_to_end(&mut self.converted)? == 0 {
+        if self
+            .file
+            .by_ref()
+            .take(CHUNK_BYTES)
+            .read_to_end(&mut self.converted)?
+            == 0
+        {
             self.converted.push(b'\n');
             self.has_last_line_feed = true;
         } else if let Some(unit_of) = self.unit_of {
             // The two units of a surrogate pair must be decoded together.
-            if self.converted.last_chunk().is_some_and(|last| (0xd800..0xdc00).contains(&unit_of(*last))) {
+            if self
+                .converted
+                .last_chunk()
+                .is_some_and(|last| (0xd800..0xdc00).contains(&unit_of(*last)))
+            {
                 self.file.by_ref().take(2).read_to_end(&mut self.converted)?;
             }
             let units = Vec::from_iter(self.converted.as_chunks().0.iter().copied().map(unit_of));

@@ -19,7 +19,11 @@ const DURATION_TAG: u8 = 18;
 pub fn duration_unit_ns(schema: &str, column: usize) -> Option<i128> {
     let bytes = base64::engine::general_purpose::STANDARD.decode(schema).ok()?;
     // A marker and a length can precede the message.
-    let buffer = Buffer(bytes.strip_prefix(&[0xff; 4]).map_or(Some(&bytes[..]), |rest| rest.get(4..))?);
+    let buffer = Buffer(
+        bytes
+            .strip_prefix(&[0xff; 4])
+            .map_or(Some(&bytes[..]), |rest| rest.get(4..))?,
+    );
     let schema = buffer.follow(buffer.member(buffer.follow(0)?, MESSAGE_HEADER)?)?;
     let fields = buffer.follow(buffer.member(schema, SCHEMA_FIELDS)?)?;
     let field = buffer.follow(fields + 4 + 4 * column)?;
@@ -28,7 +32,9 @@ pub fn duration_unit_ns(schema: &str, column: usize) -> Option<i128> {
     }
     let duration = buffer.follow(buffer.member(field, FIELD_TYPE)?)?;
     // The default unit, milliseconds, is not stored.
-    let unit = buffer.member(duration, DURATION_UNIT).map_or(Some(1), |position| buffer.short(position))?;
+    let unit = buffer
+        .member(duration, DURATION_UNIT)
+        .map_or(Some(1), |position| buffer.short(position))?;
     [1_000_000_000, 1_000_000, 1_000, 1].get(unit).copied()
 }
 

@@ -46,28 +46,38 @@ impl Meaning {
             TimeUnit::MICROS => 1_000,
             TimeUnit::NANOS => 1,
         };
-        Some(match (column.logical_type_ref(), column.converted_type(), column.physical_type()) {
-            (Some(LogicalType::Unknown), ..) => Self::Null,
-            (Some(LogicalType::Uuid), ..) => Self::Uuid,
-            (Some(LogicalType::Timestamp(timestamp)), ..) => {
-                Self::Timestamp { unit_ns: in_ns(&timestamp.unit) }
-            }
-            (Some(LogicalType::Time(time)), ..) => Self::Duration { unit_ns: in_ns(&time.unit) },
-            (_, Converted::TIMESTAMP_MILLIS, _) => Self::Timestamp { unit_ns: 1_000_000 },
-            (_, Converted::TIMESTAMP_MICROS, _) => Self::Timestamp { unit_ns: 1_000 },
-            (_, Converted::TIME_MILLIS, _) => Self::Duration { unit_ns: 1_000_000 },
-            (_, Converted::TIME_MICROS, _) => Self::Duration { unit_ns: 1_000 },
-            (_, Converted::DATE, _) => Self::Timestamp { unit_ns: DAY_NS },
-            (_, Converted::DECIMAL, _) => Self::Decimal { scale: column.type_scale() },
-            (_, Converted::UINT_32, _) => Self::Unsigned { bits: 32 },
-            (_, Converted::UINT_64, _) => Self::Unsigned { bits: 64 },
-            (.., Type::BOOLEAN) => Self::Bool,
-            (.., Type::INT32 | Type::INT64) => Self::Signed,
-            (.., Type::INT96) => Self::Timestamp { unit_ns: 1 },
-            (.., Type::FLOAT | Type::DOUBLE) => Self::Float,
-            (.., Type::BYTE_ARRAY) => Self::Text,
-            (.., Type::FIXED_LEN_BYTE_ARRAY) => return None,
-        })
+        Some(
+            match (
+                column.logical_type_ref(),
+                column.converted_type(),
+                column.physical_type(),
+            ) {
+                (Some(LogicalType::Unknown), ..) => Self::Null,
+                (Some(LogicalType::Uuid), ..) => Self::Uuid,
+                (Some(LogicalType::Timestamp(timestamp)), ..) => Self::Timestamp {
+                    unit_ns: in_ns(&timestamp.unit),
+                },
+                (Some(LogicalType::Time(time)), ..) => Self::Duration {
+                    unit_ns: in_ns(&time.unit),
+                },
+                (_, Converted::TIMESTAMP_MILLIS, _) => Self::Timestamp { unit_ns: 1_000_000 },
+                (_, Converted::TIMESTAMP_MICROS, _) => Self::Timestamp { unit_ns: 1_000 },
+                (_, Converted::TIME_MILLIS, _) => Self::Duration { unit_ns: 1_000_000 },
+                (_, Converted::TIME_MICROS, _) => Self::Duration { unit_ns: 1_000 },
+                (_, Converted::DATE, _) => Self::Timestamp { unit_ns: DAY_NS },
+                (_, Converted::DECIMAL, _) => Self::Decimal {
+                    scale: column.type_scale(),
+                },
+                (_, Converted::UINT_32, _) => Self::Unsigned { bits: 32 },
+                (_, Converted::UINT_64, _) => Self::Unsigned { bits: 64 },
+                (.., Type::BOOLEAN) => Self::Bool,
+                (.., Type::INT32 | Type::INT64) => Self::Signed,
+                (.., Type::INT96) => Self::Timestamp { unit_ns: 1 },
+                (.., Type::FLOAT | Type::DOUBLE) => Self::Float,
+                (.., Type::BYTE_ARRAY) => Self::Text,
+                (.., Type::FIXED_LEN_BYTE_ARRAY) => return None,
+            },
+        )
     }
 
     pub const fn kind(self) -> Option<Kind> {
@@ -96,7 +106,9 @@ impl Meaning {
             Self::Decimal { .. } => self.of_integer(big_endian(-i128::from(bytes.first() >= Some(&0x80)))),
             Self::Uuid => {
                 let mut text = format!("{:032x}", big_endian(0));
-                [8, 13, 18, 23].into_iter().for_each(|index| text.insert(index, '-'));
+                [8, 13, 18, 23]
+                    .into_iter()
+                    .for_each(|index| text.insert(index, '-'));
                 Stored::Text(text)
             }
             // Escaping keeps distinct binary keys distinct.
@@ -124,7 +136,12 @@ pub struct Cursor {
 
 impl Cursor {
     pub const fn new(reader: ColumnReader, meaning: Meaning) -> Self {
-        Self { reader, meaning, batch: Vec::new(), next: 0 }
+        Self {
+            reader,
+            meaning,
+            batch: Vec::new(),
+            next: 0,
+        }
     }
 
     pub fn advance(&mut self) -> Result<(), ParquetError> {
@@ -133,7 +150,9 @@ impl Cursor {
             self.next = 0;
         }
         if self.batch.is_empty() {
-            return Err(ParquetError::EOF("a column has fewer values than its row group has rows".into()));
+            return Err(ParquetError::EOF(
+                "a column has fewer values than its row group has rows".into(),
+            ));
         }
         self.next += 1;
         Ok(())
@@ -150,8 +169,13 @@ impl Cursor {
 
     fn read_batch(&mut self) -> Result<Vec<Stored>, ParquetError> {
         let meaning = self.meaning;
-        let float =
-            |float: f64| Stored::Plain(if float.is_nan() { Value::Null } else { Value::Float(float) });
+        let float = |float: f64| {
+            Stored::Plain(if float.is_nan() {
+                Value::Null
+            } else {
+                Value::Float(float)
+            })
+        };
         match &mut self.reader {
             ColumnReader::BoolColumnReader(reader) => read(reader, |value| Stored::Plain(Value::Bool(value))),
             ColumnReader::Int32ColumnReader(reader) => read(reader, |value| meaning.of_integer(value.into())),
@@ -160,9 +184,9 @@ impl Cursor {
                 read(reader, |value| meaning.of_integer(value.to_nanos().into()))
             }
             // Convert through decimal digits, so that 0.1 stays 0.1.
-            ColumnReader::FloatColumnReader(reader) => {
-                read(reader, |value| float(value.to_string().parse().unwrap_or(f64::NAN)))
-            }
+            ColumnReader::FloatColumnReader(reader) => read(reader, |value| {
+                float(value.to_string().parse().unwrap_or(f64::NAN))
+            }),
             ColumnReader::DoubleColumnReader(reader) => read(reader, float),
             ColumnReader::ByteArrayColumnReader(reader) => read(reader, |bytes| {
                 if meaning == Meaning::Text && bytes.as_utf8().is_ok() {
@@ -187,6 +211,14 @@ fn read<T: DataType>(
     let (rows, ..) = reader.read_records(BATCH_ROWS, Some(&mut levels), None, &mut values)?;
     let mut values = values.into_iter().map(store);
     // A non-nullable column has no definition levels.
-    let present = (0..rows).map(|row| if levels.get(row) == Some(&0) { None } else { values.next() });
-    Ok(present.map(|value| value.unwrap_or(Stored::Plain(Value::Null))).collect())
+    let present = (0..rows).map(|row| {
+        if levels.get(row) == Some(&0) {
+            None
+        } else {
+            values.next()
+        }
+    });
+    Ok(present
+        .map(|value| value.unwrap_or(Stored::Plain(Value::Null)))
+        .collect())
 }

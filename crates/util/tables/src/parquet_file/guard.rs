@@ -52,9 +52,12 @@ pub fn open(mut file: File) -> Result<SerializedFileReader<File>, ParquetError> 
 /// footer is left to the library.
 fn schema_elements(file: &mut File) -> Option<u64> {
     let mut length = [0; 4];
-    file.seek(SeekFrom::End(-8)).and_then(|_| file.read_exact(&mut length)).ok()?;
+    file.seek(SeekFrom::End(-8))
+        .and_then(|_| file.read_exact(&mut length))
+        .ok()?;
     let mut footer = Vec::new();
-    file.seek(SeekFrom::End(-8 - i64::from(u32::from_le_bytes(length)))).ok()?;
+    file.seek(SeekFrom::End(-8 - i64::from(u32::from_le_bytes(length))))
+        .ok()?;
     file.take(32).read_to_end(&mut footer).ok()?;
     // In Thrift's compact protocol, 0x15 introduces the integer in field 1, and 0x19 the list in field 2.
     let (_, rest) = varint(footer.strip_prefix(&[0x15])?)?;
@@ -66,5 +69,11 @@ fn schema_elements(file: &mut File) -> Option<u64> {
 
 fn varint(bytes: &[u8]) -> Option<(u64, &[u8])> {
     let (digits, rest) = bytes.split_at(bytes.iter().take(9).position(|byte| *byte < 0x80)? + 1);
-    Some((digits.iter().rev().fold(0, |number, byte| number << 7 | u64::from(byte & 0x7f)), rest))
+    Some((
+        digits
+            .iter()
+            .rev()
+            .fold(0, |number, byte| number << 7 | u64::from(byte & 0x7f)),
+        rest,
+    ))
 }

@@ -57,13 +57,18 @@ impl Reader {
             row: 0,
         };
         reader.range_index = reader.find_range_index();
-        reader.names.extend(reader.range_index.as_ref().map(|index| index.name.clone()));
+        reader
+            .names
+            .extend(reader.range_index.as_ref().map(|index| index.name.clone()));
         Ok(reader)
     }
 
     pub fn metadata(&self) -> Metadata {
-        let ours = self.key_values().filter(|pair| pair.key.starts_with("cartwheel."));
-        ours.map(|pair| (pair.key.clone(), pair.value.clone().unwrap_or_default())).collect()
+        let ours = self
+            .key_values()
+            .filter(|pair| pair.key.starts_with("cartwheel."));
+        ours.map(|pair| (pair.key.clone(), pair.value.clone().unwrap_or_default()))
+            .collect()
     }
 
     pub fn kind(&self, column: usize) -> Option<Kind> {
@@ -80,7 +85,10 @@ impl Reader {
                 )
             })?;
             for group in self.file.metadata().row_groups() {
-                let codec = group.columns().get(selected.leaf).map(|chunk| chunk.compression_codec());
+                let codec = group
+                    .columns()
+                    .get(selected.leaf)
+                    .map(|chunk| chunk.compression_codec());
                 if let Some(codec @ (CompressionCodec::BROTLI | CompressionCodec::LZO)) = codec {
                     let codec = format!("{codec:?}").to_lowercase();
                     return Err(format!(
@@ -110,7 +118,12 @@ impl Reader {
             }
             self.rows_left_in_group -= 1;
             self.cursors.iter_mut().flatten().try_for_each(Cursor::advance)?;
-            if self.cursors.iter().flatten().any(|cursor| cursor.value() != Value::Null) {
+            if self
+                .cursors
+                .iter()
+                .flatten()
+                .any(|cursor| cursor.value() != Value::Null)
+            {
                 return Ok(true);
             }
         }
@@ -129,21 +142,38 @@ impl Reader {
     /// Another program may have removed rows but kept the metadata, so the range's length must match the row
     /// count.
     fn find_range_index(&self) -> Option<RangeIndex> {
-        let pandas = self.key_values().find(|pair| pair.key == "pandas")?.value.as_ref()?;
-        let index =
-            serde_json::from_str::<serde_json::Value>(pandas).ok()?.pointer_mut("/index_columns/0")?.take();
-        let name = index["name"].as_str().filter(|name| self.names.iter().all(|other| other != name))?;
+        let pandas = self
+            .key_values()
+            .find(|pair| pair.key == "pandas")?
+            .value
+            .as_ref()?;
+        let index = serde_json::from_str::<serde_json::Value>(pandas)
+            .ok()?
+            .pointer_mut("/index_columns/0")?
+            .take();
+        let name = index["name"]
+            .as_str()
+            .filter(|name| self.names.iter().all(|other| other != name))?;
         let start = index["start"].as_i64()?;
         let stop = index["stop"].as_i64()?;
         let step = index["step"].as_i64()?;
         let rows = stop.abs_diff(start).div_ceil(step.unsigned_abs().max(1));
         let covers_all_rows = i64::try_from(rows) == Ok(self.file.metadata().file_metadata().num_rows());
-        covers_all_rows.then(|| RangeIndex { name: name.to_owned(), start, step })
+        covers_all_rows.then(|| RangeIndex {
+            name: name.to_owned(),
+            start,
+            step,
+        })
     }
 
     fn begin_group(&mut self) -> Result<(), ParquetError> {
         let group = self.file.get_row_group(self.next_group)?;
-        for Selected { column, leaf, meaning } in &self.selected {
+        for Selected {
+            column,
+            leaf,
+            meaning,
+        } in &self.selected
+        {
             self.cursors[*column] = Some(Cursor::new(group.get_column_reader(*leaf)?, *meaning));
         }
         self.rows_left_in_group = group.metadata().num_rows();
@@ -152,7 +182,12 @@ impl Reader {
     }
 
     fn key_values(&self) -> impl Iterator<Item = &KeyValue> {
-        self.file.metadata().file_metadata().key_value_metadata().into_iter().flatten()
+        self.file
+            .metadata()
+            .file_metadata()
+            .key_value_metadata()
+            .into_iter()
+            .flatten()
     }
 
     /// Returns `None` for lists, structs and unsupported types.
@@ -172,6 +207,10 @@ impl Reader {
             }
             other => other,
         };
-        Some(Selected { column, leaf, meaning })
+        Some(Selected {
+            column,
+            leaf,
+            meaning,
+        })
     }
 }

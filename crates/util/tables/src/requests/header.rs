@@ -45,7 +45,10 @@ const TIME: Role = Role {
     ],
     units: TIME_UNITS,
 };
-const KEY: Role = Role { names: &["key", "key_name", "key_id", "object", "object_id", "obj_id"], units: &[] };
+const KEY: Role = Role {
+    names: &["key", "key_name", "key_id", "object", "object_id", "obj_id"],
+    units: &[],
+};
 const KIND: Role = Role {
     names: &[
         "kind",
@@ -96,7 +99,10 @@ impl Header {
             role.find(names)?.ok_or_else(|| {
                 let header = excerpt(&names.join(", "));
                 let allowed = role.names.join(", ");
-                format!("no {} column: the header is `{header}`; allowed names: {allowed}", role.names[0])
+                format!(
+                    "no {} column: the header is `{header}`; allowed names: {allowed}",
+                    role.names[0]
+                )
             })
         };
         Ok(Self {
@@ -111,7 +117,8 @@ impl Header {
 impl Role {
     fn find(&self, names: &[String]) -> Result<Option<Column>, String> {
         let found = |(column, name): (usize, &String)| {
-            self.read(name).map(|(rank, unit)| (rank, Column { column, unit }))
+            self.read(name)
+                .map(|(rank, unit)| (rank, Column { column, unit }))
         };
         let mut found: Vec<(usize, Column)> = names.iter().enumerate().filter_map(found).collect();
         if found.iter().any(|(rank, _)| *rank == 0) {
@@ -131,18 +138,25 @@ impl Role {
     /// Matches a column name, and returns its index in `names` and its unit suffix. Only letters and digits
     /// count, so `time_ms`, `timeMs` and `Time (in ms)` are equivalent.
     fn read(&self, column: &str) -> Option<(usize, Option<i128>)> {
-        let column = column.to_lowercase().replace(|letter: char| !letter.is_alphanumeric(), "");
+        let column = column
+            .to_lowercase()
+            .replace(|letter: char| !letter.is_alphanumeric(), "");
         self.names.iter().enumerate().find_map(|(rank, name)| {
             match column.strip_prefix(&name.replace('_', ""))? {
                 "" | "utc" => Some((rank, None)),
-                rest => Some((rank, Some(unit_named(self.units, rest.strip_prefix("in").unwrap_or(rest))?))),
+                rest => Some((
+                    rank,
+                    Some(unit_named(self.units, rest.strip_prefix("in").unwrap_or(rest))?),
+                )),
             }
         })
     }
 }
 
 pub fn is_known(name: &str) -> bool {
-    [TIME, KEY, KIND, SIZE].iter().any(|role| role.read(name).is_some())
+    [TIME, KEY, KIND, SIZE]
+        .iter()
+        .any(|role| role.read(name).is_some())
 }
 
 pub fn unit_named(units: Units, name: &str) -> Option<i128> {

@@ -19,8 +19,12 @@ const RUN_NS_MAX: i128 = 366 * 86_400 * SECOND_NS;
 /// The years 1990 to 2099, a range narrow enough that a number falls in it for at most one unit.
 const EPOCH_NS: Range<i128> = 631_152_000 * SECOND_NS..4_102_444_800 * SECOND_NS;
 
-const EPOCH_UNITS: [(&str, i128); 4] =
-    [("seconds", SECOND_NS), ("milliseconds", 1_000_000), ("microseconds", 1_000), ("nanoseconds", 1)];
+const EPOCH_UNITS: [(&str, i128); 4] = [
+    ("seconds", SECOND_NS),
+    ("milliseconds", 1_000_000),
+    ("microseconds", 1_000),
+    ("nanoseconds", 1),
+];
 
 pub const TOO_EARLY: &str = "it is before the times of the first rows; sort the file by time";
 
@@ -68,7 +72,12 @@ impl Clock {
                 );
             }
         };
-        Ok(Self { first, unit, is_absolute, allowed_ns })
+        Ok(Self {
+            first,
+            unit,
+            is_absolute,
+            allowed_ns,
+        })
     }
 
     /// Returns the unit of bare numbers, unless it is seconds.
@@ -102,7 +111,11 @@ impl Time {
 
     /// Returns `None` unless this is a date.
     const fn has_offset(self) -> Option<bool> {
-        if let Self::Date { has_offset, .. } = self { Some(has_offset) } else { None }
+        if let Self::Date { has_offset, .. } = self {
+            Some(has_offset)
+        } else {
+            None
+        }
     }
 }
 
@@ -110,15 +123,19 @@ impl Time {
 pub fn read(value: Value<'_>, column_unit_ns: Option<i128>, notation: Notation) -> Result<Time, String> {
     let number = |value, unit_ns: Option<i128>| {
         let number = notation.read(value)?;
-        let Some(unit_ns) = unit_ns else { return Ok(Time::Bare(number)) };
-        Ok(Time::Span { ns: number.times(unit_ns).ok_or(NumberError::NoNumber)? })
+        let Some(unit_ns) = unit_ns else {
+            return Ok(Time::Bare(number));
+        };
+        Ok(Time::Span {
+            ns: number.times(unit_ns).ok_or(NumberError::NoNumber)?,
+        })
     };
     let time = match value {
         Value::Timestamp(ns) => Ok(Time::Date { ns, has_offset: true }),
         Value::Duration(ns) => Ok(Time::Span { ns }),
-        Value::Text(text) if text.contains(':') => {
-            date(text.trim()).or_else(|| stopwatch(text.trim())).ok_or(NumberError::NoNumber)
-        }
+        Value::Text(text) if text.contains(':') => date(text.trim())
+            .or_else(|| stopwatch(text.trim()))
+            .ok_or(NumberError::NoNumber),
         Value::Text(text) => match split_unit(text) {
             (_, "") => number(value, column_unit_ns),
             (digits, unit) => {
@@ -136,15 +153,23 @@ pub fn read(value: Value<'_>, column_unit_ns: Option<i128>, notation: Notation) 
 
 /// Parses `1m 30s`, as in scenario files.
 fn compound_duration(text: &str) -> Option<Time> {
-    Some(Time::Span { ns: humantime::parse_duration(text).ok()?.as_nanos().try_into().ok()? })
+    Some(Time::Span {
+        ns: humantime::parse_duration(text).ok()?.as_nanos().try_into().ok()?,
+    })
 }
 
 /// Parses `00:01:30.5`, and pandas's `0 days 00:01:30.5`.
 fn stopwatch(text: &str) -> Option<Time> {
     let (days, text) = text.split_once(" days ").unwrap_or(("0", text));
-    let time: NaiveTime = text.replace(',', ".").parse().ok().filter(|_| text.matches(':').count() == 2)?;
+    let time: NaiveTime = text
+        .replace(',', ".")
+        .parse()
+        .ok()
+        .filter(|_| text.matches(':').count() == 2)?;
     let day_ns = i128::from(days.parse::<u32>().ok()?) * 86_400 * SECOND_NS;
-    Some(Time::Span { ns: day_ns + i128::from((time - NaiveTime::MIN).num_nanoseconds()?) })
+    Some(Time::Span {
+        ns: day_ns + i128::from((time - NaiveTime::MIN).num_nanoseconds()?),
+    })
 }
 
 /// Parses ISO 8601 with seconds. Dates that start with the day or month are ambiguous, and missing seconds
@@ -152,15 +177,24 @@ fn stopwatch(text: &str) -> Option<Time> {
 fn date(text: &str) -> Option<Time> {
     let day = text.get(..10)?;
     let time = text.get(11..)?;
-    if !matches!(text.as_bytes(), [_, _, _, _, b'-' | b'/', _, _, _, _, _, b'T' | b't' | b' ', ..]) {
+    if !matches!(
+        text.as_bytes(),
+        [_, _, _, _, b'-' | b'/', _, _, _, _, _, b'T' | b't' | b' ', ..]
+    ) {
         return None;
     }
     let has_offset = time.contains(['+', '-', 'Z', 'z', 'U']);
-    let text =
-        format!("{}T{}{}", day.replace('/', "-"), time.replace(',', "."), if has_offset { "" } else { "Z" });
+    let text = format!(
+        "{}T{}{}",
+        day.replace('/', "-"),
+        time.replace(',', "."),
+        if has_offset { "" } else { "Z" }
+    );
     // The first parser is the fastest. The second also accepts `+0100` and `UTC`, and the third `+01`.
     let date = DateTime::parse_from_rfc3339(&text).or_else(|_| text.parse());
-    let date = date.or_else(|_| DateTime::parse_from_str(&text, "%Y-%m-%dT%H:%M:%S%.f%#z")).ok()?;
+    let date = date
+        .or_else(|_| DateTime::parse_from_str(&text, "%Y-%m-%dT%H:%M:%S%.f%#z"))
+        .ok()?;
     let ns = i128::from(date.timestamp()) * SECOND_NS + i128::from(date.timestamp_subsec_nanos());
     Some(Time::Date { ns, has_offset })
 }

@@ -55,7 +55,11 @@ impl Attempt {
         for (name, member) in &mut manifest.members {
             member.late = sources.errors.contains_key(name);
         }
-        Self { dir: dir.to_owned(), manifest, downloads: BTreeMap::new() }
+        Self {
+            dir: dir.to_owned(),
+            manifest,
+            downloads: BTreeMap::new(),
+        }
     }
 
     /// Continues the attempt in `dir`. The error says why that is impossible or unsafe.
@@ -73,13 +77,20 @@ impl Attempt {
         if manifest.lost_partitions != fresh.lost_partitions {
             bail!("data has been lost or recovered since");
         }
-        let has_new_member = fresh.members.keys().any(|name| !manifest.members.contains_key(name));
+        let has_new_member = fresh
+            .members
+            .keys()
+            .any(|name| !manifest.members.contains_key(name));
         if manifest.ring != fresh.ring || has_new_member {
             bail!("the ring has changed");
         }
 
         let mut downloads = BTreeMap::new();
-        for (name, member) in manifest.members.iter_mut().filter(|(_, member)| member.copied.is_none()) {
+        for (name, member) in manifest
+            .members
+            .iter_mut()
+            .filter(|(_, member)| member.copied.is_none())
+        {
             match reopen_download(dir, name, sources) {
                 Some(download) => _ = downloads.insert(name.clone(), download),
                 None => member.late = true,
@@ -94,7 +105,11 @@ impl Attempt {
         if !manifest.tolerates(late.len()) && sources.suffice() {
             bail!("it has missed {}", late.join(", "));
         }
-        Ok(Self { dir: dir.to_owned(), manifest, downloads })
+        Ok(Self {
+            dir: dir.to_owned(),
+            manifest,
+            downloads,
+        })
     }
 
     /// Copies what the folder still lacks of the available members.
@@ -140,13 +155,18 @@ impl Attempt {
         while let Some((name, download)) = self.downloads.pop_first() {
             meter.set_activity(format!("verifying {name}"));
             let folder = member_folder(&self.dir, &name);
-            let verified = download.finish().map_err(|error| anyhow!("{}: {error}", folder.display()))?;
+            let verified = download
+                .finish()
+                .map_err(|error| anyhow!("{}: {error}", folder.display()))?;
             if verified.damaged_records > 0 {
                 let damaged = counted(verified.damaged_records as usize, "damaged record");
                 meter.say(&format!("warning: {name} has {damaged}"));
             }
 
-            let copied = Copied { records: verified.records.unwrap_or(0), bytes: size_of_tree(&folder) };
+            let copied = Copied {
+                records: verified.records.unwrap_or(0),
+                bytes: size_of_tree(&folder),
+            };
             self.manifest.members.entry(name).or_default().copied = Some(copied);
             if !self.downloads.is_empty() {
                 self.manifest.write(&self.dir)?;
@@ -180,8 +200,13 @@ impl Attempt {
         meter: &Meter,
     ) -> Result<(), Interruption> {
         // Only a member that has left has a download but no source.
-        let Some(source) = sources.available.get_mut(name) else { return Ok(()) };
-        let download = self.downloads.get_mut(name).context("the download was not started")?;
+        let Some(source) = sources.available.get_mut(name) else {
+            return Ok(());
+        };
+        let download = self
+            .downloads
+            .get_mut(name)
+            .context("the download was not started")?;
 
         let partitions = sources.cluster.ring.partitions();
         let (first, _) = Leaf(0).tokens(partition, partitions);
@@ -190,8 +215,15 @@ impl Attempt {
 
         let boot = download.source.clone();
         let added = download.add(&tokens, |after| {
-            let request = PageRequest { source: boot.clone(), tokens: tokens.clone(), after: after.into() };
-            let page = finder.runtime.block_on(source.page(&request)).map_err(|error| error.to_string())?;
+            let request = PageRequest {
+                source: boot.clone(),
+                tokens: tokens.clone(),
+                after: after.into(),
+            };
+            let page = finder
+                .runtime
+                .block_on(source.page(&request))
+                .map_err(|error| error.to_string())?;
             meter.add(page.len() as u64);
             Ok(page)
         });
@@ -200,8 +232,15 @@ impl Attempt {
 
     fn interruption(&self, name: &str, error: DownloadError) -> Interruption {
         match error {
-            DownloadError::Source(why) => Interruption::MemberFailed { name: name.to_owned(), why },
-            error => anyhow!("cannot write {}: {error}", member_folder(&self.dir, name).display()).into(),
+            DownloadError::Source(why) => Interruption::MemberFailed {
+                name: name.to_owned(),
+                why,
+            },
+            error => anyhow!(
+                "cannot write {}: {error}",
+                member_folder(&self.dir, name).display()
+            )
+            .into(),
         }
     }
 }

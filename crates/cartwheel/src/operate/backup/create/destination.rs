@@ -37,11 +37,16 @@ impl Destination {
         }
 
         // Pruning the outer backup would delete the inner one.
-        let parent =
-            std::path::absolute(dir)?.ancestors().skip(1).find_map(|outer| outer.canonicalize().ok());
+        let parent = std::path::absolute(dir)?
+            .ancestors()
+            .skip(1)
+            .find_map(|outer| outer.canonicalize().ok());
         for outer in parent.unwrap_or_default().ancestors() {
             if matches!(Manifest::read(outer), Ok(Some(_))) {
-                bail!("{path} is inside the backup {}; name a folder beside it", outer.display());
+                bail!(
+                    "{path} is inside the backup {}; name a folder beside it",
+                    outer.display()
+                );
             }
         }
 
@@ -49,10 +54,19 @@ impl Destination {
             let is_empty = is_unused(dir).map_err(|error| cannot_write(dir, &error))?;
             if keep.is_none() && !is_empty {
                 let example = dir.join(folder_name(now_ms()));
-                bail!("{path} is not empty; name a new folder, such as {}", example.display());
+                bail!(
+                    "{path} is not empty; name a new folder, such as {}",
+                    example.display()
+                );
             }
         }
-        Ok(Self { dir: dir.to_owned(), keep, lock: None, inner_lock: None, deleted: Vec::new() })
+        Ok(Self {
+            dir: dir.to_owned(),
+            keep,
+            lock: None,
+            inner_lock: None,
+            deleted: Vec::new(),
+        })
     }
 
     /// Returns the attempt of this occasion if it can be resumed, and otherwise a new one.
@@ -100,7 +114,9 @@ impl Destination {
 
     fn open_named(&mut self, sources: &Sources, meter: &Meter) -> Result<Attempt> {
         let fresh = Attempt::new(&self.dir, sources);
-        let Some(earlier) = Manifest::read(&self.dir)? else { return Ok(fresh) };
+        let Some(earlier) = Manifest::read(&self.dir)? else {
+            return Ok(fresh);
+        };
 
         let dir = self.dir.display();
         let has_other_identity = earlier.identity.is_some() && earlier.identity != fresh.manifest.identity;
@@ -108,7 +124,11 @@ impl Destination {
             bail!("{dir} is a backup of another cluster; name a new folder");
         }
         if earlier.state() == State::Usable {
-            let kind = if earlier.missing().is_empty() { "complete" } else { "usable" };
+            let kind = if earlier.missing().is_empty() {
+                "complete"
+            } else {
+                "usable"
+            };
             bail!("{dir} is already a {kind} backup; name a new folder");
         }
         if earlier.state() == State::Damaged {
@@ -137,8 +157,10 @@ impl Destination {
 
     /// Moves an attempt out of the way, because its finished members may have the last copies of old values.
     fn set_aside(&mut self, earlier: &Manifest) -> Result<PathBuf> {
-        let refusal =
-            anyhow!("{} has an earlier attempt that cannot be moved; name a new folder", self.dir.display());
+        let refusal = anyhow!(
+            "{} has an earlier attempt that cannot be moved; name a new folder",
+            self.dir.display()
+        );
         let dir: PathBuf = self.dir.components().collect();
         let aside = dir.with_added_extension(folder_name(earlier.began_ms));
         if dir.file_name().is_none() || dir.is_symlink() || fs::rename(&dir, &aside).is_err() {
@@ -225,11 +247,16 @@ impl Destination {
 fn resume(dir: &Path, earlier: Manifest, sources: &Sources, meter: &Meter) -> Option<Attempt> {
     match Attempt::resume(dir, earlier, sources) {
         Ok(attempt) => {
-            meter.say(&format!("continuing the backup that began {}", age(attempt.manifest.began_ms)));
+            meter.say(&format!(
+                "continuing the backup that began {}",
+                age(attempt.manifest.began_ms)
+            ));
             Some(attempt)
         }
         Err(why) => {
-            meter.say(&format!("copying all members again; the earlier attempt cannot be resumed: {why}"));
+            meter.say(&format!(
+                "copying all members again; the earlier attempt cannot be resumed: {why}"
+            ));
             None
         }
     }

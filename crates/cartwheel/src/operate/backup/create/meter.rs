@@ -21,7 +21,12 @@ pub struct Meter {
 impl Meter {
     pub fn new(rate_limit: Option<u64>) -> Self {
         let now = Cell::new(Instant::now());
-        Self { bar: spinner("{bytes}, {msg}"), rate_limit, last_page: now.clone(), last_line: now }
+        Self {
+            bar: spinner("{bytes}, {msg}"),
+            rate_limit,
+            last_page: now.clone(),
+            last_line: now,
+        }
     }
 
     /// Counts a page, and sleeps for as long as the rate limit requires.
@@ -52,7 +57,11 @@ impl Meter {
 
     fn log_if_due(&self) {
         if self.bar.is_hidden() && self.last_line.get().elapsed() >= LOG_INTERVAL {
-            self.say(&format!("{}, {}", HumanBytes(self.bar.position()), self.bar.message()));
+            self.say(&format!(
+                "{}, {}",
+                HumanBytes(self.bar.position()),
+                self.bar.message()
+            ));
             self.last_line.set(Instant::now());
         }
     }

@@ -35,7 +35,11 @@ impl Order {
         members.sort_by_key(|name| {
             let node = NodeId::from_name(name);
             let remains = list.homes().contains(&node);
-            let is_home = remains || self.in_use.iter().any(|ring| ring.is_home_of(node, partition, self.n));
+            let is_home = remains
+                || self
+                    .in_use
+                    .iter()
+                    .any(|ring| ring.is_home_of(node, partition, self.n));
 
             // In a bucket with a lower `n_val`, later homes are the fallbacks of earlier ones.
             let place_from_back = list.nodes().iter().rev().position(|listed| *listed == node);
@@ -58,7 +62,11 @@ mod tests {
         let next = ring_of(&["n1", "n2", "n3", "n4", "n6", "n7"]);
         let copying = ring_of(&["n1", "n2", "n3", "n4", "n5"]).moving_to(next.homes().to_vec());
         let phases = [copying.clone(), copying.advanced(), copying.advanced().advanced()];
-        let order = Order { target: target(&copying), in_use: vec![copying], n: 3 };
+        let order = Order {
+            target: target(&copying),
+            in_use: vec![copying],
+            n: 3,
+        };
 
         for partition in (0..64).map(Partition) {
             let mut members: Vec<String> = (1..=7).map(|number| format!("n{number}")).collect();

@@ -45,10 +45,21 @@ pub struct Source {
 
 impl Source {
     async fn connect(client: Client) -> Result<Self> {
-        let Header { store, riak_defaults, w } = client.post("/cartwheel/data/backup-header", &()).await?;
+        let Header {
+            store,
+            riak_defaults,
+            w,
+        } = client.post("/cartwheel/data/backup-header", &()).await?;
         let header = Bytes::from(store.0);
         let cluster = Download::cluster_in(&header).context("it has not saved a cluster state yet")?;
-        Ok(Self { client, header, cluster, riak_defaults, w, connection: None })
+        Ok(Self {
+            client,
+            header,
+            cluster,
+            riak_defaults,
+            w,
+            connection: None,
+        })
     }
 
     /// Returns whether this member, `name`, is in the same boot as when it saved the state `earlier`.
@@ -64,7 +75,11 @@ impl Source {
     pub async fn page(&mut self, request: &PageRequest) -> Result<Bytes> {
         let started = Instant::now();
         loop {
-            match self.client.download(&mut self.connection, "/cartwheel/data/backup-page", request).await {
+            match self
+                .client
+                .download(&mut self.connection, "/cartwheel/data/backup-page", request)
+                .await
+            {
                 Err(error) if error.is::<NoResponse>() && started.elapsed() < SHORT_WAIT => {
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
@@ -121,9 +136,17 @@ impl Sources {
     }
 
     pub fn order(&self) -> Order {
-        let clusters = self.available.values().map(|source| &source.cluster).chain([&self.cluster]);
+        let clusters = self
+            .available
+            .values()
+            .map(|source| &source.cluster)
+            .chain([&self.cluster]);
         let in_use = clusters.map(|cluster| cluster.ring.clone()).collect();
-        Order { target: target(&self.cluster.ring), in_use, n: self.cluster.homes_per_key() }
+        Order {
+            target: target(&self.cluster.ring),
+            in_use,
+            n: self.cluster.homes_per_key(),
+        }
     }
 
     fn redundancy(&self) -> Redundancy {
@@ -157,7 +180,12 @@ pub struct Finder<'a> {
 
 impl<'a> Finder<'a> {
     pub fn new(runtime: &'a Runtime, given: &'a Client) -> Self {
-        Self { runtime, given, known: Vec::new(), failures: BTreeMap::new() }
+        Self {
+            runtime,
+            given,
+            known: Vec::new(),
+            failures: BTreeMap::new(),
+        }
     }
 
     pub fn record_failure(&mut self, member: String, why: String) {
@@ -184,7 +212,11 @@ impl<'a> Finder<'a> {
                 }
                 Err(why) => {
                     // If nothing has worked so far, the address or the credentials may be wrong.
-                    let patience = if self.known.is_empty() { SHORT_WAIT } else { LONG_WAIT };
+                    let patience = if self.known.is_empty() {
+                        SHORT_WAIT
+                    } else {
+                        LONG_WAIT
+                    };
                     if started.elapsed() >= patience {
                         return Err(why);
                     }
@@ -207,7 +239,10 @@ impl<'a> Finder<'a> {
 
         let mut states = responses.values().flatten().map(|source| &source.cluster);
         let Some(mut cluster) = states.next().cloned() else {
-            let why = responses.into_values().find_map(Result::err).context("the cluster has no members")?;
+            let why = responses
+                .into_values()
+                .find_map(Result::err)
+                .context("the cluster has no members")?;
             bail!("no member can be copied: {why}");
         };
         for state in states {
@@ -227,7 +262,13 @@ impl<'a> Finder<'a> {
         }
 
         self.known = available.values().map(|source| source.client.clone()).collect();
-        Ok(Sources { available, errors, cluster, report, found_ms })
+        Ok(Sources {
+            available,
+            errors,
+            cluster,
+            report,
+            found_ms,
+        })
     }
 
     /// Returns a node that responds, and its view of the cluster.
@@ -245,7 +286,11 @@ impl<'a> Finder<'a> {
     }
 
     fn connect(&self, entry: &Client, member: &NodeSurvey) -> Result<Source> {
-        if let Some(why) = self.failures.get(&member.name).and_then(|all| all.get(FAILURES_MAX - 1)) {
+        if let Some(why) = self
+            .failures
+            .get(&member.name)
+            .and_then(|all| all.get(FAILURES_MAX - 1))
+        {
             bail!("{why}");
         }
         self.runtime.block_on(Source::connect(member.client(entry)?))
@@ -255,5 +300,9 @@ impl<'a> Finder<'a> {
 /// Returns the name of a member, or its ID if it has never started.
 fn name_of(cluster: &Cluster, node: NodeId) -> String {
     let name = &cluster.members[&node].contact.value.name;
-    if name.is_empty() { node.to_string() } else { name.clone() }
+    if name.is_empty() {
+        node.to_string()
+    } else {
+        name.clone()
+    }
 }

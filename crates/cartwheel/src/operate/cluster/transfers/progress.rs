@@ -25,8 +25,11 @@ pub struct Progress {
 impl Progress {
     pub fn new(space: &SpaceReport, bytes_per_second: Option<u64>) -> Self {
         let is_complete = space.holding.peak <= space.holding.now && !space.recovering;
-        let bytes_left =
-            if is_complete { Some(0) } else { space.estimate.map(|estimate| estimate.growth_bytes) };
+        let bytes_left = if is_complete {
+            Some(0)
+        } else {
+            space.estimate.map(|estimate| estimate.growth_bytes)
+        };
         let seconds_left = match (bytes_left, bytes_per_second) {
             (Some(0), _) => Some(0),
             (Some(left), Some(rate @ 1..)) if space.fit() != Fit::TooLarge => Some(left.div_ceil(rate)),
@@ -35,9 +38,16 @@ impl Progress {
         let bytes_fetched = if space.recovering {
             space.disk.map(|disk| disk.data_bytes)
         } else {
-            space.estimate.map(|estimate| space.holding.fetched * estimate.partition_bytes)
+            space
+                .estimate
+                .map(|estimate| space.holding.fetched * estimate.partition_bytes)
         };
-        Self { bytes_fetched, bytes_left, bytes_per_second, seconds_left }
+        Self {
+            bytes_fetched,
+            bytes_left,
+            bytes_per_second,
+            seconds_left,
+        }
     }
 
     /// Returns the combined progress of nodes that fetch concurrently.
@@ -57,8 +67,14 @@ impl Progress {
         let (rate, time) = if self.bytes_left == Some(0) {
             (Some("-".to_owned()), Some("-".to_owned()))
         } else {
-            let rate = self.bytes_per_second.map(|rate| format!("{}/s", bytes(Some(rate))));
-            (rate, self.seconds_left.map(|seconds| HumanDuration(Duration::from_secs(seconds)).to_string()))
+            let rate = self
+                .bytes_per_second
+                .map(|rate| format!("{}/s", bytes(Some(rate))));
+            (
+                rate,
+                self.seconds_left
+                    .map(|seconds| HumanDuration(Duration::from_secs(seconds)).to_string()),
+            )
         };
         let [rate, time] = [rate, time].map(|cell| cell.unwrap_or_else(|| UNKNOWN.to_owned()));
         [bytes(self.bytes_fetched), bytes(self.bytes_left), rate, time]
@@ -75,11 +91,17 @@ impl Progress {
 /// earlier release.
 pub fn space(survey: &Survey) -> Vec<SpaceReport> {
     let report = |node: &NodeSurvey| {
-        let member = survey.cluster.members.iter().find(|member| member.name == node.name)?;
+        let member = survey
+            .cluster
+            .members
+            .iter()
+            .find(|member| member.name == node.name)?;
         let mut space = SpaceReport::new(node.name.clone(), member.holding?);
         space.recovering = member.recovering;
         space.set_disk(
-            node.silent.clone().map_or(Ok(node.report.as_ref().and_then(|report| report.disk)), Err),
+            node.silent
+                .clone()
+                .map_or(Ok(node.report.as_ref().and_then(|report| report.disk)), Err),
         );
         Some(space)
     };
@@ -139,7 +161,10 @@ mod tests {
 
     #[test]
     fn a_rate_needs_two_recent_counts_since_the_last_restart() {
-        let mut rates = Rates { record_bytes: Some(100), ..Rates::default() };
+        let mut rates = Rates {
+            record_bytes: Some(100),
+            ..Rates::default()
+        };
         let start = Instant::now();
         let mut rate = |second, count| {
             rates.note_count("n1", count, start + Duration::from_secs(second));
@@ -147,15 +172,30 @@ mod tests {
         };
         assert_eq!([rate(0, Some(50)), rate(2, Some(70))], [None, Some(1_000)]);
         assert_eq!(rate(17, Some(70)), Some(0));
-        assert_eq!([rate(18, Some(5)), rate(19, Some(6)), rate(20, None)], [None, Some(100), None]);
+        assert_eq!(
+            [rate(18, Some(5)), rate(19, Some(6)), rate(20, None)],
+            [None, Some(100), None]
+        );
     }
 
     #[test]
     fn the_slowest_node_decides_the_time_left_and_a_stuck_one_makes_it_unknown() {
-        let mut space =
-            SpaceReport::new("n1".into(), Holding { now: 3, fetched: 1, fetching: 2, peak: 5, after: 5 });
-        space.estimate =
-            Some(Estimate { partition_bytes: 500, growth_bytes: 1_000, peak_bytes: 0, after_bytes: 0 });
+        let mut space = SpaceReport::new(
+            "n1".into(),
+            Holding {
+                now: 3,
+                fetched: 1,
+                fetching: 2,
+                peak: 5,
+                after: 5,
+            },
+        );
+        space.estimate = Some(Estimate {
+            partition_bytes: 500,
+            growth_bytes: 1_000,
+            peak_bytes: 0,
+            after_bytes: 0,
+        });
         let [fast, slow, stuck] = [100, 10, 0].map(|rate| Progress::new(&space, Some(rate)));
         assert_eq!(fast.cells(), ["500 B", "1000 B", "100 B/s", "10 seconds"]);
         assert_eq!(Progress::total(&[fast, slow]).seconds_left, Some(100));

@@ -33,7 +33,10 @@ impl Input {
         let mut rows = Vec::new();
         while file.advance().map_err(Error::msg)? {
             if file.is_short() {
-                bail!("{}: the row ends before the last column", file.place().within(path));
+                bail!(
+                    "{}: the row ends before the last column",
+                    file.place().within(path)
+                );
             }
             let cell = |column: &usize| match file.value(*column) {
                 Value::Null => Cell::Null,
@@ -50,11 +53,22 @@ impl Input {
         let has_values = |index: usize| rows.iter().any(|(_, row)| !row[index].is_null());
         let metadata = file.metadata();
         let kind = |(index, column): (usize, &usize)| {
-            file.kind(*column).filter(|_| !metadata.is_empty() || has_values(index))
+            file.kind(*column)
+                .filter(|_| !metadata.is_empty() || has_values(index))
         };
         let kinds = columns.iter().enumerate().map(kind).collect();
-        let names = columns.iter().map(|index| unguarded(&file.names()[*index]).to_owned()).collect();
-        Ok(Self { path: path.to_owned(), names, kinds, metadata, notation, rows })
+        let names = columns
+            .iter()
+            .map(|index| unguarded(&file.names()[*index]).to_owned())
+            .collect();
+        Ok(Self {
+            path: path.to_owned(),
+            names,
+            kinds,
+            metadata,
+            notation,
+            rows,
+        })
     }
 
     pub fn position(&self, name: &str) -> Option<usize> {
@@ -68,7 +82,10 @@ impl Input {
     /// Returns whether all values in the column can be converted to `kind`.
     pub fn fits(&self, name: &str, kind: Kind) -> bool {
         let index = self.position(name);
-        self.rows.iter().filter_map(|(_, row)| row.get(index?)).all(|cell| self.convert(cell, kind).is_ok())
+        self.rows
+            .iter()
+            .filter_map(|(_, row)| row.get(index?))
+            .all(|cell| self.convert(cell, kind).is_ok())
     }
 
     /// Returns whether any number in the column is written like `2.0`, which a sweep does only in float
@@ -84,7 +101,9 @@ impl Input {
         let places = Vec::from_iter(columns.iter().filter_map(|column| self.position(&column.name)));
         let row = |(place, row): &(Place, Vec<Cell>)| {
             let cell = |(Column { name, kind }, index): (&Column, &usize)| {
-                let cell = self.convert(&row[*index], *kind).map_err(|error| error.problem(kind.name()));
+                let cell = self
+                    .convert(&row[*index], *kind)
+                    .map_err(|error| error.problem(kind.name()));
                 let cell = cell.and_then(|cell| match name.as_str() {
                     DIGEST => intact_digest(cell),
                     MISSED_FAULTS if value(&cell).is_missing() => Ok(Cell::Null),
@@ -103,12 +122,18 @@ impl Input {
             (_, value) if value.is_missing() => Ok(Cell::Null),
             (Kind::Bool, value) => {
                 let text = value.to_string().trim().to_ascii_lowercase();
-                text.parse::<bool>().map(Cell::from).map_err(|_| NumberError::NoNumber)
+                text.parse::<bool>()
+                    .map(Cell::from)
+                    .map_err(|_| NumberError::NoNumber)
             }
             (Kind::Float, value) => Ok(self.notation.read(value)?.to_f64().into()),
             (Kind::Int, Value::Float(float)) if float.abs() > EXACT_FLOAT_MAX => Err(NumberError::Rounded),
             (_, value) => {
-                let whole = self.notation.read(value)?.whole().and_then(|whole| i64::try_from(whole).ok());
+                let whole = self
+                    .notation
+                    .read(value)?
+                    .whole()
+                    .and_then(|whole| i64::try_from(whole).ok());
                 whole.map(Cell::from).ok_or(NumberError::NoNumber)
             }
         }
@@ -126,8 +151,11 @@ fn value(cell: &Cell) -> Value<'_> {
     match cell {
         Cell::Bool(value) => Value::Bool(*value),
         Cell::String(text) => Value::Text(text),
-        _ => (cell.as_i64().map(|whole| Value::Int(whole.into())).or(cell.as_f64().map(Value::Float)))
-            .unwrap_or(Value::Null),
+        _ => (cell
+            .as_i64()
+            .map(|whole| Value::Int(whole.into()))
+            .or(cell.as_f64().map(Value::Float)))
+        .unwrap_or(Value::Null),
     }
 }
 
@@ -142,7 +170,9 @@ fn intact_digest(cell: Cell) -> Result<Cell, String> {
     if cell.as_str().is_none_or(is_intact) {
         Ok(cell)
     } else {
-        Err("expected 32 hexadecimal digits; a spreadsheet keeps them only if it imports the column as text"
-            .into())
+        Err(
+            "expected 32 hexadecimal digits; a spreadsheet keeps them only if it imports the column as text"
+                .into(),
+        )
     }
 }

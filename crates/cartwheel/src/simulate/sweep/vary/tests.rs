@@ -10,8 +10,19 @@ fn a_name_without_a_path_belongs_to_the_cluster() {
     assert_eq!(vary("duration=1s").path(), "duration");
     assert_eq!(vary("network.loss=0").path(), "network.loss");
     assert_eq!(vary("fault[0].crash.node=1,2").path(), "fault[0].crash.node");
-    for bad in ["", "r", "=1", "a..b=1", "fault[x].at=1s", "r=", "r=1,,2", "r=1,1", "seed=1", "r=5..1", "a={"]
-    {
+    for bad in [
+        "",
+        "r",
+        "=1",
+        "a..b=1",
+        "fault[x].at=1s",
+        "r=",
+        "r=1,,2",
+        "r=1,1",
+        "seed=1",
+        "r=5..1",
+        "a={",
+    ] {
         assert!(bad.parse::<VariedSetting>().is_err(), "{bad}");
     }
 }
@@ -26,9 +37,18 @@ fn columns_have_the_common_type_of_their_values() {
     assert_eq!(column("cluster.r=1,quorum"), ("r".into(), Kind::Text));
     assert_eq!(column("partitions=64"), ("cluster_partitions".into(), Kind::Int));
     assert_eq!(column("network.loss=0,0.5"), ("network_loss".into(), Kind::Float));
-    assert_eq!(column("hint_interval=1ms,2s"), ("hint_interval_us".into(), Kind::Int));
-    assert_eq!(column("hint_interval=1ns"), ("hint_interval_ns".into(), Kind::Int));
-    assert_eq!(column("last_write_wins=true,false"), ("last_write_wins".into(), Kind::Bool));
+    assert_eq!(
+        column("hint_interval=1ms,2s"),
+        ("hint_interval_us".into(), Kind::Int)
+    );
+    assert_eq!(
+        column("hint_interval=1ns"),
+        ("hint_interval_ns".into(), Kind::Int)
+    );
+    assert_eq!(
+        column("last_write_wins=true,false"),
+        ("last_write_wins".into(), Kind::Bool)
+    );
     assert_eq!(column("fault[0].crash.node=1").0, "fault_0_crash_node");
     assert_eq!(vary("hint_interval=1ms,2s").cells(), [1_000, 2_000_000]);
     assert_eq!(vary("network.loss=0,0.5").cells(), [0.0, 0.5]);
@@ -37,7 +57,13 @@ fn columns_have_the_common_type_of_their_values() {
 
 #[test]
 fn ranges_have_the_syntax_of_rust() {
-    assert_eq!(vary("r=1..4"), VariedSetting { text: "1..4".into(), ..vary("r=1,2,3") });
+    assert_eq!(
+        vary("r=1..4"),
+        VariedSetting {
+            text: "1..4".into(),
+            ..vary("r=1,2,3")
+        }
+    );
     assert_eq!(vary("r=1..=3").values, vary("r=1,2,3").values);
 }
 
@@ -59,7 +85,10 @@ fn a_value_is_set_at_its_path() {
     let expected = "[cluster]\nn = 3\nr = 2\n[network]\nloss = 0.5\n[[fault]]\ncrash = { node = 4 }";
     assert_eq!(scenario, table(expected));
     let nowhere = vary("fault[1].crash.node=4").apply(0, &mut scenario).unwrap_err();
-    assert_eq!(nowhere.to_string(), "fault[1].crash.node: there is no [1] in the scenario");
+    assert_eq!(
+        nowhere.to_string(),
+        "fault[1].crash.node: there is no [1] in the scenario"
+    );
     assert!(vary("cluster.n.x=4").apply(0, &mut scenario).is_err());
 }
 

@@ -18,8 +18,16 @@ pub const INTERVAL: Duration = Duration::from_secs(1);
 const LATENCY_MAX: Duration = Duration::from_millis(50);
 
 enum NetworkEvent {
-    Arrival { from: NodeId, to: NodeId, payload: Bytes },
-    Timer { node: NodeId, start_number: u64, timer: SwimTimer },
+    Arrival {
+        from: NodeId,
+        to: NodeId,
+        payload: Bytes,
+    },
+    Timer {
+        node: NodeId,
+        start_number: u64,
+        timer: SwimTimer,
+    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,7 +99,17 @@ impl World {
         let mut seed = [0; 32];
         seed[..8].copy_from_slice(&self.rng.next_u64().to_le_bytes());
         let swim = Swim::new(node, boot, INTERVAL, seed);
-        assert!(self.running.insert(node, Process { start_number: self.starts, swim }).is_none());
+        assert!(
+            self.running
+                .insert(
+                    node,
+                    Process {
+                        start_number: self.starts,
+                        swim
+                    }
+                )
+                .is_none()
+        );
         self.set_members(node, &self.members.clone());
         self.now
     }
@@ -159,13 +177,21 @@ impl World {
         let mut out = Vec::new();
         let node = match event {
             NetworkEvent::Arrival { from, to, payload } => {
-                let Some(process) = self.running.get_mut(&to) else { return };
+                let Some(process) = self.running.get_mut(&to) else {
+                    return;
+                };
                 process.swim.handle(self.now, from, &payload, &mut out);
                 to
             }
-            NetworkEvent::Timer { node, start_number, timer } => {
-                let Some(process) =
-                    self.running.get_mut(&node).filter(|process| process.start_number == start_number)
+            NetworkEvent::Timer {
+                node,
+                start_number,
+                timer,
+            } => {
+                let Some(process) = self
+                    .running
+                    .get_mut(&node)
+                    .filter(|process| process.start_number == start_number)
                 else {
                     return;
                 };
@@ -190,7 +216,14 @@ impl World {
                     assert!(at > self.now);
                     self.trace(&alloc::format!("{at:?} {timer:?}").into_bytes());
                     self.suspicions += u64::from(matches!(timer, SwimTimer::Suspicion { .. }));
-                    self.enqueue(at, NetworkEvent::Timer { node, start_number, timer });
+                    self.enqueue(
+                        at,
+                        NetworkEvent::Timer {
+                            node,
+                            start_number,
+                            timer,
+                        },
+                    );
                 }
                 SwimEffect::Down(peer) => self.log.push((self.now, node, StatusChange::Down(peer))),
                 SwimEffect::Alive(peer) => self.log.push((self.now, node, StatusChange::Alive(peer))),
@@ -222,24 +255,36 @@ impl World {
     }
 
     pub fn is_suspected_by_any(&self, node: NodeId) -> bool {
-        let mut members = self.running.values().flat_map(|process| process.swim.foca.iter_members());
+        let mut members = self
+            .running
+            .values()
+            .flat_map(|process| process.swim.foca.iter_members());
         members.any(|member| member.id().node == node && member.state() == foca::State::Suspect)
     }
 
     pub fn is_down_for_any(&self, node: NodeId) -> bool {
-        self.running.values().any(|process| process.swim.down.contains(&node))
+        self.running
+            .values()
+            .any(|process| process.swim.down.contains(&node))
     }
 
     pub fn is_down_for_all(&self, node: NodeId) -> bool {
-        self.running.iter().all(|(&by, process)| by == node || process.swim.down.contains(&node))
+        self.running
+            .iter()
+            .all(|(&by, process)| by == node || process.swim.down.contains(&node))
     }
 
     pub fn all_are_alive(&self) -> bool {
-        self.running.values().all(|process| process.swim.down().next().is_none())
+        self.running
+            .values()
+            .all(|process| process.swim.down().next().is_none())
     }
 
     pub fn down_count(&self) -> u64 {
-        self.log.iter().filter(|(_, _, change)| matches!(change, StatusChange::Down(_))).count() as u64
+        self.log
+            .iter()
+            .filter(|(_, _, change)| matches!(change, StatusChange::Down(_)))
+            .count() as u64
     }
 
     pub fn alive_count(&self) -> u64 {
@@ -255,9 +300,13 @@ impl World {
     }
 
     pub fn ignored(&self) -> IgnoredSwimMessages {
-        self.running.values().fold(IgnoredSwimMessages::default(), |sum, process| IgnoredSwimMessages {
-            malformed: sum.malformed + process.swim.ignored().malformed,
-            strangers: sum.strangers + process.swim.ignored().strangers,
-        })
+        self.running
+            .values()
+            .fold(IgnoredSwimMessages::default(), |sum, process| {
+                IgnoredSwimMessages {
+                    malformed: sum.malformed + process.swim.ignored().malformed,
+                    strangers: sum.strangers + process.swim.ignored().strangers,
+                }
+            })
     }
 }

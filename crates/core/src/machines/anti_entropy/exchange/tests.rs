@@ -39,7 +39,10 @@ fn next_list(node: &mut TestNode, exchanges: &mut Exchanges) -> Vec<Leaf> {
 }
 
 fn running(exchanges: &Exchanges) -> (OpId, NodeId) {
-    let (op, exchange) = exchanges.running.first_key_value().expect("an exchange is running");
+    let (op, exchange) = exchanges
+        .running
+        .first_key_value()
+        .expect("an exchange is running");
     (*op, exchange.peer)
 }
 
@@ -59,9 +62,16 @@ fn take_question(node: &mut TestNode) -> OpId {
 
 fn answer_list(node: &mut TestNode, exchanges: &mut Exchanges, leaves: Vec<Leaf>, count: usize) {
     let (op, peer) = running(exchanges);
-    let partition = exchanges.running.values().next().map(|exchange| exchange.partition);
+    let partition = exchanges
+        .running
+        .values()
+        .next()
+        .map(|exchange| exchange.partition);
     let all = (0_u32..).map(|number| Key::new(b"carts", &number.to_be_bytes()));
-    let keys = all.filter(|key| Some(node.partition(key)) == partition).take(count).collect();
+    let keys = all
+        .filter(|key| Some(node.partition(key)) == partition)
+        .take(count)
+        .collect();
     node.run(|cx| exchanges.on_keys(cx, op, leaves, Ok(Vec::new())));
     let question = take_question(node);
     node.run(|cx| exchanges.on_keys_differ(cx, peer, question, keys));
@@ -93,11 +103,17 @@ fn an_exchange_pauses_three_times_as_long_as_its_last_step_took_while_clients_se
     node.advance(Duration::from_millis(2));
     node.run(|cx| (0..100).for_each(|_| cx.foreground_request()));
     answer_list(&mut node, &mut exchanges, leaves, 0);
-    assert_eq!((node.take_storage_ops(), node.next_timer()), (Vec::new(), Some(Duration::from_millis(6))));
+    assert_eq!(
+        (node.take_storage_ops(), node.next_timer()),
+        (Vec::new(), Some(Duration::from_millis(6)))
+    );
     let (op, _) = running(&exchanges);
     assert_eq!(node.take_timer(), Timer::Exchange(op));
     node.run(|cx| exchanges.on_exchange_timer(cx, op));
-    assert!(matches!(node.take_storage_ops()[..], [StorageOp::LeafKeys { .. }]));
+    assert!(matches!(
+        node.take_storage_ops()[..],
+        [StorageOp::LeafKeys { .. }]
+    ));
 }
 
 fn read_op((_, message): &(NodeId, Message)) -> Option<OpId> {
@@ -108,7 +124,12 @@ fn read_op((_, message): &(NodeId, Message)) -> Option<OpId> {
 }
 
 fn siblings(value_bytes: usize) -> Siblings {
-    let actor = Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 0 };
+    let actor = Actor {
+        node: NodeId(1),
+        store: StoreId(1),
+        boot: 1,
+        sequence: 0,
+    };
     Siblings::from_versions(alloc::vec![Version {
         dot: Dot { actor, counter: 1 },
         past: VersionVector::default(),
@@ -135,7 +156,9 @@ fn large_values_are_repaired_a_few_at_a_time() {
             sizes.push(reads.len());
             let (exchange, _) = running(&exchanges);
             for storage_op in node.take_storage_ops() {
-                let StorageOp::Read { key } = storage_op else { panic!("not a repair: {storage_op:?}") };
+                let StorageOp::Read { key } = storage_op else {
+                    panic!("not a repair: {storage_op:?}")
+                };
                 node.run(|cx| exchanges.on_local_read(cx, exchange, key, Ok(Siblings::default())));
             }
             for op in reads {
@@ -159,7 +182,11 @@ fn a_repair_without_progress_doubles_the_next_timeout() {
     let mut timeouts_taken = Vec::new();
     while timeouts_taken.len() < 3 {
         node.run(|cx| exchanges.on_timer(cx));
-        let pair = exchanges.running.values().next().map(|exchange| (exchange.partition, exchange.peer));
+        let pair = exchanges
+            .running
+            .values()
+            .next()
+            .map(|exchange| (exchange.partition, exchange.peer));
         let leaves = next_list(&mut node, &mut exchanges);
         answer_list(&mut node, &mut exchanges, leaves, 1);
         _ = (node.take_sent(), node.take_storage_ops());
@@ -190,7 +217,9 @@ fn repairing_node() -> (TestNode, Exchanges) {
 fn answer_reads(node: &mut TestNode, exchanges: &mut Exchanges, own: Siblings, theirs: Siblings) {
     let (exchange, _) = running(exchanges);
     let read = node.take_sent().iter().find_map(read_op).expect("a read");
-    let Some(StorageOp::Read { key }) = node.take_storage_ops().pop() else { panic!("no local read") };
+    let Some(StorageOp::Read { key }) = node.take_storage_ops().pop() else {
+        panic!("no local read")
+    };
     node.run(|cx| exchanges.on_local_read(cx, exchange, key, Ok(own)));
     node.run(|cx| exchanges.on_read_reply(cx, running(exchanges).0, read, Ok(theirs)));
 }
@@ -198,10 +227,18 @@ fn answer_reads(node: &mut TestNode, exchanges: &mut Exchanges, own: Siblings, t
 #[test]
 fn a_node_pauses_after_its_store_has_rejected_fetched_values() {
     let (mut node, mut exchanges) = repairing_node();
-    answer_reads(&mut node, &mut exchanges, Siblings::default(), siblings(2_000_000));
+    answer_reads(
+        &mut node,
+        &mut exchanges,
+        Siblings::default(),
+        siblings(2_000_000),
+    );
     let (exchange, _) = running(&exchanges);
     node.run(|cx| exchanges.on_merged(cx, exchange, Err(StorageError::Failed)));
-    assert_eq!((node.take_sent().len(), node.next_timer()), (0, Some(Duration::from_secs(2))));
+    assert_eq!(
+        (node.take_sent().len(), node.next_timer()),
+        (0, Some(Duration::from_secs(2)))
+    );
 }
 
 #[test]

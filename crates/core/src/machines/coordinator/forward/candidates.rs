@@ -49,11 +49,19 @@ fn turn_of_stand_in(cx: &Cx, put: &PutRequest, homes: &[NodeId]) -> Option<usize
         && cx.effective_props(&put.key).datatype.is_none()
         && !cx.is_busy();
     let time_max = may_stand_in.then(|| cx.put_time_at(cx.me()) * 3 / 2 + 2 * NOTABLE_DELAY)?;
-    homes.iter().position(|home| is_distant(cx, *home) || cx.put_time_at(*home) > time_max)
+    homes
+        .iter()
+        .position(|home| is_distant(cx, *home) || cx.put_time_at(*home) > time_max)
 }
 
 fn is_local(cx: &Cx, node: NodeId) -> bool {
-    let zone_of = |node: NodeId| cx.env.cluster.members.get(&node).map(|member| &member.share.value.zone);
+    let zone_of = |node: NodeId| {
+        cx.env
+            .cluster
+            .members
+            .get(&node)
+            .map(|member| &member.share.value.zone)
+    };
     zone_of(node) == zone_of(cx.me())
 }
 

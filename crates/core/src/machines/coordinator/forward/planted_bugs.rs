@@ -13,15 +13,38 @@ pub(super) fn change_request_id(cx: &mut Cx, put: &mut PutRequest) {
 }
 
 pub(super) fn skips_handshake(cx: &Cx) -> bool {
-    [Flaw::ForwardWithoutHandshake, Flaw::LateForwardIsNew, Flaw::RetryNewCoordinator]
-        .into_iter()
-        .any(|flaw| cx.has(flaw))
+    [
+        Flaw::ForwardWithoutHandshake,
+        Flaw::LateForwardIsNew,
+        Flaw::RetryNewCoordinator,
+    ]
+    .into_iter()
+    .any(|flaw| cx.has(flaw))
 }
 
 /// Turns an offer into a request, which its receiver applies immediately.
 pub(super) fn without_handshake(offer: ForwardMessage) -> ForwardMessage {
-    let ForwardMessage::Offer { op, request, key, context, value, needs, time_left, expiry } = offer else {
+    let ForwardMessage::Offer {
+        op,
+        request,
+        key,
+        context,
+        value,
+        needs,
+        time_left,
+        expiry,
+    } = offer
+    else {
         return offer;
     };
-    ForwardMessage::Request { op, request, key, context, value, needs, time_left, expiry }
+    ForwardMessage::Request {
+        op,
+        request,
+        key,
+        context,
+        value,
+        needs,
+        time_left,
+        expiry,
+    }
 }

@@ -41,7 +41,11 @@ impl Digests {
             .collect();
         cx.sort_by_speed(&mut sources);
         let source = sources.first().copied();
-        Self { source, state_wait: STATE_WAIT_MIN, timer_at: None }
+        Self {
+            source,
+            state_wait: STATE_WAIT_MIN,
+            timer_at: None,
+        }
     }
 
     pub fn disarm(&self, cx: &mut Cx, op: OpId) {
@@ -54,9 +58,11 @@ impl Digests {
 /// Returns the request for a replica, which may answer with a digest unless `needs_state` is set.
 pub(super) fn read_request(cx: &Cx, op: OpId, key: Key, needs_state: bool) -> ReplicaMessage {
     match cx.env.config.digest_reply_bytes_min {
-        Some(digest_reply_bytes_min) if !needs_state => {
-            ReplicaMessage::ReadDigest { op, key, digest_reply_bytes_min }
-        }
+        Some(digest_reply_bytes_min) if !needs_state => ReplicaMessage::ReadDigest {
+            op,
+            key,
+            digest_reply_bytes_min,
+        },
         _ => ReplicaMessage::Read { op, key },
     }
 }
@@ -72,7 +78,10 @@ impl Gets {
             cx.foreground_access(from, sent_at);
             cx.env.read_planner.add_latency(from, Some(now.since(sent_at)));
         }
-        let read = get.reads.iter_mut().find(|read| read.node == from && read.is_pending())?;
+        let read = get
+            .reads
+            .iter_mut()
+            .find(|read| read.node == from && read.is_pending())?;
         if read.needs_state {
             // A duplicate reply to the earlier request for a digest.
             return None;
@@ -93,7 +102,11 @@ impl Gets {
 impl Get {
     /// Counts the digests that match a known state as replies, and requests the states that are missing.
     pub(super) fn resolve_digests(&mut self, cx: &mut Cx, op: OpId) {
-        if !self.reads.iter().any(|read| read.digest.is_some() && read.reply.is_none()) {
+        if !self
+            .reads
+            .iter()
+            .any(|read| read.digest.is_some() && read.reply.is_none())
+        {
             return;
         }
         for index in 0..self.reads.len() {
@@ -107,9 +120,15 @@ impl Get {
         }
         let now = cx.time();
         let state_wait = self.digests.state_wait;
-        let expected: Vec<ExpectedReply> =
-            self.reads.iter().map(|read| read.expected(now, state_wait)).collect();
-        if !expected.iter().any(|expected| matches!(expected, ExpectedReply::Nothing(_))) {
+        let expected: Vec<ExpectedReply> = self
+            .reads
+            .iter()
+            .map(|read| read.expected(now, state_wait))
+            .collect();
+        if !expected
+            .iter()
+            .any(|expected| matches!(expected, ExpectedReply::Nothing(_)))
+        {
             return;
         }
         for index in states_to_request(&expected) {
@@ -118,12 +137,28 @@ impl Get {
             read.is_overdue = false;
             read.needs_state = true;
             cx.env.read_planner.on_request(now, op, read.node);
-            cx.send(read.node, Message::Replica(ReplicaMessage::Read { op, key: self.key.clone() }));
+            cx.send(
+                read.node,
+                Message::Replica(ReplicaMessage::Read {
+                    op,
+                    key: self.key.clone(),
+                }),
+            );
         }
         let is_expected =
             |read: &&ReplicaRead| matches!(read.expected(now, state_wait), ExpectedReply::State(_));
-        if let Some(first) = self.reads.iter().filter(is_expected).map(|read| read.sent_at).min() {
-            cx.rearm(&mut self.digests.timer_at, first + state_wait, Timer::GetState(op));
+        if let Some(first) = self
+            .reads
+            .iter()
+            .filter(is_expected)
+            .map(|read| read.sent_at)
+            .min()
+        {
+            cx.rearm(
+                &mut self.digests.timer_at,
+                first + state_wait,
+                Timer::GetState(op),
+            );
         }
     }
 
@@ -139,7 +174,11 @@ impl Get {
 
     /// Returns whether the key is only known from a digest, whose state can still arrive.
     pub(super) fn awaits_state_of_digest(&self, cx: &Cx) -> bool {
-        self.merged.is_empty() && self.reads.iter().any(|read| read.digest.is_some() && read.may_reply(cx))
+        self.merged.is_empty()
+            && self
+                .reads
+                .iter()
+                .any(|read| read.digest.is_some() && read.may_reply(cx))
     }
 }
 
@@ -172,7 +211,9 @@ impl ReplicaRead {
 fn states_to_request(nodes: &[ExpectedReply]) -> Vec<usize> {
     let mut requested: Vec<(usize, Digest)> = Vec::new();
     for (index, node) in nodes.iter().enumerate() {
-        let ExpectedReply::Nothing(missing) = *node else { continue };
+        let ExpectedReply::Nothing(missing) = *node else {
+            continue;
+        };
         let may_send = |node: &ExpectedReply| match node {
             ExpectedReply::State(digest) => digest.is_none_or(|digest| digest == missing),
             ExpectedReply::Nothing(_) | ExpectedReply::Other => false,
@@ -207,9 +248,16 @@ mod tests {
             .enumerate()
             .map(|(index, &(state, is_slow))| {
                 let digest = Digest(u128::from(state % 3));
-                let expected =
-                    if index == 0 { ExpectedReply::State(None) } else { ExpectedReply::Nothing(digest) };
-                Home { digest, expected, is_slow }
+                let expected = if index == 0 {
+                    ExpectedReply::State(None)
+                } else {
+                    ExpectedReply::Nothing(digest)
+                };
+                Home {
+                    digest,
+                    expected,
+                    is_slow,
+                }
             })
             .collect();
         loop {
@@ -221,7 +269,9 @@ mod tests {
                 );
                 homes[index].expected = ExpectedReply::State(Some(homes[index].digest));
             }
-            let Some(asked) = homes.iter_mut().find(|home| matches!(home.expected, ExpectedReply::State(_)))
+            let Some(asked) = homes
+                .iter_mut()
+                .find(|home| matches!(home.expected, ExpectedReply::State(_)))
             else {
                 return sent;
             };

@@ -27,7 +27,10 @@ impl Hedging {
         }
         let mut delayed = read_plans::plan(cx, op, homes, needs);
         delayed.retain(|read| !read.after.is_zero());
-        Self { delayed, timer_at: None }
+        Self {
+            delayed,
+            timer_at: None,
+        }
     }
 
     pub fn delays(&self, home: NodeId) -> bool {

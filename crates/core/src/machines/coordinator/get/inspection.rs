@@ -33,12 +33,20 @@ impl Gets {
 
     /// Returns the oldest version of the ring that an unanswered get uses.
     pub fn oldest_ring(&self) -> Option<RingVersion> {
-        self.running.values().filter(|get| get.caller.is_some()).map(|get| get.ring).min()
+        self.running
+            .values()
+            .filter(|get| get.caller.is_some())
+            .map(|get| get.ring)
+            .min()
     }
 
     pub fn conditional_puts(&self) -> impl Iterator<Item = &PutRequest> {
         self.running.values().filter_map(|get| {
-            if let GetCaller::Put(waiting) = get.caller.as_ref()? { Some(&waiting.put) } else { None }
+            if let GetCaller::Put(waiting) = get.caller.as_ref()? {
+                Some(&waiting.put)
+            } else {
+                None
+            }
         })
     }
 
@@ -54,10 +62,15 @@ impl Get {
     pub(super) fn assert_options_are_met(&self, cx: &Cx) {
         let needs = self.tally.needs();
         let voters = || {
-            self.reads.iter().filter(|read| read.state().is_some() && self.tally.by().contains(&read.node))
+            self.reads
+                .iter()
+                .filter(|read| read.state().is_some() && self.tally.by().contains(&read.node))
         };
         if !self.not_found.notfound_ok {
-            assert!(voters().all(|read| !read.is_not_found()), "a get ignores notfound_ok");
+            assert!(
+                voters().all(|read| !read.is_not_found()),
+                "a get ignores notfound_ok"
+            );
             if self.merged.is_empty() {
                 let mut homes = self.reads.iter().filter(|read| read.role == Role::Home);
                 assert!(
@@ -68,10 +81,19 @@ impl Get {
             }
         }
         let homes = voters().filter(|read| read.role == Role::Home).count();
-        assert!(voters().count() >= needs.total.into(), "a get succeeds without R replies");
-        assert!(homes >= needs.homes_min().into(), "a get succeeds with too few homes");
+        assert!(
+            voters().count() >= needs.total.into(),
+            "a get succeeds without R replies"
+        );
+        assert!(
+            homes >= needs.homes_min().into(),
+            "a get succeeds with too few homes"
+        );
         if voters().any(|read| read.role == Role::Fallback && read.is_not_found()) {
-            assert!(cx.env.config.fallbacks_fill_reads, "a get ignores fallbacks_fill_reads");
+            assert!(
+                cx.env.config.fallbacks_fill_reads,
+                "a get ignores fallbacks_fill_reads"
+            );
             assert!(
                 matches!(self.caller, Some(GetCaller::Client(_, SloppyReads::Allowed))),
                 "a write relies on a sloppy read"
@@ -80,13 +102,25 @@ impl Get {
     }
 
     fn check_invariants(&self, node: &Inspection, op: OpId) {
-        assert!(node.has_timer(self.timing.timer_at, Timer::Get(op)), "a get has no timer");
-        assert!(node.routes_replies(op, Requester::Gets), "replies do not reach a get");
+        assert!(
+            node.has_timer(self.timing.timer_at, Timer::Get(op)),
+            "a get has no timer"
+        );
+        assert!(
+            node.routes_replies(op, Requester::Gets),
+            "replies do not reach a get"
+        );
         if let Some(at) = self.hedging.timer_at {
-            assert!(node.has_timer(at, Timer::Hedge(op)), "a delayed read has no timer");
+            assert!(
+                node.has_timer(at, Timer::Hedge(op)),
+                "a delayed read has no timer"
+            );
         }
         if let Some(at) = self.digests.timer_at {
-            assert!(node.has_timer(at, Timer::GetState(op)), "a request for a state has no timer");
+            assert!(
+                node.has_timer(at, Timer::GetState(op)),
+                "a request for a state has no timer"
+            );
         }
         if self.caller.is_none() {
             assert!(
@@ -95,13 +129,22 @@ impl Get {
             );
         }
         if !node.has(Flaw::ClaimIgnoresWrap) {
-            assert!(are_distinct(&self.reads, |read| read.node), "a get reads from one node twice");
+            assert!(
+                are_distinct(&self.reads, |read| read.node),
+                "a get reads from one node twice"
+            );
         }
         if !node.has(Flaw::ErrorsAreVotes) {
             for voter in self.tally.by() {
-                let reply =
-                    self.reads.iter().find(|read| read.node == *voter).and_then(|read| read.reply.as_ref());
-                assert!(matches!(reply, Some(Ok(_))), "a node counts towards R without a state");
+                let reply = self
+                    .reads
+                    .iter()
+                    .find(|read| read.node == *voter)
+                    .and_then(|read| read.reply.as_ref());
+                assert!(
+                    matches!(reply, Some(Ok(_))),
+                    "a node counts towards R without a state"
+                );
             }
         }
     }

@@ -35,7 +35,11 @@ impl OtherHomes {
         let counts = home_counts(cx, key, n);
         let cluster_n = cx.env.cluster.homes_per_get();
         let has_others = n < cluster_n || counts.is_some();
-        let of_partition = if has_others { cx.read_homes(key, cluster_n).to_vec() } else { Vec::new() };
+        let of_partition = if has_others {
+            cx.read_homes(key, cluster_n).to_vec()
+        } else {
+            Vec::new()
+        };
         Self { of_partition, counts }
     }
 
@@ -86,11 +90,15 @@ impl Get {
 
     /// Returns whether, for some former `n_val`, too few homes have replied and more still can.
     pub(super) fn awaits_former_homes(&self, cx: &Cx) -> bool {
-        let Some(counts) = self.other_homes.counts.clone() else { return false };
+        let Some(counts) = self.other_homes.counts.clone() else {
+            return false;
+        };
         // The quorum covers the current `n_val`, unless replies from the other homes helped to meet it.
         let n = self.tally.needs().n;
         let has_other_homes = usize::from(n) < self.other_homes.of_partition.len();
-        counts.filter(|count| *count != n || has_other_homes).any(|count| self.awaits_first_homes(cx, count))
+        counts
+            .filter(|count| *count != n || has_other_homes)
+            .any(|count| self.awaits_first_homes(cx, count))
     }
 
     fn awaits_first_homes(&self, cx: &Cx, count: u8) -> bool {

@@ -20,11 +20,21 @@ impl Gets {
             if home == cx.me() {
                 !cx.admits_read(key)
             } else {
-                self.rejected_at.get(&home).is_some_and(|at| cx.time().since(*at) < hold_time)
+                self.rejected_at
+                    .get(&home)
+                    .is_some_and(|at| cx.time().since(*at) < hold_time)
             }
         };
-        let rejections = cx.read_homes(key, needs.n).iter().filter(|home| rejects(**home)).count();
-        if are_too_many(rejections, needs) { Err(cx.overloaded_error()) } else { Ok(()) }
+        let rejections = cx
+            .read_homes(key, needs.n)
+            .iter()
+            .filter(|home| rejects(**home))
+            .count();
+        if are_too_many(rejections, needs) {
+            Err(cx.overloaded_error())
+        } else {
+            Ok(())
+        }
     }
 }
 

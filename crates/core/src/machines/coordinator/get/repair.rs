@@ -22,7 +22,13 @@ impl Gets {
         if let Ok(needs) = GetNeeds::of(&ReadOptions::default(), &cx.props_of_get(&key))
             && self.admit(cx, &key, needs.needs).is_ok()
         {
-            self.start(cx, GetCaller::Repair, key, needs, cx.time() + 4 * cx.env.config.replica_timeout);
+            self.start(
+                cx,
+                GetCaller::Repair,
+                key,
+                needs,
+                cx.time() + 4 * cx.env.config.replica_timeout,
+            );
         }
     }
 }
@@ -44,7 +50,12 @@ impl Get {
             (read.role == Role::Home || (has_changed && self.other_homes.contains(read.node)))
                 && read.state().is_some_and(|state| self.is_behind(cx, state))
         };
-        let outdated: Vec<NodeId> = self.reads.iter().filter(is_outdated).map(|read| read.node).collect();
+        let outdated: Vec<NodeId> = self
+            .reads
+            .iter()
+            .filter(is_outdated)
+            .map(|read| read.node)
+            .collect();
         let Needs { total, n, .. } = self.tally.needs();
         if outdated.is_empty() || (total < n && !cx.env.read_planner.repairs(cx.now.monotonic, op, &outdated))
         {
@@ -71,10 +82,17 @@ impl Get {
         }
         let key = self.key.clone();
         let siblings = self.merged.clone();
-        cx.event(Event::ReadRepair { key: key.clone(), node });
+        cx.event(Event::ReadRepair {
+            key: key.clone(),
+            node,
+        });
         if node == cx.me() {
             let siblings = cx.received(siblings);
-            let update = Update::Merge { siblings, owed: None, policy: self.policy };
+            let update = Update::Merge {
+                siblings,
+                owed: None,
+                policy: self.policy,
+            };
             cx.apply(key, update, Waiter::Ignored);
         } else {
             // The coordinator ignores the reply. If the repair fails, the next get repairs the home again.

@@ -69,7 +69,9 @@ impl ReplicaRead {
 
 impl Get {
     pub(super) fn has_asked_as_home(&self, node: NodeId) -> bool {
-        self.reads.iter().any(|read| read.node == node && read.role == Role::Home)
+        self.reads
+            .iter()
+            .any(|read| read.node == node && read.role == Role::Home)
     }
 
     /// Returns when the read was sent to `node`, unless it has replied or timed out.
@@ -89,9 +91,15 @@ impl Get {
         let now = cx.time();
         let sent_at = self.pending_since(from);
         if let Some(sent_at) = sent_at {
-            cx.env.read_planner.add_latency(from, result.is_ok().then(|| now.since(sent_at)));
+            cx.env
+                .read_planner
+                .add_latency(from, result.is_ok().then(|| now.since(sent_at)));
         }
-        let outcome = if result.is_ok() { ReadOutcome::Answered } else { ReadOutcome::Failed };
+        let outcome = if result.is_ok() {
+            ReadOutcome::Answered
+        } else {
+            ReadOutcome::Failed
+        };
         cx.env.read_planner.end_read(now, op, from, outcome);
         match (sent_at, result) {
             (Some(sent_at), Err(ReplicaError::Overloaded)) => cx.foreground_failure(sent_at),

@@ -82,7 +82,9 @@ impl Get {
 
     /// Returns whether a reply was late. The network may then be so slow that nobody answers a ping in time.
     pub(super) fn has_late_reply(&self) -> bool {
-        self.reads.iter().any(|read| read.is_overdue && read.reply.is_some())
+        self.reads
+            .iter()
+            .any(|read| read.is_overdue && read.reply.is_some())
     }
 
     /// Returns whether fallbacks without the key may count, and would meet the quorum.
@@ -120,7 +122,9 @@ impl Get {
         }
         let is_slow_home =
             |read: &&ReplicaRead| read.role == Role::Home && read.reply.is_none() && !read.is_unreachable(cx);
-        let are_only_slow = self.tally.is_met_with(self.reads.iter().filter(is_slow_home).count() as u8, 0);
+        let are_only_slow = self
+            .tally
+            .is_met_with(self.reads.iter().filter(is_slow_home).count() as u8, 0);
         if are_only_slow && !self.fallbacks.is_empty() && !self.is_urgent(cx) && !cx.try_spend_retry_budget()
         {
             return None;
@@ -137,10 +141,17 @@ impl Get {
         self.try_sloppy_read(cx);
         if self.lacks_intact_homes(cx) && !self.must_settle(cx) {
             let got = self.intact_homes(cx) as u8;
-            Err(ClientError::Timeout { needed: self.tally.needs().total, got })
+            Err(ClientError::Timeout {
+                needed: self.tally.needs().total,
+                got,
+            })
         } else if self.tally.is_met() {
             Ok(self.response())
-        } else if self.reads.iter().all(|read| read.reply.is_some() || read.seems_down(cx)) {
+        } else if self
+            .reads
+            .iter()
+            .all(|read| read.reply.is_some() || read.seems_down(cx))
+        {
             Err(self.unmet_quorum())
         } else {
             Err(self.tally.timeout(QuorumKind::R, QuorumKind::Pr))
@@ -161,7 +172,11 @@ impl Get {
     fn final_result(&self, cx: &Cx) -> Option<Result<Answer, ClientError>> {
         let has_key = !self.merged.is_empty() || self.has_digest();
         let have_all_replied = self.reads.iter().all(|read| read.reply.is_some());
-        let homes_needed = if have_all_replied { 1 } else { self.homes_outside_write_quorum(cx) + 1 };
+        let homes_needed = if have_all_replied {
+            1
+        } else {
+            self.homes_outside_write_quorum(cx) + 1
+        };
         if !self.not_found.notfound_ok && !has_key && self.homes_without_key() >= homes_needed {
             return Some(Ok(self.response()));
         }
@@ -180,18 +195,27 @@ impl Get {
     /// returned a copy.
     pub(super) fn has_basic_quorum(&self) -> bool {
         let majority = usize::from(self.tally.needs().n / 2 + 1);
-        let NotFoundRules { notfound_ok, basic_quorum } = self.not_found;
+        let NotFoundRules {
+            notfound_ok,
+            basic_quorum,
+        } = self.not_found;
         basic_quorum && !notfound_ok && self.merged.is_empty() && self.homes_without_key() >= majority
     }
 
     fn homes_without_key(&self) -> usize {
-        self.reads.iter().filter(|read| read.role == Role::Home && read.is_not_found()).count()
+        self.reads
+            .iter()
+            .filter(|read| read.role == Role::Home && read.is_not_found())
+            .count()
     }
 
     /// Returns the number of homes that need not store a write of this bucket: N - W.
     fn homes_outside_write_quorum(&self, cx: &Cx) -> usize {
         let n = self.tally.needs().n;
-        let options = WriteOptions { n: Some(n), ..WriteOptions::default() };
+        let options = WriteOptions {
+            n: Some(n),
+            ..WriteOptions::default()
+        };
         let w = Needs::of_write(&options, &cx.effective_props(&self.key)).map_or(1, |needs| needs.total);
         usize::from(n.saturating_sub(w))
     }

@@ -19,7 +19,10 @@ impl Get {
     pub(super) fn may_miss_delete(&self, cx: &Cx) -> bool {
         self.is_read_before_update()
             && !(self.majority_suffices(cx)
-                && self.reads.iter().any(|read| read.node == cx.me() && read.state().is_some())
+                && self
+                    .reads
+                    .iter()
+                    .any(|read| read.node == cx.me() && read.state().is_some())
                 && 2 * self.intact_homes(cx) >= usize::from(cx.props_of_get(&self.key).n))
     }
 

@@ -26,7 +26,12 @@ impl Timing {
     pub fn new(cx: &Cx, expires_at: Instant) -> Self {
         let now = cx.time();
         let timer_at = expires_at.min(now + cx.env.config.replica_timeout);
-        Self { started_at: now, resent_at: now, expires_at, timer_at }
+        Self {
+            started_at: now,
+            resent_at: now,
+            expires_at,
+            timer_at,
+        }
     }
 
     fn arm(&mut self, cx: &mut Cx, op: OpId) {
@@ -56,7 +61,10 @@ impl Gets {
             let caller = get.caller.take()?;
             let key = get.key.clone();
             let expires_at = get.timing.expires_at;
-            let needs = GetNeeds { needs: get.tally.needs(), not_found: get.not_found };
+            let needs = GetNeeds {
+                needs: get.tally.needs(),
+                not_found: get.not_found,
+            };
             self.finish(cx, op);
             self.start(cx, caller, key, needs, expires_at);
             return None;
@@ -78,7 +86,9 @@ impl Gets {
     /// always replies late, would never be repaired.
     fn wait_for_repair(&mut self, cx: &mut Cx, op: OpId) {
         let has_room = self.running.len() < cx.env.config.requests_max as usize / 8;
-        let Some(get) = self.running.get_mut(&op) else { return };
+        let Some(get) = self.running.get_mut(&op) else {
+            return;
+        };
         let expects_reply = get.reads.iter().any(|read| {
             let late_at = self.late_at.get(&read.node);
             let is_distant = late_at
@@ -100,8 +110,18 @@ impl Gets {
     /// Resends the pending reads of `node`, whose replies were ignored until cluster states were compared.
     pub fn read_again_from(&self, cx: &mut Cx, node: NodeId) {
         for (&op, get) in self.running.iter() {
-            if get.reads.iter().any(|read| read.node == node && read.is_pending()) {
-                cx.send(node, Message::Replica(ReplicaMessage::Read { op, key: get.key.clone() }));
+            if get
+                .reads
+                .iter()
+                .any(|read| read.node == node && read.is_pending())
+            {
+                cx.send(
+                    node,
+                    Message::Replica(ReplicaMessage::Read {
+                        op,
+                        key: get.key.clone(),
+                    }),
+                );
             }
         }
     }
@@ -117,14 +137,19 @@ impl Get {
     fn record_timeouts(&mut self, cx: &mut Cx, op: OpId) -> Vec<NodeId> {
         let now = cx.time();
         let me = cx.me();
-        let sent_before = cx.time().0.saturating_sub(cx.env.config.replica_timeout.as_nanos() as u64);
+        let sent_before = cx
+            .time()
+            .0
+            .saturating_sub(cx.env.config.replica_timeout.as_nanos() as u64);
         let mut timeouts = Vec::new();
         for read in &mut self.reads {
             if read.is_pending() && !read.is_overdue && read.sent_at.0 <= sent_before && read.node != me {
                 read.is_overdue = true;
                 timeouts.push(read.node);
                 cx.env.read_planner.add_latency(read.node, None);
-                cx.env.read_planner.end_read(now, op, read.node, ReadOutcome::Unanswered);
+                cx.env
+                    .read_planner
+                    .end_read(now, op, read.node, ReadOutcome::Unanswered);
                 cx.foreground_silence(read.node, read.sent_at);
                 cx.record_missed_reply(read.node, read.sent_at);
             }
@@ -137,8 +162,15 @@ impl Get {
     fn resend_reads(&mut self, cx: &mut Cx, op: OpId) {
         let now = cx.time();
         let interval = cx.env.config.replica_timeout;
-        let connected_at = self.timing.started_at.max(cx.env.liveness.rejoined_at.unwrap_or_default());
-        let pause = self.timing.resent_at.since(connected_at).min(cx.env.config.request_timeout);
+        let connected_at = self
+            .timing
+            .started_at
+            .max(cx.env.liveness.rejoined_at.unwrap_or_default());
+        let pause = self
+            .timing
+            .resent_at
+            .since(connected_at)
+            .min(cx.env.config.request_timeout);
         let is_due = now.since(self.timing.resent_at) >= pause;
         for read in &self.reads {
             if !read.is_pending() || read.node == cx.me() || now.since(read.sent_at) < interval {
@@ -157,7 +189,13 @@ impl Get {
                 && !read.is_suspected(cx)
                 && (self.is_urgent(cx) || cx.try_spend_retry_budget())
             {
-                cx.send(read.node, Message::Replica(ReplicaMessage::Read { op, key: self.key.clone() }));
+                cx.send(
+                    read.node,
+                    Message::Replica(ReplicaMessage::Read {
+                        op,
+                        key: self.key.clone(),
+                    }),
+                );
                 self.timing.resent_at = now;
             }
         }
@@ -167,8 +205,14 @@ impl Get {
 /// Lets a get wait for a state that is [in transit](crate::env::transit).
 impl Gets {
     pub fn on_in_transit(&mut self, cx: &mut Cx, node: NodeId, op: OpId) {
-        let Some(get) = self.running.get_mut(&op) else { return };
-        let Some(read) = get.reads.iter_mut().find(|read| read.node == node && read.is_pending()) else {
+        let Some(get) = self.running.get_mut(&op) else {
+            return;
+        };
+        let Some(read) = get
+            .reads
+            .iter_mut()
+            .find(|read| read.node == node && read.is_pending())
+        else {
             return;
         };
         read.sent_at = cx.time();
@@ -180,7 +224,9 @@ impl Gets {
             Some(GetCaller::Put(waiting)) => waiting.caller,
             Some(GetCaller::Repair) | None => return,
         };
-        let Some(mut at) = cx.grant_time_for_transit(caller, get.timing.started_at) else { return };
+        let Some(mut at) = cx.grant_time_for_transit(caller, get.timing.started_at) else {
+            return;
+        };
         if let Some(GetCaller::Put(waiting)) = &mut get.caller {
             waiting.put.expires_at = waiting.put.expires_at.max(at);
             // Leave half of the time for the put.

@@ -47,7 +47,9 @@ impl PartBuilder {
         while !self.is_full(most) && !sources.iter().any(|source| source.needs_page()) {
             let some = sources.iter_mut().filter(|source| !source.entries.is_empty());
             let least = some.min_by(|a, b| a.entries.front().cmp(&b.entries.front()));
-            let Some(entry) = least.and_then(|source| source.entries.pop_front()) else { return };
+            let Some(entry) = least.and_then(|source| source.entries.pop_front()) else {
+                return;
+            };
             if last.as_ref().is_none_or(|last| *last < entry) {
                 self.bytes += entry.bytes();
                 *last = Some(entry.clone());
@@ -70,7 +72,10 @@ mod tests {
     use super::*;
 
     fn entry(number: u16) -> Entry {
-        Entry { term: vec![(number >> 8) as u8 % 4].into(), key: vec![number as u8 % 16].into() }
+        Entry {
+            term: vec![(number >> 8) as u8 % 4].into(),
+            key: vec![number as u8 % 16].into(),
+        }
     }
 
     cartwheel_laws::laws! {
@@ -122,8 +127,14 @@ mod tests {
 
     #[test]
     fn the_size_of_a_part_is_limited() {
-        let long = |n: u8| Entry { term: vec![n; 30_000].into(), key: vec![n].into() };
-        let mut source = Source { entries: (0..10).map(long).collect(), is_open: false };
+        let long = |n: u8| Entry {
+            term: vec![n; 30_000].into(),
+            key: vec![n].into(),
+        };
+        let mut source = Source {
+            entries: (0..10).map(long).collect(),
+            is_open: false,
+        };
         let mut part = PartBuilder::default();
         part.take(&mut [&mut source], &mut None, 100);
         assert_eq!(part.finish().len(), 3);

@@ -53,7 +53,10 @@ pub(super) fn plan<Homes: IntoIterator<Item = NodeId>>(
             }
         }
         left.remove(&node);
-        plan.push(Assignment { node, partitions: new.into_iter().map(|index| wanted[index]).collect() });
+        plan.push(Assignment {
+            node,
+            partitions: new.into_iter().map(|index| wanted[index]).collect(),
+        });
     }
     Ok(plan)
 }
@@ -61,7 +64,8 @@ pub(super) fn plan<Homes: IntoIterator<Item = NodeId>>(
 fn next(left: &BTreeMap<NodeId, usize>, me: NodeId) -> Option<NodeId> {
     let turn = |node: NodeId| node.0.wrapping_sub(me.0);
     let some = left.iter().filter(|(_, count)| **count > 0);
-    some.max_by_key(|(node, count)| (**count, core::cmp::Reverse(turn(**node)))).map(|(node, _)| *node)
+    some.max_by_key(|(node, count)| (**count, core::cmp::Reverse(turn(**node))))
+        .map(|(node, _)| *node)
 }
 
 #[cfg(test)]
@@ -85,7 +89,11 @@ mod tests {
         let all: Vec<Partition> = (0..64).map(Partition).collect();
         let homes = |partition| {
             let list = ring.partition_preference_list(partition, n);
-            list.homes().iter().copied().filter(|home| !down.contains(home)).collect::<Vec<_>>()
+            list.homes()
+                .iter()
+                .copied()
+                .filter(|home| !down.contains(home))
+                .collect::<Vec<_>>()
         };
         plan(&all, NodeId(me), homes)
     }
@@ -143,14 +151,21 @@ mod tests {
     #[test]
     fn the_plan_uses_few_nodes() {
         let none_down = BTreeSet::new();
-        assert_eq!(cover(3, 3, 2, &none_down).unwrap().len(), 1, "each node is a home of all partitions");
+        assert_eq!(
+            cover(3, 3, 2, &none_down).unwrap().len(),
+            1,
+            "each node is a home of all partitions"
+        );
         assert_eq!(
             cover(3, 3, 2, &none_down).unwrap()[0].node,
             NodeId(2),
             "the coordinator prefers its own records"
         );
         let asked = cover(12, 3, 1, &none_down).unwrap().len();
-        assert!((4..=6).contains(&asked), "{asked} of 12 nodes, which hold a quarter each");
+        assert!(
+            (4..=6).contains(&asked),
+            "{asked} of 12 nodes, which hold a quarter each"
+        );
         let asked = cover(6, 1, 1, &none_down).unwrap().len();
         assert_eq!(asked, 6, "with N = 1, a listing reads from all nodes");
     }

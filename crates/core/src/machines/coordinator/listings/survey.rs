@@ -43,9 +43,15 @@ impl Survey {
         let replica_timeout = cx.env.config.replica_timeout;
         let waited = cx.time().since(self.began_at);
         let report_of = |peer| Reports::lags_reported_by(cx, peer, waited + 4 * replica_timeout);
-        let silent: Vec<NodeId> = cx.active_peers().filter(|peer| report_of(*peer).is_none()).collect();
+        let silent: Vec<NodeId> = cx
+            .active_peers()
+            .filter(|peer| report_of(*peer).is_none())
+            .collect();
         // Members that are down acknowledge no writes, and the client could not ask them either.
-        let unreachable = silent.iter().filter(|peer| !cx.env.liveness.refuses_connections(**peer)).count();
+        let unreachable = silent
+            .iter()
+            .filter(|peer| !cx.env.liveness.refuses_connections(**peer))
+            .count();
         let has_quorum = self.allows_minority || 2 * unreachable <= cx.env.cluster.active().count();
         let is_awaited = |peer: &NodeId| {
             if has_quorum {

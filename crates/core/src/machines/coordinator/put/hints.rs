@@ -39,7 +39,11 @@ impl Put {
                 None if home != cx.me() && !needs_vote && !cx.may_store_hint(home, key) => {
                     self.slots.record_missing_hint(home);
                 }
-                None => cx.apply(key.clone(), self.local_hint(cx, home), Waiter::PutHint { op, home }),
+                None => cx.apply(
+                    key.clone(),
+                    self.local_hint(cx, home),
+                    Waiter::PutHint { op, home },
+                ),
             }
         }
     }

@@ -24,7 +24,10 @@ impl Puts {
     }
 
     pub fn unanswered(&self) -> impl Iterator<Item = &PutRequest> {
-        self.running.values().filter(|put| !put.callers.is_empty()).map(|put| &put.request)
+        self.running
+            .values()
+            .filter(|put| !put.callers.is_empty())
+            .map(|put| &put.request)
     }
 
     /// Returns the homes that should have stored a running put by now, each with the start of that put.
@@ -55,14 +58,18 @@ impl Puts {
 
     /// Returns whether the driver was asked to cancel the update of the put.
     pub fn is_stalled(&self, op: OpId) -> bool {
-        self.running.get(&op).is_some_and(|put| put.local_write.is_stalled)
+        self.running
+            .get(&op)
+            .is_some_and(|put| put.local_write.is_stalled)
     }
 
     /// Returns the oldest version of the ring that an unanswered put uses. A put that has no dot yet moves to
     /// the current ring when it gets one.
     pub fn oldest_ring(&self) -> Option<RingVersion> {
-        let unanswered =
-            self.running.values().filter(|put| !put.callers.is_empty() && put.new_state.is_some());
+        let unanswered = self
+            .running
+            .values()
+            .filter(|put| !put.callers.is_empty() && put.new_state.is_some());
         unanswered.map(|put| put.ring).min()
     }
 
@@ -78,8 +85,14 @@ impl Puts {
 
 impl Put {
     fn check_invariants(&self, node: &Inspection, op: OpId) {
-        assert!(node.has_timer(self.timer_at, Timer::Put(op)), "a put has no timer");
-        assert!(node.routes_replies(op, Requester::Puts), "replies do not reach a put");
+        assert!(
+            node.has_timer(self.timer_at, Timer::Put(op)),
+            "a put has no timer"
+        );
+        assert!(
+            node.routes_replies(op, Requester::Puts),
+            "replies do not reach a put"
+        );
         assert!(self.callers.len() <= CALLERS_MAX, "a put has too many callers");
         for waiting in ends(&self.callers) {
             assert!(
@@ -88,7 +101,10 @@ impl Put {
             );
         }
         if self.new_state.is_none() {
-            assert!(self.tally.by().is_empty(), "a put has votes before its write is applied");
+            assert!(
+                self.tally.by().is_empty(),
+                "a put has votes before its write is applied"
+            );
             assert!(
                 node.may_await_store(|waiter| *waiter == Waiter::Put(op)),
                 "a put has neither a state nor a storage request"

@@ -21,7 +21,9 @@ impl Puts {
     /// this node, and the others may meet W without it.
     pub fn on_local_failure(&mut self, cx: &mut Cx, op: OpId) -> Vec<(Caller, PutRequest)> {
         let me = cx.me();
-        let Some(put) = self.running.get_mut(&op) else { return Vec::new() };
+        let Some(put) = self.running.get_mut(&op) else {
+            return Vec::new();
+        };
         if put.new_state.is_some() {
             put.slots.record_refusal(me);
             put.replace_node(cx, op, me);
@@ -48,7 +50,9 @@ impl Puts {
     /// If another home may have what the operation needs, returns the requests, which must be started again
     /// after a get.
     pub fn on_refused(&mut self, cx: &mut Cx, op: OpId, refusal: Refusal) -> Vec<(Caller, PutRequest)> {
-        let Some(put) = self.running.get_mut(&op) else { return Vec::new() };
+        let Some(put) = self.running.get_mut(&op) else {
+            return Vec::new();
+        };
         let is_final =
             put.request.has_read || matches!(refusal, Refusal::TooDeep { .. } | Refusal::TooLarge { .. });
         if is_final {
@@ -64,17 +68,27 @@ impl Puts {
     /// Handles a put that would take the siblings of its key over a limit. The store may still count expired
     /// values, so the put is tried once more after those are removed.
     pub fn on_siblings_too_large(&mut self, cx: &mut Cx, op: OpId, bytes: u64) {
-        let Some(put) = self.running.get_mut(&op) else { return };
+        let Some(put) = self.running.get_mut(&op) else {
+            return;
+        };
         let key = put.request.key.clone();
         if !put.request.has_expired_values && cx.storage_has_room() {
-            let expire = Update::Expire { now: cx.cluster_time().for_deletes(), policy: put.policy };
+            let expire = Update::Expire {
+                now: cx.cluster_time().for_deletes(),
+                policy: put.policy,
+            };
             cx.apply(key, expire, Waiter::Ignored);
             put.request.has_expired_values = true;
             let requests = put.take_callers(|_| true);
             self.finish(cx, op);
-            return requests.into_iter().for_each(|(caller, request)| self.start(cx, caller, request));
+            return requests
+                .into_iter()
+                .for_each(|(caller, request)| self.start(cx, caller, request));
         }
-        cx.event(Event::SiblingRefused { key: key.clone(), bytes });
+        cx.event(Event::SiblingRefused {
+            key: key.clone(),
+            bytes,
+        });
         let limit = cx.env.config.siblings_bytes_max.unwrap_or(u64::MAX);
         self.refuse(cx, op, &ClientError::SiblingsTooLarge { key, bytes, limit });
     }
@@ -92,25 +106,48 @@ impl Puts {
 impl Put {
     /// Removes the selected callers, and returns a request for each of them.
     pub fn take_callers(&mut self, is_selected: impl Fn(Caller) -> bool) -> Vec<(Caller, PutRequest)> {
-        assert!(self.new_state.is_none(), "a write that has its dot is coordinated again");
+        assert!(
+            self.new_state.is_none(),
+            "a write that has its dot is coordinated again"
+        );
         self.callers
             .extract_if(.., |waiting| is_selected(waiting.caller))
-            .map(|WaitingCaller { caller, expires_at, offered_until, needs }| {
-                (caller, PutRequest { needs, expires_at, offered_until, ..self.request.clone() })
-            })
+            .map(
+                |WaitingCaller {
+                     caller,
+                     expires_at,
+                     offered_until,
+                     needs,
+                 }| {
+                    (
+                        caller,
+                        PutRequest {
+                            needs,
+                            expires_at,
+                            offered_until,
+                            ..self.request.clone()
+                        },
+                    )
+                },
+            )
             .collect()
     }
 
     pub fn report_large_siblings(&self, cx: &mut Cx) {
         /// The event is reported when the siblings exceed one of their limits divided by this number.
         const REPORT_DIVISOR: u8 = 4;
-        let Some(NewState { siblings, .. }) = &self.new_state else { return };
+        let Some(NewState { siblings, .. }) = &self.new_state else {
+            return;
+        };
         if let Some(max) = cx.env.config.siblings_bytes_max
             && (siblings.outgrows(0, max / u64::from(REPORT_DIVISOR))
                 || siblings.outnumbers(0, SIBLINGS_MAX / usize::from(REPORT_DIVISOR)))
         {
             let bytes = siblings.value_bytes();
-            cx.event(Event::SiblingsLarge { key: self.request.key.clone(), bytes });
+            cx.event(Event::SiblingsLarge {
+                key: self.request.key.clone(),
+                bytes,
+            });
         }
     }
 }

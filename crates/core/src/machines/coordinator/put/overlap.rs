@@ -18,7 +18,12 @@ pub(super) fn deletes_data_type(cx: &Cx, write: &Write, key: &Key, policy: Polic
         _ if policy != Policy::KeepSiblings => false,
         // The counters of Riak 1.4 are in ordinary buckets.
         WriteContent::Value(_) => {
-            write.context.0.actor_entries().iter().any(|dot| dot.actor.is_change_lane())
+            write
+                .context
+                .0
+                .actor_entries()
+                .iter()
+                .any(|dot| dot.actor.is_change_lane())
                 || cx
                     .env
                     .cluster
@@ -36,7 +41,10 @@ impl Put {
         let latest_response = self.timer_at + cx.env.config.replica_timeout;
         self.awaits_majority(cx, op)
             && (self.was_delayed_by_cut(cx)
-                || self.callers.iter().all(|waiting| latest_response < waiting.expires_at))
+                || self
+                    .callers
+                    .iter()
+                    .all(|waiting| latest_response < waiting.expires_at))
     }
 
     /// Returns whether too few homes have the write for every read to find it, although enough may still store it.
@@ -86,7 +94,11 @@ impl Put {
     }
 
     pub(super) fn homes_with_copy(&self) -> usize {
-        self.tally.by().iter().filter(|node| self.slots.is_home(**node)).count()
+        self.tally
+            .by()
+            .iter()
+            .filter(|node| self.slots.is_home(**node))
+            .count()
     }
 
     /// Returns how many more homes should have the write.

@@ -30,9 +30,18 @@ impl Put {
 
     /// Asks `node` to coordinate the client's write again.
     pub(super) fn forward_write(&self, cx: &mut Cx, op: OpId, node: NodeId) {
-        let Some(NewState { siblings, .. }) = &self.new_state else { return };
-        let PutRequest { key, write, expires_at, .. } = &self.request;
-        let Some(version) = siblings.by_request(write.request) else { return };
+        let Some(NewState { siblings, .. }) = &self.new_state else {
+            return;
+        };
+        let PutRequest {
+            key,
+            write,
+            expires_at,
+            ..
+        } = &self.request;
+        let Some(version) = siblings.by_request(write.request) else {
+            return;
+        };
         let request = ForwardMessage::Request {
             op,
             request: write.request,

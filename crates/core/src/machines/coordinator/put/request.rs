@@ -71,12 +71,21 @@ impl PutRequest {
 
     /// Returns the error for a put whose outcome is unknown.
     pub fn timeout(&self) -> ClientError {
-        ClientError::Timeout { needed: self.needs.total, got: 0 }
+        ClientError::Timeout {
+            needed: self.needs.total,
+            got: 0,
+        }
     }
 
     /// Records that `needs` follows from a client's `options`.
     pub fn with_options(self, cx: &Cx, options: WriteOptions) -> Self {
-        Self { quorum_source: Some(QuorumSource { cluster_n: cx.n(), options }), ..self }
+        Self {
+            quorum_source: Some(QuorumSource {
+                cluster_n: cx.n(),
+                options,
+            }),
+            ..self
+        }
     }
 
     /// Computes the quorum again if N has been raised since. Returns `true` if it has been.
@@ -85,7 +94,9 @@ impl PutRequest {
     /// on a stale disk, such as a restored snapshot.
     pub fn adopt_higher_n(&mut self, cx: &Cx) -> bool {
         let is_outdated = |source: &&mut QuorumSource| source.cluster_n < cx.env.cluster.homes_per_get();
-        let Some(source) = self.quorum_source.as_mut().filter(is_outdated) else { return false };
+        let Some(source) = self.quorum_source.as_mut().filter(is_outdated) else {
+            return false;
+        };
         source.cluster_n = cx.n();
         // The options can only have become invalid if the bucket has fewer homes than before.
         self.needs = Needs::of_write(&source.options, &cx.effective_props(&self.key)).unwrap_or(self.needs);
@@ -95,7 +106,10 @@ impl PutRequest {
     /// Adopts today's N if an increase has been cancelled since, and W still fits. Other nodes decline a put
     /// with a higher N than theirs.
     pub fn adopt_lower_n(&mut self, cx: &Cx) {
-        let needs = Needs { n: self.needs.n.min(cx.n()), ..self.needs };
+        let needs = Needs {
+            n: self.needs.n.min(cx.n()),
+            ..self.needs
+        };
         if needs.validate_for(cx.n()).is_ok() {
             self.needs = needs;
         }
@@ -105,20 +119,27 @@ impl PutRequest {
     pub fn acknowledgement(mut self, cx: &Cx, answer: Answer) -> Result<Answer, ClientError> {
         let got = u8::try_from(answer.by.len()).unwrap_or(u8::MAX);
         if self.adopt_higher_n(cx) && got < self.needs.total {
-            return Err(ClientError::Timeout { needed: self.needs.total, got });
+            return Err(ClientError::Timeout {
+                needed: self.needs.total,
+                got,
+            });
         }
         Ok(answer)
     }
 
     /// Fails a put that this node has not applied. `error` is the reason.
     pub fn refuse(&self, cx: &mut Cx, caller: Caller, error: ClientError) {
-        let leaves_outcome_open =
-            matches!(error, ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. });
+        let leaves_outcome_open = matches!(
+            error,
+            ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. }
+        );
         let error = match (caller, self.may_be_applied, leaves_outcome_open) {
             (_, true, true) | (_, false, false) => error,
-            (_, true, false) => {
-                ClientError::QuorumUnmet { quorum: QuorumKind::W, needed: self.needs.total, got: 0 }
-            }
+            (_, true, false) => ClientError::QuorumUnmet {
+                quorum: QuorumKind::W,
+                needed: self.needs.total,
+                got: 0,
+            },
             (Caller::Client(call), false, true) => return cx.refuse(call, error),
             // This tells a forwarder of any release that it may try another node, which may have a quorum.
             (Caller::Peer { .. }, false, true) => ClientError::NotAMember,
@@ -133,20 +154,28 @@ impl PutRequest {
             return None;
         }
         let is_reachable = |node: &NodeId| !cx.is_unreachable(*node);
-        let homes = cx.placement(&self.key, self.needs.n).homes().into_iter().filter(is_reachable).count();
+        let homes = cx
+            .placement(&self.key, self.needs.n)
+            .homes()
+            .into_iter()
+            .filter(is_reachable)
+            .count();
         let nodes = if self.needs.sloppy {
             cx.env.cluster.remaining_nodes().filter(is_reachable).count()
         } else {
             homes
         };
-        [(QuorumKind::Pw, self.needs.homes, homes), (QuorumKind::W, self.needs.total, nodes)]
-            .into_iter()
-            .find(|(_, needed, reachable)| *reachable < usize::from(*needed))
-            .map(|(quorum, needed, reachable)| ClientError::QuorumUnmet {
-                quorum,
-                needed,
-                got: reachable as u8,
-            })
+        [
+            (QuorumKind::Pw, self.needs.homes, homes),
+            (QuorumKind::W, self.needs.total, nodes),
+        ]
+        .into_iter()
+        .find(|(_, needed, reachable)| *reachable < usize::from(*needed))
+        .map(|(quorum, needed, reachable)| ClientError::QuorumUnmet {
+            quorum,
+            needed,
+            got: reachable as u8,
+        })
     }
 
     /// Returns the update that issues the dot, subject to the size limits of a key. `earlier_dot` is the dot
@@ -159,9 +188,10 @@ impl PutRequest {
         policy: Policy,
     ) -> Update {
         let write = match self.write.value {
-            WriteContent::Changed(_) if cx.env.config.compares_clocks => {
-                Arc::new(self.write.with_expiry_cutoff(ExpiryCutoff(cx.cluster_time().for_deletes())))
-            }
+            WriteContent::Changed(_) if cx.env.config.compares_clocks => Arc::new(
+                self.write
+                    .with_expiry_cutoff(ExpiryCutoff(cx.cluster_time().for_deletes())),
+            ),
             _ => Arc::clone(&self.write),
         };
         let coordinate = Update::Coordinate {
@@ -182,13 +212,17 @@ impl PutRequest {
             WriteContent::Changed(_) => cx.env.config.data_type_bytes_max,
         };
         let limited = match bytes_max {
-            Some(max) => {
-                Update::CoordinateWithin { siblings_bytes_max: max, coordinate: Box::new(coordinate) }
-            }
+            Some(max) => Update::CoordinateWithin {
+                siblings_bytes_max: max,
+                coordinate: Box::new(coordinate),
+            },
             None => coordinate,
         };
         let is_change = matches!(self.write.value, WriteContent::Changed(_));
-        match is_change.then(|| request_ids_to_keep(cx, &self.write, hint_home)).flatten() {
+        match is_change
+            .then(|| request_ids_to_keep(cx, &self.write, hint_home))
+            .flatten()
+        {
             Some(kept) => Update::KeepingNames(Box::new(limited), kept),
             None => limited,
         }
@@ -207,9 +241,19 @@ fn request_ids_to_keep(cx: &Cx, write: &Write, hint_home: Option<NodeId>) -> Opt
     }
     // A process that has ended counts nothing more. So the IDs just before and after its end are enough, beside
     // the latest ones.
-    let needed_for =
-        |peer| if cx.env.liveness.refuses_connections(peer) { 3 * REQUESTS_MAX } else { KEPT_REQUESTS_MAX };
-    cx.env.reports.out_of_touch(cx.me()).map(needed_for).max().map(KeptIds::UpTo)
+    let needed_for = |peer| {
+        if cx.env.liveness.refuses_connections(peer) {
+            3 * REQUESTS_MAX
+        } else {
+            KEPT_REQUESTS_MAX
+        }
+    };
+    cx.env
+        .reports
+        .out_of_touch(cx.me())
+        .map(needed_for)
+        .max()
+        .map(KeptIds::UpTo)
 }
 
 /// Returns the length to which the causal history of a write is pruned.

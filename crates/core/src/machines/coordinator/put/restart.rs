@@ -20,15 +20,21 @@ impl Puts {
     /// A quorum of former homes need not overlap with the quorum of a get.
     pub(super) fn restart_if_outdated(&mut self, cx: &mut Cx, op: OpId) -> bool {
         let is_old = |put: &Put| put.ring != cx.env.cluster.ring.version() && !cx.has(Flaw::PutKeepsOldRing);
-        self.running.get(&op).is_some_and(|put| is_old(put) || put.next_needs().is_some())
+        self.running
+            .get(&op)
+            .is_some_and(|put| is_old(put) || put.next_needs().is_some())
             && self.restart(cx, op, &[])
     }
 
     /// Chooses the nodes again, if the write has its dot and callers are waiting. Returns `true` if the put
     /// was restarted.
     pub(super) fn restart(&mut self, cx: &mut Cx, op: OpId, silent_nodes: &[NodeId]) -> bool {
-        let Some(put) = self.running.get_mut(&op).filter(|put| !put.callers.is_empty()) else { return false };
-        let Some(state) = put.new_state.clone() else { return false };
+        let Some(put) = self.running.get_mut(&op).filter(|put| !put.callers.is_empty()) else {
+            return false;
+        };
+        let Some(state) = put.new_state.clone() else {
+            return false;
+        };
         if let Some(needs) = put.next_needs() {
             put.request.needs = needs;
             // The new W may leave the only copy on this disk, which must be on record.
@@ -44,7 +50,16 @@ impl Puts {
     /// Takes over the put of another coordinator, whose write has `dot` in `siblings`.
     pub fn adopt(&mut self, cx: &mut Cx, caller: Caller, request: PutRequest, siblings: Siblings, dot: Dot) {
         let callers = vec![WaitingCaller::new(caller, &request)];
-        self.replicate(cx, callers, request, NewState { siblings, dot: Some(dot) }, &[]);
+        self.replicate(
+            cx,
+            callers,
+            request,
+            NewState {
+                siblings,
+                dot: Some(dot),
+            },
+            &[],
+        );
     }
 
     /// Sends `state` to the current homes. Never issues a dot, whatever the local store contains.
@@ -59,7 +74,11 @@ impl Puts {
         let op = cx.next_request(Requester::Puts);
         let identity = request.write.identity();
         let (mut put, hint_home) = Put::new(cx, request, identity, callers, state.dot, silent_nodes);
-        let update = Update::Merge { siblings: state.siblings.clone(), owed: hint_home, policy: put.policy };
+        let update = Update::Merge {
+            siblings: state.siblings.clone(),
+            owed: hint_home,
+            policy: put.policy,
+        };
         cx.apply(put.request.key.clone(), update, Waiter::Put(op));
         put.send_state(cx, op, state);
         self.insert(op, put);

@@ -36,14 +36,21 @@ impl Puts {
         waiting: WaitingCaller,
     ) -> Retry {
         let applied_elsewhere = || {
-            self.remote_dot(cx, identity, &request.key).map(|dot| RequestStatus::Done { dot, answer: None })
+            self.remote_dot(cx, identity, &request.key)
+                .map(|dot| RequestStatus::Done { dot, answer: None })
         };
-        let Some(status) = self.memory.status(identity, &request.key).cloned().or_else(applied_elsewhere)
+        let Some(status) = self
+            .memory
+            .status(identity, &request.key)
+            .cloned()
+            .or_else(applied_elsewhere)
         else {
             return Retry::No;
         };
         if matches!(status, RequestStatus::Running(_) | RequestStatus::Done { .. }) {
-            cx.event(Event::RequestRepeated { request: request.write.request });
+            cx.event(Event::RequestRepeated {
+                request: request.write.request,
+            });
         }
         // Only the store can supersede the attempts that went to other nodes in between.
         let attempt = request.write.attempt();
@@ -55,9 +62,9 @@ impl Puts {
                 return put.dot().map_or(Retry::No, Retry::Of);
             }
             RequestStatus::Running(op) => self.join(cx, op, waiting),
-            RequestStatus::Done { answer: Some(answer), .. }
-                if attempt < 2 && answer.1.implies(request.needs) =>
-            {
+            RequestStatus::Done {
+                answer: Some(answer), ..
+            } if attempt < 2 && answer.1.implies(request.needs) => {
                 answer_caller(cx, waiting.caller, Ok(answer.0));
             }
             RequestStatus::Done { dot, .. } | RequestStatus::Tried(dot) => return Retry::Of(dot),
@@ -66,7 +73,9 @@ impl Puts {
     }
 
     fn join(&mut self, cx: &mut Cx, op: OpId, waiting: WaitingCaller) {
-        let Some(put) = self.running.get_mut(&op) else { return };
+        let Some(put) = self.running.get_mut(&op) else {
+            return;
+        };
         // A put that has failed for all of its callers no longer tries to meet W.
         let has_given_up = put.callers.is_empty() && !cx.has(Flaw::PutKeepsOldRing);
         put.add_caller(cx, op, waiting);
@@ -85,8 +94,13 @@ impl Puts {
     /// Returns what this node remembers about a forwarded put that it has already answered.
     pub fn recall(&self, op: OpId, identity: RequestId, key: &Key, needs: Needs) -> ForwardMessage {
         let dot = match self.memory.status(identity, key) {
-            Some(RequestStatus::Done { answer: Some(answer), .. }) if answer.1.implies(needs) => {
-                return ForwardMessage::Reply { op, result: Ok(answer.0.clone()) };
+            Some(RequestStatus::Done {
+                answer: Some(answer), ..
+            }) if answer.1.implies(needs) => {
+                return ForwardMessage::Reply {
+                    op,
+                    result: Ok(answer.0.clone()),
+                };
             }
             Some(RequestStatus::Done { dot, .. } | RequestStatus::Tried(dot)) => Some(*dot),
             Some(RequestStatus::Running(running)) => self.running.get(running).and_then(|put| put.dot()),
@@ -103,7 +117,11 @@ impl Puts {
     /// Returns the dot of a put that another coordinator has applied.
     fn remote_dot(&self, cx: &Cx, identity: RequestId, key: &Key) -> Option<Dot> {
         let has_planted_bug = cx.has(Flaw::LateForwardIsNew) || cx.has(Flaw::ForwardRawPut);
-        if has_planted_bug { None } else { self.remote_puts.dot(identity, key) }
+        if has_planted_bug {
+            None
+        } else {
+            self.remote_puts.dot(identity, key)
+        }
     }
 }
 
@@ -113,13 +131,22 @@ impl Put {
             self.callers.push(waiting);
             self.rearm(cx, op, self.timer_at);
         } else {
-            answer_caller(cx, waiting.caller, Err(ClientError::Overloaded { limit: CALLERS_MAX as u32 }));
+            answer_caller(
+                cx,
+                waiting.caller,
+                Err(ClientError::Overloaded {
+                    limit: CALLERS_MAX as u32,
+                }),
+            );
         }
     }
 
     /// Returns the dot of the write. If this attempt has none, because the disk failed, an earlier one may.
     pub fn dot(&self) -> Option<Dot> {
-        self.new_state.as_ref().and_then(|state| state.dot).or(self.earlier_dot)
+        self.new_state
+            .as_ref()
+            .and_then(|state| state.dot)
+            .or(self.earlier_dot)
     }
 
     /// Returns the quorum with which the put must restart, if its callers need a different one than it is
@@ -127,8 +154,13 @@ impl Put {
     pub fn next_needs(&self) -> Option<Needs> {
         let current = self.request.needs;
         let asked = || self.callers.iter().map(|waiting| waiting.needs);
-        let first = asked().find(|needs| *needs == current).or_else(|| asked().next())?;
-        let next = asked().fold(first, |next, needs| if needs.is_weaker_than(next) { needs } else { next });
+        let first = asked()
+            .find(|needs| *needs == current)
+            .or_else(|| asked().next())?;
+        let next = asked().fold(
+            first,
+            |next, needs| if needs.is_weaker_than(next) { needs } else { next },
+        );
         (next != current).then_some(next)
     }
 }

@@ -106,7 +106,10 @@ impl Put {
         let (slots, hint_home) = Slots::choose(cx.me(), &placement, needs.sloppy, |node| {
             (cx.env.is_unavailable(node) && !needed.contains(&node)) || silent_nodes.contains(&node)
         });
-        assert!(hint_home.is_some() || slots.is_home(cx.me()), "a fallback coordinates without a hint");
+        assert!(
+            hint_home.is_some() || slots.is_home(cx.me()),
+            "a fallback coordinates without a hint"
+        );
         let policy = cx.policy(&request.key);
         let put = Self {
             identity,
@@ -150,14 +153,23 @@ impl Put {
     }
 
     pub fn send(&self, cx: &mut Cx, op: OpId, to: NodeId, hint_home: Option<NodeId>) {
-        let Some(NewState { siblings, .. }) = &self.new_state else { return };
-        assert!(hint_home.is_some() || self.slots.may_omit_hint(to), "a fallback gets no hint");
+        let Some(NewState { siblings, .. }) = &self.new_state else {
+            return;
+        };
+        assert!(
+            hint_home.is_some() || self.slots.may_omit_hint(to),
+            "a fallback gets no hint"
+        );
         cx.send_write(to, op, self.request.key.clone(), siblings.clone(), hint_home);
     }
 
     /// Counts the durable copy on `node` towards W.
     pub fn count_copy(&mut self, me: NodeId, node: NodeId) {
-        let role = if self.slots.is_home(node) { Role::Home } else { Role::Fallback };
+        let role = if self.slots.is_home(node) {
+            Role::Home
+        } else {
+            Role::Fallback
+        };
         if let Some((replaced, sets)) = self.slots.assign_vote(node) {
             if let Some(fallback) = replaced {
                 self.tally.withdraw_vote(fallback);
@@ -200,10 +212,19 @@ impl Put {
         // During a ring change, each set of homes has its own quorum.
         let has_one_quorum = !self.tally.is_joint() && !cx.has(Flaw::WCountsPartitions);
         let homes = self.homes_with_copy();
-        for waiting in self.callers.extract_if(.., |waiting| self.request.needs.implies(waiting.needs)) {
+        for waiting in self
+            .callers
+            .extract_if(.., |waiting| self.request.needs.implies(waiting.needs))
+        {
             if has_one_quorum {
-                assert!(answer.by.len() >= waiting.needs.total.into(), "a put succeeds without W copies");
-                assert!(homes >= waiting.needs.homes_min().into(), "a put succeeds with too few homes");
+                assert!(
+                    answer.by.len() >= waiting.needs.total.into(),
+                    "a put succeeds without W copies"
+                );
+                assert!(
+                    homes >= waiting.needs.homes_min().into(),
+                    "a put succeeds with too few homes"
+                );
             }
             answer_caller(cx, waiting.caller, Ok(answer.clone()));
         }
@@ -212,8 +233,15 @@ impl Put {
     /// Fails the put. Callers that need a different quorum keep waiting.
     pub fn report_unmet_quorum(&mut self, cx: &mut Cx) {
         let (quorum, needed, got) = self.tally.missed(QuorumKind::W, QuorumKind::Pw);
-        for waiting in self.callers.extract_if(.., |waiting| waiting.needs == self.request.needs) {
-            answer_caller(cx, waiting.caller, Err(ClientError::QuorumUnmet { quorum, needed, got }));
+        for waiting in self
+            .callers
+            .extract_if(.., |waiting| waiting.needs == self.request.needs)
+        {
+            answer_caller(
+                cx,
+                waiting.caller,
+                Err(ClientError::QuorumUnmet { quorum, needed, got }),
+            );
         }
     }
 }

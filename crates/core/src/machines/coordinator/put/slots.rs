@@ -63,11 +63,19 @@ impl Slots {
     ) -> (Self, Option<NodeId>) {
         let homes = placement.homes();
         let fallbacks = if sloppy { placement.list.fallbacks() } else { &[] };
-        let fallbacks =
-            fallbacks.iter().copied().filter(|node| *node != me && !homes.contains(node)).collect();
+        let fallbacks = fallbacks
+            .iter()
+            .copied()
+            .filter(|node| *node != me && !homes.contains(node))
+            .collect();
         let slots = Vec::with_capacity(homes.len());
         let nodes_asked = Vec::with_capacity(homes.len());
-        let mut chosen = Self { slots, fallbacks, nodes_asked, ..Self::default() };
+        let mut chosen = Self {
+            slots,
+            fallbacks,
+            nodes_asked,
+            ..Self::default()
+        };
         let mut hint_home = (!homes.contains(&me)).then(|| homes[0]);
         let mut coordinator_has_slot = hint_home.is_none() || !sloppy;
         for home in homes {
@@ -81,7 +89,12 @@ impl Slots {
             } else {
                 home
             };
-            chosen.slots.push(Slot { home, sets: sets(placement, home), node, ..Slot::default() });
+            chosen.slots.push(Slot {
+                home,
+                sets: sets(placement, home),
+                node,
+                ..Slot::default()
+            });
             chosen.nodes_asked.push((node, home));
         }
         (chosen, hint_home)
@@ -100,17 +113,25 @@ impl Slots {
     /// hint.
     pub fn writes_to_send(&self, me: NodeId) -> Vec<(NodeId, Option<NodeId>)> {
         let others = self.slots.iter().filter(|slot| slot.node != me);
-        others.map(|slot| (slot.node, (slot.node != slot.home).then_some(slot.home))).collect()
+        others
+            .map(|slot| (slot.node, (slot.node != slot.home).then_some(slot.home)))
+            .collect()
     }
 
     pub fn homes_without_copy(&self) -> impl Iterator<Item = NodeId> {
-        self.slots.iter().filter(|slot| slot.voter != Some(slot.home)).map(|slot| slot.home)
+        self.slots
+            .iter()
+            .filter(|slot| slot.voter != Some(slot.home))
+            .map(|slot| slot.home)
     }
 
     /// Returns `Some` if `node` still has to store the write. The inner value is the home for which it must
     /// store a hint, if any.
     pub fn pending_write(&self, node: NodeId) -> Option<Option<NodeId>> {
-        let slot = self.slots.iter().find(|slot| slot.node == node && !slot.is_settled)?;
+        let slot = self
+            .slots
+            .iter()
+            .find(|slot| slot.node == node && !slot.is_settled)?;
         Some((slot.node != slot.home && !slot.omits_hint).then_some(slot.home))
     }
 
@@ -159,14 +180,20 @@ impl Slots {
         if !self.has_spare_copy(me) {
             return None;
         }
-        let slot = self.slots.iter_mut().find(|slot| slot.has_local_hint && slot.voter.is_none())?;
+        let slot = self
+            .slots
+            .iter_mut()
+            .find(|slot| slot.has_local_hint && slot.voter.is_none())?;
         slot.voter = Some(me);
         Some(slot.sets)
     }
 
     /// Returns whether the copy on `me` has no vote yet, and could get one with a hint.
     pub fn has_spare_copy(&self, me: NodeId) -> bool {
-        !self.slots.iter().any(|slot| slot.home == me || slot.voter == Some(me))
+        !self
+            .slots
+            .iter()
+            .any(|slot| slot.home == me || slot.voter == Some(me))
     }
 
     /// Returns how many votes the homes of the other set, or their fallbacks, add to `set`. Each stands in
@@ -176,7 +203,11 @@ impl Slots {
     /// have the write: a home of only one set either is still a home after the ring change, or hands its
     /// record off.
     pub fn votes_from_other_set(&self, set: HomeSet) -> u8 {
-        let other_set = if set == HomeSet::First { HomeSet::Second } else { HomeSet::First };
+        let other_set = if set == HomeSet::First {
+            HomeSet::Second
+        } else {
+            HomeSet::First
+        };
         let mut missing = 0;
         let mut replacements = 0;
         for slot in &self.slots {
@@ -229,12 +260,19 @@ impl Slots {
     }
 
     pub fn homes_waiting_for(&self, node: NodeId) -> Vec<NodeId> {
-        let waiting = self.slots.iter().filter(|slot| slot.node == node && !slot.is_settled);
+        let waiting = self
+            .slots
+            .iter()
+            .filter(|slot| slot.node == node && !slot.is_settled);
         waiting.map(|slot| slot.home).collect()
     }
 
     pub fn pending_nodes(&self, me: NodeId) -> Vec<NodeId> {
-        self.slots.iter().filter(|slot| !slot.is_settled && slot.node != me).map(|slot| slot.node).collect()
+        self.slots
+            .iter()
+            .filter(|slot| !slot.is_settled && slot.node != me)
+            .map(|slot| slot.node)
+            .collect()
     }
 
     /// Assigns the slot of `home` to the next fallback, and returns that fallback. If none is left, assigns
@@ -266,8 +304,14 @@ impl Slots {
     }
 
     pub fn check_invariants(&self, counted: &[NodeId]) {
-        assert!(are_distinct(&self.slots, |slot| slot.home), "a home has two slots");
-        assert!(are_distinct(counted, |node| *node), "a node counts twice towards W");
+        assert!(
+            are_distinct(&self.slots, |slot| slot.home),
+            "a home has two slots"
+        );
+        assert!(
+            are_distinct(counted, |node| *node),
+            "a node counts twice towards W"
+        );
         let voters = || self.slots.iter().filter_map(|slot| slot.voter);
         assert_eq!(
             voters().count(),
@@ -275,14 +319,20 @@ impl Slots {
             "the slots and the tally of a put have different numbers of votes"
         );
         for node in counted {
-            assert!(voters().any(|voter| voter == *node), "a node counts towards W without a slot");
+            assert!(
+                voters().any(|voter| voter == *node),
+                "a node counts towards W without a slot"
+            );
         }
     }
 }
 
 /// While ownership moves, a put needs a quorum in two sets: the homes that serve reads, and the `joint` ones.
 fn sets(placement: &Placement, home: NodeId) -> HomeSet {
-    let is_in_second = placement.joint.as_ref().is_some_and(|joint| joint.homes().contains(&home));
+    let is_in_second = placement
+        .joint
+        .as_ref()
+        .is_some_and(|joint| joint.homes().contains(&home));
     match (placement.list.homes().contains(&home), is_in_second) {
         (_, false) => HomeSet::First,
         (false, true) => HomeSet::Second,
@@ -347,11 +397,17 @@ mod tests {
     /// Returns the placement of a key whose preference list has the nodes in ID order.
     fn list(nodes: u64, n: u8) -> Placement {
         let owners = (0..64).map(|index| NodeId(index % nodes + 1)).collect();
-        Ring::from_parts(RingEpoch(1), owners, None).unwrap().placement(Token(0), n)
+        Ring::from_parts(RingEpoch(1), owners, None)
+            .unwrap()
+            .placement(Token(0), n)
     }
 
     fn assignments(slots: &Slots) -> Vec<(u64, u64)> {
-        slots.slots.iter().map(|slot| (slot.home.0, slot.node.0)).collect()
+        slots
+            .slots
+            .iter()
+            .map(|slot| (slot.home.0, slot.node.0))
+            .collect()
     }
 
     #[test]
@@ -365,7 +421,10 @@ mod tests {
     fn fallbacks_replace_suspected_homes_in_order() {
         let (slots, _) = Slots::choose(NodeId(1), &list(5, 3), true, |node| node.0 == 2 || node.0 == 4);
         assert_eq!(assignments(&slots), [(1, 1), (2, 5), (3, 3)]);
-        assert_eq!(slots.writes_to_send(NodeId(1)), [(NodeId(5), Some(NodeId(2))), (NodeId(3), None)]);
+        assert_eq!(
+            slots.writes_to_send(NodeId(1)),
+            [(NodeId(5), Some(NodeId(2))), (NodeId(3), None)]
+        );
     }
 
     #[test]
@@ -407,15 +466,25 @@ mod tests {
     #[test]
     fn the_coordinator_votes_for_one_home_that_it_stores_a_hint_for() {
         let (mut slots, _) = Slots::choose(NodeId(4), &list(5, 3), true, |_| false);
-        assert_eq!(slots.next_fallback(NodeId(4), NodeId(1), |_| false), Some(NodeId(5)));
+        assert_eq!(
+            slots.next_fallback(NodeId(4), NodeId(1), |_| false),
+            Some(NodeId(5))
+        );
         assert_eq!(slots.assign_coordinator_vote(NodeId(4)), None);
         for home in [2, 3].map(NodeId) {
             assert_eq!(slots.next_fallback(NodeId(4), home, |_| false), None);
             slots.record_local_hint(home);
         }
         assert_eq!(slots.assign_coordinator_vote(NodeId(4)), Some(HomeSet::First));
-        assert_eq!(slots.assign_coordinator_vote(NodeId(4)), None, "one copy gives only one vote");
-        assert_eq!(slots.assign_vote(NodeId(2)), Some((Some(NodeId(4)), HomeSet::First)));
+        assert_eq!(
+            slots.assign_coordinator_vote(NodeId(4)),
+            None,
+            "one copy gives only one vote"
+        );
+        assert_eq!(
+            slots.assign_vote(NodeId(2)),
+            Some((Some(NodeId(4)), HomeSet::First))
+        );
         assert_eq!(
             slots.assign_coordinator_vote(NodeId(4)),
             Some(HomeSet::First),
@@ -433,7 +502,11 @@ mod tests {
         assert_eq!(slots.assign_vote(NodeId(4)), Some((None, HomeSet::First)));
         slots.record_stored(NodeId(4));
         assert_eq!(slots.homes_waiting_for(NodeId(5)), []);
-        assert_eq!(slots.assign_vote(NodeId(5)), None, "both have a hint for the same home");
+        assert_eq!(
+            slots.assign_vote(NodeId(5)),
+            None,
+            "both have a hint for the same home"
+        );
     }
 
     #[test]
@@ -478,7 +551,11 @@ mod tests {
             assert_eq!(slots.next_fallback(NodeId(1), home, |_| false), None);
             slots.record_local_hint(home);
         }
-        assert_eq!(votes(&slots), [1, 0], "n4 has one copy, and n1 has a vote in both sets");
+        assert_eq!(
+            votes(&slots),
+            [1, 0],
+            "n4 has one copy, and n1 has a vote in both sets"
+        );
         slots.assign_vote(NodeId(2));
         assert_eq!(votes(&slots), [1, 0], "for n3");
         slots.assign_vote(NodeId(3));
@@ -495,7 +572,9 @@ mod tests {
             [],
             "the first writes may still be answered"
         );
-        [2, 3].into_iter().for_each(|home| slots.record_local_hint(NodeId(home)));
+        [2, 3]
+            .into_iter()
+            .for_each(|home| slots.record_local_hint(NodeId(home)));
         assert_eq!(slots.writes_to_repeat(NodeId(1), |_| true), []);
         let writes = slots.writes_to_repeat(NodeId(1), |node| node.0 == 2);
         assert_eq!(writes, [(NodeId(4), Some(NodeId(2))), (NodeId(3), None)]);
@@ -511,7 +590,11 @@ mod tests {
                 let mut nodes: Vec<NodeId> = slots.slots.iter().map(|slot| slot.node).collect();
                 nodes.sort_unstable();
                 nodes.dedup();
-                assert_eq!(nodes.len(), 3, "suspects {suspects:05b}, coordinator {me}: {slots:?}");
+                assert_eq!(
+                    nodes.len(),
+                    3,
+                    "suspects {suspects:05b}, coordinator {me}: {slots:?}"
+                );
             }
         }
     }

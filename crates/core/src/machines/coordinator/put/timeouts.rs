@@ -35,16 +35,24 @@ pub(super) struct Backoff {
 
 impl Backoff {
     pub fn due_at(due_at: Instant) -> Self {
-        Self { due_at, pause: Duration::ZERO }
+        Self {
+            due_at,
+            pause: Duration::ZERO,
+        }
     }
 
     pub fn after_sending(cx: &Cx, state: &Siblings) -> Self {
         let pause = 2 * cx.env.config.replica_timeout + transfer_time(state.value_bytes());
-        Self { due_at: cx.time() + pause, pause }
+        Self {
+            due_at: cx.time() + pause,
+            pause,
+        }
     }
 
     fn double(&mut self, cx: &Cx) {
-        self.pause = self.pause.max((2 * self.pause).min(cx.env.config.request_timeout));
+        self.pause = self
+            .pause
+            .max((2 * self.pause).min(cx.env.config.request_timeout));
         self.due_at = cx.time() + self.pause;
     }
 }
@@ -53,7 +61,9 @@ impl Puts {
     /// Replaces the nodes that have not stored the write in time. Returns requests for another node only
     /// under a planted bug.
     pub fn on_timer(&mut self, cx: &mut Cx, op: OpId) -> Vec<(Caller, PutRequest)> {
-        let Some(put) = self.running.get_mut(&op) else { return Vec::new() };
+        let Some(put) = self.running.get_mut(&op) else {
+            return Vec::new();
+        };
         put.expire_callers(cx);
         if put.new_state.is_none() {
             return put.wait_for_store(cx, op);
@@ -69,9 +79,15 @@ impl Puts {
         if silent_nodes.is_some_and(|nodes| self.restart(cx, op, &nodes)) {
             return Vec::new();
         }
-        let Some(put) = self.running.get_mut(&op) else { return Vec::new() };
+        let Some(put) = self.running.get_mut(&op) else {
+            return Vec::new();
+        };
         // A large state is not resent in time, so this is the only chance to ask a leaving member.
-        if put.callers.iter().any(|waiting| waiting.expires_at <= put.resend.due_at) {
+        if put
+            .callers
+            .iter()
+            .any(|waiting| waiting.expires_at <= put.resend.due_at)
+        {
             put.add_leaving_fallbacks(cx);
         }
         let sent_at = put.sent_at;
@@ -107,14 +123,21 @@ impl Put {
     /// Arms the timer for `at`, or for a caller's deadline if that is earlier.
     pub fn rearm(&mut self, cx: &mut Cx, op: OpId, at: Instant) {
         cx.disarm(self.timer_at, Timer::Put(op));
-        self.timer_at = self.callers.iter().map(|waiting| waiting.expires_at).fold(at, Instant::min);
+        self.timer_at = self
+            .callers
+            .iter()
+            .map(|waiting| waiting.expires_at)
+            .fold(at, Instant::min);
         cx.arm(self.timer_at, Timer::Put(op));
     }
 
     fn expire_callers(&mut self, cx: &mut Cx) {
         let now = cx.time();
         let error = if self.tally.is_met() {
-            ClientError::Timeout { needed: self.request.needs.total, got: self.homes_with_copy() as u8 }
+            ClientError::Timeout {
+                needed: self.request.needs.total,
+                got: self.homes_with_copy() as u8,
+            }
         } else {
             self.tally.timeout(QuorumKind::W, QuorumKind::Pw)
         };
@@ -125,7 +148,9 @@ impl Put {
 
     /// Returns whether a caller has used half of its time, after which the budget for resends is ignored.
     pub(super) fn is_urgent(&self, cx: &Cx) -> bool {
-        self.callers.iter().any(|waiting| cx.is_urgent(self.started_at, waiting.expires_at))
+        self.callers
+            .iter()
+            .any(|waiting| cx.is_urgent(self.started_at, waiting.expires_at))
     }
 
     /// Resends the state to the available nodes that could still count towards W. A message may have been
@@ -143,7 +168,9 @@ impl Put {
         if !self.slots.has_replaced_home() || !(self.is_urgent(cx) || cx.try_spend_retry_budget()) {
             return;
         }
-        let writes = self.slots.writes_to_repeat(cx.me(), |node| cx.env.is_unavailable(node));
+        let writes = self
+            .slots
+            .writes_to_repeat(cx.me(), |node| cx.env.is_unavailable(node));
         if !writes.is_empty() {
             self.resend.double(cx);
         }
@@ -161,11 +188,15 @@ impl Put {
         if cx.time() < self.resend.due_at {
             return None;
         }
-        self.slots.nodes_to_do_without(self.request.needs.total).or_else(|| {
-            let may_help = !self.has_moved_fallback
-                && self.slots.has_misplaced_fallback(|node| cx.env.is_unavailable(node));
-            may_help.then(|| self.slots.silent_nodes())
-        })
+        self.slots
+            .nodes_to_do_without(self.request.needs.total)
+            .or_else(|| {
+                let may_help = !self.has_moved_fallback
+                    && self
+                        .slots
+                        .has_misplaced_fallback(|node| cx.env.is_unavailable(node));
+                may_help.then(|| self.slots.silent_nodes())
+            })
     }
 
     /// Waits for a store that has not applied the write yet. Asks the driver to cancel the update if no
@@ -177,9 +208,15 @@ impl Put {
         let is_available = |node: &NodeId| *node != cx.me() && !cx.env.is_unavailable(*node);
         let must_move = !self.request.is_last_resort
             && cx.storage_is_stalled()
-            && cx.preference_list(&self.request.key, self.request.needs.n).nodes().iter().any(is_available);
-        let Some(ticket) =
-            self.local_write.ticket.filter(|_| !self.local_write.is_stalled && (is_abandoned || must_move))
+            && cx
+                .preference_list(&self.request.key, self.request.needs.n)
+                .nodes()
+                .iter()
+                .any(is_available);
+        let Some(ticket) = self
+            .local_write
+            .ticket
+            .filter(|_| !self.local_write.is_stalled && (is_abandoned || must_move))
         else {
             return Vec::new();
         };
@@ -195,7 +232,9 @@ impl Put {
 /// Lets a put wait for a node that is [slow rather than dead](crate::env::transit).
 impl Puts {
     pub fn on_in_transit(&mut self, cx: &mut Cx, node: NodeId, op: OpId) {
-        let Some(put) = self.running.get_mut(&op) else { return };
+        let Some(put) = self.running.get_mut(&op) else {
+            return;
+        };
         put.in_transit_at.insert(node, cx.time());
         for waiting in &mut put.callers {
             if let Some(at) = cx.grant_time_for_transit(waiting.caller, put.started_at) {

@@ -34,7 +34,10 @@ impl Arbitrary for Props {
             datatype: bool::arbitrary(g).then(|| *g.choose(&Datatype::ALL).expect("the list is not empty")),
             hll_precision: small(g),
             write_once: Option::arbitrary(g),
-            others: Vec::<(u8, u8)>::arbitrary(g).into_iter().map(|(a, b)| (vec![a % 4], vec![b])).collect(),
+            others: Vec::<(u8, u8)>::arbitrary(g)
+                .into_iter()
+                .map(|(a, b)| (vec![a % 4], vec![b]))
+                .collect(),
             ttl: None,
         }
     }
@@ -42,11 +45,19 @@ impl Arbitrary for Props {
 
 fn cluster() -> Cluster {
     let founders: Vec<NodeId> = (1..=3).map(NodeId).collect();
-    Cluster::founded(&founders, Ring::new(&founders, 8, 3).unwrap(), 3, &BTreeMap::new())
+    Cluster::founded(
+        &founders,
+        Ring::new(&founders, 8, 3).unwrap(),
+        3,
+        &BTreeMap::new(),
+    )
 }
 
 fn bucket(name: u8) -> Bucket {
-    Bucket { bucket_type: b"default".to_vec(), name: vec![name % 3] }
+    Bucket {
+        bucket_type: b"default".to_vec(),
+        name: vec![name % 3],
+    }
 }
 
 /// Sets and resets properties on two nodes that cannot reach each other.
@@ -118,46 +129,113 @@ cartwheel_laws::laws! {
 #[test]
 fn impossible_quorums_are_refused() {
     let check = |props: Props| props.check(3);
-    let error = |name, asked, least, n| Err(PropsError::Quorum { name, asked, least, n });
+    let error = |name, asked, least, n| {
+        Err(PropsError::Quorum {
+            name,
+            asked,
+            least,
+            n,
+        })
+    };
     assert_eq!(
-        check(Props { n_val: Some(0), ..Props::default() }),
+        check(Props {
+            n_val: Some(0),
+            ..Props::default()
+        }),
         Err(PropsError::Replicas { asked: 0, n: 3 })
     );
     assert_eq!(
-        check(Props { n_val: Some(4), ..Props::default() }),
+        check(Props {
+            n_val: Some(4),
+            ..Props::default()
+        }),
         Err(PropsError::Replicas { asked: 4, n: 3 })
     );
-    let r = |count, n_val| Props { r: Some(Quorum::Count(count)), n_val, ..Props::default() };
+    let r = |count, n_val| Props {
+        r: Some(Quorum::Count(count)),
+        n_val,
+        ..Props::default()
+    };
     assert_eq!(check(r(3, None)), Ok(()));
     assert_eq!(check(r(3, Some(2))), error("r", 3, 1, 2));
     assert_eq!(check(r(0, None)), error("r", 0, 1, 3));
-    assert_eq!(check(Props { pr: Some(Quorum::Count(0)), ..Props::default() }), Ok(()));
-    assert_eq!(check(Props { node_confirms: Some(4), ..Props::default() }), error("node_confirms", 4, 0, 3));
+    assert_eq!(
+        check(Props {
+            pr: Some(Quorum::Count(0)),
+            ..Props::default()
+        }),
+        Ok(())
+    );
+    assert_eq!(
+        check(Props {
+            node_confirms: Some(4),
+            ..Props::default()
+        }),
+        error("node_confirms", 4, 0, 3)
+    );
 }
 
 #[test]
 fn the_number_of_buckets_with_properties_is_limited() {
     let mut cluster = cluster();
-    let props = Props { n_val: Some(2), ..Props::default() };
-    let name =
-        |number: usize| Bucket { bucket_type: b"default".to_vec(), name: number.to_le_bytes().to_vec() };
+    let props = Props {
+        n_val: Some(2),
+        ..Props::default()
+    };
+    let name = |number: usize| Bucket {
+        bucket_type: b"default".to_vec(),
+        name: number.to_le_bytes().to_vec(),
+    };
     for number in 0..PROPS_BUCKETS_MAX {
         assert_eq!(cluster.set_props(NodeId(1), name(number), props.clone()), Ok(()));
     }
-    let full = Err(PropsError::TooMany { limit: PROPS_BUCKETS_MAX });
-    assert_eq!(cluster.set_props(NodeId(1), name(PROPS_BUCKETS_MAX), props.clone()), full);
-    assert_eq!(cluster.set_props(NodeId(1), name(0), Props { n_val: Some(1), ..props.clone() }), Ok(()));
-    let long = Bucket { bucket_type: vec![b't'; 12], name: vec![b'b'; 501] };
-    assert_eq!(cluster.set_props(NodeId(1), long, props), Err(PropsError::Name { bytes: 513, limit: 512 }));
+    let full = Err(PropsError::TooMany {
+        limit: PROPS_BUCKETS_MAX,
+    });
+    assert_eq!(
+        cluster.set_props(NodeId(1), name(PROPS_BUCKETS_MAX), props.clone()),
+        full
+    );
+    assert_eq!(
+        cluster.set_props(
+            NodeId(1),
+            name(0),
+            Props {
+                n_val: Some(1),
+                ..props.clone()
+            }
+        ),
+        Ok(())
+    );
+    let long = Bucket {
+        bucket_type: vec![b't'; 12],
+        name: vec![b'b'; 501],
+    };
+    assert_eq!(
+        cluster.set_props(NodeId(1), long, props),
+        Err(PropsError::Name {
+            bytes: 513,
+            limit: 512
+        })
+    );
 }
 
 #[test]
 fn a_reset_frees_the_slot_of_a_bucket_but_its_name_is_remembered() {
     let mut cluster = cluster();
-    let name =
-        |number: usize| Bucket { bucket_type: b"default".to_vec(), name: number.to_le_bytes().to_vec() };
+    let name = |number: usize| Bucket {
+        bucket_type: b"default".to_vec(),
+        name: number.to_le_bytes().to_vec(),
+    };
     let set = |cluster: &mut Cluster, number| {
-        cluster.set_props(NodeId(1), name(number), Props { n_val: Some(2), ..Props::default() })
+        cluster.set_props(
+            NodeId(1),
+            name(number),
+            Props {
+                n_val: Some(2),
+                ..Props::default()
+            },
+        )
     };
     for number in 0..PROPS_NAMES_MAX {
         if let Some(oldest) = number.checked_sub(PROPS_BUCKETS_MAX) {
@@ -165,9 +243,19 @@ fn a_reset_frees_the_slot_of_a_bucket_but_its_name_is_remembered() {
         }
         assert_eq!(set(&mut cluster, number), Ok(()));
     }
-    assert_eq!(set(&mut cluster, 0), Err(PropsError::TooMany { limit: PROPS_BUCKETS_MAX }));
+    assert_eq!(
+        set(&mut cluster, 0),
+        Err(PropsError::TooMany {
+            limit: PROPS_BUCKETS_MAX
+        })
+    );
     cluster.reset_props(NodeId(1), &name(PROPS_BUCKETS_MAX));
-    assert_eq!(set(&mut cluster, PROPS_NAMES_MAX), Err(PropsError::TooMany { limit: PROPS_NAMES_MAX }));
+    assert_eq!(
+        set(&mut cluster, PROPS_NAMES_MAX),
+        Err(PropsError::TooMany {
+            limit: PROPS_NAMES_MAX
+        })
+    );
     assert_eq!(set(&mut cluster, 0), Ok(()));
 }
 
@@ -176,14 +264,21 @@ fn last_write_wins_overrides_allow_mult_and_a_bucket_overrides_the_node() {
     let with = |policy, allow_mult, last_write_wins| {
         let defaults = Config::new(NodeId(1), cluster().ring).effective_props();
         EffectiveProps { policy, ..defaults }
-            .with(&Props { allow_mult, last_write_wins, ..Props::default() })
+            .with(&Props {
+                allow_mult,
+                last_write_wins,
+                ..Props::default()
+            })
             .policy
     };
     let keep = Policy::KeepSiblings;
     assert_eq!(with(keep, None, None), Policy::KeepSiblings);
     assert_eq!(with(keep, Some(false), None), Policy::OneValue);
     assert_eq!(with(keep, Some(true), Some(true)), Policy::LastWriteWins);
-    assert_eq!(with(Policy::LastWriteWins, None, Some(false)), Policy::KeepSiblings);
+    assert_eq!(
+        with(Policy::LastWriteWins, None, Some(false)),
+        Policy::KeepSiblings
+    );
     assert_eq!(with(Policy::LastWriteWins, None, None), Policy::LastWriteWins);
 }
 
@@ -191,29 +286,54 @@ fn last_write_wins_overrides_allow_mult_and_a_bucket_overrides_the_node() {
 fn a_bucket_that_turns_off_last_write_wins_has_the_allow_mult_of_its_type() {
     for (allow_mult, policy) in [(false, Policy::OneValue), (true, Policy::KeepSiblings)] {
         let mut cluster = cluster();
-        let of_type = Props { allow_mult: Some(allow_mult), last_write_wins: Some(true), ..Props::default() };
-        cluster.create_type(NodeId(1), b"cache".to_vec(), of_type).unwrap();
+        let of_type = Props {
+            allow_mult: Some(allow_mult),
+            last_write_wins: Some(true),
+            ..Props::default()
+        };
+        cluster
+            .create_type(NodeId(1), b"cache".to_vec(), of_type)
+            .unwrap();
         cluster.activate_type(b"cache").unwrap();
         let key = Key::typed(b"cache", b"pages", b"home");
-        let own = Props { last_write_wins: Some(false), ..Props::default() };
+        let own = Props {
+            last_write_wins: Some(false),
+            ..Props::default()
+        };
         cluster.set_props(NodeId(1), Bucket::of(&key), own).unwrap();
         let defaults = Config::new(NodeId(1), cluster.ring.clone()).effective_props();
         assert_eq!(cluster.effective_props(&key, &defaults).policy, policy);
-        assert_eq!(cluster.effective_props_of(&Bucket::of(&key), &defaults).policy, policy);
+        assert_eq!(
+            cluster.effective_props_of(&Bucket::of(&key), &defaults).policy,
+            policy
+        );
     }
 }
 
 #[test]
 fn a_merge_remembers_that_two_first_settings_had_different_homes() {
-    let with_homes = |n_val| Props { n_val, allow_mult: Some(true), ..Props::default() };
-    let [a, b] = two_sides(&[(false, 0, Some(with_homes(Some(1)))), (true, 0, Some(with_homes(None)))]);
+    let with_homes = |n_val| Props {
+        n_val,
+        allow_mult: Some(true),
+        ..Props::default()
+    };
+    let [a, b] = two_sides(&[
+        (false, 0, Some(with_homes(Some(1)))),
+        (true, 0, Some(with_homes(None))),
+    ]);
     assert_eq!(b.home_counts_of_bucket(&bucket(0), 3), 3..=3);
-    assert_eq!(a.home_counts_of_bucket(&bucket(0), 1), 1..=3, "its keys may be older than the setting");
+    assert_eq!(
+        a.home_counts_of_bucket(&bucket(0), 1),
+        1..=3,
+        "its keys may be older than the setting"
+    );
     assert_eq!(merged(&a, &b).home_counts_of_bucket(&bucket(0), 3), 1..=3);
 
     let [mut a, mut b] = two_sides(&[]);
-    a.create_type(NodeId(1), b"logs".to_vec(), with_homes(Some(3))).unwrap();
-    b.create_type(NodeId(2), b"logs".to_vec(), with_homes(Some(2))).unwrap();
+    a.create_type(NodeId(1), b"logs".to_vec(), with_homes(Some(3)))
+        .unwrap();
+    b.create_type(NodeId(2), b"logs".to_vec(), with_homes(Some(2)))
+        .unwrap();
     let key = Key::typed(b"logs", b"web", b"monday");
     assert_eq!(b.home_counts_of_key(&key, 2), 2..=2);
     assert_eq!(merged(&a, &b).home_counts_of_key(&key, 2), 1..=3);

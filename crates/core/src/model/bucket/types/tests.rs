@@ -39,7 +39,12 @@ type History = Vec<(bool, u8, Step)>;
 
 fn cluster() -> Cluster {
     let founders: Vec<NodeId> = (1..=3).map(NodeId).collect();
-    Cluster::founded(&founders, Ring::new(&founders, 8, 3).unwrap(), 3, &BTreeMap::new())
+    Cluster::founded(
+        &founders,
+        Ring::new(&founders, 8, 3).unwrap(),
+        3,
+        &BTreeMap::new(),
+    )
 }
 
 fn defaults() -> EffectiveProps {
@@ -47,7 +52,10 @@ fn defaults() -> EffectiveProps {
 }
 
 fn bucket(of_type: &[u8]) -> Bucket {
-    Bucket { bucket_type: of_type.to_vec(), name: b"b".to_vec() }
+    Bucket {
+        bucket_type: of_type.to_vec(),
+        name: b"b".to_vec(),
+    }
 }
 
 /// Runs a step, and asserts that it changes nothing if it is rejected.
@@ -63,7 +71,10 @@ fn run_step(cluster: &mut Cluster, by: NodeId, name: Vec<u8>, step: Step) {
             cluster.set_metadata(by, vec![(name, value)]).is_ok()
         }
     };
-    assert!(is_accepted || *cluster == before, "a rejected change must not modify the properties");
+    assert!(
+        is_accepted || *cluster == before,
+        "a rejected change must not modify the properties"
+    );
 }
 
 fn two_sides(history: History) -> [Cluster; 2] {
@@ -164,7 +175,9 @@ cartwheel_laws::laws! {
 
 fn cluster_with_type(props: Props) -> Cluster {
     let mut cluster = cluster();
-    cluster.create_type(NodeId(1), b"t".to_vec(), props).expect("the properties are valid");
+    cluster
+        .create_type(NodeId(1), b"t".to_vec(), props)
+        .expect("the properties are valid");
     cluster.activate_type(b"t").expect("the bucket type exists");
     cluster
 }
@@ -181,13 +194,25 @@ fn a_type_is_created_then_activated_and_then_can_only_be_changed() {
     let mut cluster = cluster();
     let me = NodeId(1);
     let name = b"t".to_vec();
-    let one = Props { n_val: Some(1), ..Props::default() };
+    let one = Props {
+        n_val: Some(1),
+        ..Props::default()
+    };
     assert_eq!(cluster.activate_type(&name), Err(TypeError::Undefined));
-    assert_eq!(cluster.set_type_props(me, &name, one.clone()), Err(TypeError::NotActive));
-    assert_eq!(cluster.set_props(me, bucket(&name), one.clone()), Err(PropsError::NoType));
+    assert_eq!(
+        cluster.set_type_props(me, &name, one.clone()),
+        Err(TypeError::NotActive)
+    );
+    assert_eq!(
+        cluster.set_props(me, bucket(&name), one.clone()),
+        Err(PropsError::NoType)
+    );
     assert_eq!(cluster.create_type(me, name.clone(), Props::default()), Ok(()));
     assert!(!cluster.has_type(&name), "not yet visible to clients");
-    assert_eq!(cluster.set_type_props(me, &name, one.clone()), Err(TypeError::NotActive));
+    assert_eq!(
+        cluster.set_type_props(me, &name, one.clone()),
+        Err(TypeError::NotActive)
+    );
     assert_eq!(
         cluster.create_type(me, name.clone(), one.clone()),
         Ok(()),
@@ -196,9 +221,15 @@ fn a_type_is_created_then_activated_and_then_can_only_be_changed() {
     assert_eq!(cluster.activate_type(&name), Ok(()));
     assert_eq!(cluster.activate_type(&name), Ok(()), "activation is idempotent");
     assert!(cluster.has_type(&name));
-    assert_eq!(cluster.create_type(me, name.clone(), one.clone()), Err(TypeError::AlreadyActive));
+    assert_eq!(
+        cluster.create_type(me, name.clone(), one.clone()),
+        Err(TypeError::AlreadyActive)
+    );
     assert_eq!(cluster.effective_props_of(&bucket(&name), &defaults()).n, 1);
-    let two = Props { n_val: Some(2), ..Props::default() };
+    let two = Props {
+        n_val: Some(2),
+        ..Props::default()
+    };
     assert_eq!(cluster.set_type_props(me, &name, two), Ok(()));
     assert_eq!(cluster.effective_props_of(&bucket(&name), &defaults()).n, 2);
     for default in [
@@ -212,7 +243,10 @@ fn a_type_is_created_then_activated_and_then_can_only_be_changed() {
 
 #[test]
 fn a_created_type_keeps_siblings_whatever_the_settings_of_the_node() {
-    let node = EffectiveProps { policy: Policy::OneValue, ..defaults() };
+    let node = EffectiveProps {
+        policy: Policy::OneValue,
+        ..defaults()
+    };
     let of = |cluster: &Cluster, name: &[u8]| cluster.effective_props_of(&bucket(name), &node).policy;
     let plain = cluster_with_type(Props::default());
     assert_eq!(of(&plain, b"t"), Policy::KeepSiblings);
@@ -222,81 +256,165 @@ fn a_created_type_keeps_siblings_whatever_the_settings_of_the_node() {
         Policy::KeepSiblings,
         "an unknown type may be one that keeps siblings"
     );
-    let one = cluster_with_type(Props { allow_mult: Some(false), ..Props::default() });
+    let one = cluster_with_type(Props {
+        allow_mult: Some(false),
+        ..Props::default()
+    });
     assert_eq!(of(&one, b"t"), Policy::OneValue);
-    let once = cluster_with_type(Props { write_once: Some(true), ..Props::default() });
-    assert_eq!(of(&once, b"t"), Policy::OneValue, "a write-once bucket may keep any one value");
+    let once = cluster_with_type(Props {
+        write_once: Some(true),
+        ..Props::default()
+    });
+    assert_eq!(
+        of(&once, b"t"),
+        Policy::OneValue,
+        "a write-once bucket may keep any one value"
+    );
 }
 
 #[test]
 fn a_data_type_cannot_change_and_keeps_siblings() {
     let me = NodeId(1);
-    let mut maps = cluster_with_type(Props { datatype: Some(Datatype::Map), ..Props::default() });
+    let mut maps = cluster_with_type(Props {
+        datatype: Some(Datatype::Map),
+        ..Props::default()
+    });
     let change = |props| maps.clone().set_type_props(me, b"t", props);
-    let set = Props { datatype: Some(Datatype::Set), ..Props::default() };
-    assert_eq!(change(set.clone()), Err(PropsError::Datatype(Datatype::Set).into()));
+    let set = Props {
+        datatype: Some(Datatype::Set),
+        ..Props::default()
+    };
     assert_eq!(
-        unfit_property(&change(Props { allow_mult: Some(false), ..Props::default() })),
+        change(set.clone()),
+        Err(PropsError::Datatype(Datatype::Set).into())
+    );
+    assert_eq!(
+        unfit_property(&change(Props {
+            allow_mult: Some(false),
+            ..Props::default()
+        })),
         Some("allow_mult")
     );
     assert_eq!(
-        unfit_property(&change(Props { last_write_wins: Some(true), ..Props::default() })),
+        unfit_property(&change(Props {
+            last_write_wins: Some(true),
+            ..Props::default()
+        })),
         Some("last_write_wins")
     );
     assert_eq!(
-        unfit_property(&change(Props { write_once: Some(true), ..Props::default() })),
+        unfit_property(&change(Props {
+            write_once: Some(true),
+            ..Props::default()
+        })),
         Some("write_once")
     );
-    let own = Props { allow_mult: Some(false), ..Props::default() };
+    let own = Props {
+        allow_mult: Some(false),
+        ..Props::default()
+    };
     assert!(matches!(
         maps.set_props(me, bucket(b"t"), own),
-        Err(PropsError::Unfit { name: "allow_mult", .. })
+        Err(PropsError::Unfit {
+            name: "allow_mult",
+            ..
+        })
     ));
     assert_eq!(
         maps.set_props(me, bucket(b"default"), set.clone()),
         Ok(()),
         "the property has no effect in the default type"
     );
-    assert_eq!(maps.effective_props_of(&bucket(b"default"), &defaults()).datatype, None);
+    assert_eq!(
+        maps.effective_props_of(&bucket(b"default"), &defaults()).datatype,
+        None
+    );
     assert_eq!(
         unfit_property(&cluster_with_type(Props::default()).set_type_props(me, b"t", set)),
         Some("datatype")
     );
-    let both = Props { datatype: Some(Datatype::Set), allow_mult: Some(false), ..Props::default() };
-    assert_eq!(unfit_property(&cluster().create_type(me, b"t".to_vec(), both)), Some("allow_mult"));
+    let both = Props {
+        datatype: Some(Datatype::Set),
+        allow_mult: Some(false),
+        ..Props::default()
+    };
+    assert_eq!(
+        unfit_property(&cluster().create_type(me, b"t".to_vec(), both)),
+        Some("allow_mult")
+    );
 }
 
 #[test]
 fn hll_precision_can_be_reduced_but_not_increased() {
-    let hll = |hll_precision| Props { datatype: Some(Datatype::Hll), hll_precision, ..Props::default() };
-    assert_eq!(cluster_with_type(hll(None)).effective_props_of(&bucket(b"t"), &defaults()).hll_precision, 14);
+    let hll = |hll_precision| Props {
+        datatype: Some(Datatype::Hll),
+        hll_precision,
+        ..Props::default()
+    };
+    assert_eq!(
+        cluster_with_type(hll(None))
+            .effective_props_of(&bucket(b"t"), &defaults())
+            .hll_precision,
+        14
+    );
     for wrong in [3, 17] {
         let refused = cluster().create_type(NodeId(1), b"t".to_vec(), hll(Some(wrong)));
         assert_eq!(refused, Err(PropsError::Precision(wrong).into()));
     }
     let mut hlls = cluster_with_type(hll(Some(12)));
-    let set = |bits| Props { hll_precision: Some(bits), ..Props::default() };
-    assert_eq!(hlls.set_type_props(NodeId(1), b"t", set(13)), Err(PropsError::Precision(13).into()));
+    let set = |bits| Props {
+        hll_precision: Some(bits),
+        ..Props::default()
+    };
+    assert_eq!(
+        hlls.set_type_props(NodeId(1), b"t", set(13)),
+        Err(PropsError::Precision(13).into())
+    );
     assert_eq!(hlls.set_type_props(NodeId(1), b"t", set(7)), Ok(()));
-    assert_eq!(hlls.set_props(NodeId(1), bucket(b"t"), set(8)), Err(PropsError::Precision(8)));
+    assert_eq!(
+        hlls.set_props(NodeId(1), bucket(b"t"), set(8)),
+        Err(PropsError::Precision(8))
+    );
 }
 
 #[test]
 fn uninterpreted_properties_are_limited() {
     let of = |bytes: usize| {
         let others: UnknownProps = [(b"n".to_vec(), vec![b'1'; bytes - 1])].into_iter().collect();
-        Props { others, r: Some(Quorum::One), ..Props::default() }
+        Props {
+            others,
+            r: Some(Quorum::One),
+            ..Props::default()
+        }
     };
     let mut cluster = cluster();
     let me = NodeId(1);
-    let name = |number: usize| Bucket { name: number.to_le_bytes().to_vec(), ..bucket(b"default") };
+    let name = |number: usize| Bucket {
+        name: number.to_le_bytes().to_vec(),
+        ..bucket(b"default")
+    };
     let beyond = cluster.set_props(me, name(0), of(OTHERS_BYTES_MAX + 1));
-    assert!(matches!(beyond, Err(PropsError::Others { limit: OTHERS_BYTES_MAX, .. })), "{beyond:?}");
+    assert!(
+        matches!(
+            beyond,
+            Err(PropsError::Others {
+                limit: OTHERS_BYTES_MAX,
+                ..
+            })
+        ),
+        "{beyond:?}"
+    );
     for number in 0..OTHERS_BYTES_OF_ALL_MAX / OTHERS_BYTES_MAX {
         assert_eq!(cluster.set_props(me, name(number), of(OTHERS_BYTES_MAX)), Ok(()));
     }
     let full = cluster.create_type(me, b"t".to_vec(), of(2));
-    assert!(matches!(full, Err(TypeError::Props(PropsError::Others { limit: OTHERS_BYTES_OF_ALL_MAX, .. }))));
+    assert!(matches!(
+        full,
+        Err(TypeError::Props(PropsError::Others {
+            limit: OTHERS_BYTES_OF_ALL_MAX,
+            ..
+        }))
+    ));
     assert_eq!(cluster.set_props(me, name(0), of(2)), Ok(()));
     assert_eq!(cluster.create_type(me, b"t".to_vec(), of(2)), Ok(()));
 }
@@ -306,14 +424,22 @@ fn the_numbers_of_types_and_entries_are_limited() {
     let mut cluster = cluster();
     let name = |number: usize| number.to_le_bytes().to_vec();
     for number in 0..TYPES_MAX {
-        assert_eq!(cluster.create_type(NodeId(1), name(number), Props::default()), Ok(()));
+        assert_eq!(
+            cluster.create_type(NodeId(1), name(number), Props::default()),
+            Ok(())
+        );
     }
     let full = Err(TypeError::TooMany { limit: TYPES_MAX });
-    assert_eq!(cluster.create_type(NodeId(1), name(TYPES_MAX), Props::default()), full);
+    assert_eq!(
+        cluster.create_type(NodeId(1), name(TYPES_MAX), Props::default()),
+        full
+    );
     let entry = |number| vec![(name(number), Some(MetadataValue(vec![1])))];
     let all = (0..METADATA_ENTRIES_MAX).flat_map(entry).collect();
     assert_eq!(cluster.set_metadata(NodeId(1), all), Ok(()));
-    let full = Err(MetadataError::TooMany { limit: METADATA_ENTRIES_MAX });
+    let full = Err(MetadataError::TooMany {
+        limit: METADATA_ENTRIES_MAX,
+    });
     assert_eq!(cluster.set_metadata(NodeId(1), entry(METADATA_ENTRIES_MAX)), full);
     assert_eq!(cluster.set_metadata(NodeId(1), vec![(name(0), None)]), Ok(()));
     assert_eq!(cluster.metadata_of(&name(0)), None);

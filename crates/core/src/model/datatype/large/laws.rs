@@ -22,16 +22,37 @@ fn pad(element: &Bytes) -> Bytes {
 }
 
 fn next_dot(value: &DataType, copy: usize) -> Dot {
-    let actor = Actor { node: NodeId(copy as u64), store: StoreId(1), boot: 1, sequence: 1 };
-    Dot { actor, counter: value.clock().counter(actor) + 1 }
+    let actor = Actor {
+        node: NodeId(copy as u64),
+        store: StoreId(1),
+        boot: 1,
+        sequence: 1,
+    };
+    Dot {
+        actor,
+        counter: value.clock().counter(actor) + 1,
+    }
 }
 
 fn set_op(n: u8) -> SetOp {
-    let elements = |count: u8| (0..count).map(|index| Bytes::from(vec![(n / 4 + index * 7) % 40])).collect();
+    let elements = |count: u8| {
+        (0..count)
+            .map(|index| Bytes::from(vec![(n / 4 + index * 7) % 40]))
+            .collect()
+    };
     match n % 4 {
-        0 => SetOp { adds: Vec::new(), removes: elements(1) },
-        1 => SetOp { adds: elements(1), removes: elements(9) },
-        _ => SetOp { adds: elements(n % 13), removes: Vec::new() },
+        0 => SetOp {
+            adds: Vec::new(),
+            removes: elements(1),
+        },
+        1 => SetOp {
+            adds: elements(1),
+            removes: elements(9),
+        },
+        _ => SetOp {
+            adds: elements(n % 13),
+            removes: Vec::new(),
+        },
     }
 }
 
@@ -40,16 +61,26 @@ fn map_op(n: u8, m: u8) -> MapOp {
     let op = match n % 10 {
         0 => FieldOp::Counter(i64::from(m)),
         1 => FieldOp::Register(vec![m].into()),
-        2 => FieldOp::Flag(if m.is_multiple_of(2) { FlagOp::Enable } else { FlagOp::Disable }),
+        2 => FieldOp::Flag(if m.is_multiple_of(2) {
+            FlagOp::Enable
+        } else {
+            FlagOp::Disable
+        }),
         3..=5 => FieldOp::Set(set_op(m)),
         6 | 7 if m > 0 => FieldOp::Map(map_op(m, 0)),
         6 | 7 => FieldOp::Set(set_op(n / 2)),
         _ => {
             let kind = [FieldKind::Set, FieldKind::Map, FieldKind::Register][usize::from(m % 3)];
-            return MapOp { removes: vec![Field { name, kind }], updates: Vec::new() };
+            return MapOp {
+                removes: vec![Field { name, kind }],
+                updates: Vec::new(),
+            };
         }
     };
-    MapOp { removes: Vec::new(), updates: vec![(name, op)] }
+    MapOp {
+        removes: Vec::new(),
+        updates: vec![(name, op)],
+    }
 }
 
 /// The copy that acts, its action, and three arguments.
@@ -61,7 +92,11 @@ fn run(kind: Kind, steps: &[Step], convert: &dyn Fn(&Bytes) -> Bytes) -> Vec<(Da
     let mut history: Vec<(DataType, bool)> = Vec::new();
     for (number, &(copy, action, n, m, read)) in steps.iter().enumerate() {
         let copy = usize::from(copy) % COPIES;
-        let seen = history.iter().rev().nth(usize::from(read % 8)).map(|(value, _)| value.clock().clone());
+        let seen = history
+            .iter()
+            .rev()
+            .nth(usize::from(read % 8))
+            .map(|(value, _)| value.clock().clone());
         let dot = next_dot(&copies[copy], copy);
         let mut value = copies[copy].clone();
         let mut is_accepted = true;
@@ -75,7 +110,10 @@ fn run(kind: Kind, steps: &[Step], convert: &dyn Fn(&Bytes) -> Bytes) -> Vec<(Da
                     _ => Op::GSet(set_op(n).adds),
                 };
                 let context = seen.filter(|_| action >= 64).map(Context);
-                let mutation = Mutation { op: op.with_values(convert), context };
+                let mutation = Mutation {
+                    op: op.with_values(convert),
+                    context,
+                };
                 is_accepted = value.apply(&mutation, dot, RequestId(number as u128)).is_ok();
             }
         }
@@ -123,16 +161,27 @@ cartwheel_laws::laws! {
 fn change(value: &DataType, copy: usize, op: Op) -> DataType {
     let mut value = value.clone();
     let dot = next_dot(&value, copy);
-    value.apply(&Mutation { op, context: None }, dot, RequestId(dot.counter.into())).expect("accepted");
+    value
+        .apply(
+            &Mutation { op, context: None },
+            dot,
+            RequestId(dot.counter.into()),
+        )
+        .expect("accepted");
     value
 }
 
 fn elements(numbers: impl Iterator<Item = u32>) -> Vec<Bytes> {
-    numbers.map(|number| Bytes::copy_from_slice(&number.to_be_bytes())).collect()
+    numbers
+        .map(|number| Bytes::copy_from_slice(&number.to_be_bytes()))
+        .collect()
 }
 
 fn adding(numbers: impl Iterator<Item = u32>) -> Op {
-    Op::Set(SetOp { adds: elements(numbers), removes: Vec::new() })
+    Op::Set(SetOp {
+        adds: elements(numbers),
+        removes: Vec::new(),
+    })
 }
 
 #[test]
@@ -142,8 +191,19 @@ fn equal_sets_have_equal_trees_whatever_their_history() {
     let mut value = change(&DataType::new(Kind::Set), 0, adding(0..ELEMENTS));
     for round in 0..6 {
         let gone = (0..ELEMENTS).filter(|number| number % 7 == round);
-        value = change(&value, 0, Op::Set(SetOp { adds: Vec::new(), removes: elements(gone) }));
-        value = change(&value, 0, adding((0..500).map(|number| ELEMENTS + number * 7 + round)));
+        value = change(
+            &value,
+            0,
+            Op::Set(SetOp {
+                adds: Vec::new(),
+                removes: elements(gone),
+            }),
+        );
+        value = change(
+            &value,
+            0,
+            adding((0..500).map(|number| ELEMENTS + number * 7 + round)),
+        );
         assert!(value == value.with_values(&Bytes::clone), "round {round}");
     }
 }
@@ -152,24 +212,46 @@ fn equal_sets_have_equal_trees_whatever_their_history() {
 fn a_difference_has_only_what_has_changed() {
     let base = change(&DataType::new(Kind::Set), 0, adding(0..20_000));
     let left = change(&base, 1, adding(20_000..20_002));
-    let right = change(&base, 2, Op::Set(SetOp { adds: Vec::new(), removes: elements(5..6) }));
+    let right = change(
+        &base,
+        2,
+        Op::Set(SetOp {
+            adds: Vec::new(),
+            removes: elements(5..6),
+        }),
+    );
     let unshared_base = base.with_values(&Bytes::clone);
-    let mut difference = left.merge(&right).difference_from(&unshared_base).expect("both are large");
-    assert_eq!((difference.changed.value_bytes(), difference.removed.len()), (8, 1));
+    let mut difference = left
+        .merge(&right)
+        .difference_from(&unshared_base)
+        .expect("both are large");
+    assert_eq!(
+        (difference.changed.value_bytes(), difference.removed.len()),
+        (8, 1)
+    );
     difference.removed.clear();
-    assert!(base.with_difference(&difference).is_none(), "a corrupt delta must be rejected");
+    assert!(
+        base.with_difference(&difference).is_none(),
+        "a corrupt delta must be rejected"
+    );
 }
 
 /// These digests are stored in journals and exchanged with peers running other releases.
 #[test]
 fn the_digests_do_not_change() {
-    let steps: Vec<Step> =
-        (0..200).map(|n: u8| (n, n.wrapping_mul(7) | 5, n, n.wrapping_mul(11), n)).collect();
+    let steps: Vec<Step> = (0..200)
+        .map(|n: u8| (n, n.wrapping_mul(7) | 5, n, n.wrapping_mul(11), n))
+        .collect();
     let digests = [Kind::Set, Kind::Map, Kind::GSet].map(|kind| {
-        let large: Vec<_> =
-            run(kind, &steps, &pad).into_iter().filter(|(value, _)| value.is_large()).collect();
+        let large: Vec<_> = run(kind, &steps, &pad)
+            .into_iter()
+            .filter(|(value, _)| value.is_large())
+            .collect();
         assert!(large.len() > 50, "{kind:?}");
         digest(&large) as u64
     });
-    assert_eq!(digests, [5980904065388219449, 2093905739198738675, 3751365212033774100]);
+    assert_eq!(
+        digests,
+        [5980904065388219449, 2093905739198738675, 3751365212033774100]
+    );
 }

@@ -68,11 +68,17 @@ impl Totals {
 
 impl Place {
     pub fn field(path: &[Field]) -> Self {
-        Self { path: path.into(), element: None }
+        Self {
+            path: path.into(),
+            element: None,
+        }
     }
 
     pub fn element(path: &Arc<[Field]>, element: &[u8]) -> Self {
-        Self { path: Arc::clone(path), element: Some(SmallVec::from_slice(element)) }
+        Self {
+            path: Arc::clone(path),
+            element: Some(SmallVec::from_slice(element)),
+        }
     }
 }
 
@@ -81,10 +87,18 @@ impl Part {
         let (value_bytes, size_bytes, content_bytes) = match (&self.content, self.place.path.last()) {
             (Content::Field(entry), Some(field)) => {
                 let size_bytes = of_field(field, entry);
-                let names: usize =
-                    self.place.path.iter().map(|outer| size_of::<Field>() + outer.name.len()).sum();
+                let names: usize = self
+                    .place
+                    .path
+                    .iter()
+                    .map(|outer| size_of::<Field>() + outer.name.len())
+                    .sum();
                 let value_bytes = field.name.len() as u64 + entry.value.value_bytes();
-                (value_bytes, size_bytes, FIELD_MEMORY_FACTOR * size_bytes + names as u64)
+                (
+                    value_bytes,
+                    size_bytes,
+                    FIELD_MEMORY_FACTOR * size_bytes + names as u64,
+                )
             }
             _ => {
                 let element = self.place.element.as_deref().unwrap_or_default();
@@ -93,7 +107,11 @@ impl Part {
         };
         let mut memory_bytes = PART_MEMORY_BYTES + content_bytes;
         self.visit_dots(|_| memory_bytes += size_of::<Dot>() as u64);
-        Totals { value_bytes, size_bytes, memory_bytes }
+        Totals {
+            value_bytes,
+            size_bytes,
+            memory_bytes,
+        }
     }
 
     pub fn visit_dots(&self, mut visit: impl FnMut(Dot)) {
@@ -102,10 +120,12 @@ impl Part {
             Content::Field(entry) => {
                 match &entry.value {
                     FieldValue::Counter(counter) => {
-                        counter
-                            .0
-                            .iter()
-                            .for_each(|(&actor, count)| visit(Dot { actor, counter: count.counter }));
+                        counter.0.iter().for_each(|(&actor, count)| {
+                            visit(Dot {
+                                actor,
+                                counter: count.counter,
+                            })
+                        });
                     }
                     FieldValue::Register(register) => register.0.keys().copied().for_each(&mut visit),
                     FieldValue::Flag(flag) => flag.0.dots().iter().copied().for_each(&mut visit),
@@ -119,13 +139,18 @@ impl Part {
 
     /// Returns the element with its dots, or `None` if this is a field.
     pub fn element(&self) -> Option<(&[u8], &[Dot])> {
-        let Content::Element(dots) = &self.content else { return None };
+        let Content::Element(dots) = &self.content else {
+            return None;
+        };
         Some((self.place.element.as_deref()?, dots))
     }
 
     /// Returns the part of a field that has no dots of its own, and exists only for what it contains.
     pub fn container(place: &Place) -> Option<Arc<Self>> {
-        let entry = Entry { presence: DotSet::default(), value: place.path.last()?.kind.empty() };
+        let entry = Entry {
+            presence: DotSet::default(),
+            value: place.path.last()?.kind.empty(),
+        };
         let mut splitter = Splitter::default();
         splitter.add(place.clone(), Content::Field(Box::new(entry)));
         splitter.parts.pop()
@@ -161,19 +186,30 @@ impl Splitter {
         place.hash(&mut self.bytes);
         let level = (xxh3_64(self.bytes.as_slice()).trailing_zeros() / 4) as u8;
         content.hash(&mut self.bytes);
-        self.parts.push(Arc::new(Part { place, content, digest: xxh3_128(self.bytes.as_slice()), level }));
+        self.parts.push(Arc::new(Part {
+            place,
+            content,
+            digest: xxh3_128(self.bytes.as_slice()),
+            level,
+        }));
     }
 
     fn add_set(&mut self, path: &Arc<[Field]>, set: &Set) {
         for (element, dots) in &set.0 {
-            self.add(Place::element(path, element), Content::Element(SmallVec::from_slice(dots.dots())));
+            self.add(
+                Place::element(path, element),
+                Content::Element(SmallVec::from_slice(dots.dots())),
+            );
         }
     }
 
     fn add_map(&mut self, outer: &[Field], map: &Map) {
         let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
         for (field, entry) in &map.0 {
-            let own = Field { name: copy(&field.name), kind: field.kind };
+            let own = Field {
+                name: copy(&field.name),
+                kind: field.kind,
+            };
             let path: Arc<[Field]> = outer.iter().cloned().chain([own]).collect();
             let value = match &entry.value {
                 FieldValue::Map(_) | FieldValue::Set(_) => field.kind.empty(),
@@ -182,8 +218,17 @@ impl Splitter {
                 )),
                 FieldValue::Counter(_) | FieldValue::Flag(_) => entry.value.clone(),
             };
-            let content = Content::Field(Box::new(Entry { presence: entry.presence.clone(), value }));
-            self.add(Place { path: Arc::clone(&path), element: None }, content);
+            let content = Content::Field(Box::new(Entry {
+                presence: entry.presence.clone(),
+                value,
+            }));
+            self.add(
+                Place {
+                    path: Arc::clone(&path),
+                    element: None,
+                },
+                content,
+            );
             match &entry.value {
                 FieldValue::Map(map) => self.add_map(&path, map),
                 FieldValue::Set(set) => self.add_set(&path, set),
@@ -217,13 +262,21 @@ fn take_elements<'a>(
 fn take_map<'a>(parts: &mut Peekable<impl Iterator<Item = &'a Part>>, depth: usize) -> Map {
     let take_field = || {
         let part = parts.next_if(|part| part.place.path.len() == depth)?;
-        let Content::Field(entry) = &part.content else { return None };
+        let Content::Field(entry) = &part.content else {
+            return None;
+        };
         let value = match &entry.value {
             FieldValue::Map(_) => FieldValue::Map(take_map(parts, depth + 1)),
             FieldValue::Set(_) => FieldValue::Set(Set(take_elements(parts).collect())),
             value => value.clone(),
         };
-        Some((part.place.path.last()?.clone(), Entry { presence: entry.presence.clone(), value }))
+        Some((
+            part.place.path.last()?.clone(),
+            Entry {
+                presence: entry.presence.clone(),
+                value,
+            },
+        ))
     };
     Map(iter::from_fn(take_field).collect())
 }

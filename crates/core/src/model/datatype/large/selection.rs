@@ -19,7 +19,10 @@ pub struct Selection<'a> {
 
 impl<'a> Selection<'a> {
     pub(super) fn new(tree: &'a Tree) -> Self {
-        Self { tree, places: BTreeSet::new() }
+        Self {
+            tree,
+            places: BTreeSet::new(),
+        }
     }
 
     pub fn add_op(&mut self, op: &Op) {
@@ -54,7 +57,10 @@ impl<'a> Selection<'a> {
             path.pop();
         }
         for (name, op) in &op.updates {
-            path.push(Field { name: name.clone(), kind: op.kind() });
+            path.push(Field {
+                name: name.clone(),
+                kind: op.kind(),
+            });
             self.add(Place::field(path));
             match op {
                 FieldOp::Map(op) => self.add_map_op(path, op),

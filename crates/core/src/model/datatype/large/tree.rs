@@ -83,7 +83,9 @@ impl Tree {
         let mut stack = Vec::with_capacity(usize::from(TOP_HEIGHT) + 1);
         let mut children = self.top();
         while let Some(Child::Node(_)) = children.first() {
-            let index = children.partition_point(|child| child.first().place <= *start).saturating_sub(1);
+            let index = children
+                .partition_point(|child| child.first().place <= *start)
+                .saturating_sub(1);
             stack.push(children[index + 1..].iter());
             children = children[index].children();
         }
@@ -116,12 +118,18 @@ impl Tree {
 
 impl Child {
     fn node(children: Vec<Self>) -> Self {
-        let digests: Vec<[u8; 16]> = children.iter().map(|child| child.digest().to_le_bytes()).collect();
+        let digests: Vec<[u8; 16]> = children
+            .iter()
+            .map(|child| child.digest().to_le_bytes())
+            .collect();
         Self::Node(Arc::new(Node {
             first: Arc::clone(children[0].first()),
             level: children[0].level(),
             digest: xxh3_128(digests.as_flattened()),
-            totals: children.iter().map(Self::totals).fold(Totals::default(), Totals::plus),
+            totals: children
+                .iter()
+                .map(Self::totals)
+                .fold(Totals::default(), Totals::plus),
             earliest: OnceBox::new(),
             children: children.into(),
         }))
@@ -175,7 +183,12 @@ impl Child {
                     *counter = dot.counter.min(*counter);
                 });
             }
-            Box::new(counters.into_iter().map(|(actor, counter)| Dot { actor, counter }).collect())
+            Box::new(
+                counters
+                    .into_iter()
+                    .map(|(actor, counter)| Dot { actor, counter })
+                    .collect(),
+            )
         };
         node.earliest.get_or_init(find).iter().copied().for_each(visit);
     }
@@ -217,7 +230,11 @@ fn edit_nodes(nodes: &[Child], height: u8, mut edits: &[Edit]) -> Vec<Child> {
                 let mut children = children.into_iter().peekable();
                 while let Some(first) = children.next() {
                     let rest = iter::from_fn(|| children.next_if(|child| child.level() < height));
-                    append(&mut result, Child::node(iter::once(first).chain(rest).collect()), height);
+                    append(
+                        &mut result,
+                        Child::node(iter::once(first).chain(rest).collect()),
+                        height,
+                    );
                 }
             }
         }
@@ -246,7 +263,9 @@ fn append(nodes: &mut Vec<Child>, node: Child, height: u8) {
         None => nodes.push(node),
         Some(last) => {
             let mut children = last.children().to_vec();
-            node.children().iter().for_each(|child| append(&mut children, child.clone(), height - 1));
+            node.children()
+                .iter()
+                .for_each(|child| append(&mut children, child.clone(), height - 1));
             *last = Child::node(children);
         }
     }

@@ -58,9 +58,22 @@ fn node_id(index: u8) -> NodeId {
 /// release proposes IDs.
 fn create_cluster(proposing: u8) -> (Vec<Node>, u8) {
     let founders: Vec<NodeId> = (1..=FOUNDERS).map(NodeId).collect();
-    let mut first = Cluster::founded(&founders, Ring::new(&founders, 8, N).unwrap(), N, &BTreeMap::new());
+    let mut first = Cluster::founded(
+        &founders,
+        Ring::new(&founders, 8, N).unwrap(),
+        N,
+        &BTreeMap::new(),
+    );
     (FOUNDERS + 1..=NODES).for_each(|joining| first.members.update(NodeId(joining), |_| {}));
-    ((0..NODES).map(|_| Node { known: first.clone(), on_disk: first.clone() }).collect(), proposing)
+    (
+        (0..NODES)
+            .map(|_| Node {
+                known: first.clone(),
+                on_disk: first.clone(),
+            })
+            .collect(),
+        proposing,
+    )
 }
 
 fn run_step(nodes: &mut [Node], proposing: u8, step: &Step) {
@@ -80,7 +93,9 @@ fn run_step(nodes: &mut [Node], proposing: u8, step: &Step) {
         }
         Step::Join(node) => {
             let cluster = &mut nodes[0].known;
-            if cluster.stage(node_id(0), node_id(node), Change::Join(Share::default())).is_err()
+            if cluster
+                .stage(node_id(0), node_id(node), Change::Join(Share::default()))
+                .is_err()
                 || cluster.commit(node_id(0), None, None).is_err()
             {
                 cluster.clear(node_id(0));
@@ -103,14 +118,21 @@ fn report_ring(node: &mut Node, at: u8, proposing: u8) {
     let to_fetch = (0..ring.partitions())
         .map(Partition)
         .filter(|partition| ring.transfer(*partition, N).0.contains(&me));
-    let progress = Progress { seen, received: to_fetch.collect() };
+    let progress = Progress {
+        seen,
+        received: to_fetch.collect(),
+    };
     node.known.members.update(me, |member| member.progress = progress);
     let again = node.known.clone();
     node.known.merge(&again);
 }
 
 fn settled_ids(nodes: &[Node]) -> Vec<ClusterId> {
-    nodes.iter().flat_map(|node| [node.known.id(), node.on_disk.id()]).flatten().collect()
+    nodes
+        .iter()
+        .flat_map(|node| [node.known.id(), node.on_disk.id()])
+        .flatten()
+        .collect()
 }
 
 fn gossip_until_stable(nodes: &mut [Node], proposing: u8) {

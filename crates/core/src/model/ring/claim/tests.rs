@@ -41,14 +41,21 @@ impl Arbitrary for History {
                 _ => Change::Join { weight, zone },
             }
         };
-        Self { partitions, n, changes: (0..20).map(change).collect() }
+        Self {
+            partitions,
+            n,
+            changes: (0..20).map(change).collect(),
+        }
     }
 
     fn shrink(&self) -> Box<dyn Iterator<Item = Self>> {
         let history = self.clone();
         let shorter = (0..self.changes.len()).rev().map(move |len| {
             let changes = history.changes[..len].to_vec();
-            Self { changes, ..history.clone() }
+            Self {
+                changes,
+                ..history.clone()
+            }
         });
         Box::new(shorter)
     }
@@ -64,9 +71,17 @@ impl History {
                 Change::Leave(node) if nodes.len() > 1 => _ = nodes.remove(node % nodes.len()),
                 Change::Reshare { node, weight, zone } if !nodes.is_empty() => {
                     let index = node % nodes.len();
-                    nodes[index] = Claimant { weight, zone, ..nodes[index] };
+                    nodes[index] = Claimant {
+                        weight,
+                        zone,
+                        ..nodes[index]
+                    };
                 }
-                Change::Join { weight, zone } => nodes.push(Claimant { node: NodeId(id ^ 5), weight, zone }),
+                Change::Join { weight, zone } => nodes.push(Claimant {
+                    node: NodeId(id ^ 5),
+                    weight,
+                    zone,
+                }),
                 _ => return true,
             }
             let after = claim_homes(&before, &nodes, self.partitions, self.n);
@@ -97,7 +112,10 @@ fn kept(homes: &[NodeId]) -> BTreeMap<NodeId, usize> {
 
 /// Returns how often each of `nodes` appears in `homes`, including zero counts.
 fn counts(nodes: &[Claimant], homes: &[NodeId]) -> Vec<usize> {
-    nodes.iter().map(|node| homes.iter().filter(|home| **home == node.node).count()).collect()
+    nodes
+        .iter()
+        .map(|node| homes.iter().filter(|home| **home == node.node).count())
+        .collect()
 }
 
 fn spread(counts: &[usize]) -> usize {
@@ -105,15 +123,32 @@ fn spread(counts: &[usize]) -> usize {
 }
 
 fn first_homes(homes: &[NodeId], partitions: u32) -> Vec<NodeId> {
-    homes.iter().copied().step_by(homes.len() / partitions as usize).collect()
+    homes
+        .iter()
+        .copied()
+        .step_by(homes.len() / partitions as usize)
+        .collect()
 }
 
 fn nodes_in_zones(zones: &[u64]) -> Vec<Claimant> {
-    (0..).zip(zones).map(|(id, &zone)| Claimant { node: NodeId(id), weight: 1, zone }).collect()
+    (0..)
+        .zip(zones)
+        .map(|(id, &zone)| Claimant {
+            node: NodeId(id),
+            weight: 1,
+            zone,
+        })
+        .collect()
 }
 
 fn equal_nodes(ids: impl IntoIterator<Item = u64>) -> Vec<Claimant> {
-    ids.into_iter().map(|id| Claimant { node: NodeId(id), weight: 1, zone: 0 }).collect()
+    ids.into_iter()
+        .map(|id| Claimant {
+            node: NodeId(id),
+            weight: 1,
+            zone: 0,
+        })
+        .collect()
 }
 
 cartwheel_laws::laws! {
@@ -210,7 +245,11 @@ fn zones_limit_the_shares_of_their_nodes() {
         (&[0, 0, 0, 0, 1, 2, 3, 4], &[16, 16, 16, 16, 32, 32, 32, 32]),
     ] {
         let nodes = nodes_in_zones(zones);
-        assert_eq!(counts(&nodes, &claim_homes(&[], &nodes, 64, 3)), shares, "zones {zones:?}");
+        assert_eq!(
+            counts(&nodes, &claim_homes(&[], &nodes, 64, 3)),
+            shares,
+            "zones {zones:?}"
+        );
     }
 }
 
@@ -245,7 +284,10 @@ fn impossible_rings_are_refused() {
     assert_eq!(Ring::new(&members, 7, 3), Err(RingError::Partitions { asked: 7 }));
     assert_eq!(Ring::new(&members, 4, 3), Err(RingError::Partitions { asked: 4 }));
     assert_eq!(Ring::new(&[], 8, 3), Err(RingError::NoMembers));
-    assert_eq!(Ring::new(&[NodeId(1), NodeId(1)], 8, 3), Err(RingError::DuplicateMember(NodeId(1))));
+    assert_eq!(
+        Ring::new(&[NodeId(1), NodeId(1)], 8, 3),
+        Err(RingError::DuplicateMember(NodeId(1)))
+    );
 }
 
 /// A very large ring with many homes per partition lists only some of them. The others follow from the next

@@ -21,7 +21,12 @@ fn coordinate(record: &mut Record, node: u64, request: usize, context: Context, 
         written_at,
         expiry: Expiry::NEVER,
     });
-    let mint = Actor { node: NodeId(node), store: StoreId(node), boot: 1, sequence: 1 };
+    let mint = Actor {
+        node: NodeId(node),
+        store: StoreId(node),
+        boot: 1,
+        sequence: 1,
+    };
     let update = Update::Coordinate {
         write,
         made: None,
@@ -32,12 +37,19 @@ fn coordinate(record: &mut Record, node: u64, request: usize, context: Context, 
         policy,
         flaw: None,
     };
-    *record =
-        update.apply(Some(record)).expect("nothing limits the write").0.expect("a write leaves a record");
+    *record = update
+        .apply(Some(record))
+        .expect("nothing limits the write")
+        .0
+        .expect("a write leaves a record");
 }
 
 fn requests_in(state: &Siblings) -> Vec<usize> {
-    state.versions().iter().map(|version| version.request.0 as usize).collect()
+    state
+        .versions()
+        .iter()
+        .map(|version| version.request.0 as usize)
+        .collect()
 }
 
 /// Returns the final states of three replicas and, for each request, the requests that its client had seen,
@@ -56,7 +68,9 @@ fn play(steps: Vec<(u8, u8, u8)>) -> ([Siblings; 3], Vec<BTreeSet<usize>>) {
             }
             1 if !requests.is_empty() => requests.len().saturating_sub(1 + usize::from(choice % 4)),
             _ => {
-                let seen = requests_in(&read).into_iter().flat_map(|seen| known[seen].clone());
+                let seen = requests_in(&read)
+                    .into_iter()
+                    .flat_map(|seen| known[seen].clone());
                 known.push(seen.chain([requests.len()]).collect());
                 requests.push((read.context(), 0));
                 requests.len() - 1
@@ -64,14 +78,22 @@ fn play(steps: Vec<(u8, u8, u8)>) -> ([Siblings; 3], Vec<BTreeSet<usize>>) {
         };
         let (context, earlier) = &mut requests[request];
         let context = context.clone().with_attempt(RequestId(request as u128), *earlier);
-        coordinate(&mut records[at], at as u64 + 1, request, context, Policy::KeepSiblings);
+        coordinate(
+            &mut records[at],
+            at as u64 + 1,
+            request,
+            context,
+            Policy::KeepSiblings,
+        );
         *earlier += 1;
     }
     (records.map(|record| record.siblings), known)
 }
 
 fn merged(states: [&Siblings; 3]) -> Siblings {
-    states.into_iter().fold(Siblings::default(), |all, state| all.merge(state, Policy::KeepSiblings))
+    states.into_iter().fold(Siblings::default(), |all, state| {
+        all.merge(state, Policy::KeepSiblings)
+    })
 }
 
 cartwheel_laws::laws! {
@@ -95,13 +117,27 @@ fn a_late_first_attempt_does_not_undo_a_later_write_under_any_policy() {
     for policy in [Policy::KeepSiblings, Policy::OneValue, Policy::LastWriteWins] {
         let mut current = Record::default();
         let mut away = Record::default();
-        coordinate(&mut current, 1, 7, Context::EMPTY.with_attempt(RequestId(7), 1), policy);
+        coordinate(
+            &mut current,
+            1,
+            7,
+            Context::EMPTY.with_attempt(RequestId(7), 1),
+            policy,
+        );
         let context = current.siblings.context();
         coordinate(&mut current, 1, 8, context, policy);
         // Node 9 has the latest clock.
         coordinate(&mut away, 9, 7, Context::EMPTY, policy);
-        assert_eq!(requests_in(&away.siblings.merge(&current.siblings, policy)), [8], "{policy:?}");
-        assert_eq!(requests_in(&current.siblings.merge(&away.siblings, policy)), [8], "{policy:?}");
+        assert_eq!(
+            requests_in(&away.siblings.merge(&current.siblings, policy)),
+            [8],
+            "{policy:?}"
+        );
+        assert_eq!(
+            requests_in(&current.siblings.merge(&away.siblings, policy)),
+            [8],
+            "{policy:?}"
+        );
         coordinate(&mut current, 9, 7, Context::EMPTY, policy);
         assert_eq!(requests_in(&current.siblings), [8], "{policy:?}");
     }
@@ -111,9 +147,16 @@ fn a_late_first_attempt_does_not_undo_a_later_write_under_any_policy() {
 fn a_past_keeps_the_newest_attempt_entries() {
     let mut record = Record::default();
     for request in 0..300 {
-        let context = record.siblings.context().with_attempt(RequestId(request as u128), 1);
+        let context = record
+            .siblings
+            .context()
+            .with_attempt(RequestId(request as u128), 1);
         coordinate(&mut record, 1, request, context, Policy::KeepSiblings);
     }
     let past = &record.siblings.versions()[0].past;
-    assert!((0..300).filter(|request| past.attempt_of(RequestId(*request)) == 1).eq(173..300));
+    assert!(
+        (0..300)
+            .filter(|request| past.attempt_of(RequestId(*request)) == 1)
+            .eq(173..300)
+    );
 }

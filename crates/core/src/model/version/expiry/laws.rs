@@ -38,13 +38,26 @@ impl History {
             let other = history.records[usize::from(random % 3)].siblings.clone();
             let update = match choice % 5 {
                 0 => Update::Expire { now, policy },
-                1 | 2 => Update::Merge { siblings: other, owed: None, policy },
+                1 | 2 => Update::Merge {
+                    siblings: other,
+                    owed: None,
+                    policy,
+                },
                 kind => {
                     let (value, expiry) = write(step, random);
                     history.writes.push((step, expiry));
-                    let context = if kind == 3 { other.context() } else { Context::EMPTY };
-                    let write =
-                        Write { request: RequestId(step.into()), context, value, written_at: now, expiry };
+                    let context = if kind == 3 {
+                        other.context()
+                    } else {
+                        Context::EMPTY
+                    };
+                    let write = Write {
+                        request: RequestId(step.into()),
+                        context,
+                        value,
+                        written_at: now,
+                        expiry,
+                    };
                     coordinate(write, at as u64, policy)
                 }
             };
@@ -56,15 +69,21 @@ impl History {
 
     fn of_plain_values(steps: Steps, policy: Policy) -> Self {
         Self::play(steps, policy, |step, random| {
-            let expiry =
-                if random % 4 == 0 { Expiry::NEVER } else { Expiry(WallTime(step + u64::from(random % 11))) };
+            let expiry = if random % 4 == 0 {
+                Expiry::NEVER
+            } else {
+                Expiry(WallTime(step + u64::from(random % 11)))
+            };
             (Value::Data(name(step)).into(), expiry)
         })
     }
 
     fn of_changes(steps: Steps, op: impl Fn(u64) -> Op) -> Self {
         Self::play(steps, Policy::KeepSiblings, |step, _| {
-            let change = WriteContent::Changed(Arc::new(Mutation { op: op(step), context: None }));
+            let change = WriteContent::Changed(Arc::new(Mutation {
+                op: op(step),
+                context: None,
+            }));
             (change, Expiry(WallTime(step + DATA_TYPE_TTL_US)))
         })
     }
@@ -75,19 +94,30 @@ impl History {
     }
 
     fn sum(&self) -> i128 {
-        match MergedValue::of_any(&self.read(self.now)).as_ref().map(|value| value.state()) {
+        match MergedValue::of_any(&self.read(self.now))
+            .as_ref()
+            .map(|value| value.state())
+        {
             Some(State::Counter(counter)) => counter.value(),
             _ => 0,
         }
     }
 
     fn unexpired(&self) -> impl Iterator<Item = u64> {
-        self.writes.iter().filter(|(_, expiry)| !expiry.is_due(self.now)).map(|(step, _)| *step)
+        self.writes
+            .iter()
+            .filter(|(_, expiry)| !expiry.is_due(self.now))
+            .map(|(step, _)| *step)
     }
 }
 
 fn coordinate(write: Write, node: u64, policy: Policy) -> Update {
-    let mint = Actor { node: NodeId(node + 1), store: StoreId(node), boot: 1, sequence: write.written_at.0 };
+    let mint = Actor {
+        node: NodeId(node + 1),
+        store: StoreId(node),
+        boot: 1,
+        sequence: write.written_at.0,
+    };
     let write = Arc::new(write);
     let continuous_since = 1;
     let past_entries_max = u32::MAX;
@@ -197,34 +227,60 @@ fn a_change_of_an_expired_counter_begins_at_zero() {
     steps.push((4, 0, 0));
     let history = History::of_changes(steps, |_| Op::Counter(1));
     let value = MergedValue::of_any(&history.read(history.now)).unwrap();
-    assert!(matches!(value.state(), State::Counter(counter) if counter.value() == 1), "{value:?}");
+    assert!(
+        matches!(value.state(), State::Counter(counter) if counter.value() == 1),
+        "{value:?}"
+    );
 }
 
 #[test]
 fn expired_values_do_not_pile_up_beside_one_that_stays() {
     let mut steps = vec![(4, 0, 0)];
     steps.extend([[(4, 0, 1), (0, 0, 0)]; 14].concat());
-    assert_eq!(History::of_plain_values(steps, Policy::KeepSiblings).records[0].siblings.versions().len(), 2);
+    assert_eq!(
+        History::of_plain_values(steps, Policy::KeepSiblings).records[0]
+            .siblings
+            .versions()
+            .len(),
+        2
+    );
 }
 
 #[test]
 fn a_remove_waits_for_expired_changes_only_if_its_client_has_read_them() {
-    let add = |step| Op::Set(SetOp { adds: vec![name(step)], removes: vec![] });
+    let add = |step| {
+        Op::Set(SetOp {
+            adds: vec![name(step)],
+            removes: vec![],
+        })
+    };
     let mut steps = vec![(4, 0, 0)];
-    let before_expiry = History::of_changes(steps.clone(), add).read(WallTime(0)).context();
+    let before_expiry = History::of_changes(steps.clone(), add)
+        .read(WallTime(0))
+        .context();
     steps.extend([(1, 1, 1); DATA_TYPE_TTL_US as usize]);
     steps.push((4, 0, 0));
     let history = History::of_changes(steps, add);
     let remove = |record: &Record, count, context: Option<&Context>| {
-        let op = Op::Set(SetOp { adds: vec![], removes: (1_000..).take(count).map(name).collect() });
+        let op = Op::Set(SetOp {
+            adds: vec![],
+            removes: (1_000..).take(count).map(name).collect(),
+        });
         let write = Write {
             request: RequestId(count as u128),
             context: Context::EMPTY,
-            value: WriteContent::Changed(Arc::new(Mutation { op, context: context.cloned() })),
+            value: WriteContent::Changed(Arc::new(Mutation {
+                op,
+                context: context.cloned(),
+            })),
             written_at: history.now,
             expiry: Expiry::NEVER,
         };
-        coordinate(write, 0, Policy::KeepSiblings).apply(Some(record)).unwrap().0.unwrap()
+        coordinate(write, 0, Policy::KeepSiblings)
+            .apply(Some(record))
+            .unwrap()
+            .0
+            .unwrap()
     };
     let waiting = |record: &Record| MergedValue::of_any(&record.siblings).unwrap().deferred().len();
     let record = &history.records[0];
@@ -239,14 +295,28 @@ fn a_remove_waits_for_expired_changes_only_if_its_client_has_read_them() {
 fn a_delete_outlasts_the_expiry_of_later_changes() {
     // The second replica gets the first increment, misses the delete and two short-lived increments, and
     // makes its own.
-    let steps = vec![(4, 0, 0), (1, 1, 0), (3, 0, 0), (4, 0, 0), (4, 0, 0), (0, 0, 0), (4, 1, 0)];
+    let steps = vec![
+        (4, 0, 0),
+        (1, 1, 0),
+        (3, 0, 0),
+        (4, 0, 0),
+        (4, 0, 0),
+        (0, 0, 0),
+        (4, 1, 0),
+    ];
     let history = History::play(steps, Policy::KeepSiblings, |step, _| {
-        let change = WriteContent::Changed(Arc::new(Mutation { op: Op::Counter(1 << step), context: None }));
+        let change = WriteContent::Changed(Arc::new(Mutation {
+            op: Op::Counter(1 << step),
+            context: None,
+        }));
         match step {
             3 => (Value::Tombstone.into(), Expiry::NEVER),
             4 | 5 => (change, Expiry(WallTime(6))),
             _ => (change, Expiry::NEVER),
         }
     });
-    assert_eq!((history.sum(), history.records[0].siblings.versions().len()), (1 << 7, 2));
+    assert_eq!(
+        (history.sum(), history.records[0].siblings.versions().len()),
+        (1 << 7, 2)
+    );
 }

@@ -2,8 +2,18 @@ use super::*;
 use crate::model::id::{NodeId, StoreId};
 use crate::model::version::Expiry;
 
-const A: Actor = Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 1 };
-const B: Actor = Actor { node: NodeId(2), store: StoreId(1), boot: 1, sequence: 1 };
+const A: Actor = Actor {
+    node: NodeId(1),
+    store: StoreId(1),
+    boot: 1,
+    sequence: 1,
+};
+const B: Actor = Actor {
+    node: NodeId(2),
+    store: StoreId(1),
+    boot: 1,
+    sequence: 1,
+};
 
 /// Creates the version with the dot `counter` of `actor`, written by a client that had read the dots in
 /// `seen`.
@@ -25,7 +35,11 @@ fn state<'a>(versions: impl IntoIterator<Item = &'a Version>) -> Siblings {
 }
 
 fn dots(state: &Siblings) -> Vec<(u64, u64)> {
-    state.versions().iter().map(|version| (version.dot.actor.node.0, version.dot.counter)).collect()
+    state
+        .versions()
+        .iter()
+        .map(|version| (version.dot.actor.node.0, version.dot.counter))
+        .collect()
 }
 
 const LAST_WRITE_WINS: [Policy; 2] = [Policy::LastWriteWins, Policy::LastWriteWinsFirstOfEquals];
@@ -49,7 +63,11 @@ fn the_policy_selects_the_versions_for_the_client_but_the_context_covers_all() {
     let both = state([&early, &late]);
     let three = state([&early, &late, &write(B, 2, 7, &[])]);
     assert_eq!(dots(&both.visible(Policy::KeepSiblings)), [(1, 1), (2, 1)]);
-    for policy in [Policy::OneValue, Policy::LastWriteWins, Policy::LastWriteWinsFirstOfEquals] {
+    for policy in [
+        Policy::OneValue,
+        Policy::LastWriteWins,
+        Policy::LastWriteWinsFirstOfEquals,
+    ] {
         assert_eq!(dots(&both.visible(policy)), [(1, 1)], "{policy:?}");
         assert_eq!(dots(&three.visible(policy)), [(1, 1)], "{policy:?}");
         assert_eq!(dots(&state([&early]).visible(policy)), [(2, 1)], "{policy:?}");
@@ -62,7 +80,10 @@ fn the_policy_selects_the_versions_for_the_client_but_the_context_covers_all() {
 #[test]
 fn a_delete_is_a_version_without_a_value() {
     let put = write(A, 1, 0, &[]);
-    let delete = Version { value: Value::Tombstone, ..write(B, 1, 0, &[]) };
+    let delete = Version {
+        value: Value::Tombstone,
+        ..write(B, 1, 0, &[])
+    };
     assert_eq!(state([&put, &write(B, 2, 0, &[])]).value_bytes(), 8);
     let both = state([&put, &delete]);
     assert!(both.is_found() && both.value_bytes() == 4);
@@ -85,15 +106,30 @@ fn the_highest_count_of_an_actor_is_found_in_dots_and_in_histories() {
 fn a_digest_depends_on_the_dots_and_nothing_else() {
     let version = write(A, 1, 0, &[]);
     let digest = |actor, counter| state([&write(actor, counter, 0, &[])]).digest();
-    assert_eq!(state([&Version { value: Value::Tombstone, ..version }]).digest(), digest(A, 1));
+    assert_eq!(
+        state([&Version {
+            value: Value::Tombstone,
+            ..version
+        }])
+        .digest(),
+        digest(A, 1)
+    );
     let others = [
         (B, 1),
         (A, 2),
         (Actor { boot: 2, ..A }, 1),
         (Actor { sequence: 2, ..A }, 1),
-        (Actor { store: StoreId(2), ..A }, 1),
+        (
+            Actor {
+                store: StoreId(2),
+                ..A
+            },
+            1,
+        ),
     ];
-    others.iter().for_each(|(actor, counter)| assert_ne!(digest(*actor, *counter), digest(A, 1)));
+    others
+        .iter()
+        .for_each(|(actor, counter)| assert_ne!(digest(*actor, *counter), digest(A, 1)));
 }
 
 /// `is_same_set` is a faster way to compare digests.
@@ -101,12 +137,19 @@ fn a_digest_depends_on_the_dots_and_nothing_else() {
 fn states_are_the_same_set_exactly_if_their_digests_are_equal() {
     let first = write(A, 1, 0, &[]);
     let other = write(B, 1, 0, &[]);
-    let delete = Version { value: Value::Tombstone, ..first.clone() };
+    let delete = Version {
+        value: Value::Tombstone,
+        ..first.clone()
+    };
     let states = [&[][..], &[&first], &[&other], &[&first, &other], &[&delete]]
         .map(|versions| state(versions.iter().copied()));
     for (i, one) in states.iter().enumerate() {
         for (j, another) in states.iter().enumerate() {
-            assert_eq!(one.is_same_set(another), one.digest() == another.digest(), "{i} and {j}");
+            assert_eq!(
+                one.is_same_set(another),
+                one.digest() == another.digest(),
+                "{i} and {j}"
+            );
         }
         let copy = Siblings::from_versions(one.versions().to_vec());
         assert!(one.is_same_set(&copy), "{i}");
@@ -131,12 +174,18 @@ fn a_merge_does_not_copy_a_state_that_it_does_not_change() {
     for known in [both.clone(), state([&first]), Siblings::default()] {
         assert!(Arc::ptr_eq(&both.merge(&known, Policy::KeepSiblings).0, &both.0));
     }
-    assert!(Arc::ptr_eq(&Siblings::default().merge(&both, Policy::KeepSiblings).0, &both.0));
+    assert!(Arc::ptr_eq(
+        &Siblings::default().merge(&both, Policy::KeepSiblings).0,
+        &both.0
+    ));
     assert!(Arc::ptr_eq(&both.visible(Policy::KeepSiblings).0, &both.0));
     let one = state([&first]);
     assert!(Arc::ptr_eq(&one.visible(Policy::OneValue).0, &one.0));
     let after = state([&write(A, 2, 0, &[first.dot])]);
-    assert!(Arc::ptr_eq(&one.merge(&after, Policy::KeepSiblings).0, &after.0), "it replaces all");
+    assert!(
+        Arc::ptr_eq(&one.merge(&after, Policy::KeepSiblings).0, &after.0),
+        "it replaces all"
+    );
 }
 
 #[test]
@@ -164,15 +213,27 @@ fn the_later_time_wins_in_any_order_and_the_higher_dot_breaks_ties() {
 fn existing_siblings_are_reduced_to_the_latest_at_the_next_merge() {
     let both = state([&write(A, 1, 5, &[]), &write(B, 1, 7, &[])]);
     for policy in LAST_WRITE_WINS {
-        assert_eq!(dots(&both.merge(&state([&write(A, 2, 6, &[])]), policy)), [(2, 1)]);
-        assert_eq!(both.merge(&Siblings::default(), policy), both, "nothing was merged");
+        assert_eq!(
+            dots(&both.merge(&state([&write(A, 2, 6, &[])]), policy)),
+            [(2, 1)]
+        );
+        assert_eq!(
+            both.merge(&Siblings::default(), policy),
+            both,
+            "nothing was merged"
+        );
         assert_eq!(both.merge(&both.clone(), policy), both, "nothing was merged");
     }
 }
 
 #[test]
 fn pruning_a_state_changes_only_its_histories() {
-    let seen: Vec<Dot> = (0..4).map(|sequence| Dot { actor: Actor { sequence, ..A }, counter: 1 }).collect();
+    let seen: Vec<Dot> = (0..4)
+        .map(|sequence| Dot {
+            actor: Actor { sequence, ..A },
+            counter: 1,
+        })
+        .collect();
     let cut = state([&write(B, 1, 0, &seen), &write(B, 2, 0, &[])]).pruned(2);
     assert_eq!(dots(&cut), [(2, 1), (2, 2)]);
     let kept = seen.iter().filter(|dot| cut.versions()[0].past.contains(**dot));
@@ -182,8 +243,14 @@ fn pruning_a_state_changes_only_its_histories() {
 #[test]
 fn what_a_tombstone_has_hidden_does_not_return_when_the_tombstone_is_replaced() {
     let hidden = write(A, 1, 5, &[]);
-    let delete = Version { value: Value::Tombstone, ..write(B, 1, 9, &[]) };
+    let delete = Version {
+        value: Value::Tombstone,
+        ..write(B, 1, 9, &[])
+    };
     let deleted = state([&hidden, &delete]).without_values_behind_tombstone(Policy::OneValue);
     let replaced = deleted.merge(&state([&write(B, 2, 11, &[delete.dot])]), Policy::OneValue);
-    assert_eq!(dots(&replaced.merge(&state([&hidden]), Policy::OneValue)), [(2, 2)]);
+    assert_eq!(
+        dots(&replaced.merge(&state([&hidden]), Policy::OneValue)),
+        [(2, 2)]
+    );
 }

@@ -19,7 +19,8 @@ impl World<'_> {
         }
         if self.may_deviate && self.has_effect(node, step) {
             let deviations = self.placement.deviations(step).iter();
-            self.further_deviations.extend(deviations.map(|deviation| (self.step_number, *deviation)));
+            self.further_deviations
+                .extend(deviations.map(|deviation| (self.step_number, *deviation)));
         }
         None
     }
@@ -40,7 +41,9 @@ impl World<'_> {
         match deviation {
             Deviation::Dropped => return,
             Deviation::Overtaken | Deviation::Held => {
-                let Step::Send { to, message } = step else { unreachable!("only messages are late") };
+                let Step::Send { to, message } = step else {
+                    unreachable!("only messages are late")
+                };
                 let step = Step::Receive { from: node, message };
                 return match deviation {
                     Deviation::Held => self.held.push((to, step)),
@@ -65,7 +68,9 @@ impl World<'_> {
         }
         for client in self.clients.iter_mut().filter(|client| client.call.is_some()) {
             let own = &self.machines[client.node as usize - 1];
-            let right = (1..).zip(&self.machines).filter(|(_, machine)| machine.clock_offset_us == 0);
+            let right = (1..)
+                .zip(&self.machines)
+                .filter(|(_, machine)| machine.clock_offset_us == 0);
             let known = right.filter(|(peer, machine)| {
                 *peer == client.node
                     || own.next_readings.contains_key(peer)
@@ -103,7 +108,12 @@ impl World<'_> {
             machine.is_cut_off = false;
             machine.is_without_power = false;
             // These steps are older than those in the queue, and a store must keep the order of its updates.
-            for step in [machine.hang.take(), machine.pause.take()].into_iter().flatten().flatten().rev() {
+            for step in [machine.hang.take(), machine.pause.take()]
+                .into_iter()
+                .flatten()
+                .flatten()
+                .rev()
+            {
                 self.steps.push_front((node, step));
             }
             if self.machine(node).node.is_none() {

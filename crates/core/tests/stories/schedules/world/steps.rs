@@ -36,7 +36,10 @@ impl Step {
     pub(super) fn writes_to_disk(&self) -> bool {
         match self {
             Self::Store(request) => {
-                matches!(request.op, StorageOp::Apply { .. } | StorageOp::SaveCluster { .. })
+                matches!(
+                    request.op,
+                    StorageOp::Apply { .. } | StorageOp::SaveCluster { .. }
+                )
             }
             step => matches!(step, Self::Sync),
         }
@@ -53,10 +56,16 @@ impl World<'_> {
         };
         let machine = &mut self.machines[node as usize - 1];
         let boot = machine.disk.open(node);
-        machine.node =
-            Some(Box::new(Node::start(config.into(), boot, machine.clock(self.now), &mut self.outbox)));
+        machine.node = Some(Box::new(Node::start(
+            config.into(),
+            boot,
+            machine.clock(self.now),
+            &mut self.outbox,
+        )));
         machine.next_readings.clear();
-        self.machines.iter_mut().for_each(|peer| _ = peer.next_readings.remove(&node));
+        self.machines
+            .iter_mut()
+            .for_each(|peer| _ = peer.next_readings.remove(&node));
         self.report_commits(node);
     }
 
@@ -116,7 +125,10 @@ impl World<'_> {
         }
         for ticket in cancelled {
             let result = Err(StorageError::Failed);
-            self.handle(node, Input::Storage(StorageCompletion::Applied { ticket, result }));
+            self.handle(
+                node,
+                Input::Storage(StorageCompletion::Applied { ticket, result }),
+            );
         }
     }
 
@@ -127,8 +139,10 @@ impl World<'_> {
         {
             return;
         }
-        if let Some(waiting) =
-            machine.pause.as_mut().or(machine.hang.as_mut().filter(|_| step.writes_to_disk()))
+        if let Some(waiting) = machine
+            .pause
+            .as_mut()
+            .or(machine.hang.as_mut().filter(|_| step.writes_to_disk()))
         {
             return waiting.push(step);
         }
@@ -148,7 +162,13 @@ impl World<'_> {
                 }
             }
             Step::Send { to, message } => self.take(to, Step::Receive { from: node, message }),
-            Step::Receive { from, message } => self.handle(node, Input::Peer { from: NodeId(from), message }),
+            Step::Receive { from, message } => self.handle(
+                node,
+                Input::Peer {
+                    from: NodeId(from),
+                    message,
+                },
+            ),
             Step::Respond(reply) => self.respond(reply),
         }
     }
@@ -159,7 +179,11 @@ impl World<'_> {
             _ => None,
         };
         let completion = self.machine(node).disk.execute(request);
-        let StorageCompletion::Applied { result: Ok(Ok(change)), .. } = &completion else {
+        let StorageCompletion::Applied {
+            result: Ok(Ok(change)),
+            ..
+        } = &completion
+        else {
             return self.handle(node, Input::Storage(completion));
         };
         if let Some((dot, write)) = change.dot.zip(write)
@@ -188,14 +212,21 @@ impl World<'_> {
         self.calls += 1;
         let call = CallId(self.calls);
         let op = client.begin_attempt(call, self.now);
-        let request =
-            ClientRequest { call, request: client.id, key: self.setting.key.clone(), op, timeout: None };
+        let request = ClientRequest {
+            call,
+            request: client.id,
+            key: self.setting.key.clone(),
+            op,
+            timeout: None,
+        };
         self.steps.push_back((client.node, Step::Request(request)));
         self.note(|world| words::request(&world.clients[index]));
     }
 
     fn respond(&mut self, reply: ClientReply) {
-        let Some(index) = self.client_of(reply.call) else { return };
+        let Some(index) = self.client_of(reply.call) else {
+            return;
+        };
         match reply.result {
             Ok(answer) => {
                 let answer = answer.shown_to_client(self.clients[index].id);
@@ -210,7 +241,13 @@ impl World<'_> {
         self.note(|world| words::failure(&world.clients[index], failure));
         self.clients[index].on_failure(failure, self.now);
         // Without a quorum, the rest of the story would only fail.
-        if self.machines.iter().filter(|machine| machine.is_healthy()).count() < 2 {
+        if self
+            .machines
+            .iter()
+            .filter(|machine| machine.is_healthy())
+            .count()
+            < 2
+        {
             self.recover();
         }
     }

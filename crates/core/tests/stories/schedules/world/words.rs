@@ -18,17 +18,28 @@ impl World<'_> {
 }
 
 pub fn client(id: RequestId) -> char {
-    ('A'..='Z').zip(1..).find(|(_, number)| *number == id.0).map_or('?', |(name, _)| name)
+    ('A'..='Z')
+        .zip(1..)
+        .find(|(_, number)| *number == id.0)
+        .map_or('?', |(name, _)| name)
 }
 
 pub fn request(sender: &Client) -> String {
-    let action = if sender.is_reading() { Action::Get } else { sender.action };
+    let action = if sender.is_reading() {
+        Action::Get
+    } else {
+        sender.action
+    };
     format!("{} asks n{}: {action}", client(sender.id), sender.node)
 }
 
 pub fn answer(receiver: &Client, answer: &Answer) -> String {
     if receiver.is_reading() {
-        format!("{} reads [{}]", client(receiver.id), names(&answer.siblings).join(", "))
+        format!(
+            "{} reads [{}]",
+            client(receiver.id),
+            names(&answer.siblings).join(", ")
+        )
     } else {
         format!("{} gets its acknowledgement", client(receiver.id))
     }
@@ -50,11 +61,17 @@ pub fn deviation(node: u64, step: &Step, deviation: Deviation) -> String {
         Step::Request(_) => "reads the request".into(),
         Step::Store(_) => "applies an update".into(),
         Step::Sync => "syncs".into(),
-        Step::Send { to, message: Message::Replica(ReplicaMessage::Write { siblings, .. }) } => {
+        Step::Send {
+            to,
+            message: Message::Replica(ReplicaMessage::Write { siblings, .. }),
+        } => {
             format!("sends [{}] to n{to}", names(siblings).join(", "))
         }
         Step::Send { to, message } => {
-            format!("sends `{}`", describe::message(node, *to, message, false).unwrap_or_default())
+            format!(
+                "sends `{}`",
+                describe::message(node, *to, message, false).unwrap_or_default()
+            )
         }
         Step::Respond(_) => "responds".into(),
     };

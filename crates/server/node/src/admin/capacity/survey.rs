@@ -34,7 +34,11 @@ impl ClientApi {
     /// Commits the staged changes. Fails if they are known not to fit, unless the request forces the commit.
     pub(crate) async fn commit(&self, request: CommitRequest) -> Result<AdminAnswer, AdminError> {
         // If there is no plan, or not the expected one, the commit itself reports the error.
-        let planned = self.change_plan(AdminOp::Plan).await.ok().and_then(|answer| answer.plan);
+        let planned = self
+            .change_plan(AdminOp::Plan)
+            .await
+            .ok()
+            .and_then(|answer| answer.plan);
         let planned = planned.filter(|plan| request.plan.as_ref().is_none_or(|shown| *shown == plan.plan));
         if !request.force {
             planned.as_ref().map_or(Ok(()), check_fit)?;

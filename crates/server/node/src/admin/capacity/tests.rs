@@ -12,7 +12,13 @@ fn cluster(leavers: u64) -> Cluster {
     let ring = Ring::new(&nodes, PARTITIONS as u32, 3).expect("a ring");
     let mut cluster = Cluster::founded(&nodes, ring, 3, &BTreeMap::new());
     for node in &nodes {
-        cluster.set_contact(*node, &Contact { name: format!("n{}", node.0), address: "ring=homes".into() });
+        cluster.set_contact(
+            *node,
+            &Contact {
+                name: format!("n{}", node.0),
+                address: "ring=homes".into(),
+            },
+        );
     }
     for node in (6 - leavers..=5).map(NodeId) {
         cluster.stage(NodeId(1), node, Change::Leave).expect("staged");
@@ -21,7 +27,11 @@ fn cluster(leavers: u64) -> Cluster {
 }
 
 fn disk(data_bytes: u64, capacity_bytes: u64) -> DiskReport {
-    DiskReport { data_bytes: Some(data_bytes), capacity_bytes: Some(capacity_bytes), ..DiskReport::default() }
+    DiskReport {
+        data_bytes: Some(data_bytes),
+        capacity_bytes: Some(capacity_bytes),
+        ..DiskReport::default()
+    }
 }
 
 fn answered(report: Option<DiskReport>) -> Result<Option<DiskReport>, InquiryError> {
@@ -32,7 +42,10 @@ fn measured(leavers: u64, capacity_bytes: u64) -> Vec<SpaceReport> {
     let cluster = cluster(leavers);
     let mut reports = SpaceReport::unmeasured(&cluster, &cluster.plan().expect("a plan"));
     for report in &mut reports {
-        report.set_disk(answered(Some(disk(report.holding.now * PARTITION_BYTES, capacity_bytes))));
+        report.set_disk(answered(Some(disk(
+            report.holding.now * PARTITION_BYTES,
+            capacity_bytes,
+        ))));
     }
     estimate(&mut reports);
     reports
@@ -45,13 +58,21 @@ fn fits(reports: &[SpaceReport]) -> Vec<Fit> {
 #[test]
 fn the_three_nodes_that_remain_need_space_for_all_partitions() {
     let all_bytes = PARTITIONS * PARTITION_BYTES;
-    for (capacity_bytes, fit) in
-        [(all_bytes - 1, Fit::TooLarge), (all_bytes, Fit::NearlyFull), (2 * all_bytes, Fit::Fits)]
-    {
-        assert_eq!(fits(&measured(2, capacity_bytes)), [fit, fit, fit, Fit::Fits, Fit::Fits]);
+    for (capacity_bytes, fit) in [
+        (all_bytes - 1, Fit::TooLarge),
+        (all_bytes, Fit::NearlyFull),
+        (2 * all_bytes, Fit::Fits),
+    ] {
+        assert_eq!(
+            fits(&measured(2, capacity_bytes)),
+            [fit, fit, fit, Fit::Fits, Fit::Fits]
+        );
     }
     let after = |report: &SpaceReport| report.estimate.expect("an estimate").after_bytes;
-    assert_eq!(Vec::from_iter(measured(2, 0).iter().map(after)), [all_bytes, all_bytes, all_bytes, 0, 0]);
+    assert_eq!(
+        Vec::from_iter(measured(2, 0).iter().map(after)),
+        [all_bytes, all_bytes, all_bytes, 0, 0]
+    );
 }
 
 #[test]
@@ -63,7 +84,9 @@ fn a_node_that_does_not_report_its_sizes_has_an_unknown_fit() {
     assert_eq!(fits(&reports)[..3], [Fit::Unknown, Fit::Unknown, Fit::Fits]);
     assert_eq!(reports[1].unknown.as_deref(), Some("it is stopping"));
 
-    reports.iter_mut().for_each(|report| report.set_disk(answered(None)));
+    reports
+        .iter_mut()
+        .for_each(|report| report.set_disk(answered(None)));
     estimate(&mut reports);
     assert!(reports.iter().all(|report| report.estimate.is_none()));
 }
@@ -74,7 +97,10 @@ fn a_node_that_has_lost_its_disk_needs_space_for_its_old_partitions_too() {
     reports[0].recovering = true;
     reports[0].set_disk(answered(Some(disk(0, u64::MAX))));
     estimate(&mut reports);
-    assert_eq!(reports[0].estimate.expect("an estimate").growth_bytes, PARTITIONS * PARTITION_BYTES);
+    assert_eq!(
+        reports[0].estimate.expect("an estimate").growth_bytes,
+        PARTITIONS * PARTITION_BYTES
+    );
 }
 
 #[test]
@@ -94,8 +120,14 @@ fn a_fetched_partition_counts_as_held() {
     let mut cluster = cluster(1);
     cluster.commit(NodeId(1), None, None).expect("committed");
     let before = Holding::of_all(&cluster, &cluster.ring);
-    assert_eq!(before.values().map(|holding| holding.now).sum::<u64>(), 3 * PARTITIONS);
-    assert_eq!(before.values().map(|holding| holding.after).sum::<u64>(), 3 * PARTITIONS);
+    assert_eq!(
+        before.values().map(|holding| holding.now).sum::<u64>(),
+        3 * PARTITIONS
+    );
+    assert_eq!(
+        before.values().map(|holding| holding.after).sum::<u64>(),
+        3 * PARTITIONS
+    );
 
     let seen = cluster.ring.version();
     let (partition, _) = cluster.missing_partitions(NodeId(1))[0];
@@ -104,6 +136,11 @@ fn a_fetched_partition_counts_as_held() {
         member.progress.received.insert(partition);
     });
     let own = before[&NodeId(1)];
-    let expected = Holding { now: own.now + 1, fetched: 1, fetching: own.fetching - 1, ..own };
+    let expected = Holding {
+        now: own.now + 1,
+        fetched: 1,
+        fetching: own.fetching - 1,
+        ..own
+    };
     assert_eq!(Holding::of_all(&cluster, &cluster.ring)[&NodeId(1)], expected);
 }

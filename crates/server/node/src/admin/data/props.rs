@@ -15,7 +15,10 @@ pub fn own_props(cluster: &Cluster, defaults: &EffectiveProps) -> Vec<PropsLine>
             let one = read(&Map::from_iter([(name.clone(), value.clone())]), cluster.n);
             one.is_ok_and(|one| one != Props::default() && one.over(own) == *own)
         };
-        render(owner, &OwnerProps::in_cluster(cluster, defaults, owner)).into_iter().filter(is_set).collect()
+        render(owner, &OwnerProps::in_cluster(cluster, defaults, owner))
+            .into_iter()
+            .filter(is_set)
+            .collect()
     };
     let types = cluster.types.iter().map(|(name, bucket_type)| PropsLine {
         bucket_type: name[..].into(),
@@ -23,7 +26,10 @@ pub fn own_props(cluster: &Cluster, defaults: &EffectiveProps) -> Vec<PropsLine>
         active: Some(bucket_type.is_active),
         props: set_props(&Owner::Type(name.clone()), &bucket_type.props.value),
     });
-    let buckets = cluster.props.iter().filter(|(_, stored)| stored.value != Props::default());
+    let buckets = cluster
+        .props
+        .iter()
+        .filter(|(_, stored)| stored.value != Props::default());
     let buckets = buckets.map(|(bucket, stored)| PropsLine {
         bucket_type: bucket.bucket_type[..].into(),
         bucket: Some(bucket.name[..].into()),

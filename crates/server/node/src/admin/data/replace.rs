@@ -82,7 +82,11 @@ impl Replacement<'_> {
             let is_bad = self.held.siblings.is_found() && self.outside_window(&[]).is_none();
             let why = "its value in the file has expired, so you may want to delete it";
             return (
-                if is_bad { ReplaceOutcome::Failed(why.into()) } else { ReplaceOutcome::Expired },
+                if is_bad {
+                    ReplaceOutcome::Failed(why.into())
+                } else {
+                    ReplaceOutcome::Expired
+                },
                 Vec::new(),
             );
         }
@@ -93,7 +97,11 @@ impl Replacement<'_> {
             let is_from_file = self.request.plain || state.is_same_set(&file);
             let is_unchanged = is_from_file || self.is_same(&held, file.versions());
             return (
-                if is_unchanged { ReplaceOutcome::Unchanged } else { ReplaceOutcome::Earlier },
+                if is_unchanged {
+                    ReplaceOutcome::Unchanged
+                } else {
+                    ReplaceOutcome::Earlier
+                },
                 Vec::new(),
             );
         }
@@ -111,16 +119,24 @@ impl Replacement<'_> {
         if self.request.plain {
             let latest = held.iter().max_by_key(|version| version.written_at);
             let versions = file.versions().iter().map(|version| {
-                let same = held.iter().find(|held| with_details_of(version, Some(held)).value == held.value);
+                let same = held
+                    .iter()
+                    .find(|held| with_details_of(version, Some(held)).value == held.value);
                 with_details_of(version, same.or(latest))
             });
             return Siblings::from_versions(versions.collect());
         }
         // A sibling from between the export and the window is a good write, which must stay.
         let since_us = self.request.window.map_or(0, |window| window.since_us);
-        let earlier = self.held.siblings.versions().iter().filter(|version| version.written_at.0 < since_us);
+        let earlier = self
+            .held
+            .siblings
+            .versions()
+            .iter()
+            .filter(|version| version.written_at.0 < since_us);
         let policy = self.props.policy;
-        file.merge(&Siblings::from_versions(earlier.cloned().collect()), policy).visible(policy)
+        file.merge(&Siblings::from_versions(earlier.cloned().collect()), policy)
+            .visible(policy)
     }
 
     fn is_same(&self, held: &[Version], wanted: &[Version]) -> bool {
@@ -130,7 +146,12 @@ impl Replacement<'_> {
         let has_new_delete = !wanted.is_empty()
             && self.props.datatype.is_none()
             && held.iter().all(|version| matches!(version.value, Value::Data(_)))
-            && self.held.siblings.versions().iter().any(|version| self.is_delete_in_window(version));
+            && self
+                .held
+                .siblings
+                .versions()
+                .iter()
+                .any(|version| self.is_delete_in_window(version));
         held.len() == wanted.len() && all_within(held, wanted) && all_within(wanted, held) && !has_new_delete
     }
 
@@ -147,11 +168,13 @@ impl Replacement<'_> {
         // The wanted values may come from a run that was interrupted between two siblings.
         let unwanted = versions.iter().filter(|version| !contains(wanted, version));
         let written_at = |version: &Version| version.written_at.0;
-        match unwanted
-            .map(written_at)
-            .max()
-            .or_else(|| versions.iter().map(written_at).filter(|time| *time >= window.since_us).min())
-        {
+        match unwanted.map(written_at).max().or_else(|| {
+            versions
+                .iter()
+                .map(written_at)
+                .filter(|time| *time >= window.since_us)
+                .min()
+        }) {
             None if versions.is_empty() => (!self.request.undelete).then_some(ReplaceOutcome::Missing),
             Some(time) if time > window.until_us => Some(ReplaceOutcome::Later),
             Some(time) if time >= window.since_us => None,
@@ -168,19 +191,35 @@ impl Replacement<'_> {
         let context = self.held.context();
         // These versions replace exactly the context, and are dated just after it.
         let backdated = || {
-            vec![ClientOp::Merge { siblings: state.undeleted(&context), options: WriteOptions::default() }]
+            vec![ClientOp::Merge {
+                siblings: state.undeleted(&context),
+                options: WriteOptions::default(),
+            }]
         };
-        if let [version @ Version { value: Value::DataType(value), .. }] = wanted {
+        if let [
+            version @ Version {
+                value: Value::DataType(value),
+                ..
+            },
+        ] = wanted
+        {
             if value.kind() == Kind::Hll && held.is_empty() && !self.request.plain {
                 return Ok(backdated());
             }
             let op = self.operation(held, value).map_err(|why| why.to_string())?;
             let context =
                 (!held.is_empty() && matches!(value.kind(), Kind::Set | Kind::Map)).then_some(context);
-            return Ok(vec![ClientOp::Update { op, context, options: self.options(version, held) }]);
+            return Ok(vec![ClientOp::Update {
+                op,
+                context,
+                options: self.options(version, held),
+            }]);
         }
-        let has_data_type =
-            |versions: &[Version]| versions.iter().any(|version| matches!(version.value, Value::DataType(_)));
+        let has_data_type = |versions: &[Version]| {
+            versions
+                .iter()
+                .any(|version| matches!(version.value, Value::DataType(_)))
+        };
         if has_data_type(wanted) || (self.request.plain && has_data_type(held)) {
             return Err(Unreachable::Kind.to_string());
         }
@@ -218,16 +257,20 @@ impl Replacement<'_> {
         }
         match held {
             [] => edit::between(DataType::new(wanted.kind()).state(), &wanted.to_state()),
-            [Version { value: Value::DataType(held), .. }] => {
-                edit::between(&held.to_state(), &wanted.to_state())
-            }
+            [
+                Version {
+                    value: Value::DataType(held),
+                    ..
+                },
+            ] => edit::between(&held.to_state(), &wanted.to_state()),
             _ => Err(Unreachable::Kind),
         }
     }
 
     fn options(&self, wanted: &Version, held: &[Version]) -> WriteOptions {
-        let seconds =
-            wanted.expiry.time().map_or(0, |end| end.0.saturating_sub(self.now.0).div_ceil(1_000_000).max(1));
+        let seconds = wanted.expiry.time().map_or(0, |end| {
+            end.0.saturating_sub(self.now.0).div_ceil(1_000_000).max(1)
+        });
         let is_new = self.request.plain && held.is_empty();
         WriteOptions {
             ttl: (!is_new).then(|| u32::try_from(seconds).unwrap_or(u32::MAX)),
@@ -239,7 +282,12 @@ impl Replacement<'_> {
 /// Returns the values that a client sees.
 pub fn shown(answer: Answer) -> Vec<Version> {
     let shown = answer.shown_to_client(RequestId(0)).siblings;
-    shown.versions().iter().filter(|version| version.value != Value::Tombstone).cloned().collect()
+    shown
+        .versions()
+        .iter()
+        .filter(|version| version.value != Value::Tombstone)
+        .cloned()
+        .collect()
 }
 
 /// Returns whether one of `versions` has the same value and expiry as `version`.
@@ -262,17 +310,31 @@ fn with_details_of(plain: &Version, replaced: Option<&Version>) -> Version {
         Value::Data(data) => Content::from_data(data).ok(),
         _ => None,
     };
-    let mut version =
-        Version { expiry: replaced.map_or(Expiry::NEVER, |replaced| replaced.expiry), ..plain.clone() };
+    let mut version = Version {
+        expiry: replaced.map_or(Expiry::NEVER, |replaced| replaced.expiry),
+        ..plain.clone()
+    };
     if let Some(new) = content_of(plain) {
-        let text = || Content { content_type: Some("text/plain".into()), ..Content::default() };
+        let text = || Content {
+            content_type: Some("text/plain".into()),
+            ..Content::default()
+        };
         let mut content = replaced.and_then(content_of).unwrap_or_else(text);
         // JSON Lines cannot have the line breaks of a document.
-        let on_one_line = content.value.trim_ascii().iter().filter(|byte| !b"\r\n".contains(byte));
+        let on_one_line = content
+            .value
+            .trim_ascii()
+            .iter()
+            .filter(|byte| !b"\r\n".contains(byte));
         let is_same_json =
             new.content_type.as_deref() == Some(b"application/json") && on_one_line.eq(&new.value);
         if content.value != new.value && !is_same_json {
-            content = Content { value: new.value, charset: None, content_encoding: None, ..content };
+            content = Content {
+                value: new.value,
+                charset: None,
+                content_encoding: None,
+                ..content
+            };
         }
         content.content_type = new.content_type.or(content.content_type);
         version.value = content.to_value();

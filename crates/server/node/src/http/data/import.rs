@@ -21,19 +21,28 @@ pub(super) struct Incoming {
 impl ClientConnection {
     pub(super) async fn import(&self, request: ImportRequest) -> Result<Vec<ImportOutcome>, AdminError> {
         let (incoming, refusal) = self.decode_lines(&request.lines).await?;
-        let deletes = if request.undelete { Deletes::Undo } else { Deletes::Keep };
+        let deletes = if request.undelete {
+            Deletes::Undo
+        } else {
+            Deletes::Keep
+        };
         let mut outcomes = Vec::new();
         for batch in incoming.chunks(CALLS_MAX) {
             let keys: Vec<Key> = batch.iter().map(|line| line.key.clone()).collect();
             let mut merges = Vec::new();
             let mut is_refused = false;
-            let targets =
-                self.api.send_request(|answer| NodeRequest::ImportTargets(keys.clone(), answer)).await?;
+            let targets = self
+                .api
+                .send_request(|answer| NodeRequest::ImportTargets(keys.clone(), answer))
+                .await?;
             let reads = self.read_targets(&keys, &targets).await?;
             for ((incoming, target), (held, homes)) in batch.iter().zip(targets).zip(reads) {
                 let (outcome, state) = target.decide(&incoming.state, (&held, homes), deletes);
                 let outcome = report(&incoming.key, outcome);
-                let merge = |siblings| ClientOp::Merge { siblings, options: WriteOptions::default() };
+                let merge = |siblings| ClientOp::Merge {
+                    siblings,
+                    options: WriteOptions::default(),
+                };
                 merges.extend(state.map(|state| (incoming.key.clone(), merge(state))));
                 is_refused = matches!(outcome, ImportOutcome::Refused(_));
                 outcomes.push(outcome);
@@ -57,10 +66,16 @@ impl ClientConnection {
     ) -> Result<Vec<(Answer, Homes)>, AdminError> {
         let get = |target: &Target| ClientOp::Get(target.homes_to_read().read_options());
         let homes = targets.iter().map(Target::homes_to_read);
-        match self.run_all(keys.iter().cloned().zip(targets.iter().map(get)).collect()).await {
-            Err(_) if homes.clone().any(|homes| homes == Homes::All) => {
-                Ok(self.read_all(keys).await?.into_iter().map(|held| (held, Homes::Majority)).collect())
-            }
+        match self
+            .run_all(keys.iter().cloned().zip(targets.iter().map(get)).collect())
+            .await
+        {
+            Err(_) if homes.clone().any(|homes| homes == Homes::All) => Ok(self
+                .read_all(keys)
+                .await?
+                .into_iter()
+                .map(|held| (held, Homes::Majority))
+                .collect()),
             answers => Ok(answers?.into_iter().zip(homes).collect()),
         }
     }

@@ -43,14 +43,23 @@ impl ClientConnection {
         let answers = self.read_all(&keys).await?;
         let now = WallTime(UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64);
         let plans = batch.iter().zip(&answers).map(|(line, held)| {
-            Replacement { request, file: &line.state, held, props: &line.props, now }.plan()
+            Replacement {
+                request,
+                file: &line.state,
+                held,
+                props: &line.props,
+                now,
+            }
+            .plan()
         });
         let (mut outcomes, mut writes): (Vec<_>, Vec<_>) = plans.unzip();
         if request.dry_run {
             return Ok(outcomes);
         }
         for round in 0..writes.iter().map(Vec::len).max().unwrap_or(0) {
-            let due: Vec<usize> = (0..batch.len()).filter(|index| round < writes[*index].len()).collect();
+            let due: Vec<usize> = (0..batch.len())
+                .filter(|index| round < writes[*index].len())
+                .collect();
             let steps = due.iter().map(|&index| {
                 let id = request_id(request, &batch[index], &answers[index], round);
                 Step::new(id, &keys[index], writes[index][round].clone(), None)

@@ -76,7 +76,16 @@ impl Traces {
         now: Instant,
     ) {
         self.by_token.insert((key.token(), call));
-        self.running.insert(call, Trace { operation, key, received_at, began_at: now, waits: Vec::new() });
+        self.running.insert(
+            call,
+            Trace {
+                operation,
+                key,
+                received_at,
+                began_at: now,
+                waits: Vec::new(),
+            },
+        );
     }
 
     pub fn end(&mut self, call: CallId) -> Option<Trace> {
@@ -109,9 +118,13 @@ impl Traces {
                 self.end_wait(WaitId::Read(*ticket), None, now)
             }
             // A successful update still has to wait for its sync.
-            Input::Storage(StorageCompletion::Applied { ticket, result: Ok(Ok(_)) }) => {
-                self.owners.get(&WaitId::Update(*ticket)).map_or(Cause::Other, |call| Cause::Request(*call))
-            }
+            Input::Storage(StorageCompletion::Applied {
+                ticket,
+                result: Ok(Ok(_)),
+            }) => self
+                .owners
+                .get(&WaitId::Update(*ticket))
+                .map_or(Cause::Other, |call| Cause::Request(*call)),
             Input::Storage(StorageCompletion::Applied { ticket, .. }) => {
                 self.end_wait(WaitId::Update(*ticket), None, now)
             }
@@ -134,7 +147,16 @@ impl Traces {
             Message::Forward(ForwardMessage::Offer { op, key, .. }) => (op, key, "forward to"),
             _ => return,
         };
-        self.add(key, Wait { id: WaitId::Peer(*op), peer: Some(to), label, began_at: now, ended_at: None });
+        self.add(
+            key,
+            Wait {
+                id: WaitId::Peer(*op),
+                peer: Some(to),
+                label,
+                began_at: now,
+                ended_at: None,
+            },
+        );
     }
 
     pub fn on_storage(&mut self, StorageRequest { ticket, op }: &StorageRequest, now: Instant) {
@@ -143,7 +165,16 @@ impl Traces {
             StorageOp::Apply { key, .. } => (WaitId::Update(*ticket), key, "write to own disk"),
             _ => return,
         };
-        self.add(key, Wait { id, peer: None, label, began_at: now, ended_at: None });
+        self.add(
+            key,
+            Wait {
+                id,
+                peer: None,
+                label,
+                began_at: now,
+                ended_at: None,
+            },
+        );
     }
 
     fn add(&mut self, key: &Key, wait: Wait) {
@@ -155,7 +186,10 @@ impl Traces {
         let Some((call, trace)) = owner.and_then(|call| Some((call, self.running.get_mut(&call)?))) else {
             return;
         };
-        let is_repeated = trace.waits.iter().any(|earlier| earlier.is_open(wait.id, wait.peer));
+        let is_repeated = trace
+            .waits
+            .iter()
+            .any(|earlier| earlier.is_open(wait.id, wait.peer));
         if trace.key == *key && !is_repeated && trace.waits.len() < WAITS_MAX {
             self.owners.insert(wait.id, call);
             trace.waits.push(wait);
@@ -168,9 +202,17 @@ impl Traces {
     }
 
     fn end_wait(&mut self, id: WaitId, peer: Option<NodeId>, now: Instant) -> Cause {
-        let Some(call) = self.owners.get(&id) else { return Cause::Other };
-        let waits = self.running.get_mut(call).into_iter().flat_map(|trace| &mut trace.waits);
-        waits.filter(|wait| wait.is_open(id, peer)).for_each(|wait| wait.ended_at = Some(now));
+        let Some(call) = self.owners.get(&id) else {
+            return Cause::Other;
+        };
+        let waits = self
+            .running
+            .get_mut(call)
+            .into_iter()
+            .flat_map(|trace| &mut trace.waits);
+        waits
+            .filter(|wait| wait.is_open(id, peer))
+            .for_each(|wait| wait.ended_at = Some(now));
         Cause::Request(*call)
     }
 }
@@ -190,10 +232,18 @@ impl Trace {
             is_answered: ended_at.is_some(),
         };
         let queue = report("queue".to_owned(), self.received_at, Some(self.began_at));
-        let others = self.waits.iter().map(|Wait { peer, label, began_at, ended_at, .. }| {
-            let what = peer.map_or_else(|| (*label).to_owned(), |peer| format!("{label} {}", name(peer)));
-            report(what, *began_at, *ended_at)
-        });
+        let others = self.waits.iter().map(
+            |Wait {
+                 peer,
+                 label,
+                 began_at,
+                 ended_at,
+                 ..
+             }| {
+                let what = peer.map_or_else(|| (*label).to_owned(), |peer| format!("{label} {}", name(peer)));
+                report(what, *began_at, *ended_at)
+            },
+        );
         std::iter::once(queue).chain(others).collect()
     }
 }
@@ -214,35 +264,62 @@ mod tests {
     fn a_request_gets_its_own_waits_and_leaves_nothing_behind() {
         let mut traces = Traces::default();
         let key = Key::new(b"b", b"k");
-        let read = |op| Message::Replica(ReplicaMessage::Read { op: OpId(op), key: key.clone() });
-        let from_n2 = |message| Input::Peer { from: NodeId(2), message };
+        let read = |op| {
+            Message::Replica(ReplicaMessage::Read {
+                op: OpId(op),
+                key: key.clone(),
+            })
+        };
+        let from_n2 = |message| Input::Peer {
+            from: NodeId(2),
+            message,
+        };
         for call in [1, 2] {
             traces.begin(CallId(call), Operation::Get, key.clone(), at(0), at(5));
             traces.cause = Cause::Request(CallId(call));
-            [2, 3].into_iter().for_each(|node| traces.on_send(NodeId(node), &read(call), at(5)));
+            [2, 3]
+                .into_iter()
+                .for_each(|node| traces.on_send(NodeId(node), &read(call), at(5)));
         }
-        let reply = ReplicaMessage::ReadReply { op: OpId(2), result: Ok(Siblings::default()) };
+        let reply = ReplicaMessage::ReadReply {
+            op: OpId(2),
+            result: Ok(Siblings::default()),
+        };
         traces.on_input(&from_n2(Message::Replica(reply)), at(12));
         // Another coordinator reads the same key from this node.
         traces.on_input(&from_n2(read(7)), at(20));
         traces.on_storage(
-            &StorageRequest { ticket: Ticket(1), op: StorageOp::Read { key: key.clone() } },
+            &StorageRequest {
+                ticket: Ticket(1),
+                op: StorageOp::Read { key: key.clone() },
+            },
             at(20),
         );
         traces.on_input(&Input::Timeout, at(255));
         traces.on_send(NodeId(4), &read(2), at(255));
 
         let mut waits = |call| {
-            let waits = traces.end(CallId(call)).expect("traced").waits(at(300), |node| node.to_string());
+            let waits = traces
+                .end(CallId(call))
+                .expect("traced")
+                .waits(at(300), |node| node.to_string());
             waits
                 .iter()
                 .map(|wait| format!("{} {} {}", wait.what, wait.took_ms, wait.is_answered))
                 .collect::<Vec<_>>()
         };
-        assert_eq!(waits(1), ["queue 5 true", "read from n2 295 false", "read from n3 295 false"]);
+        assert_eq!(
+            waits(1),
+            ["queue 5 true", "read from n2 295 false", "read from n3 295 false"]
+        );
         assert_eq!(
             waits(2),
-            ["queue 5 true", "read from n2 7 true", "read from n3 295 false", "read from n4 45 false"]
+            [
+                "queue 5 true",
+                "read from n2 7 true",
+                "read from n3 295 false",
+                "read from n4 45 false"
+            ]
         );
         assert!(traces.owners.is_empty() && traces.by_token.is_empty());
     }

@@ -14,7 +14,10 @@ use super::*;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn credentials(node: &str) -> Credentials {
-    Credentials { address: "peer=127.0.0.1:1".to_owned(), ..Credentials::plain("shop", node) }
+    Credentials {
+        address: "peer=127.0.0.1:1".to_owned(),
+        ..Credentials::plain("shop", node)
+    }
 }
 
 /// Starts a listener for node n2.
@@ -48,7 +51,11 @@ async fn connect(address: SocketAddr) -> TcpStream {
 async fn wait_until_closed(stream: &mut TcpStream) {
     let mut rest = Vec::new();
     // A reset also ends the connection.
-    drop(timeout(TIMEOUT, stream.read_to_end(&mut rest)).await.expect("closed in time"));
+    drop(
+        timeout(TIMEOUT, stream.read_to_end(&mut rest))
+            .await
+            .expect("closed in time"),
+    );
 }
 
 #[tokio::test]
@@ -56,21 +63,37 @@ async fn an_unknown_node_learns_nothing_by_an_inquiry() {
     let (address, mut inputs, _) = start_listener().await;
     let n2 = crate::peers::outgoing::Peer::new("n2".to_owned(), address.into(), 1);
     let result = inquiry::ask(&n2, &credentials("n1"), &inquiry::Question::summary()).await;
-    assert_eq!(result.expect_err("rejected").to_string(), "it does not know the requesting node");
+    assert_eq!(
+        result.expect_err("rejected").to_string(),
+        "it does not know the requesting node"
+    );
     assert!(inputs.try_recv().is_err(), "the inquiry must not reach the core");
 }
 
 #[tokio::test]
 async fn a_call_for_another_generation_delivers_only_permitted_messages() {
     let (address, mut inputs, _) = start_listener().await;
-    let peer = Arc::new(crate::peers::outgoing::Peer::new("n2~2".to_owned(), address.into(), 10));
+    let peer = Arc::new(crate::peers::outgoing::Peer::new(
+        "n2~2".to_owned(),
+        address.into(),
+        10,
+    ));
     let result = inquiry::ask(&peer, &credentials("n1"), &inquiry::Question::summary()).await;
     assert!(result.is_err_and(|why| why.to_string().contains("was called here")));
     peer.send(Message::Liveness(LivenessMessage::Pong), Priority::Foreground);
     peer.send(Message::Liveness(LivenessMessage::Ping), Priority::Foreground);
-    tokio::spawn(crate::peers::outgoing::run(peer, Arc::new(credentials("n1")), mpsc::channel(1).0));
-    assert!(matches!(timeout(TIMEOUT, inputs.recv()).await, Ok(Some(PeerInput::Caller { .. }))));
-    let Some(PeerInput::Message { message, .. }) = inputs.recv().await else { panic!("no message") };
+    tokio::spawn(crate::peers::outgoing::run(
+        peer,
+        Arc::new(credentials("n1")),
+        mpsc::channel(1).0,
+    ));
+    assert!(matches!(
+        timeout(TIMEOUT, inputs.recv()).await,
+        Ok(Some(PeerInput::Caller { .. }))
+    ));
+    let Some(PeerInput::Message { message, .. }) = inputs.recv().await else {
+        panic!("no message")
+    };
     assert_eq!(message, Message::Liveness(LivenessMessage::Ping));
 }
 
@@ -82,7 +105,9 @@ async fn thousands_of_half_open_connections_do_not_keep_peers_out() {
     for _ in 0..2_000 {
         strangers.push(TcpStream::connect(address).await.expect("connected"));
     }
-    let _peer = timeout(TIMEOUT, connect(address)).await.expect("the peer connects before the timeout");
+    let _peer = timeout(TIMEOUT, connect(address))
+        .await
+        .expect("the peer connects before the timeout");
     let input = inputs.recv().await.expect("the core gets an input");
     assert!(matches!(input, PeerInput::Caller { caller, .. } if caller.name == "n1"));
     // The oldest connections are closed long before their handshake times out.
@@ -111,7 +136,9 @@ async fn a_frame_of_a_gibibyte_is_refused_by_its_length() {
     // The same applies to an accepted peer.
     let mut peer = connect(address).await;
     inputs.recv().await.expect("the core gets an input");
-    peer.write_all(&(1_u32 << 30).to_be_bytes()).await.expect("written");
+    peer.write_all(&(1_u32 << 30).to_be_bytes())
+        .await
+        .expect("written");
     wait_until_closed(&mut peer).await;
 }
 
@@ -133,7 +160,9 @@ async fn random_bytes_are_refused_whatever_they_are() {
 #[tokio::test]
 async fn accepted_connections_use_keepalive() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    let _caller = TcpStream::connect(listener.local_addr().expect("an address")).await.expect("connected");
+    let _caller = TcpStream::connect(listener.local_addr().expect("an address"))
+        .await
+        .expect("connected");
     let (stream, _, _permit) = ConnectionLimiter::new(1, 1).accept(&listener).await;
     let socket = socket2::SockRef::from(&stream);
     assert!(socket.keepalive().expect("an option"));
@@ -146,10 +175,15 @@ async fn accepted_connections_use_keepalive() {
 
 #[test]
 fn a_peer_is_reached_although_its_name_takes_longer_than_the_connect_timeout() {
-    let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).enable_all().build();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .max_blocking_threads(1)
+        .enable_all()
+        .build();
     runtime.expect("a runtime").block_on(async {
         let (address, _inputs, _) = start_listener().await;
-        let name = format!("localhost:{}", address.port()).parse().expect("an endpoint");
+        let name = format!("localhost:{}", address.port())
+            .parse()
+            .expect("an endpoint");
         let peer = crate::peers::outgoing::Peer::new("n2".to_owned(), name, 1);
         // The lookup has to wait for the only blocking thread.
         tokio::task::spawn_blocking(|| std::thread::sleep(cartwheel_link::CONNECT_TIMEOUT * 5 / 4));

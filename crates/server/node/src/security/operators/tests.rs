@@ -20,7 +20,9 @@ impl TestCluster {
 
     fn run(&mut self, request: SecurityRequest) -> Result<(), CommandError> {
         let changes = changes(&self.0.metadata, request)?;
-        self.0.set_metadata(NodeId(1), changes).expect("the metadata fits");
+        self.0
+            .set_metadata(NodeId(1), changes)
+            .expect("the metadata fits");
         Ok(())
     }
 
@@ -31,7 +33,11 @@ impl TestCluster {
 
 fn role(name: &str, groups: &[&str]) -> Role {
     let groups = Some(groups.iter().map(|group| (*group).to_owned()).collect());
-    Role { name: name.to_owned(), password_hash: None, groups }
+    Role {
+        name: name.to_owned(),
+        password_hash: None,
+        groups,
+    }
 }
 
 fn grant(permissions: &[&str], place: &[&str], roles: &[&str]) -> Grant {
@@ -48,7 +54,11 @@ fn grant(permissions: &[&str], place: &[&str], roles: &[&str]) -> Grant {
 
 fn source(users: &[&str], cidr: &str, method: &str) -> SecurityRequest {
     let users = users.iter().map(|name| (*name).to_owned()).collect();
-    SecurityRequest::AddSource { users, cidr: cidr.to_owned(), method: method.to_owned() }
+    SecurityRequest::AddSource {
+        users,
+        cidr: cidr.to_owned(),
+        method: method.to_owned(),
+    }
 }
 
 fn shop() -> TestCluster {
@@ -57,10 +67,17 @@ fn shop() -> TestCluster {
     for request in [
         SecurityRequest::AddGroup(role("staff", &[])),
         SecurityRequest::AddGroup(role("shoppers", &["staff"])),
-        SecurityRequest::AddUser(Role { password_hash: hash, ..role("alice", &["shoppers"]) }),
+        SecurityRequest::AddUser(Role {
+            password_hash: hash,
+            ..role("alice", &["shoppers"])
+        }),
         source(&["alice"], "10.1.2.3/8", "password"),
         source(&["all"], "127.0.0.1/32", "trust"),
-        SecurityRequest::Grant(grant(&["riak_kv.get", "riak_kv.put"], &["default", "carts"], &["staff"])),
+        SecurityRequest::Grant(grant(
+            &["riak_kv.get", "riak_kv.put"],
+            &["default", "carts"],
+            &["staff"],
+        )),
         SecurityRequest::Grant(grant(&["riak_kv.delete"], &["maps"], &["alice"])),
         SecurityRequest::Grant(grant(&["riak_kv.list_keys"], &[], &["all"])),
     ] {
@@ -70,7 +87,10 @@ fn shop() -> TestCluster {
 }
 
 fn bucket(bucket_type: &str, name: &str) -> Scope {
-    Scope::Bucket(Bucket { bucket_type: bucket_type.into(), name: name.into() })
+    Scope::Bucket(Bucket {
+        bucket_type: bucket_type.into(),
+        name: name.into(),
+    })
 }
 
 #[test]
@@ -78,10 +98,22 @@ fn commands_change_the_policy() {
     let mut shop = shop();
     let policy = shop.policy();
     assert_eq!(policy.enabled, None);
-    assert!(policy.users["alice"].password.as_ref().expect("set").matches("milk"));
-    assert_eq!(policy.method("alice", [10, 9, 9, 9].into()), Some(Method::Password));
+    assert!(
+        policy.users["alice"]
+            .password
+            .as_ref()
+            .expect("set")
+            .matches("milk")
+    );
+    assert_eq!(
+        policy.method("alice", [10, 9, 9, 9].into()),
+        Some(Method::Password)
+    );
     assert_eq!(policy.method("alice", [127, 0, 0, 1].into()), Some(Method::Trust));
-    assert!(policy.allows("alice", Permission::Put, &bucket("default", "carts")), "through a nested group");
+    assert!(
+        policy.allows("alice", Permission::Put, &bucket("default", "carts")),
+        "through a nested group"
+    );
     assert!(!policy.allows("alice", Permission::Put, &bucket("default", "cards")));
     assert!(policy.allows("alice", Permission::Delete, &bucket("maps", "any")));
     assert!(policy.allows("alice", Permission::ListKeys, &bucket("default", "cards")));
@@ -95,7 +127,11 @@ fn commands_change_the_policy() {
 fn revoking_removes_only_the_named_permissions() {
     let mut shop = shop();
     let carts = bucket("default", "carts");
-    let revoked = grant(&["riak_kv.put", "riak_kv.delete"], &["default", "carts"], &["staff"]);
+    let revoked = grant(
+        &["riak_kv.put", "riak_kv.delete"],
+        &["default", "carts"],
+        &["staff"],
+    );
     assert_eq!(shop.run(SecurityRequest::Revoke(revoked)), Ok(()));
     assert!(!shop.policy().allows("alice", Permission::Put, &carts));
     assert!(shop.policy().allows("alice", Permission::Get, &carts));
@@ -122,8 +158,11 @@ fn deleting_a_user_or_a_group_deletes_its_grants() {
 #[test]
 fn altering_a_user_keeps_the_values_that_are_not_named() {
     let mut shop = shop();
-    let other =
-        Role { groups: None, password_hash: Some(hash_password("bread").to_string()), ..role("alice", &[]) };
+    let other = Role {
+        groups: None,
+        password_hash: Some(hash_password("bread").to_string()),
+        ..role("alice", &[])
+    };
     assert_eq!(shop.run(SecurityRequest::AlterUser(other)), Ok(()));
     let alice = shop.policy().users["alice"].clone();
     assert!(alice.password.expect("set").matches("bread") && alice.groups.contains("shoppers"));
@@ -137,21 +176,54 @@ fn errors_use_riaks_messages() {
     let mut shop = shop();
     let before = shop.0.clone();
     for (request, why) in [
-        (SecurityRequest::AddUser(role("alice", &[])), "This name is already in use"),
-        (SecurityRequest::AddUser(role("staff", &[])), "This name is already in use"),
-        (SecurityRequest::AddUser(role("all", &[])), "This name is reserved: all"),
-        (SecurityRequest::AddUser(role("a/b", &[])), "Illegal character(s) in name"),
-        (SecurityRequest::AddUser(role("bob", &["nobody"])), "Group(s) not recognized: nobody"),
-        (SecurityRequest::AlterUser(role("bob", &[])), "User not recognized: bob"),
-        (SecurityRequest::DelGroup(role("alice", &[])), "Group not recognized: alice"),
-        (source(&["bob"], "10.0.0.0/8", "trust"), "User(s) not recognized: bob"),
-        (source(&["alice"], "10.0.0.0/8", "pam"), "Source not recognized: pam"),
-        (source(&["alice"], "10.0.0.0/99", "trust"), "10.0.0.0/99 is not a network"),
+        (
+            SecurityRequest::AddUser(role("alice", &[])),
+            "This name is already in use",
+        ),
+        (
+            SecurityRequest::AddUser(role("staff", &[])),
+            "This name is already in use",
+        ),
+        (
+            SecurityRequest::AddUser(role("all", &[])),
+            "This name is reserved: all",
+        ),
+        (
+            SecurityRequest::AddUser(role("a/b", &[])),
+            "Illegal character(s) in name",
+        ),
+        (
+            SecurityRequest::AddUser(role("bob", &["nobody"])),
+            "Group(s) not recognized: nobody",
+        ),
+        (
+            SecurityRequest::AlterUser(role("bob", &[])),
+            "User not recognized: bob",
+        ),
+        (
+            SecurityRequest::DelGroup(role("alice", &[])),
+            "Group not recognized: alice",
+        ),
+        (
+            source(&["bob"], "10.0.0.0/8", "trust"),
+            "User(s) not recognized: bob",
+        ),
+        (
+            source(&["alice"], "10.0.0.0/8", "pam"),
+            "Source not recognized: pam",
+        ),
+        (
+            source(&["alice"], "10.0.0.0/99", "trust"),
+            "10.0.0.0/99 is not a network",
+        ),
         (
             SecurityRequest::Grant(grant(&["riak_kv.fly"], &[], &["alice"])),
             "Permission not recognized: riak_kv.fly",
         ),
-        (SecurityRequest::Grant(grant(&["riak_kv.get"], &[], &["bob"])), "Name(s) not recognized: bob"),
+        (
+            SecurityRequest::Grant(grant(&["riak_kv.get"], &[], &["bob"])),
+            "Name(s) not recognized: bob",
+        ),
     ] {
         let error = shop.run(request.clone()).expect_err(why).to_string();
         assert!(error.starts_with(why), "{request:?}: {error}");
@@ -163,14 +235,36 @@ fn errors_use_riaks_messages() {
 fn the_file_has_priority_and_grants_add_up() {
     let mut shop = shop();
     shop.run(SecurityRequest::Enable).expect("the request succeeds");
-    let mut file = Policy { enabled: Some(false), ..Policy::default() };
+    let mut file = Policy {
+        enabled: Some(false),
+        ..Policy::default()
+    };
     file.users.insert("oscar".to_owned(), Default::default());
     file.users.insert("staff".to_owned(), Default::default());
-    file.grant(Permission::Admin, Scope::Any, super::super::policy::Grantee::Role("oscar".to_owned()));
+    file.grant(
+        Permission::Admin,
+        Scope::Any,
+        super::super::policy::Grantee::Role("oscar".to_owned()),
+    );
     let merged = file.merged_over(&shop.policy());
-    assert_eq!(merged.enabled, Some(false), "a node's file can let operators in again");
-    assert_eq!(Policy { enabled: None, ..file }.merged_over(&shop.policy()).enabled, Some(true));
-    assert!(!merged.groups.contains_key("staff"), "a name is one user or one group");
+    assert_eq!(
+        merged.enabled,
+        Some(false),
+        "a node's file can let operators in again"
+    );
+    assert_eq!(
+        Policy {
+            enabled: None,
+            ..file
+        }
+        .merged_over(&shop.policy())
+        .enabled,
+        Some(true)
+    );
+    assert!(
+        !merged.groups.contains_key("staff"),
+        "a name is one user or one group"
+    );
     assert!(merged.allows("alice", Permission::Delete, &bucket("maps", "any")));
     assert_eq!(
         merged.users_allowed(Permission::Admin, &Scope::Any),
@@ -199,13 +293,37 @@ fn the_report_contains_no_secrets() {
 fn a_grant_without_effect_is_refused_with_advice() {
     let mut shop = shop();
     for (permission, place, instead) in [
-        ("cartwheel.admin", &["default"][..], "write cartwheel.admin on any"),
-        ("cartwheel.admin", &["default", "carts"], "write cartwheel.admin on any"),
-        ("riak_kv.get", &["any", "carts"], "write riak_kv.get on TYPE carts"),
-        ("riak_kv.get", &["Any", "carts"], "write riak_kv.get on TYPE carts"),
+        (
+            "cartwheel.admin",
+            &["default"][..],
+            "write cartwheel.admin on any",
+        ),
+        (
+            "cartwheel.admin",
+            &["default", "carts"],
+            "write cartwheel.admin on any",
+        ),
+        (
+            "riak_kv.get",
+            &["any", "carts"],
+            "write riak_kv.get on TYPE carts",
+        ),
+        (
+            "riak_kv.get",
+            &["Any", "carts"],
+            "write riak_kv.get on TYPE carts",
+        ),
         ("riak_kv.get", &["any"], "omit the type to grant it everywhere"),
-        ("riak_kv.list_buckets", &["maps", "carts"], "write riak_kv.list_buckets on maps"),
-        ("riak_core.set_bucket_type", &["maps", "carts"], "write riak_core.set_bucket_type on maps"),
+        (
+            "riak_kv.list_buckets",
+            &["maps", "carts"],
+            "write riak_kv.list_buckets on maps",
+        ),
+        (
+            "riak_core.set_bucket_type",
+            &["maps", "carts"],
+            "write riak_core.set_bucket_type on maps",
+        ),
         ("all", &["any", "carts"], "on TYPE carts"),
     ] {
         let before = shop.0.clone();
@@ -222,7 +340,11 @@ fn a_grant_without_effect_is_refused_with_advice() {
     );
     let policy = shop.policy();
     assert!(policy.allows("alice", Permission::Delete, &bucket("default", "carts")));
-    assert!(!policy.allows("alice", Permission::ListBuckets, &Scope::Type(b"default".to_vec())));
+    assert!(!policy.allows(
+        "alice",
+        Permission::ListBuckets,
+        &Scope::Type(b"default".to_vec())
+    ));
 }
 
 /// An earlier release accepted such grants.
@@ -231,7 +353,9 @@ fn stored_grants_on_the_type_any_have_no_wider_effect_and_are_reported() {
     let mut shop = shop();
     let places = [Scope::Type(b"any".to_vec()), bucket("any", "carts")];
     let entries = places.map(|scope| Entry::Grant("alice".to_owned(), Permission::Index, scope));
-    let stored = entries.iter().map(|entry| (entry.name(), Some(MetadataValue(b"true".to_vec()))));
+    let stored = entries
+        .iter()
+        .map(|entry| (entry.name(), Some(MetadataValue(b"true".to_vec()))));
     shop.0.set_metadata(NodeId(1), stored.collect()).expect("stored");
     let policy = shop.policy();
     assert!(!policy.allows("alice", Permission::Index, &bucket("default", "carts")));
@@ -241,7 +365,11 @@ fn stored_grants_on_the_type_any_have_no_wider_effect_and_are_reported() {
     );
     let mistakes = |shop: &TestCluster| {
         let report = SecurityReport::of(&shop.0.metadata, &shop.policy(), false);
-        report.grants.iter().flat_map(|grant| grant.mistakes.clone()).collect::<Vec<_>>()
+        report
+            .grants
+            .iter()
+            .flat_map(|grant| grant.mistakes.clone())
+            .collect::<Vec<_>>()
     };
     assert_eq!(mistakes(&shop).len(), 2, "{:?}", mistakes(&shop));
     for place in [&["any"][..], &["any", "carts"]] {

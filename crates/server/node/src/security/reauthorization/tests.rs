@@ -13,7 +13,13 @@ use super::super::policy::{Grantee, Permission, Policy, Scope};
 use crate::server::{ListingCall, NodeRequest};
 
 fn part(key: &'static str, is_last: bool) -> Part {
-    Part { entries: vec![Entry { term: Bytes::new(), key: key.into() }], is_last }
+    Part {
+        entries: vec![Entry {
+            term: Bytes::new(),
+            key: key.into(),
+        }],
+        is_last,
+    }
 }
 
 fn listing() -> Policy {
@@ -43,13 +49,19 @@ async fn list(node: &mut Node, after: &Policy) {
         match node.node_requests.recv().await.expect("the test sends a request") {
             NodeRequest::List(ListingCall::Begin(_, id_sender, parts)) => {
                 id_sender.send(CallId(1)).expect("the receiver is still waiting");
-                parts.send(Ok(part("first", false))).await.expect("the receiver is still waiting");
+                parts
+                    .send(Ok(part("first", false)))
+                    .await
+                    .expect("the receiver is still waiting");
                 part_sender = Some(parts);
             }
             NodeRequest::List(ListingCall::Next(_)) => {
                 node.set_policy(after);
                 let part_sender = part_sender.take().expect("the listing has started");
-                part_sender.send(Ok(part("second", true))).await.expect("the receiver is still waiting");
+                part_sender
+                    .send(Ok(part("second", true)))
+                    .await
+                    .expect("the receiver is still waiting");
                 return;
             }
             // The listing was cut off.
@@ -100,9 +112,16 @@ async fn a_stream_of_messages_ends_when_its_user_loses_the_permission() {
         node.set_policy(&listing());
         let mut alice = node.pb(Some("alice:")).await;
         let response = tokio::spawn(async move {
-            let request = RpbListKeysReq { bucket: "carts".into(), ..RpbListKeysReq::default() };
+            let request = RpbListKeysReq {
+                bucket: "carts".into(),
+                ..RpbListKeysReq::default()
+            };
             let first = alice.send(code::LIST_KEYS_REQ, &request.encode_to_vec()).await;
-            (first, alice.next().await.expect("the stream has not ended"), alice)
+            (
+                first,
+                alice.next().await.expect("the stream has not ended"),
+                alice,
+            )
         });
         list(&mut node, &after).await;
         let (first, second, mut alice) = response.await.expect("no panic");

@@ -7,12 +7,19 @@ use crate::pb::refusal::Refusal;
 /// If the message contains several operations, the first one wins.
 pub(super) fn decode(message: DtOp) -> Result<Op, Refusal> {
     match message {
-        DtOp { counter_op: Some(op), .. } => Ok(Op::Counter(amount(&op))),
+        DtOp {
+            counter_op: Some(op), ..
+        } => Ok(Op::Counter(amount(&op))),
         DtOp { set_op: Some(op), .. } => Ok(Op::Set(set(op))),
         DtOp { map_op: Some(op), .. } => Ok(Op::Map(map(op)?)),
         // The bucket's precision replaces this default later.
-        DtOp { hll_op: Some(op), .. } => Ok(Op::Hll { precision: PRECISION_DEFAULT, adds: op.adds }),
-        DtOp { gset_op: Some(op), .. } => Ok(Op::GSet(op.adds)),
+        DtOp { hll_op: Some(op), .. } => Ok(Op::Hll {
+            precision: PRECISION_DEFAULT,
+            adds: op.adds,
+        }),
+        DtOp {
+            gset_op: Some(op), ..
+        } => Ok(Op::GSet(op.adds)),
         _ => Err(contradiction("no operation")),
     }
 }
@@ -22,14 +29,21 @@ fn amount(op: &CounterOp) -> i64 {
 }
 
 fn set(op: pb::SetOp) -> SetOp {
-    SetOp { adds: op.adds, removes: op.removes }
+    SetOp {
+        adds: op.adds,
+        removes: op.removes,
+    }
 }
 
 fn map(op: pb::MapOp) -> Result<MapOp, Refusal> {
     let update = |update: MapUpdate| Ok((update.field.name.clone(), field_op(update)?));
     Ok(MapOp {
         removes: op.removes.into_iter().map(field).collect::<Result<_, _>>()?,
-        updates: op.updates.into_iter().map(update).collect::<Result<_, Refusal>>()?,
+        updates: op
+            .updates
+            .into_iter()
+            .map(update)
+            .collect::<Result<_, Refusal>>()?,
     })
 }
 
@@ -41,7 +55,10 @@ fn field(field: MapField) -> Result<Field, Refusal> {
         MapFieldType::Flag => FieldKind::Flag,
         MapFieldType::Map => FieldKind::Map,
     };
-    Ok(Field { name: field.name, kind })
+    Ok(Field {
+        name: field.name,
+        kind,
+    })
 }
 
 fn kind_of(field: &MapField) -> Result<MapFieldType, Refusal> {
@@ -65,5 +82,8 @@ fn field_op(update: MapUpdate) -> Result<FieldOp, Refusal> {
 
 /// Riak closes the connection after a message whose parts contradict each other.
 fn contradiction(why: &str) -> Refusal {
-    Refusal::Undecodable { code: code::DT_UPDATE_REQ, why: why.to_owned() }
+    Refusal::Undecodable {
+        code: code::DT_UPDATE_REQ,
+        why: why.to_owned(),
+    }
 }

@@ -20,7 +20,10 @@ impl CounterTooLarge {
 
     /// The message includes the key, because the node may have generated it.
     pub fn of_change(self, key: &Key) -> Refusal {
-        let text = format!("the change was made to the key {}, but {self}", key.key().escape_ascii());
+        let text = format!(
+            "the change was made to the key {}, but {self}",
+            key.key().escape_ascii()
+        );
         Refusal::Other(ErrorCode::CounterTooLarge, text)
     }
 }
@@ -37,7 +40,11 @@ pub(super) fn type_of(kind: Kind) -> DtType {
 
 pub(super) fn value(of: &DataType) -> Result<DtValue, CounterTooLarge> {
     let mut value = DtValue::default();
-    let elements = || of.elements().map(|(element, _)| Bytes::copy_from_slice(element)).collect();
+    let elements = || {
+        of.elements()
+            .map(|(element, _)| Bytes::copy_from_slice(element))
+            .collect()
+    };
     match of.kind() {
         Kind::Set => value.set_value = elements(),
         Kind::GSet => value.gset_value = elements(),
@@ -53,7 +60,13 @@ pub(super) fn value(of: &DataType) -> Result<DtValue, CounterTooLarge> {
 
 /// Sets the value in an update response, which has its own fields for it.
 pub(super) fn into_update(of: &DataType, response: &mut DtUpdateResp) -> Result<(), CounterTooLarge> {
-    let DtValue { counter_value, set_value, map_value, hll_value, gset_value } = value(of)?;
+    let DtValue {
+        counter_value,
+        set_value,
+        map_value,
+        hll_value,
+        gset_value,
+    } = value(of)?;
     response.counter_value = counter_value;
     response.set_value = set_value;
     response.map_value = map_value;
@@ -72,7 +85,10 @@ fn elements(set: &Set) -> Vec<Bytes> {
 }
 
 fn entries(map: &Map) -> Result<Vec<MapEntry>, CounterTooLarge> {
-    map.0.iter().map(|(field, entry)| self::entry(field, &entry.value)).collect()
+    map.0
+        .iter()
+        .map(|(field, entry)| self::entry(field, &entry.value))
+        .collect()
 }
 
 fn entry(Field { name, kind }: &Field, value: &FieldValue) -> Result<MapEntry, CounterTooLarge> {
@@ -84,7 +100,10 @@ fn entry(Field { name, kind }: &Field, value: &FieldValue) -> Result<MapEntry, C
         FieldKind::Map => MapFieldType::Map,
     };
     let mut entry = MapEntry {
-        field: MapField { name: name.clone(), field_type: field_type.into() },
+        field: MapField {
+            name: name.clone(),
+            field_type: field_type.into(),
+        },
         ..MapEntry::default()
     };
     match value {

@@ -17,8 +17,10 @@ impl DatabaseState {
     fn is_compaction_due(&self, schedule: &mut Schedule, now: Instant) -> bool {
         let has_rejected = std::mem::take(&mut lock(&self.tasks.state).has_rejected);
         let freed_bytes = self.removals.freed_bytes.load(Ordering::Relaxed);
-        let is_full =
-            has_rejected || !self.disk_space.has_free(self.disk_space.reserve() / 2 + self.pending_bytes());
+        let is_full = has_rejected
+            || !self
+                .disk_space
+                .has_free(self.disk_space.reserve() / 2 + self.pending_bytes());
         // The first compaction may find tables that are too large for this disk.
         schedule.is_due(now, freed_bytes, self.store_bytes())
             || (is_full && (schedule.is_first() || self.may_free_some_space()))
@@ -39,7 +41,10 @@ impl DatabaseState {
             let compacts =
                 |state: &State| state.compactions.requested > state.compactions.ended && !state.has_failed;
             let waits = |state: &mut State| !state.merges_are_due && !compacts(state) && !state.is_closing;
-            let waited = self.tasks.changed.wait_timeout_while(lock(&self.tasks.state), IDLE_PAUSE, waits);
+            let waited = self
+                .tasks
+                .changed
+                .wait_timeout_while(lock(&self.tasks.state), IDLE_PAUSE, waits);
             let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
             if state.is_closing {
                 return None;
@@ -58,8 +63,12 @@ impl DatabaseState {
         let mut has_warned = false;
         loop {
             self.update_merge_bytes();
-            let Some(compacts) = self.await_merges(&mut schedule, &mut activity) else { return };
-            let merged = self.compact_or_prune(compacts, &mut has_warned).and_then(|()| self.merge_round());
+            let Some(compacts) = self.await_merges(&mut schedule, &mut activity) else {
+                return;
+            };
+            let merged = self
+                .compact_or_prune(compacts, &mut has_warned)
+                .and_then(|()| self.merge_round());
             self.tasks.change(|state| {
                 state.compactions.ended = state.compactions.begun;
                 state.is_merging = false;
@@ -78,7 +87,8 @@ impl DatabaseState {
     fn compact_or_prune(&self, compacts: bool, has_warned: &mut bool) -> Result<(), EngineError> {
         let done = if compacts {
             self.compact().inspect(|()| {
-                self.tasks.change(|State { compactions, .. }| compactions.succeeded = compactions.begun);
+                self.tasks
+                    .change(|State { compactions, .. }| compactions.succeeded = compactions.begun);
             })
         } else if self.removals.has_grown() {
             self.prune_removals()
@@ -108,7 +118,9 @@ impl DatabaseState {
         let limits = self.limits();
         let mut has_merged = false;
         for tree in &self.trees {
-            let mut due = tree.runs().due_merge(limits.merged_flushes, limits.top_level_bytes());
+            let mut due = tree
+                .runs()
+                .due_merge(limits.merged_flushes, limits.top_level_bytes());
             has_merged |= due.is_some();
             while let Some(merge) = due {
                 due = self.merge_step(tree, merge)?;
@@ -134,7 +146,13 @@ impl DatabaseState {
 
     pub(super) fn update_merge_bytes(&self) {
         let table_bytes = self.limits().table_bytes;
-        let largest = self.trees.iter().map(|tree| tree.runs().merge_bytes(table_bytes)).max();
-        self.tasks.merge_bytes.store(largest.unwrap_or(0), Ordering::Relaxed);
+        let largest = self
+            .trees
+            .iter()
+            .map(|tree| tree.runs().merge_bytes(table_bytes))
+            .max();
+        self.tasks
+            .merge_bytes
+            .store(largest.unwrap_or(0), Ordering::Relaxed);
     }
 }

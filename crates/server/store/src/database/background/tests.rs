@@ -29,8 +29,19 @@ fn create_database_that_merges() -> (TempDir, Database) {
     shared.slack.set_closing(false);
     let flusher = Arc::clone(&shared);
     let threads = vec![thread::spawn(move || flusher.flush_all())];
-    let upkeep = BackgroundThreads { shared: Arc::clone(&shared), threads };
-    (dir, Database { _upkeep: upkeep, shared, repairs: 0, token_filter: TokenFilter::default() })
+    let upkeep = BackgroundThreads {
+        shared: Arc::clone(&shared),
+        threads,
+    };
+    (
+        dir,
+        Database {
+            _upkeep: upkeep,
+            shared,
+            repairs: 0,
+            token_filter: TokenFilter::default(),
+        },
+    )
 }
 
 #[test]
@@ -93,7 +104,8 @@ fn writes_and_reads_continue_while_a_merge_locks_its_tree() {
             let mut batch = Batch::default();
             batch.insert(Keyspace::Records, "a", "value");
             db.write(batch).expect("written");
-            done.send(db.get(Keyspace::Records, b"b").expect("read")).expect("the test waits");
+            done.send(db.get(Keyspace::Records, b"b").expect("read"))
+                .expect("the test waits");
         });
         assert_eq!(is_done.recv_timeout(Duration::from_secs(60)), Ok(None));
     });
@@ -107,7 +119,9 @@ fn the_tables_of_several_flushes_are_merged_at_once() {
     let merged = u64::from(db.shared.limits().merged_flushes);
     for _ in 0..4 * merged {
         let mut batch = Batch::default();
-        ["a", "z"].into_iter().for_each(|key| batch.insert(Keyspace::Records, key, key));
+        ["a", "z"]
+            .into_iter()
+            .for_each(|key| batch.insert(Keyspace::Records, key, key));
         db.write(batch).expect("written");
         db.flush();
     }
@@ -161,7 +175,10 @@ fn a_merge_stops_within_its_step_and_resumes_after_a_restart() {
     db.stop_background_work();
     let tree = &db.shared.trees[Keyspace::Records as usize];
     let merge = tree.runs().due_merge(8, 1 << 30).expect("a merge is due");
-    assert!(matches!(tree.merge_step(merge, 1 << 20, u64::MAX), Err(EngineError::Closing)));
+    assert!(matches!(
+        tree.merge_step(merge, 1 << 20, u64::MAX),
+        Err(EngineError::Closing)
+    ));
     assert_eq!(std::fs::read_dir(tree.table_folder()).expect("listed").count(), 8);
 
     let path = db.path().to_owned();

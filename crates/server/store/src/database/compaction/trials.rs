@@ -39,9 +39,18 @@ impl SmallDisk {
             .stdout(Stdio::piped())
             .spawn()
             .expect("unshare is installed");
-        owner.stdout.as_mut().expect("a pipe").read_exact(&mut [0]).expect("the disk is mounted");
+        owner
+            .stdout
+            .as_mut()
+            .expect("a pipe")
+            .read_exact(&mut [0])
+            .expect("the disk is mounted");
         let path = format!("/proc/{}/root{}", owner.id(), mount_point.path().display()).into();
-        Self { owner, path, _mount_point: mount_point }
+        Self {
+            owner,
+            path,
+            _mount_point: mount_point,
+        }
     }
 }
 
@@ -93,7 +102,9 @@ impl Plan {
 }
 
 fn noise() -> Vec<u8> {
-    (0..MIB / 4).flat_map(|word| xxh3_64_with_seed(&[], word).to_le_bytes()).collect()
+    (0..MIB / 4)
+        .flat_map(|word| xxh3_64_with_seed(&[], word).to_le_bytes())
+        .collect()
 }
 
 struct Trial {
@@ -120,7 +131,14 @@ impl Trial {
         add_tables(&mut builder);
         let db = builder.finish().expect("a database");
         db.disk_space().keep_free(RESERVE_BYTES);
-        Self { plan, db, disk, noise: noise(), expected: BTreeMap::new(), writes: 0 }
+        Self {
+            plan,
+            db,
+            disk,
+            noise: noise(),
+            expected: BTreeMap::new(),
+            writes: 0,
+        }
     }
 
     fn value(&self, start: usize) -> &[u8] {
@@ -130,13 +148,20 @@ impl Trial {
     fn with_new_values(&mut self, keys: &[[u8; 8]]) -> Vec<([u8; 8], Option<usize>)> {
         let numbers = self.writes..;
         self.writes += keys.len();
-        keys.iter().zip(numbers).map(|(key, number)| (*key, Some(number * 70_001 % MIB as usize))).collect()
+        keys.iter()
+            .zip(numbers)
+            .map(|(key, number)| (*key, Some(number * 70_001 % MIB as usize)))
+            .collect()
     }
 
     /// Commits `changes` if the free space allows that. Returns `false` if it does not.
     fn try_write(&mut self, needs: AllowedUpdates, changes: &[([u8; 8], Option<usize>)]) -> bool {
         let free_bytes = self.db.disk_space().free_bytes();
-        assert!(free_bytes >= RESERVE_BYTES / 4, "the reserve is used up: {}", self.describe());
+        assert!(
+            free_bytes >= RESERVE_BYTES / 4,
+            "the reserve is used up: {}",
+            self.describe()
+        );
         if self.db.allowed_updates() < needs {
             return false;
         }
@@ -161,7 +186,11 @@ impl Trial {
     fn write(&mut self, step: &str, needs: AllowedUpdates, changes: &[([u8; 8], Option<usize>)]) {
         let began = Instant::now();
         while !self.try_write(needs, changes) {
-            assert!(began.elapsed() < TIMEOUT, "the disk stays too full to {step}: {}", self.describe());
+            assert!(
+                began.elapsed() < TIMEOUT,
+                "the disk stays too full to {step}: {}",
+                self.describe()
+            );
             thread::sleep(Duration::from_millis(10));
         }
     }
@@ -203,7 +232,11 @@ impl Trial {
             }
         }
         let byte = if self.plan.removes_partitions { 0 } else { 7 };
-        let removals = Vec::from_iter(keys.iter().filter(|key| key[byte] & 4 == 0).map(|key| (*key, None)));
+        let removals = Vec::from_iter(
+            keys.iter()
+                .filter(|key| key[byte] & 4 == 0)
+                .map(|key| (*key, None)),
+        );
         for batch in removals.chunks(64) {
             self.write("remove keys", AllowedUpdates::Removals, batch);
         }
@@ -212,14 +245,23 @@ impl Trial {
         self.fill("reuse the space", capacity_bytes - self.plan.foreign_bytes);
         for (key, start) in &self.expected {
             let found = self.db.get(Keyspace::Records, key).expect("readable");
-            assert!(found.as_deref() == start.map(|start| self.value(start)), "{key:?}: {}", self.describe());
+            assert!(
+                found.as_deref() == start.map(|start| self.value(start)),
+                "{key:?}: {}",
+                self.describe()
+            );
         }
     }
 
     fn describe(&self) -> String {
         let runs = self.db.shared.trees[Keyspace::Records as usize].runs();
         let runs = Vec::from_iter(runs.all().iter().map(|run| run.bytes()));
-        format!("{} live bytes, runs {runs:?}, {:?}, {:?}", self.live_bytes(), self.plan, self.db.usage())
+        format!(
+            "{} live bytes, runs {runs:?}, {:?}, {:?}",
+            self.live_bytes(),
+            self.plan,
+            self.db.usage()
+        )
     }
 }
 
@@ -236,15 +278,23 @@ fn a_full_disk_regains_its_capacity() {
 #[test]
 #[ignore = "second tier: slow, needs unshare"]
 fn tables_from_a_backup_or_a_larger_disk_leave_room_for_writes() {
-    let plan = Plan { disk_bytes: 80 * MIB, value_bytes: MIB, ..Plan::draw(0) };
+    let plan = Plan {
+        disk_bytes: 80 * MIB,
+        value_bytes: MIB,
+        ..Plan::draw(0)
+    };
     let value = Slice::from(noise());
     let entries = || (0..22).map(|key| (Slice::from([key]), 1, value.clone()));
     let restored = Trial::with_tables(plan, |builder| {
-        builder.add(Keyspace::Records, entries().map(Ok)).expect("written");
+        builder
+            .add(Keyspace::Records, entries().map(Ok))
+            .expect("written");
     });
     let copied = Trial::with_tables(plan, |builder| {
         let entries = entries().map(|(key, batch, value)| Ok((key, batch, Some(value))));
-        builder.trees[Keyspace::Records as usize].load(20 * MIB..=20 * MIB, entries).expect("written");
+        builder.trees[Keyspace::Records as usize]
+            .load(20 * MIB..=20 * MIB, entries)
+            .expect("written");
     });
     for mut trial in [restored, copied] {
         trial.fill("use the rest", 8 * MIB);
@@ -254,7 +304,10 @@ fn tables_from_a_backup_or_a_larger_disk_leave_room_for_writes() {
 #[test]
 #[ignore = "second tier: needs unshare"]
 fn the_needed_space_includes_a_value_that_did_not_fit() {
-    let trial = Trial::new(Plan { disk_bytes: 32 * MIB, ..Plan::draw(0) });
+    let trial = Trial::new(Plan {
+        disk_bytes: 32 * MIB,
+        ..Plan::draw(0)
+    });
     let mut batch = Batch::default();
     batch.needs = Some(AllowedUpdates::Everything);
     batch.insert(Keyspace::Records, "key", vec![7; 10 << 20]);

@@ -53,7 +53,10 @@ pub struct DamageReport {
 /// Passes every readable batch of a file and its sequence number to `take`. `last` tracks the last sequence
 /// number across all files.
 pub fn read(bytes: &[u8], last: &mut Option<u64>, mut take: impl FnMut(u64, Vec<Entry>)) -> DamageReport {
-    let end = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+    let end = bytes
+        .iter()
+        .rposition(|byte| *byte != 0)
+        .map_or(0, |last| last + 1);
     let mut rest = &bytes[..end];
     let mut found = DamageReport::default();
     while !rest.is_empty() {
@@ -115,7 +118,12 @@ impl<'a> Reader<'a> {
             && self.bytes(TRAILER.len())? == TRAILER;
         // Entries are decoded only after the checksum is verified, because decompression allocates based on
         // the stored length.
-        let entries = is_intact.then(|| entries.into_iter().map(StoredEntry::decode).collect::<Option<_>>());
+        let entries = is_intact.then(|| {
+            entries
+                .into_iter()
+                .map(StoredEntry::decode)
+                .collect::<Option<_>>()
+        });
         Some((sequence, entries??))
     }
 
@@ -129,7 +137,14 @@ impl<'a> Reader<'a> {
                 let stored_bytes = self.length()?;
                 let key = self.bytes(key_bytes.into())?;
                 let value = self.bytes(stored_bytes)?;
-                Some(StoredEntry::Item { keyspace, key, value, is_set: kind == 0, compression, value_bytes })
+                Some(StoredEntry::Item {
+                    keyspace,
+                    key,
+                    value,
+                    is_set: kind == 0,
+                    compression,
+                    value_bytes,
+                })
             }
             CLEAR => Some(StoredEntry::Clear(u64::from_le_bytes(self.array()?))),
             _ => None,
@@ -138,7 +153,14 @@ impl<'a> Reader<'a> {
 }
 
 enum StoredEntry<'a> {
-    Item { keyspace: u64, key: &'a [u8], value: &'a [u8], is_set: bool, compression: u8, value_bytes: usize },
+    Item {
+        keyspace: u64,
+        key: &'a [u8],
+        value: &'a [u8],
+        is_set: bool,
+        compression: u8,
+        value_bytes: usize,
+    },
     Clear(u64),
 }
 
@@ -146,11 +168,31 @@ impl StoredEntry<'_> {
     fn decode(self) -> Option<Entry> {
         let (keyspace, key, value) = match self {
             Self::Clear(keyspace) => return Some(Entry::Clear(keyspace)),
-            Self::Item { keyspace, key, is_set: false, .. } => (keyspace, key, None),
-            Self::Item { keyspace, key, value, compression: 0, .. } => (keyspace, key, Some(value.into())),
-            Self::Item { keyspace, key, value, compression: 1, value_bytes, .. } => {
-                (keyspace, key, Some(lz4_flex::decompress(value, value_bytes).ok()?.into()))
-            }
+            Self::Item {
+                keyspace,
+                key,
+                is_set: false,
+                ..
+            } => (keyspace, key, None),
+            Self::Item {
+                keyspace,
+                key,
+                value,
+                compression: 0,
+                ..
+            } => (keyspace, key, Some(value.into())),
+            Self::Item {
+                keyspace,
+                key,
+                value,
+                compression: 1,
+                value_bytes,
+                ..
+            } => (
+                keyspace,
+                key,
+                Some(lz4_flex::decompress(value, value_bytes).ok()?.into()),
+            ),
             Self::Item { .. } => return None,
         };
         Some(Entry::Change(keyspace, key.into(), value))

@@ -30,7 +30,16 @@ fn tables(tree: &impl AbstractTree) -> Vec<Table> {
 
 fn open_alone(file: &Path) -> lsm_tree::Result<Table> {
     let cache = Arc::new(Cache::with_capacity_bytes(0));
-    Table::recover(file.to_owned(), Checksum::from_raw(0), 0, 0, cache, None, false, false)
+    Table::recover(
+        file.to_owned(),
+        Checksum::from_raw(0),
+        0,
+        0,
+        cache,
+        None,
+        false,
+        false,
+    )
 }
 
 /// Opens the files of `tree` with the library, as earlier releases do.
@@ -41,7 +50,9 @@ fn in_library(tree: &Tree) -> AnyTree {
 /// Returns the first byte of each key, its batch, and whether it has a value.
 fn summary(entries: impl Iterator<Item = lsm_tree::Result<InternalValue>>) -> Vec<(u8, u64, bool)> {
     let entries = entries.map(|entry| from_internal(entry.expect("readable")));
-    entries.map(|(key, batch, value)| (key[0], batch, value.is_some())).collect()
+    entries
+        .map(|(key, batch, value)| (key[0], batch, value.is_some()))
+        .collect()
 }
 
 #[test]
@@ -64,7 +75,10 @@ fn the_store_writes_the_same_list_as_the_library() {
     let tree = Caches::default().open(dir.path()).expect("opened");
     tree.rewrite_list().expect("written");
     assert_eq!(current_list(), (number + 1, list, checksum));
-    assert_eq!(Vec::from_iter(tree.runs().tables().map(Table::get_highest_seqno)), [4, 3, 2, 1]);
+    assert_eq!(
+        Vec::from_iter(tree.runs().tables().map(Table::get_highest_seqno)),
+        [4, 3, 2, 1]
+    );
 }
 
 #[test]
@@ -77,7 +91,10 @@ fn a_level_with_several_runs_keeps_their_order() {
         library.compact(Arc::new(MoveDown(0, level)), 0).expect("moved");
     }
     let tree = Caches::default().open(dir.path()).expect("opened");
-    assert_eq!(Vec::from_iter(tree.runs().tables().map(Table::get_highest_seqno)), [5, 4, 3, 2, 1]);
+    assert_eq!(
+        Vec::from_iter(tree.runs().tables().map(Table::get_highest_seqno)),
+        [5, 4, 3, 2, 1]
+    );
 }
 
 #[test]
@@ -88,14 +105,24 @@ fn the_list_has_the_number_the_checksum_and_the_offset_of_each_table() {
     [[1], [2]].into_iter().for_each(|key| add(&tree, [key], 2, BLOCK));
     // Only an ingested table has an offset.
     let any = in_library(&tree);
-    any.register_tables(&[], None, None, &[], 0).expect("a sequence number is used");
+    any.register_tables(&[], None, None, &[], 0)
+        .expect("a sequence number is used");
     let mut ingestion = any.ingestion().expect("begun");
-    ingestion.write([1], "").and_then(|()| ingestion.finish()).expect("ingested");
-    Caches::default().open(dir.path()).and_then(|tree| tree.rewrite_list()).expect("written");
+    ingestion
+        .write([1], "")
+        .and_then(|()| ingestion.finish())
+        .expect("ingested");
+    Caches::default()
+        .open(dir.path())
+        .and_then(|tree| tree.rewrite_list())
+        .expect("written");
     let listed = list::read(dir.path()).expect("readable");
     assert!(listed.len() == 4 && listed[0].sequence_offset > 0);
     for (listed, table) in listed.iter().zip(tables(&any)) {
-        assert_eq!((listed.number, listed.sequence_offset), (table.id(), table.global_seqno()));
+        assert_eq!(
+            (listed.number, listed.sequence_offset),
+            (table.id(), table.global_seqno())
+        );
         let file = fs::read(table::path(dir.path(), listed.number)).expect("a table");
         assert_eq!(listed.checksum.into_u128(), xxh3_128(&file));
     }
@@ -108,7 +135,10 @@ fn no_checksum_of_a_list_or_of_a_whole_table_is_checked() {
     let wrong = Checksum::from_raw(7);
     list::replace_checksum(dir.path(), tables(&in_library(&tree))[0].checksum(), wrong).expect("patched");
     patch(&dir.path().join("current"), |bytes| bytes[8] ^= 1);
-    assert_eq!(tables(&defaults(dir.path()).open().expect("opened"))[0].checksum(), wrong);
+    assert_eq!(
+        tables(&defaults(dir.path()).open().expect("opened"))[0].checksum(),
+        wrong
+    );
 }
 
 #[test]
@@ -116,7 +146,9 @@ fn opening_deletes_unlisted_files_and_treats_a_tree_without_current_as_new() {
     let (dir, tree) = new_tree();
     add(&tree, [[1]], 1, BLOCK);
     let unlisted = ["tables/77", "v77"].map(|name| dir.path().join(name));
-    unlisted.iter().for_each(|file| fs::write(file, "").expect("written"));
+    unlisted
+        .iter()
+        .for_each(|file| fs::write(file, "").expect("written"));
     assert_eq!(defaults(dir.path()).open().expect("opened").table_count(), 1);
     assert!(!unlisted.iter().any(|file| file.exists()));
     fs::remove_file(dir.path().join("current")).expect("removed");
@@ -155,8 +187,10 @@ fn runs_come_newest_first_and_tables_return_the_last_change_before_a_batch() {
     add(&tree, [[1]], 3, None);
     let version = in_library(&tree).current_version();
     let before = |batch| {
-        let tables =
-            version.iter_levels().flat_map(|level| level.iter()).filter_map(|run| run.get_for_key(&[1]));
+        let tables = version
+            .iter_levels()
+            .flat_map(|level| level.iter())
+            .filter_map(|run| run.get_for_key(&[1]));
         summary(tables.filter_map(|table| table.get(&[1], batch, BloomFilter::get_hash(&[1])).transpose()))
     };
     assert_eq!(before(SeqNo::MAX), [(1, 3, false), (1, 2, true), (1, 1, true)]);
@@ -170,17 +204,33 @@ fn the_ranges_of_a_tree_hide_removals_but_those_of_its_tables_do_not() {
     add(&tree, [[1], [2]], 2, None);
     assert_eq!(in_library(&tree).iter(SeqNo::MAX, None).count(), 1);
     let tables = tables(&in_library(&tree));
-    let merged = || Merger::new(tables.iter().rev().map(|table| table.range(Slice::from([2])..)).collect());
+    let merged = || {
+        Merger::new(
+            tables
+                .iter()
+                .rev()
+                .map(|table| table.range(Slice::from([2])..))
+                .collect(),
+        )
+    };
     assert_eq!(summary(merged()), [(2, 2, false), (2, 1, true), (3, 1, true)]);
     assert_eq!(summary(MvccStream::new(merged())), [(2, 2, false), (3, 1, true)]);
-    assert_eq!((tables[0].metadata.item_count, tables[0].tombstone_count()), (2, 2), "removals are items");
+    assert_eq!(
+        (tables[0].metadata.item_count, tables[0].tombstone_count()),
+        (2, 2),
+        "removals are items"
+    );
 }
 
 #[test]
 fn a_bound_that_is_longer_than_a_key_causes_a_panic() {
     let (_dir, tree) = new_tree();
     let scan = |bytes| {
-        catch_unwind(AssertUnwindSafe(|| in_library(&tree).range(vec![1; bytes].., SeqNo::MAX, None).count()))
+        catch_unwind(AssertUnwindSafe(|| {
+            in_library(&tree)
+                .range(vec![1; bytes].., SeqNo::MAX, None)
+                .count()
+        }))
     };
     assert!(scan(KEY_BYTES_MAX).is_ok() && scan(KEY_BYTES_MAX + 1).is_err());
 }
@@ -190,12 +240,18 @@ fn the_cache_refuses_large_blocks_and_only_our_settings_divide_indexes_and_filte
     let (dir, tree) = new_tree();
     add(&tree, [[1]], 1, Some(&[7; 1 << 16]));
     let cache = Arc::new(Cache::with_capacity_bytes(70_000));
-    let plain = defaults(dir.path()).use_cache(cache.clone()).open().expect("opened");
+    let plain = defaults(dir.path())
+        .use_cache(cache.clone())
+        .open()
+        .expect("opened");
     assert!(plain.get([1], SeqNo::MAX).expect("readable").is_some() && cache.size() < 1 << 16);
     plain.insert([1], "", 2);
     plain.flush_active_memtable(0).expect("flushed");
     let divided = |table: &Table| (table.regions.index.is_some(), table.regions.filter_tli.is_some());
-    assert_eq!(Vec::from_iter(tables(&plain).iter().map(divided)), [(false, false), (true, true)]);
+    assert_eq!(
+        Vec::from_iter(tables(&plain).iter().map(divided)),
+        [(false, false), (true, true)]
+    );
 }
 
 #[test]
@@ -205,7 +261,10 @@ fn a_damaged_block_hides_no_other_and_truncation_is_an_io_error() {
     let file = table::path(dir.path(), 0);
     patch(&file, |bytes| bytes[100] ^= 1);
     let table = open_alone(&file).expect("opened");
-    assert!(matches!(table.iter().next(), Some(Err(Error::ChecksumMismatch { .. }))));
+    assert!(matches!(
+        table.iter().next(),
+        Some(Err(Error::ChecksumMismatch { .. }))
+    ));
     assert_eq!(summary(table.range(Slice::from([2])..)), [(2, 1, true)]);
     patch(&file, Vec::clear);
     assert!(matches!(table.iter().next(), Some(Err(Error::Io(error))) if EngineError::is_io_damage(&error)));
@@ -219,7 +278,10 @@ fn a_written_table_has_its_number_and_opens_with_a_damaged_index_that_a_scan_doe
     assert!(Writer::new(file.clone(), 77, 0).is_err(), "the file exists");
     writer.write(to_internal(([1].into(), 5, None))).expect("written");
     let (_, checksum) = writer.finish().expect("finished").expect("a table");
-    assert_eq!(checksum.into_u128(), xxh3_128(&fs::read(&file).expect("readable")));
+    assert_eq!(
+        checksum.into_u128(),
+        xxh3_128(&fs::read(&file).expect("readable"))
+    );
     let index = *open_alone(&file).expect("opened").regions.tli.offset();
     patch(&file, |bytes| bytes[usize::try_from(index).expect("small")] ^= 1);
     let table = open_alone(&file).expect("opened");
@@ -236,7 +298,10 @@ fn a_table_begins_with_a_block_whose_header_shows_the_compression_and_is_scanned
         let file = Arc::clone(&tables(&in_library(&tree))[0].path);
         let intact = fs::read(&*file).expect("readable");
         let header = block::Header::decode_from(&mut &intact[..]).expect("a header");
-        assert_eq!(header.data_length == header.uncompressed_length, compression == CompressionType::None);
+        assert_eq!(
+            header.data_length == header.uncompressed_length,
+            compression == CompressionType::None
+        );
         let rewrite = tree.runs().rewrite_before(u64::MAX, 0).expect("a table");
         tree.merge_step(rewrite, u64::MAX, u64::MAX).expect("merged");
         fs::write(&*file, &intact[..intact.len() - 100]).expect("written");

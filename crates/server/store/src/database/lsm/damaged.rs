@@ -38,15 +38,17 @@ impl Tree {
         let mut records = 0;
         // The writer fails if an earlier attempt left this file behind.
         drop(fs::remove_file(&temporary));
-        let writer =
-            Writer::new(temporary.clone(), table.id(), 0)?.use_partitioned_index().use_partitioned_filter();
+        let writer = Writer::new(temporary.clone(), table.id(), 0)?
+            .use_partitioned_index()
+            .use_partitioned_filter();
         let mut writer = writer.use_data_block_compression(table.metadata.data_block_compression);
         for version in TableReader::new(table.clone(), Arc::clone(&gaps)) {
             writer.write(version?)?;
             records += 1;
         }
-        let (_, checksum) =
-            writer.finish()?.ok_or_else(|| EngineError::damaged(&table.path, "nothing can be read"))?;
+        let (_, checksum) = writer
+            .finish()?
+            .ok_or_else(|| EngineError::damaged(&table.path, "nothing can be read"))?;
         let gaps = lock(&gaps).clone();
         let count = gaps.len();
         tracing::error!(table = %table.path.display(), "{records} records could be read, with {count} gaps; rewriting the table");
@@ -63,17 +65,36 @@ impl Tree {
 /// read.
 pub fn read_table(file: &Path, gaps: &FoundGaps) -> Versions {
     let cache = Arc::new(Cache::with_capacity_bytes(0));
-    let error = match Table::recover(file.to_owned(), Checksum::from_raw(0), 0, 0, cache, None, false, false)
-    {
+    let error = match Table::recover(
+        file.to_owned(),
+        Checksum::from_raw(0),
+        0,
+        0,
+        cache,
+        None,
+        false,
+        false,
+    ) {
         Ok(table) => return Box::new(TableReader::new(table, Arc::clone(gaps))),
         Err(error) => error,
     };
     tracing::error!(table = %file.display(), ?error, "cannot open a table; reading it up to the first damaged block");
     lock(gaps).push(ALL_TOKENS);
-    let header = File::open(file).ok().and_then(|mut file| block::Header::decode_from(&mut file).ok());
+    let header = File::open(file)
+        .ok()
+        .and_then(|mut file| block::Header::decode_from(&mut file).ok());
     let is_plain = header.is_some_and(|header| header.data_length == header.uncompressed_length);
-    let compression = if is_plain { CompressionType::None } else { CompressionType::Lz4 };
-    Box::new(Scanner::new(file, usize::MAX, compression, 0).into_iter().flatten().take_while(Result::is_ok))
+    let compression = if is_plain {
+        CompressionType::None
+    } else {
+        CompressionType::Lz4
+    };
+    Box::new(
+        Scanner::new(file, usize::MAX, compression, 0)
+            .into_iter()
+            .flatten()
+            .take_while(Result::is_ok),
+    )
 }
 
 /// Reads a table through its index. After an error, it retries without the index, and then skips past the
@@ -90,7 +111,13 @@ struct TableReader {
 impl TableReader {
     fn new(table: Table, gaps: FoundGaps) -> Self {
         let versions = Box::new(table.iter());
-        Self { table, versions, last: Slice::default(), has_tried_without_index: false, gaps }
+        Self {
+            table,
+            versions,
+            last: Slice::default(),
+            has_tried_without_index: false,
+            gaps,
+        }
     }
 
     fn continue_after_damage(&mut self) -> Versions {
@@ -107,7 +134,9 @@ impl TableReader {
         let keys = &self.table.metadata.key_range;
         let first = token_of(keys.min().max(&self.last));
         lock(&self.gaps).push(first..=token_of(end.as_ref().unwrap_or(keys.max())).max(first));
-        let Some(end) = end else { return Box::new(iter::empty()) };
+        let Some(end) = end else {
+            return Box::new(iter::empty());
+        };
         self.last = end.clone();
         Box::new(self.table.range(end..))
     }
@@ -116,18 +145,30 @@ impl TableReader {
     /// then binary search.
     fn find_gap_end(&self) -> Option<Slice> {
         let position = |prefix: u128| Slice::from(prefix.to_be_bytes());
-        let is_readable =
-            |prefix| self.table.range(position(prefix)..).next().is_none_or(|read| read.is_ok());
+        let is_readable = |prefix| {
+            self.table
+                .range(position(prefix)..)
+                .next()
+                .is_none_or(|read| read.is_ok())
+        };
         let mut prefix = [0; PREFIX_BYTES];
         let known = self.last.len().min(PREFIX_BYTES);
         prefix[..known].copy_from_slice(&self.last[..known]);
         let start = u128::from_be_bytes(prefix);
-        let steps = (0..u128::BITS).map(|bits| start.saturating_add(1 << bits)).chain([u128::MAX]);
-        let mut good = steps.filter(|prefix| *prefix > start).find(|prefix| is_readable(*prefix))?;
+        let steps = (0..u128::BITS)
+            .map(|bits| start.saturating_add(1 << bits))
+            .chain([u128::MAX]);
+        let mut good = steps
+            .filter(|prefix| *prefix > start)
+            .find(|prefix| is_readable(*prefix))?;
         let mut bad = start + (good - start) / 2;
         while good - bad > 1 {
             let middle = bad + (good - bad) / 2;
-            if is_readable(middle) { good = middle } else { bad = middle }
+            if is_readable(middle) {
+                good = middle
+            } else {
+                bad = middle
+            }
         }
         Some(position(good))
     }

@@ -28,7 +28,11 @@ pub struct ListFiles {
 
 impl ListFiles {
     pub fn new(number: u64) -> Self {
-        Self { durable: number, named: number, tables_in_doubt: Vec::new() }
+        Self {
+            durable: number,
+            named: number,
+            tables_in_doubt: Vec::new(),
+        }
     }
 }
 
@@ -80,7 +84,9 @@ impl Tree {
         *lock(&self.runs) = runs;
         let old_lists = (files.durable..number).map(|old| list_path(&self.path, old));
         // Opening the tree deletes what is left.
-        old_lists.chain(files.tables_in_doubt.drain(..)).for_each(|file| drop(fs::remove_file(file)));
+        old_lists
+            .chain(files.tables_in_doubt.drain(..))
+            .for_each(|file| drop(fs::remove_file(file)));
         files.durable = number;
         Ok(result)
     }
@@ -142,7 +148,9 @@ pub fn current(path: &Path) -> Result<(PathBuf, u64), EngineError> {
         io::ErrorKind::NotFound => EngineError::damaged(&name, "it is missing"),
         _ => error.into(),
     })?;
-    let number = bytes.first_chunk().ok_or_else(|| EngineError::damaged(&name, "it is truncated"))?;
+    let number = bytes
+        .first_chunk()
+        .ok_or_else(|| EngineError::damaged(&name, "it is truncated"))?;
     Ok((name, u64::from_le_bytes(*number)))
 }
 
@@ -160,7 +168,10 @@ pub fn read(path: &Path) -> Result<Vec<ListedTable>, EngineError> {
     let list = fs::read(list_path(path, number)).unwrap_or_default();
     let is_intact = fs::read(&current)?.get(8..24) == Some(&xxh3_128(&list).to_le_bytes());
     let reason = format!("the table list v{number} is missing or does not match it");
-    is_intact.then(|| parse(&list)).flatten().ok_or_else(|| EngineError::damaged(&current, reason))
+    is_intact
+        .then(|| parse(&list))
+        .flatten()
+        .ok_or_else(|| EngineError::damaged(&current, reason))
 }
 
 /// Parses a table list. The file ends with an index of its sections: offset (8 bytes), length (8), name
@@ -191,7 +202,9 @@ fn parse(list: &[u8]) -> Option<Vec<ListedTable>> {
 pub fn replace_checksum(path: &Path, old: Checksum, new: Checksum) -> Result<(), EngineError> {
     let (current, number) = current(path)?;
     let mut list = fs::read(list_path(path, number))?;
-    let at = list.windows(16).position(|bytes| bytes == old.into_u128().to_le_bytes());
+    let at = list
+        .windows(16)
+        .position(|bytes| bytes == old.into_u128().to_le_bytes());
     let at = at.ok_or_else(|| EngineError::damaged(path, "a table is missing from its list"))?;
     list[at..at + 16].copy_from_slice(&new.into_u128().to_le_bytes());
     replace(&list_path(path, number + 1), &list)?;

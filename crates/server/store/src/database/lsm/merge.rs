@@ -36,7 +36,9 @@ impl Tree {
         // The other half is for a concurrent flush, and for tables that turn out larger than their inputs.
         let bytes_max = STEP_TABLES_MAX.saturating_mul(table_bytes).min(free_bytes / 2);
         let step = loop {
-            let Some(step) = merge.next_step(&self.runs(), bytes_max) else { return Ok(None) };
+            let Some(step) = merge.next_step(&self.runs(), bytes_max) else {
+                return Ok(None);
+            };
             if (step.bytes() <= bytes_max && step.memory_bytes() <= MEMORY_BYTES_MAX) || !merge.omit_flush() {
                 break step;
             }
@@ -60,7 +62,11 @@ impl Tree {
             }
             runs.remove_merged_flushes()
         })?;
-        let obsolete = if step.is_move { Vec::new() } else { step.inputs.concat() };
+        let obsolete = if step.is_move {
+            Vec::new()
+        } else {
+            step.inputs.concat()
+        };
         obsolete.iter().for_each(table::delete_when_unused);
         let replaced = ReplacedTables::open(obsolete.iter().map(|table| table.path.as_path()));
         let rest = step.cut.map(|cut| {
@@ -79,7 +85,9 @@ fn write_outputs(new: &mut NewTables, step: &Step, target: usize) -> Result<Vec<
     for tables in sources {
         let cut = step.cut.clone();
         let is_merged = move |read: &lsm_tree::Result<InternalValue>| {
-            !read.as_ref().is_ok_and(|version| stays(&version.key.user_key, cut.as_ref()))
+            !read
+                .as_ref()
+                .is_ok_and(|version| stays(&version.key.user_key, cut.as_ref()))
         };
         readers.push(Box::new(scan(tables).take_while(is_merged)));
     }

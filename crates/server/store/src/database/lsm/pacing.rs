@@ -56,7 +56,11 @@ impl Slack {
     }
 
     pub fn check_not_closing(&self) -> Result<(), EngineError> {
-        if self.0.is_closing.load(Ordering::Relaxed) { Err(EngineError::Closing) } else { Ok(()) }
+        if self.0.is_closing.load(Ordering::Relaxed) {
+            Err(EngineError::Closing)
+        } else {
+            Ok(())
+        }
     }
 
     pub fn has_time(&self) -> bool {
@@ -80,7 +84,12 @@ pub struct Pacer {
 
 impl Pacer {
     pub fn new(slack: &Slack) -> Self {
-        Self { unsynced_bytes: 0, step_began: None, slack: slack.clone(), turns: Turns::default() }
+        Self {
+            unsynced_bytes: 0,
+            step_began: None,
+            slack: slack.clone(),
+            turns: Turns::default(),
+        }
     }
 
     /// Accounts for an entry, and syncs and pauses if a step is complete. An error must fail the flush or
@@ -120,7 +129,11 @@ impl ReplacedTables {
     /// file is closed.
     pub fn free(self, slack: &Slack) {
         let deadline = Instant::now() + READERS_WAIT;
-        for file in self.0.into_iter().take_while(|_| slack.check_not_closing().is_ok()) {
+        for file in self
+            .0
+            .into_iter()
+            .take_while(|_| slack.check_not_closing().is_ok())
+        {
             drop(shrink_if_deleted(&file, deadline));
         }
     }
@@ -158,13 +171,20 @@ mod tests {
         let bytes = 2 * FREE_STEP_BYTES + 1;
         let paths = ["deleted", "read", "shared"].map(|name| dir.path().join(name));
         let files = paths.each_ref().map(|path| File::create(path).expect("a file"));
-        files.iter().for_each(|file| file.set_len(bytes).expect("a length"));
+        files
+            .iter()
+            .for_each(|file| file.set_len(bytes).expect("a length"));
         fs::hard_link(&paths[2], dir.path().join("link")).expect("a link");
 
         let replaced = ReplacedTables::open(paths.iter().map(PathBuf::as_path));
-        [&paths[0], &paths[2]].into_iter().for_each(|path| fs::remove_file(path).expect("deleted"));
+        [&paths[0], &paths[2]]
+            .into_iter()
+            .for_each(|path| fs::remove_file(path).expect("deleted"));
         replaced.free(&Slack::default());
-        assert_eq!(files.map(|file| file.metadata().expect("a length").len()), [0, bytes, bytes]);
+        assert_eq!(
+            files.map(|file| file.metadata().expect("a length").len()),
+            [0, bytes, bytes]
+        );
     }
 
     #[test]
@@ -198,7 +218,11 @@ mod tests {
         let caches = Caches::default();
         let tree = caches.create(dir.path()).expect("a tree");
         let flush = |sequence| {
-            let entry = (Slice::from("key"), sequence, Some(Slice::from(vec![7; SYNC_STEP_BYTES])));
+            let entry = (
+                Slice::from("key"),
+                sequence,
+                Some(Slice::from(vec![7; SYNC_STEP_BYTES])),
+            );
             tree.add(u64::MAX, std::iter::once(Ok(entry)))
         };
         assert!(flush(1).is_ok() && flush(2).is_ok());
@@ -207,6 +231,10 @@ mod tests {
         assert!(matches!(flush(3), Err(EngineError::NoRoom)));
         assert!(matches!(merge_flushes(&tree), Err(EngineError::NoRoom)));
         assert_eq!(tree.last_sequence(), Some(2));
-        assert_eq!(fs::read_dir(tree.table_folder()).expect("listed").count(), 2, "no file is left behind");
+        assert_eq!(
+            fs::read_dir(tree.table_folder()).expect("listed").count(),
+            2,
+            "no file is left behind"
+        );
     }
 }

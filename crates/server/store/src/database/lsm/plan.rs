@@ -50,22 +50,37 @@ impl Step {
     /// Estimates the memory for one block of each run.
     pub fn memory_bytes(&self) -> u64 {
         let block_bytes = |table: &Table| table.metadata.file_size / table.metadata.data_block_count.max(1);
-        self.inputs.iter().filter_map(|run| run.iter().map(block_bytes).max()).sum()
+        self.inputs
+            .iter()
+            .filter_map(|run| run.iter().map(block_bytes).max())
+            .sum()
     }
 
     /// Returns about the most that the step writes.
     pub fn bytes(&self) -> u64 {
-        if self.is_move { 0 } else { self.inputs.iter().flatten().map(disk_bytes).sum() }
+        if self.is_move {
+            0
+        } else {
+            self.inputs.iter().flatten().map(disk_bytes).sum()
+        }
     }
 }
 
 impl Merge {
     fn of_runs(runs: Range<usize>) -> Self {
-        Self { runs, first: Slice::default(), last: None }
+        Self {
+            runs,
+            first: Slice::default(),
+            last: None,
+        }
     }
 
     fn of_table(runs: Range<usize>, table: &Table) -> Self {
-        Self { runs, first: first_key(table).clone(), last: Some(last_key(table).clone()) }
+        Self {
+            runs,
+            first: first_key(table).clone(),
+            last: Some(last_key(table).clone()),
+        }
     }
 
     /// Returns the merges that, in this order, move all levels into the bottom one.
@@ -84,8 +99,10 @@ impl Merge {
     /// one table of each run.
     pub(super) fn next_step(&self, runs: &Runs, bytes_max: u64) -> Option<Step> {
         let runs = &runs.all()[self.runs.clone()];
-        let mut selected =
-            Vec::from_iter(runs.iter().map(|run| run.overlapping(&self.first, self.last.as_deref())));
+        let mut selected = Vec::from_iter(
+            runs.iter()
+                .map(|run| run.overlapping(&self.first, self.last.as_deref())),
+        );
         if runs.len() > 1 {
             let sources = selected[1..].concat();
             let first = sources.iter().map(first_key).min()?;
@@ -106,7 +123,10 @@ impl Merge {
         });
         let cut = first_omitted.map(first_key).cloned();
         let is_read = |table: &&Table| cut.as_ref().is_none_or(|cut| first_key(table) < cut);
-        let inputs = selected.iter().map(|run| run.iter().filter(is_read).cloned().collect()).collect();
+        let inputs = selected
+            .iter()
+            .map(|run| run.iter().filter(is_read).cloned().collect())
+            .collect();
         Some(Step { inputs, cut, is_move })
     }
 }
@@ -118,7 +138,11 @@ impl Runs {
         let top = self.top_level(top_bytes);
         let percent = |level: usize| {
             let percent = self.all()[level].bytes() * 100 / self.share_of(level).max(top_bytes);
-            if level < top { percent.min(LOWER_PERCENT_MAX) } else { percent }
+            if level < top {
+                percent.min(LOWER_PERCENT_MAX)
+            } else {
+                percent
+            }
         };
         let flushes_percent = self.flushes() as u64 * 100 / u64::from(flushes_max);
         let fullest = (1..=top).max_by_key(|level| percent(*level));
@@ -131,7 +155,9 @@ impl Runs {
     /// Returns a merge into the top level of the flushes that have batches up to `sequence`, if there are any.
     pub fn merge_of_flushes(&self, sequence: u64, top_bytes: u64) -> Option<Merge> {
         let is_old = |table: &Table| table.get_highest_seqno() <= sequence;
-        let newest = self.all()[LEVELS..].iter().rposition(|flush| flush.tables().iter().any(is_old))?;
+        let newest = self.all()[LEVELS..]
+            .iter()
+            .rposition(|flush| flush.tables().iter().any(is_old))?;
         Some(Merge::of_runs(self.top_level(top_bytes)..LEVELS + newest + 1))
     }
 
@@ -155,7 +181,9 @@ impl Runs {
     fn top_level(&self, top_bytes: u64) -> usize {
         let levels = &self.all()[..LEVELS];
         let highest_used = levels.iter().rposition(|level| !level.is_empty()).unwrap_or(0);
-        (highest_used..LEVELS).find(|top| self.share_of(*top) / TOP_RATIO <= top_bytes).unwrap_or(LEVELS - 1)
+        (highest_used..LEVELS)
+            .find(|top| self.share_of(*top) / TOP_RATIO <= top_bytes)
+            .unwrap_or(LEVELS - 1)
     }
 
     /// Returns the size of `level` that is in proportion to the bottom level.

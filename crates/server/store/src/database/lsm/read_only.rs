@@ -21,11 +21,25 @@ impl CheckedTree {
     pub fn open(path: &Path) -> Result<Self, EngineError> {
         let Caches { cache, files, .. } = Caches::for_scans();
         let mut tables = Vec::new();
-        for ListedTable { number, checksum, sequence_offset: offset } in list::read(path)? {
+        for ListedTable {
+            number,
+            checksum,
+            sequence_offset: offset,
+        } in list::read(path)?
+        {
             let file = table::path(path, number);
             table::check_file(&file, checksum, |_| true)?;
             let files = Some(files.clone());
-            tables.push(Table::recover(file, checksum, offset, 0, cache.clone(), files, false, false)?);
+            tables.push(Table::recover(
+                file,
+                checksum,
+                offset,
+                0,
+                cache.clone(),
+                files,
+                false,
+                false,
+            )?);
         }
         Ok(Self(tables))
     }
@@ -40,7 +54,9 @@ impl CheckedTree {
         recent: Vec<Entry>,
     ) -> impl Iterator<Item = Result<Entry<Slice>, EngineError>> + use<> {
         // The tables of a run are read one after another, so that memory does not grow with their number.
-        let runs = self.0.chunk_by(|left, right| table::last_key(left) < table::first_key(right));
+        let runs = self
+            .0
+            .chunk_by(|left, right| table::last_key(left) < table::first_key(right));
         let read = |run: Vec<Table>| -> Versions { Box::new(run.into_iter().flat_map(|table| table.iter())) };
         last_values(runs.map(Vec::from).map(read).collect(), recent)
     }
@@ -58,12 +74,24 @@ impl DamagedTree {
         let (numbers, gaps): (Vec<u64>, _) = match list::read(path) {
             Ok(listed) => (listed.iter().map(|table| table.number).collect(), Vec::new()),
             Err(_) => {
-                let files = fs::read_dir(path.join(table::FOLDER)).into_iter().flatten().flatten();
-                (files.filter_map(|file| table::number(&file)).collect(), vec![ALL_TOKENS])
+                let files = fs::read_dir(path.join(table::FOLDER))
+                    .into_iter()
+                    .flatten()
+                    .flatten();
+                (
+                    files.filter_map(|file| table::number(&file)).collect(),
+                    vec![ALL_TOKENS],
+                )
             }
         };
-        let tables = numbers.into_iter().map(|number| table::path(path, number)).collect();
-        Self { tables, gaps: Arc::new(Mutex::new(gaps)) }
+        let tables = numbers
+            .into_iter()
+            .map(|number| table::path(path, number))
+            .collect();
+        Self {
+            tables,
+            gaps: Arc::new(Mutex::new(gaps)),
+        }
     }
 
     /// Returns the number of unreadable ranges found so far.
@@ -76,7 +104,13 @@ impl DamagedTree {
         &self,
         recent: Vec<Entry>,
     ) -> impl Iterator<Item = Result<Entry<Slice>, EngineError>> + use<> {
-        last_values(self.tables.iter().map(|file| read_table(file, &self.gaps)).collect(), recent)
+        last_values(
+            self.tables
+                .iter()
+                .map(|file| read_table(file, &self.gaps))
+                .collect(),
+            recent,
+        )
     }
 }
 
@@ -85,6 +119,9 @@ fn last_values(
     recent: Vec<Entry>,
 ) -> impl Iterator<Item = Result<Entry<Slice>, EngineError>> {
     tables.push(Box::new(recent.into_iter().map(to_internal).map(Ok)));
-    latest_entries(tables)
-        .filter_map(|entry| entry.map(|(key, sequence, value)| Some((key, sequence, value?))).transpose())
+    latest_entries(tables).filter_map(|entry| {
+        entry
+            .map(|(key, sequence, value)| Some((key, sequence, value?)))
+            .transpose()
+    })
 }

@@ -45,7 +45,9 @@ impl Run {
     /// Returns the indexes of the tables that may have keys from `first` through `last`, or to the end.
     pub fn indexes(&self, first: &[u8], last: Option<&[u8]>) -> Range<usize> {
         let start = self.0.partition_point(|table| **last_key(table) < *first);
-        let end = self.0.partition_point(|table| last.is_none_or(|last| **first_key(table) <= *last));
+        let end = self
+            .0
+            .partition_point(|table| last.is_none_or(|last| **first_key(table) <= *last));
         start..end.max(start)
     }
 
@@ -56,7 +58,9 @@ impl Run {
 
 /// Returns whether each table ends before the next begins.
 pub fn are_disjoint<'a>(tables: impl IntoIterator<Item = &'a Table>) -> bool {
-    tables.into_iter().is_sorted_by(|left, right| last_key(left) < first_key(right))
+    tables
+        .into_iter()
+        .is_sorted_by(|left, right| last_key(left) < first_key(right))
 }
 
 /// The runs of a tree, oldest first: a key's entry hides its entries in all earlier runs. The first
@@ -83,7 +87,9 @@ impl Runs {
     pub fn to_listed(&self) -> Vec<Vec<&Run>> {
         let (levels, flushes) = self.0.split_at(LEVELS);
         let groups = levels.chunks(1).chain([flushes]).rev();
-        groups.map(|runs| runs.iter().rev().filter(|run| !run.is_empty()).collect()).collect()
+        groups
+            .map(|runs| runs.iter().rev().filter(|run| !run.is_empty()).collect())
+            .collect()
     }
 
     pub fn all(&self) -> &[Run] {
@@ -115,9 +121,14 @@ impl Runs {
     /// Replaces the tables `old` of a run, which must be adjacent and in order.
     pub fn replace(&mut self, run: usize, old: &[Table], new: &[Table]) {
         let mut tables = self.0[run].tables().to_vec();
-        let start = old.first().map_or(0, |first| self.0[run].indexes(first_key(first), None).start);
+        let start = old
+            .first()
+            .map_or(0, |first| self.0[run].indexes(first_key(first), None).start);
         let replaced = tables.splice(start..start + old.len(), new.iter().cloned());
-        assert!(replaced.map(|table| table.id()).eq(old.iter().map(Table::id)), "two merges ran at once");
+        assert!(
+            replaced.map(|table| table.id()).eq(old.iter().map(Table::id)),
+            "two merges ran at once"
+        );
         self.0[run] = Run::new(tables);
     }
 

@@ -95,7 +95,9 @@ pub fn path(tree: &Path, number: u64) -> PathBuf {
 /// Returns a table's number, or `None` if `entry` is not a table.
 pub fn number(entry: &DirEntry) -> Option<u64> {
     let name = entry.file_name().into_string().ok()?;
-    name.parse().ok().filter(|number: &u64| number.to_string() == name && !entry.path().is_dir())
+    name.parse()
+        .ok()
+        .filter(|number: &u64| number.to_string() == name && !entry.path().is_dir())
 }
 
 pub fn check_file(
@@ -106,10 +108,12 @@ pub fn check_file(
     const STEP_BYTES: usize = 256 << 10;
     const ALIGNMENT: usize = 4_096;
     let direct = File::options().read(true).custom_flags(DIRECT_IO).open(path);
-    let mut file = direct.or_else(|_| File::open(path)).map_err(|error| match error.kind() {
-        io::ErrorKind::NotFound => EngineError::damaged(path, "it is missing"),
-        _ => error.into(),
-    })?;
+    let mut file = direct
+        .or_else(|_| File::open(path))
+        .map_err(|error| match error.kind() {
+            io::ErrorKind::NotFound => EngineError::damaged(path, "it is missing"),
+            _ => error.into(),
+        })?;
     let mut hash = Xxh3Default::new();
     let mut memory = vec![0; STEP_BYTES + ALIGNMENT];
     let mut left = file.metadata()?.len();

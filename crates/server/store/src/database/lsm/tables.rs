@@ -23,7 +23,10 @@ pub struct Tables {
 impl Tree {
     pub fn snapshot(&self) -> Tables {
         let runs = self.runs();
-        Tables { bytes: runs.bytes(), runs }
+        Tables {
+            bytes: runs.bytes(),
+            runs,
+        }
     }
 
     /// Returns a predicate for whether any current table has a value for a key from before a given batch. An

@@ -21,7 +21,9 @@ pub fn new_tree() -> (TempDir, Tree) {
 
 /// Adds one table in which all `keys` have the same batch and value. A value of 4 KiB fills a block.
 pub fn add<K: Into<Slice>>(tree: &Tree, keys: impl IntoIterator<Item = K>, batch: u64, value: Option<&[u8]>) {
-    let entries = keys.into_iter().map(|key| Ok((key.into(), batch, value.map(Slice::from))));
+    let entries = keys
+        .into_iter()
+        .map(|key| Ok((key.into(), batch, value.map(Slice::from))));
     tree.add(u64::MAX, entries).expect("written");
 }
 
@@ -43,8 +45,12 @@ fn bounds_may_be_longer_than_a_key() {
     add(&tree, [vec![1], vec![2; KEY_BYTES_MAX], vec![3]], 1, Some(b""));
     let tables = tree.snapshot();
     let long = || Bound::Included(vec![2; KEY_BYTES_MAX + 1]);
-    let first_bytes =
-        |range| tables.range(range).map(|entry| entry.expect("readable").0[0]).collect::<Vec<_>>();
+    let first_bytes = |range| {
+        tables
+            .range(range)
+            .map(|entry| entry.expect("readable").0[0])
+            .collect::<Vec<_>>()
+    };
     assert_eq!(first_bytes((long(), Bound::Unbounded)), [3]);
     assert_eq!(first_bytes((Bound::Unbounded, long())), [1, 2]);
     assert_eq!(first_bytes((long(), long())), [0; 0]);
@@ -62,7 +68,11 @@ fn files_of_other_programs_are_not_damage() {
     fs::create_dir(folder.join("7")).expect("created");
     let tree = Caches::default().open(dir.path()).expect("opened");
     assert!(tree.snapshot().get(&[1]).expect("readable").is_some());
-    assert_eq!(fs::read_dir(folder).expect("listed").count(), 5, "nothing is deleted");
+    assert_eq!(
+        fs::read_dir(folder).expect("listed").count(),
+        5,
+        "nothing is deleted"
+    );
 }
 
 #[test]
@@ -74,18 +84,32 @@ fn the_tables_of_a_failed_change_stay_exactly_while_the_list_on_disk_may_name_th
         drop(fs::remove_file(&blocked));
         fs::create_dir(&blocked).expect("created");
         for _ in 0..3 {
-            assert!(tree.add(u64::MAX, std::iter::once(Ok(([1].into(), 1, None)))).is_err());
-            assert_eq!((tree.tables().len(), files(&tree.table_folder()).len()), (0, files_left));
+            assert!(
+                tree.add(u64::MAX, std::iter::once(Ok(([1].into(), 1, None))))
+                    .is_err()
+            );
+            assert_eq!(
+                (tree.tables().len(), files(&tree.table_folder()).len()),
+                (0, files_left)
+            );
         }
         fs::remove_dir(blocked).expect("removed");
         add(&tree, [[2]], 2, None);
         assert_eq!(files(dir.path()).len(), 3, "a table, a list and `current`");
-        assert_eq!(Caches::default().open(dir.path()).expect("opened").last_sequence(), Some(2));
+        assert_eq!(
+            Caches::default()
+                .open(dir.path())
+                .expect("opened")
+                .last_sequence(),
+            Some(2)
+        );
     }
 }
 
 fn files(path: &Path) -> Vec<(PathBuf, Vec<u8>)> {
-    let Ok(entries) = fs::read_dir(path) else { return vec![(path.into(), fs::read(path).expect("a file"))] };
+    let Ok(entries) = fs::read_dir(path) else {
+        return vec![(path.into(), fs::read(path).expect("a file"))];
+    };
     let mut all = Vec::from_iter(entries.flat_map(|entry| files(&entry.expect("listed").path())));
     all.sort();
     all
@@ -125,14 +149,26 @@ fn read_after(damage: impl Fn(&mut [u8])) -> (usize, u64) {
 
 #[test]
 fn damaged_blocks_lose_only_their_own_keys() {
-    let damage = |bytes: &mut [u8]| [10_000, 200_000, 700_000].into_iter().for_each(|at| bytes[at] ^= 1);
+    let damage = |bytes: &mut [u8]| {
+        [10_000, 200_000, 700_000]
+            .into_iter()
+            .for_each(|at| bytes[at] ^= 1)
+    };
     assert_eq!(read_after(damage), (2 * KEYS_PER_TABLE - 3, 3));
 }
 
 #[test]
 fn a_damaged_index_loses_no_key() {
-    let last_value = |bytes: &[u8]| bytes.windows(64).rposition(|window| window == [7; 64]).expect("a value");
-    assert_eq!(read_after(|bytes| bytes[last_value(bytes) + 300] ^= 1), (2 * KEYS_PER_TABLE, 0));
+    let last_value = |bytes: &[u8]| {
+        bytes
+            .windows(64)
+            .rposition(|window| window == [7; 64])
+            .expect("a value")
+    };
+    assert_eq!(
+        read_after(|bytes| bytes[last_value(bytes) + 300] ^= 1),
+        (2 * KEYS_PER_TABLE, 0)
+    );
 }
 
 #[test]
@@ -142,11 +178,17 @@ fn a_table_that_cannot_be_opened_is_a_gap() {
 
 #[test]
 fn a_truncated_table_keeps_its_first_blocks() {
-    assert_eq!(read_after(|bytes| bytes[45_000..].fill(0)), (KEYS_PER_TABLE + 10, 1));
+    assert_eq!(
+        read_after(|bytes| bytes[45_000..].fill(0)),
+        (KEYS_PER_TABLE + 10, 1)
+    );
 }
 
 fn bytes_of_files(tree: &Tree) -> u64 {
-    tree.tables().iter().map(|table| fs::metadata(table.path()).expect("a table").len()).sum()
+    tree.tables()
+        .iter()
+        .map(|table| fs::metadata(table.path()).expect("a table").len())
+        .sum()
 }
 
 #[test]
@@ -162,7 +204,10 @@ fn the_size_of_a_tree_and_of_its_next_merge_covers_the_files_for_keys_of_any_len
         merge_flushes(&tree).expect("merged");
         let files = bytes_of_files(&tree);
         assert!(files <= expected, "keys of {key_bytes} bytes");
-        assert!((files..files + 8_192).contains(&tree.bytes()), "keys of {key_bytes} bytes");
+        assert!(
+            (files..files + 8_192).contains(&tree.bytes()),
+            "keys of {key_bytes} bytes"
+        );
         assert_eq!(tree.runs().merge_bytes(1 << 20), tree.bytes());
     }
 }
@@ -175,5 +220,9 @@ fn a_merge_does_not_undo_the_compression_of_older_tables() {
     (2..6).for_each(|batch| add(&tree, [[0], [99]], batch, Some(b"v")));
     let expected = tree.runs().merge_bytes(1 << 20);
     merge_flushes(&tree).expect("merged");
-    assert!(bytes_of_files(&tree) <= expected, "{} of {expected} bytes", bytes_of_files(&tree));
+    assert!(
+        bytes_of_files(&tree) <= expected,
+        "{} of {expected} bytes",
+        bytes_of_files(&tree)
+    );
 }

@@ -55,7 +55,9 @@ impl Caches {
 
     /// Opens a tree. Fails if any part of it is missing, so that it is not mistaken for an empty tree.
     pub fn open(&self, path: &Path) -> Result<Tree, EngineError> {
-        let mut files = list::read(path)?.into_iter().map(|listed| table::path(path, listed.number));
+        let mut files = list::read(path)?
+            .into_iter()
+            .map(|listed| table::path(path, listed.number));
         if let Some(file) = files.find(|file| file.try_exists().is_ok_and(|exists| !exists)) {
             return Err(EngineError::damaged(&file, "it is missing"));
         }
@@ -69,21 +71,30 @@ impl Caches {
 
     /// Creates an empty tree, or opens an existing one without checking it.
     pub fn create(&self, path: &Path) -> Result<Tree, EngineError> {
-        let config = Config::new(path, SequenceNumberCounter::default(), SequenceNumberCounter::default())
-            .use_cache(self.cache.clone())
-            .use_descriptor_table(Some(self.files.clone()));
+        let config = Config::new(
+            path,
+            SequenceNumberCounter::default(),
+            SequenceNumberCounter::default(),
+        )
+        .use_cache(self.cache.clone())
+        .use_descriptor_table(Some(self.files.clone()));
         let opened = config.open().map_err(|error| match error {
             lsm_tree::Error::Io(error) if !EngineError::is_io_damage(&error) => error.into(),
-            error => {
-                EngineError::damaged(path, format!("a table is truncated, or its end is damaged ({error:?})"))
-            }
+            error => EngineError::damaged(
+                path,
+                format!("a table is truncated, or its end is damaged ({error:?})"),
+            ),
         });
         let AnyTree::Standard(inner) = opened? else {
-            return Err(EngineError::damaged(path, "it stores values in separate blob files"));
+            return Err(EngineError::damaged(
+                path,
+                "it stores values in separate blob files",
+            ));
         };
         let version = inner.current_version();
-        let levels =
-            version.iter_levels().map(|level| level.iter().map(|run| Run::new(run.to_vec())).collect());
+        let levels = version
+            .iter_levels()
+            .map(|level| level.iter().map(|run| Run::new(run.to_vec())).collect());
         Ok(Tree {
             id: inner.id,
             path: inner.config.path.clone(),
@@ -105,7 +116,9 @@ fn hide_stray_files(folder: &Path) -> Result<(), EngineError> {
             continue;
         }
         let mut names = (1_u32..).map(|number| folder.join(format!("{IGNORED_PREFIX}stray-{number}")));
-        let hidden = names.find(|name| name.symlink_metadata().is_err()).unwrap_or_default();
+        let hidden = names
+            .find(|name| name.symlink_metadata().is_err())
+            .unwrap_or_default();
         let path = entry.path();
         fs::rename(&path, &hidden).map_err(|error| {
             io::Error::other(format!(
@@ -176,7 +189,11 @@ impl Tree {
     ) -> Result<(), EngineError> {
         let mut new = NewTables::new(self, Purpose::Flush, table_bytes)?;
         let tables = new.write(entries)?;
-        if tables.is_empty() { Ok(()) } else { new.install(|runs| runs.add_flush(&tables)) }
+        if tables.is_empty() {
+            Ok(())
+        } else {
+            new.install(|runs| runs.add_flush(&tables))
+        }
     }
 
     /// Like [`add`](Self::add), but appends to the bottom level, so that no merge is needed.
@@ -199,6 +216,10 @@ impl Tree {
             bytes += table::disk_bytes(&table);
             tables.push(table);
         }
-        if tables.is_empty() { Ok(()) } else { new.install(|runs| runs.replace(0, &[], &tables)) }
+        if tables.is_empty() {
+            Ok(())
+        } else {
+            new.install(|runs| runs.replace(0, &[], &tables))
+        }
     }
 }

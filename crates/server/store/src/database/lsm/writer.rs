@@ -37,7 +37,14 @@ impl BlockSizes {
     fn at(key_bytes: usize, next_value_bytes: usize) -> Self {
         let for_keys = |count: usize| (count * key_bytes).max(table::BLOCK_BYTES as usize) as u32;
         let data = for_keys(8);
-        Self { data: if next_value_bytes > 2 * data as usize { 0 } else { data }, index: for_keys(16) }
+        Self {
+            data: if next_value_bytes > 2 * data as usize {
+                0
+            } else {
+                data
+            },
+            index: for_keys(16),
+        }
     }
 }
 
@@ -54,7 +61,13 @@ pub struct NewTables<'a> {
 impl<'a> NewTables<'a> {
     pub fn new(tree: &'a Tree, purpose: Purpose, table_bytes: u64) -> Result<Self, EngineError> {
         tree.settle_list()?;
-        Ok(Self { tree, purpose, table_bytes, pacer: Pacer::new(&tree.caches.slack), files: Vec::new() })
+        Ok(Self {
+            tree,
+            purpose,
+            table_bytes,
+            pacer: Pacer::new(&tree.caches.slack),
+            files: Vec::new(),
+        })
     }
 
     /// Durably writes `entries`, which must be sorted by key and have each key once.
@@ -100,11 +113,17 @@ impl<'a> NewTables<'a> {
             let key_bytes = version.key.user_key.len();
             let value_bytes = version.value.len();
             self.pacer.before_entry(key_bytes + value_bytes, &file)?;
-            let next_bytes = if let Some(Ok((_, _, Some(value)))) = entries.peek() { value.len() } else { 0 };
+            let next_bytes = if let Some(Ok((_, _, Some(value)))) = entries.peek() {
+                value.len()
+            } else {
+                0
+            };
             let wanted = BlockSizes::at(key_bytes, next_bytes);
             if wanted != sizes {
                 sizes = wanted;
-                writer = writer.use_data_block_size(sizes.data).use_meta_partition_size(sizes.index);
+                writer = writer
+                    .use_data_block_size(sizes.data)
+                    .use_meta_partition_size(sizes.index);
             }
             writer.write(version)?;
             entry_bytes += (key_bytes + value_bytes) as u64;
@@ -119,7 +138,16 @@ impl<'a> NewTables<'a> {
         let (_, checksum) = writer.finish()?.expect("the table has an entry");
         let cache = self.tree.caches.cache.clone();
         let descriptors = Some(self.tree.caches.files.clone());
-        Ok(Table::recover(path, checksum, 0, self.tree.id, cache, descriptors, false, false)?)
+        Ok(Table::recover(
+            path,
+            checksum,
+            0,
+            self.tree.id,
+            cache,
+            descriptors,
+            false,
+            false,
+        )?)
     }
 }
 
@@ -134,8 +162,9 @@ impl Purpose {
     /// Creates a table whose index and filter are divided into small blocks. The cache rejects large ones,
     /// and every lookup would reread them.
     fn writer(self, path: &Path, number: u64) -> lsm_tree::Result<Writer> {
-        let writer =
-            Writer::new(path.to_owned(), number, 0)?.use_partitioned_index().use_partitioned_filter();
+        let writer = Writer::new(path.to_owned(), number, 0)?
+            .use_partitioned_index()
+            .use_partitioned_filter();
         Ok(match self {
             Self::Flush => writer
                 .use_data_block_restart_interval(10)

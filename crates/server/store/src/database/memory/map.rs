@@ -57,7 +57,11 @@ impl<V> Default for Map<V> {
 
 impl<V> Map<V> {
     pub fn with_capacity(keys: usize) -> Self {
-        Self { entries: IndexMap::with_capacity(keys), lowest: u64::MAX, order: Mutex::default() }
+        Self {
+            entries: IndexMap::with_capacity(keys),
+            lowest: u64::MAX,
+            order: Mutex::default(),
+        }
     }
 
     pub fn len(&self) -> usize {
@@ -113,17 +117,25 @@ impl<V> Map<V> {
     pub fn range<T>(&self, range: &KeyRange, count: usize, pick: impl Fn(&Slice, &V) -> Option<T>) -> Vec<T> {
         let bound = |bound: &Bound<Vec<u8>>| bound.as_ref().map(|key| sort_key(Slice::from(key)));
         let order = lock(&self.order);
-        let entries =
-            order.sorted.range((bound(&range.0), bound(&range.1))).map(|(_, index)| self.at(*index));
-        entries.filter_map(|(key, value)| pick(key, value)).take(count).collect()
+        let entries = order
+            .sorted
+            .range((bound(&range.0), bound(&range.1)))
+            .map(|(_, index)| self.at(*index));
+        entries
+            .filter_map(|(key, value)| pick(key, value))
+            .take(count)
+            .collect()
     }
 
     /// Returns all entries in key order.
     pub fn sorted(&self) -> impl Iterator<Item = (&Slice, &V)> {
         // The keys of one index share a prefix, which is useless for comparing them.
         let shared = self.shared_prefix_bytes();
-        let mut entries: Vec<_> =
-            self.entries.iter().map(|(key, value)| ((first_bytes(&key[shared..]), key), value)).collect();
+        let mut entries: Vec<_> = self
+            .entries
+            .iter()
+            .map(|(key, value)| ((first_bytes(&key[shared..]), key), value))
+            .collect();
         let mut turns = Turns::default();
         let mut comparisons = 0_usize;
         entries.sort_unstable_by(|(one, _), (other, _)| {
@@ -137,16 +149,28 @@ impl<V> Map<V> {
     }
 
     fn shared_prefix_bytes(&self) -> usize {
-        let Some((first, _)) = self.entries.first() else { return 0 };
+        let Some((first, _)) = self.entries.first() else {
+            return 0;
+        };
         let shared_with = |bytes: usize, key: &Slice| {
-            first[..bytes].iter().zip(key.iter()).take_while(|(one, other)| one == other).count()
+            first[..bytes]
+                .iter()
+                .zip(key.iter())
+                .take_while(|(one, other)| one == other)
+                .count()
         };
         self.entries.keys().fold(first.len(), shared_with)
     }
 
     /// Returns the entries in insertion order.
     pub fn into_entries(self) -> impl Iterator<Item = (Slice, V)> {
-        yielding(self.order.into_inner().unwrap_or_else(PoisonError::into_inner).sorted).for_each(drop);
+        yielding(
+            self.order
+                .into_inner()
+                .unwrap_or_else(PoisonError::into_inner)
+                .sorted,
+        )
+        .for_each(drop);
         self.entries.into_iter()
     }
 

@@ -27,7 +27,12 @@ impl Additions {
             Bound::Excluded(key) => Some(key.clone()),
             Bound::Unbounded => None,
         };
-        Self { start, end, keys: BTreeSet::new(), bytes: 0 }
+        Self {
+            start,
+            end,
+            keys: BTreeSet::new(),
+            bytes: 0,
+        }
     }
 
     pub fn note(&mut self, key: &[u8]) {
@@ -45,11 +50,16 @@ impl Additions {
 
     /// Returns `end`, or the end of the range if that is earlier.
     pub fn limit(&self, end: Vec<u8>) -> Vec<u8> {
-        self.end.as_ref().filter(|own| **own < end).cloned().unwrap_or(end)
+        self.end
+            .as_ref()
+            .filter(|own| **own < end)
+            .cloned()
+            .unwrap_or(end)
     }
 
     /// Returns the keys in `start..end`.
     pub fn within(&self, start: &[u8], end: &[u8]) -> impl Iterator<Item = &Vec<u8>> {
-        self.keys.range::<[u8], _>((Bound::Included(start), Bound::Excluded(end)))
+        self.keys
+            .range::<[u8], _>((Bound::Included(start), Bound::Excluded(end)))
     }
 }

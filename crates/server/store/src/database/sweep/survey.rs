@@ -49,7 +49,11 @@ struct Samples {
 
 impl Survey {
     pub fn note(&self, changes: &[Change]) {
-        let Backlog { samples, removals, additions } = &mut *lock(&self.backlog);
+        let Backlog {
+            samples,
+            removals,
+            additions,
+        } = &mut *lock(&self.backlog);
         for Change { key, value, .. } in changes.iter().filter(|change| change.keyspace == Keyspace::Index) {
             if value.is_some() {
                 *additions += 1;
@@ -76,15 +80,20 @@ impl DatabaseState {
         let Survey { backlog, round } = &self.sweeps.survey;
         let _round = lock(round);
         let samples = lock(backlog).samples.replace(Samples::default());
-        let Some(samples) = samples else { return self.survey_from(Vec::new(), u64::MAX).map(drop) };
-        let starts: BTreeSet<Vec<u8>> =
-            yielding(samples.keys).flat_map(|key| self.starts_near(key)).collect();
+        let Some(samples) = samples else {
+            return self.survey_from(Vec::new(), u64::MAX).map(drop);
+        };
+        let starts: BTreeSet<Vec<u8>> = yielding(samples.keys)
+            .flat_map(|key| self.starts_near(key))
+            .collect();
         let mut reached = Vec::new();
         for key in starts {
             if key > reached {
                 // Keys may be removed in any order, so the survey continues past the sample's run, where
                 // earlier removals may have formed runs by now.
-                let Some(last) = self.survey_from(key, PERIOD)? else { break };
+                let Some(last) = self.survey_from(key, PERIOD)? else {
+                    break;
+                };
                 reached = last;
             }
         }
@@ -112,10 +121,15 @@ impl DatabaseState {
     /// `None` if the index has ended or the database is closing.
     fn survey_from(&self, mut from: Vec<u8>, mut entries: u64) -> Result<Option<Vec<u8>>, EngineError> {
         while !self.is_closing() {
-            let mut sweep =
-                self.sweep(Keyspace::Index, (Bound::Included(from.clone()), Bound::Unbounded), Filter::NONE);
+            let mut sweep = self.sweep(
+                Keyspace::Index,
+                (Bound::Included(from.clone()), Bound::Unbounded),
+                Filter::NONE,
+            );
             for step in yielding(1..=STEPS_MAX) {
-                let Some((key, value)) = sweep.step()? else { return Ok(None) };
+                let Some((key, value)) = sweep.step()? else {
+                    return Ok(None);
+                };
                 entries -= u64::from(value.is_some());
                 if entries == 0 {
                     return Ok(Some(key.to_vec()));

@@ -124,9 +124,17 @@ fn range((one, other): Ends) -> Range<u32> {
 fn filter(is_strict: bool, now: u8) -> Filter {
     let now = WallTime(now.into());
     if is_strict {
-        Filter { layer: Layer::Strict, expiry: |value| Expiry(WallTime((value[0] / 2).into())), now }
+        Filter {
+            layer: Layer::Strict,
+            expiry: |value| Expiry(WallTime((value[0] / 2).into())),
+            now,
+        }
     } else {
-        Filter { layer: Layer::Base, expiry: |value| Expiry(WallTime(value[0].into())), now }
+        Filter {
+            layer: Layer::Base,
+            expiry: |value| Expiry(WallTime(value[0].into())),
+            now,
+        }
     }
 }
 

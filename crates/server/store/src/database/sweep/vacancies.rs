@@ -29,12 +29,16 @@ pub struct Vacancies {
 impl Vacancies {
     /// Returns the vacancy that contains `key`.
     pub fn around(&self, key: &[u8]) -> Option<&Vacancy> {
-        self.last_until(key).map(|(_, last)| last).filter(|last| *key < *last.end)
+        self.last_until(key)
+            .map(|(_, last)| last)
+            .filter(|last| *key < *last.end)
     }
 
     /// Returns the last vacancy that starts at or before `key`, with its first key.
     pub fn last_until(&self, key: &[u8]) -> Option<(&Vec<u8>, &Vacancy)> {
-        self.by_start.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back()
+        self.by_start
+            .range::<[u8], _>((Bound::Unbounded, Bound::Included(key)))
+            .next_back()
     }
 
     /// Adds `vacancy`, joining it with those it overlaps. Any that are not valid at `now`, because the clock
@@ -55,8 +59,12 @@ impl Vacancies {
 
     /// Removes `key` from its vacancy, splitting the vacancy in two.
     pub fn divide(&mut self, key: &[u8]) {
-        let mut earlier = self.by_start.range_mut::<[u8], _>((Bound::Unbounded, Bound::Included(key)));
-        let Some((start, before)) = earlier.next_back().filter(|(_, last)| *key < *last.end) else { return };
+        let mut earlier = self
+            .by_start
+            .range_mut::<[u8], _>((Bound::Unbounded, Bound::Included(key)));
+        let Some((start, before)) = earlier.next_back().filter(|(_, last)| *key < *last.end) else {
+            return;
+        };
         let end = mem::replace(&mut before.end, key.to_vec());
         self.bytes = self.bytes + key.len() - end.len();
         let mut behind = Vacancy { end, ..*before };
@@ -71,7 +79,9 @@ impl Vacancies {
 
     /// Removes the last vacancy that overlaps the range from `start` to `end`.
     fn take_overlap(&mut self, start: &[u8], end: &[u8]) -> Option<(Vec<u8>, Vacancy)> {
-        let mut earlier = self.by_start.range::<[u8], _>((Bound::Unbounded, Bound::Excluded(end)));
+        let mut earlier = self
+            .by_start
+            .range::<[u8], _>((Bound::Unbounded, Bound::Excluded(end)));
         let (found, _) = earlier.next_back().filter(|(_, last)| *start < *last.end)?;
         self.remove(&found.clone())
     }
@@ -93,8 +103,12 @@ impl Vacancies {
     }
 
     fn forget_lighter_half(&mut self) {
-        let mut ranks: Vec<(u64, usize)> =
-            self.by_start.values().map(|vacancy| vacancy.weight).zip(0..).collect();
+        let mut ranks: Vec<(u64, usize)> = self
+            .by_start
+            .values()
+            .map(|vacancy| vacancy.weight)
+            .zip(0..)
+            .collect();
         let (_, &mut median, _) = ranks.select_nth_unstable((self.by_start.len() - 1) / 2);
         let mut index = 0;
         self.by_start.retain(|start, vacancy| {
@@ -134,7 +148,11 @@ mod tests {
         for (start, weight) in [(1, 1_000), (3, 1_000_000)] {
             vacancies.add(
                 vec![start],
-                Vacancy { end: vec![start + 1], since: WallTime(0), weight },
+                Vacancy {
+                    end: vec![start + 1],
+                    since: WallTime(0),
+                    weight,
+                },
                 WallTime(0),
             );
         }
@@ -146,7 +164,11 @@ mod tests {
         }
         assert_eq!(
             vacancies.bytes,
-            vacancies.by_start.iter().map(|(start, vacancy)| vacancy.bytes(start)).sum::<usize>()
+            vacancies
+                .by_start
+                .iter()
+                .map(|(start, vacancy)| vacancy.bytes(start))
+                .sum::<usize>()
         );
         assert!(vacancies.around(&[1, 5]).is_some());
     }

@@ -21,7 +21,10 @@ const FEW: u64 = 2_000;
 
 /// Opens a store in which a value is its own term in the index `f`.
 fn open(dir: &Path) -> OpenedStore {
-    let indexing = Indexing { version: 1, indexer: |value| vec![("f".into(), value.clone())] };
+    let indexing = Indexing {
+        version: 1,
+        indexer: |value| vec![("f".into(), value.clone())],
+    };
     let opened = Store::open_indexed(dir, &identity(), indexing).expect("the store opens");
     opened.engine.create_trees(1);
     opened
@@ -36,7 +39,10 @@ fn version(n: u64, term: &str) -> Version {
 }
 
 fn record(versions: &[Version]) -> Record {
-    Record { siblings: Siblings::from_versions(versions.to_vec()), ..Record::default() }
+    Record {
+        siblings: Siblings::from_versions(versions.to_vec()),
+        ..Record::default()
+    }
 }
 
 fn live(n: u64) -> Record {
@@ -51,29 +57,57 @@ fn write(engine: &Engine, numbers: Range<u64>, entry: impl Fn(u64) -> (Key, Opti
 
 /// Returns the queries for the keys of the bucket `queue`, and for its term `a`.
 fn queries() -> [Query; 2] {
-    let bucket = Bucket { bucket_type: b"default".to_vec(), name: b"queue".to_vec() };
-    let span = Span { from: "a".into(), to: Some("a".into()) };
+    let bucket = Bucket {
+        bucket_type: b"default".to_vec(),
+        name: b"queue".to_vec(),
+    };
+    let span = Span {
+        from: "a".into(),
+        to: Some("a".into()),
+    };
     [
-        Query::Keys { bucket: bucket.clone(), span: Span::default() },
-        Query::Index { bucket, field: "f".into(), span },
+        Query::Keys {
+            bucket: bucket.clone(),
+            span: Span::default(),
+        },
+        Query::Index {
+            bucket,
+            field: "f".into(),
+            span,
+        },
     ]
 }
 
 fn buckets() -> Query {
-    Query::Buckets { bucket_type: "default".into() }
+    Query::Buckets {
+        bucket_type: "default".into(),
+    }
 }
 
 fn scan(query: Query) -> Scan {
-    Scan { now: NOW, ..Scan::new(query, [Partition(0)].into(), None, 10) }
+    Scan {
+        now: NOW,
+        ..Scan::new(query, [Partition(0)].into(), None, 10)
+    }
 }
 
 /// Returns the names in a page, and the number of entries that were read for it.
 fn page(engine: &Engine, scan: &Scan) -> (Vec<Bytes>, u64) {
-    with_steps(|| engine.scan(scan).expect("readable").entries.into_iter().map(|entry| entry.key).collect())
+    with_steps(|| {
+        engine
+            .scan(scan)
+            .expect("readable")
+            .entries
+            .into_iter()
+            .map(|entry| entry.key)
+            .collect()
+    })
 }
 
 fn names(numbers: Range<u64>) -> Vec<Bytes> {
-    numbers.map(|n| Bytes::copy_from_slice(key("queue", n).key())).collect()
+    numbers
+        .map(|n| Bytes::copy_from_slice(key("queue", n).key()))
+        .collect()
 }
 
 #[track_caller]
@@ -95,32 +129,46 @@ fn check_pages_behind(one_value: &OneValueBuckets, end: impl Fn(u64) -> Option<R
     let [keys, terms] = queries();
     let rest = names(FEW..FEW + PAGE);
     for (query, expected) in [(keys, &rest), (terms, &rest), (buckets(), &vec!["queue".into()])] {
-        let scan = Scan { one_value: one_value.clone(), ..scan(query) };
+        let scan = Scan {
+            one_value: one_value.clone(),
+            ..scan(query)
+        };
         assert_eq!(page(engine, &scan).0, *expected);
         assert_is_cheap(engine, &scan, expected);
     }
 }
 
 fn tombstone(n: u64) -> Version {
-    Version { value: Value::Tombstone, written_at: WallTime(5), ..version(n, "") }
+    Version {
+        value: Value::Tombstone,
+        written_at: WallTime(5),
+        ..version(n, "")
+    }
 }
 
 fn expired(n: u64) -> Record {
-    record(&[Version { expiry: Expiry(WallTime(1 + n % NOW.0)), ..version(n, "a") }])
+    record(&[Version {
+        expiry: Expiry(WallTime(1 + n % NOW.0)),
+        ..version(n, "a")
+    }])
 }
 
 #[test]
 fn pages_jump_over_tombstones_and_over_reaped_and_expired_keys() {
     for one_value in [OneValueBuckets::NONE, OneValueBuckets::ALL] {
         check_pages_behind(&one_value, |n| {
-            [None, Some(record(&[tombstone(n)])), Some(expired(n))].into_iter().nth((n / 100 % 3) as usize)?
+            [None, Some(record(&[tombstone(n)])), Some(expired(n))]
+                .into_iter()
+                .nth((n / 100 % 3) as usize)?
         });
     }
 }
 
 #[test]
 fn pages_jump_over_the_values_that_a_one_value_bucket_hides() {
-    check_pages_behind(&OneValueBuckets::ALL, |n| Some(record(&[version(n, "a"), tombstone(FEW + n)])));
+    check_pages_behind(&OneValueBuckets::ALL, |n| {
+        Some(record(&[version(n, "a"), tombstone(FEW + n)]))
+    });
 }
 
 #[test]
@@ -129,10 +177,15 @@ fn a_page_finds_expired_keys_again_when_the_clock_has_gone_backwards() {
     let opened = open(dir.path());
     let engine = &opened.engine;
     write(engine, 0..FEW, |n| (key("queue", n), Some(live(n))));
-    write(engine, 0..FEW, |n| (key("queue", n), (n == 999).then(|| expired(n))));
+    write(engine, 0..FEW, |n| {
+        (key("queue", n), (n == 999).then(|| expired(n)))
+    });
     let [keys, _] = queries();
     assert_eq!(page(engine, &scan(keys.clone())).0, names(0..0));
-    let earlier = Scan { now: WallTime(7), ..scan(keys) };
+    let earlier = Scan {
+        now: WallTime(7),
+        ..scan(keys)
+    };
     assert_eq!(page(engine, &earlier).0, names(999..1_000));
     assert_is_cheap(engine, &earlier, &names(999..1_000));
 }
@@ -142,8 +195,12 @@ fn a_list_of_buckets_jumps_over_those_that_are_gone() {
     let dir = directory();
     let opened = open(dir.path());
     let engine = &opened.engine;
-    write(engine, 0..FEW + 1, |n| (key(&format!("{n:04}"), n), Some(live(n))));
-    write(engine, 0..FEW, |n| (key(&format!("{n:04}"), n), (n % 2 == 0).then(|| expired(n))));
+    write(engine, 0..FEW + 1, |n| {
+        (key(&format!("{n:04}"), n), Some(live(n)))
+    });
+    write(engine, 0..FEW, |n| {
+        (key(&format!("{n:04}"), n), (n % 2 == 0).then(|| expired(n)))
+    });
     page(engine, &scan(buckets()));
     assert_is_cheap(engine, &scan(buckets()), &[FEW.to_string().into()]);
 }
@@ -153,10 +210,21 @@ fn a_range_query_jumps_over_the_earlier_terms_of_a_key() {
     let dir = directory();
     let opened = open(dir.path());
     let engine = &opened.engine;
-    let [_, Query::Index { bucket, field, .. }] = queries() else { unreachable!() };
-    let scan = scan(Query::Index { bucket, field, span: Span::default() });
+    let [_, Query::Index { bucket, field, .. }] = queries() else {
+        unreachable!()
+    };
+    let scan = scan(Query::Index {
+        bucket,
+        field,
+        span: Span::default(),
+    });
     for round in 0..200 {
-        write(engine, 0..PAGE, |n| (key("queue", n), Some(record(&[version(n, &format!("{round:03}"))]))));
+        write(engine, 0..PAGE, |n| {
+            (
+                key("queue", n),
+                Some(record(&[version(n, &format!("{round:03}"))])),
+            )
+        });
         assert_is_cheap(engine, &scan, &names(0..PAGE));
     }
 }
@@ -183,9 +251,13 @@ fn the_first_pages_after_a_start_are_cheap() {
     let dir = directory();
     let opened = open(dir.path());
     write(&opened.engine, 0..FEW, |n| (key("other", n), Some(live(n))));
-    write(&opened.engine, 0..FEW + PAGE, |n| (key("queue", n), Some(live(n))));
+    write(&opened.engine, 0..FEW + PAGE, |n| {
+        (key("queue", n), Some(live(n)))
+    });
     opened.engine.db.flush();
-    write(&opened.engine, 0..FEW, |n| (key("queue", n), Some(record(&[tombstone(n)]))));
+    write(&opened.engine, 0..FEW, |n| {
+        (key("queue", n), Some(record(&[tombstone(n)])))
+    });
     drop(opened);
 
     let opened = open(dir.path());
@@ -207,7 +279,9 @@ fn check_first_pages_after_deletes(kept: u64, count: u64, burst: u64, order: imp
     let end = kept + count;
     write(engine, 0..end + PAGE, |n| (key("queue", n), Some(live(n))));
     for first in (0..count).step_by(burst.try_into().expect("the number fits")) {
-        write(engine, first..first + burst, |n| (key("queue", kept + order(n)), None));
+        write(engine, first..first + burst, |n| {
+            (key("queue", kept + order(n)), None)
+        });
         engine.db.survey();
     }
     for query in queries() {

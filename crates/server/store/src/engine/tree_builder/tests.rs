@@ -17,13 +17,20 @@ type Commit = (u8, Option<u8>, u8);
 fn commit_all(engine: &Engine, commits: &[Commit], mut before_each: impl FnMut(usize)) {
     for (name, now, steps) in commits {
         before_each((steps % 6).into());
-        commit(engine, &key((name % 16).into()), now.map(|now| record(now.into())).as_ref());
+        commit(
+            engine,
+            &key((name % 16).into()),
+            now.map(|now| record(now.into())).as_ref(),
+        );
     }
 }
 
 /// Returns the hashes of the upper two levels of all trees.
 fn hashes(engine: &Engine) -> Vec<Vec<TreeHash>> {
-    let nodes: Vec<TreeNode> = [TreeNode::ROOT].into_iter().chain(TreeNode::ROOT.children()).collect();
+    let nodes: Vec<TreeNode> = [TreeNode::ROOT]
+        .into_iter()
+        .chain(TreeNode::ROOT.children())
+        .collect();
     (0..PARTITIONS)
         .map(|partition| engine.tree_hashes(Partition(partition), &nodes).expect("built"))
         .collect()
@@ -123,7 +130,12 @@ fn existing_records_are_found_during_and_after_filling_the_token_filter() {
     drop(opened);
     let engine = open(dir.path()).engine;
     engine.create_trees(PARTITIONS);
-    let is_found = |n| matches!(engine.db.get(Keyspace::Records, &encode_key(&key(n))), Ok(Some(_)));
+    let is_found = |n| {
+        matches!(
+            engine.db.get(Keyspace::Records, &encode_key(&key(n))),
+            Ok(Some(_))
+        )
+    };
     let mut builder = TreeBuilder::default();
     while builder.step(&engine, 1).expect("readable") {
         assert!((0..20).all(is_found));

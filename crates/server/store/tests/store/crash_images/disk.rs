@@ -22,7 +22,10 @@ impl Node {
     }
 }
 
-const ROOT: Node = Node { number: 0, is_folder: true };
+const ROOT: Node = Node {
+    number: 0,
+    is_folder: true,
+};
 
 #[derive(Clone, Debug)]
 pub enum Change {
@@ -78,26 +81,32 @@ impl Disk {
             let entry = entry.expect("an entry");
             let is_folder = entry.path().is_dir();
             let node = self.new_node(is_folder);
-            self.names.insert((folder, entry.file_name().to_string_lossy().into_owned()), node);
+            self.names
+                .insert((folder, entry.file_name().to_string_lossy().into_owned()), node);
             if is_folder {
                 self.add(&entry.path(), node);
             } else {
-                self.contents.insert(node, fs::read(entry.path()).expect("a file"));
+                self.contents
+                    .insert(node, fs::read(entry.path()).expect("a file"));
             }
         }
     }
 
     pub fn new_node(&mut self, is_folder: bool) -> Node {
         self.nodes += 1;
-        Node { number: self.nodes, is_folder }
+        Node {
+            number: self.nodes,
+            is_folder,
+        }
     }
 
     /// Looks up `path`, which is relative to the root.
     pub fn find(&self, path: &Path) -> Option<Node> {
         path.components().try_fold(ROOT, |folder, name| match name {
-            Component::Normal(name) => {
-                self.names.get(&(folder, name.to_string_lossy().into_owned())).copied()
-            }
+            Component::Normal(name) => self
+                .names
+                .get(&(folder, name.to_string_lossy().into_owned()))
+                .copied(),
             _ => None,
         })
     }
@@ -110,7 +119,11 @@ impl Disk {
                 content[*at..at + bytes.len()].copy_from_slice(bytes);
             }
             Change::Resize { file, bytes } => self.contents.entry(*file).or_default().resize(*bytes, 0),
-            Change::Name { of, name, node: Some(node) } => {
+            Change::Name {
+                of,
+                name,
+                node: Some(node),
+            } => {
                 self.names.insert((*of, name.clone()), *node);
             }
             Change::Name { of, name, node: None } => {
@@ -141,7 +154,8 @@ impl Disk {
 
     fn entries(&self, folder: Node) -> impl Iterator<Item = (&String, &Node)> {
         let all = self.names.range((folder, String::new())..);
-        all.take_while(move |((of, _), _)| *of == folder).map(|((_, name), node)| (name, node))
+        all.take_while(move |((of, _), _)| *of == folder)
+            .map(|((_, name), node)| (name, node))
     }
 
     fn content(&self, file: Node) -> &[u8] {
@@ -191,7 +205,12 @@ pub fn surviving_changes(mut changes: Vec<Change>, mut draw: impl FnMut(usize) -
                 bytes.fill(0);
             }
         }),
-        _ => changes = changes.into_iter().flat_map(|change| surviving_sectors(change, &mut draw)).collect(),
+        _ => {
+            changes = changes
+                .into_iter()
+                .flat_map(|change| surviving_sectors(change, &mut draw))
+                .collect()
+        }
     }
     changes
 }
@@ -209,7 +228,13 @@ fn surviving_sectors(change: Change, draw: &mut impl FnMut(usize) -> usize) -> V
         (1, Change::Write { file, at, bytes }) => {
             let sectors = (at..).step_by(SECTOR).zip(bytes.chunks(SECTOR));
             let surviving = sectors.filter(|_| draw(2) == 0);
-            surviving.map(|(at, bytes)| Change::Write { file, at, bytes: bytes.to_vec() }).collect()
+            surviving
+                .map(|(at, bytes)| Change::Write {
+                    file,
+                    at,
+                    bytes: bytes.to_vec(),
+                })
+                .collect()
         }
         _ => Vec::new(),
     }

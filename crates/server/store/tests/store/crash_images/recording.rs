@@ -55,7 +55,12 @@ impl Recording {
     /// reported about the directory earlier. `faults` makes system calls fail, in strace syntax.
     pub fn of(dir: &Path, promises: Promises, last: u64, faults: Option<&str>) -> Self {
         let before = Disk::read(dir);
-        let mut recording = Self { now: before.clone(), before, events: Vec::new(), promises };
+        let mut recording = Self {
+            now: before.clone(),
+            before,
+            events: Vec::new(),
+            promises,
+        };
         recording.run(dir, last, faults);
         recording
     }
@@ -75,11 +80,20 @@ impl Recording {
         let log = NamedTempFile::new().expect("a file");
         let tracer = ["strace", "-f", "-y", "-xx", "-s", "100000000", "-e", CALLS, "-o"].map(AsRef::as_ref);
         let faults = faults.map(|faults| ["-e".as_ref(), faults.as_ref()]);
-        let tracer =
-            [&tracer[..], &[log.path().as_os_str()], faults.as_ref().map_or(&[][..], |args| &args[..])]
-                .concat();
-        let ended = program(dir, &tracer, last).stdout(Stdio::null()).stderr(Stdio::null()).status();
-        assert!(ended.expect("strace").success(), "the program does not exit early");
+        let tracer = [
+            &tracer[..],
+            &[log.path().as_os_str()],
+            faults.as_ref().map_or(&[][..], |args| &args[..]),
+        ]
+        .concat();
+        let ended = program(dir, &tracer, last)
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .status();
+        assert!(
+            ended.expect("strace").success(),
+            "the program does not exit early"
+        );
         let text = fs::read_to_string(log.path()).expect("text");
         let mut reader = Reader {
             dir: dir.to_owned(),
@@ -135,9 +149,15 @@ impl Recording {
             })
         };
         let mut disk = self.before.clone();
-        changes().filter(|(_, is_durable)| *is_durable).for_each(|(change, _)| disk.apply(change));
-        let unsynced = changes().filter(|(_, is_durable)| !is_durable).map(|(change, _)| change.clone());
-        surviving_changes(unsynced.collect(), draw).iter().for_each(|change| disk.apply(change));
+        changes()
+            .filter(|(_, is_durable)| *is_durable)
+            .for_each(|(change, _)| disk.apply(change));
+        let unsynced = changes()
+            .filter(|(_, is_durable)| !is_durable)
+            .map(|(change, _)| change.clone());
+        surviving_changes(unsynced.collect(), draw)
+            .iter()
+            .for_each(|change| disk.apply(change));
         Image { disk, promises }
     }
 }
@@ -156,9 +176,13 @@ impl Reader {
         let (thread, call) = line.split_once(' ').expect("a thread and its call");
         let call = call.trim_start();
         if let Some(begun) = call.strip_suffix(" <unfinished ...>") {
-            self.unfinished.insert(thread.to_owned(), (begun.to_owned(), self.events.len()));
+            self.unfinished
+                .insert(thread.to_owned(), (begun.to_owned(), self.events.len()));
         } else if call.starts_with("<... ") {
-            let (begun, before) = self.unfinished.remove(thread).expect("a resumed call has begun earlier");
+            let (begun, before) = self
+                .unfinished
+                .remove(thread)
+                .expect("a resumed call has begun earlier");
             let (_, rest) = call.split_once(" resumed>").expect("resumed");
             self.call(&format!("{begun}{rest}"), before);
         } else {
@@ -181,11 +205,15 @@ impl Reader {
             return;
         }
         let (arguments, _) = rest.rsplit_once(" = ").expect("a result");
-        let arguments = arguments.trim_end().strip_suffix(')').expect("the end of the arguments");
+        let arguments = arguments
+            .trim_end()
+            .strip_suffix(')')
+            .expect("the end of the arguments");
         let arguments: Vec<&str> = arguments.split(", ").collect();
         if name.starts_with("write") && arguments[0].starts_with("1<") {
             let said = String::from_utf8_lossy(&bytes(arguments[1])).into_owned();
-            self.events.extend(said.lines().map(|line| Event::Printed(line.to_owned())));
+            self.events
+                .extend(said.lines().map(|line| Event::Printed(line.to_owned())));
             return;
         }
         match name {
@@ -201,10 +229,18 @@ impl Reader {
 
     /// Processes a call whose first argument is an open file, in the form `5</its/path>`.
     fn call_on_open_file(&mut self, name: &str, arguments: &[&str], result: &str, before: usize) {
-        let Some((descriptor, path)) = parse_open_file(arguments[0]) else { return };
-        let Some(node) = self.relative_path(&path).map(|path| self.now.find(&path)) else { return };
+        let Some((descriptor, path)) = parse_open_file(arguments[0]) else {
+            return;
+        };
+        let Some(node) = self.relative_path(&path).map(|path| self.now.find(&path)) else {
+            return;
+        };
         let Some(node) = node else {
-            assert!(path.to_string_lossy().ends_with("(deleted)"), "{name} of {}", path.display());
+            assert!(
+                path.to_string_lossy().ends_with("(deleted)"),
+                "{name} of {}",
+                path.display()
+            );
             return;
         };
         let number = |text: &str| text.parse::<usize>().expect("a number");
@@ -212,7 +248,11 @@ impl Reader {
             "lseek" => drop(self.positions.insert(descriptor, number(result))),
             "write" => self.write(descriptor, node, bytes(arguments[1])[..number(result)].to_vec()),
             "copy_file_range" => {
-                assert_eq!([arguments[1], arguments[3]], ["NULL"; 2], "a copy uses the files' own positions");
+                assert_eq!(
+                    [arguments[1], arguments[3]],
+                    ["NULL"; 2],
+                    "a copy uses the files' own positions"
+                );
                 let at = self.advance(descriptor, number(result));
                 let content = self.now.contents[&node][at..][..number(result)].to_vec();
                 let (descriptor, path) = parse_open_file(arguments[2]).expect("an open file");
@@ -221,9 +261,16 @@ impl Reader {
             }
             "pwrite64" => {
                 let content = bytes(arguments[1])[..number(result)].to_vec();
-                self.change(Change::Write { file: node, at: number(arguments[3]), bytes: content });
+                self.change(Change::Write {
+                    file: node,
+                    at: number(arguments[3]),
+                    bytes: content,
+                });
             }
-            "ftruncate" => self.change(Change::Resize { file: node, bytes: number(arguments[1]) }),
+            "ftruncate" => self.change(Change::Resize {
+                file: node,
+                bytes: number(arguments[1]),
+            }),
             "fsync" | "fdatasync" => self.events.push(Event::Synced(node, before)),
             _ => panic!("{name} of {} is not supported", path.display()),
         }
@@ -243,10 +290,15 @@ impl Reader {
     /// Records a failed sync of a file. A failed directory sync can simply be retried, because its changes
     /// are in the file system's journal.
     fn sync_failed(&mut self, arguments: &str, before: usize) {
-        let Some((file, _)) = arguments.split_once(')') else { return };
+        let Some((file, _)) = arguments.split_once(')') else {
+            return;
+        };
         let path = parse_open_file(file).and_then(|(_, path)| self.relative_path(&path));
-        let node = path.and_then(|path| self.now.find(&path)).filter(|node| !node.is_folder());
-        self.events.extend(node.map(|node| Event::SyncFailed(node, before)));
+        let node = path
+            .and_then(|path| self.now.find(&path))
+            .filter(|node| !node.is_folder());
+        self.events
+            .extend(node.map(|node| Event::SyncFailed(node, before)));
     }
 
     fn change(&mut self, change: Change) {
@@ -265,7 +317,9 @@ impl Reader {
     }
 
     fn open(&mut self, arguments: &[&str], result: &str) {
-        let Some(place) = self.parent_and_name(arguments[1]) else { return };
+        let Some(place) = self.parent_and_name(arguments[1]) else {
+            return;
+        };
         let flags = arguments[2];
         let (descriptor, _) = parse_open_file(result).expect("an open file");
         assert!(!flags.contains("O_APPEND"), "the offset of an append is unknown");
@@ -274,27 +328,43 @@ impl Reader {
             Some(&file) if flags.contains("O_TRUNC") => self.change(Change::Resize { file, bytes: 0 }),
             None if flags.contains("O_CREAT") => {
                 let node = self.now.new_node(false);
-                self.change(Change::Name { of: place.0, name: place.1, node: Some(node) });
+                self.change(Change::Name {
+                    of: place.0,
+                    name: place.1,
+                    node: Some(node),
+                });
             }
             _ => {}
         }
     }
 
     fn make_folder(&mut self, path: &str) {
-        let Some((of, name)) = self.parent_and_name(path) else { return };
+        let Some((of, name)) = self.parent_and_name(path) else {
+            return;
+        };
         let node = self.now.new_node(true);
-        self.change(Change::Name { of, name, node: Some(node) });
+        self.change(Change::Name {
+            of,
+            name,
+            node: Some(node),
+        });
     }
 
     fn rename(&mut self, from: &str, to: &str) {
-        let Some(from) = self.parent_and_name(from) else { return };
-        let Some(to) = self.parent_and_name(to) else { return };
+        let Some(from) = self.parent_and_name(from) else {
+            return;
+        };
+        let Some(to) = self.parent_and_name(to) else {
+            return;
+        };
         let node = self.now.names[&from];
         self.change(Change::Rename { from, to, node });
     }
 
     fn remove(&mut self, path: &str) {
-        let Some((of, name)) = self.parent_and_name(path) else { return };
+        let Some((of, name)) = self.parent_and_name(path) else {
+            return;
+        };
         self.change(Change::Name { of, name, node: None });
     }
 
@@ -304,10 +374,17 @@ impl Reader {
             return self.remove(name);
         }
         let (_, folder) = parse_open_file(folder).expect("an open folder");
-        let Some(of) = self.relative_path(&folder).map(|path| self.now.find(&path).expect("a folder")) else {
+        let Some(of) = self
+            .relative_path(&folder)
+            .map(|path| self.now.find(&path).expect("a folder"))
+        else {
             return;
         };
-        self.change(Change::Name { of, name: text(name), node: None });
+        self.change(Change::Name {
+            of,
+            name: text(name),
+            node: None,
+        });
     }
 }
 
@@ -326,8 +403,15 @@ fn text(quoted: &str) -> String {
 
 /// Decodes a string in the form `"\x61\x62"`.
 fn bytes(quoted: &str) -> Vec<u8> {
-    let digit =
-        |digit: u8| (digit as char).to_digit(16).and_then(|value| u8::try_from(value).ok()).expect("a digit");
+    let digit = |digit: u8| {
+        (digit as char)
+            .to_digit(16)
+            .and_then(|value| u8::try_from(value).ok())
+            .expect("a digit")
+    };
     let quoted = quoted.trim_matches('"').as_bytes();
-    quoted.chunks_exact(4).map(|escape| digit(escape[2]) * 16 + digit(escape[3])).collect()
+    quoted
+        .chunks_exact(4)
+        .map(|escape| digit(escape[2]) * 16 + digit(escape[3]))
+        .collect()
 }

@@ -13,7 +13,11 @@ use crate::proto::{self, WrittenProps, WrittenType};
 codes!(DATATYPES: Datatype => proto::DataTypeKind { Counter, Set, Map, Gset, Hll });
 
 pub fn encode_props((bucket, register): (&Bucket, &Register<Props>)) -> WrittenProps {
-    let Register { count, by, value: props } = register;
+    let Register {
+        count,
+        by,
+        value: props,
+    } = register;
     let Props {
         n_val,
         r,
@@ -34,7 +38,10 @@ pub fn encode_props((bucket, register): (&Bucket, &Register<Props>)) -> WrittenP
     } = *props;
     // The TTL is encoded as an unknown property, so that earlier releases pass it on.
     let others = props.encoded_others();
-    let other = |(name, value)| proto::UnknownProp { name: copy(name), value: copy(value) };
+    let other = |(name, value)| proto::UnknownProp {
+        name: copy(name),
+        value: copy(value),
+    };
     WrittenProps {
         bucket_type: (bucket.bucket_type != Key::DEFAULT_TYPE).then(|| copy(&bucket.bucket_type)),
         bucket: copy(&bucket.name),
@@ -95,14 +102,26 @@ pub fn decode_unchecked(written: WrittenProps) -> Result<(Bucket, Register<Props
         basic_quorum,
         allow_mult,
         last_write_wins,
-        datatype: datatype.map(|code| from_code("datatype", DATATYPES, code)).transpose()?,
+        datatype: datatype
+            .map(|code| from_code("datatype", DATATYPES, code))
+            .transpose()?,
         hll_precision: narrow_optional("props.hll_precision", hll_precision)?,
         write_once,
         ttl: others.take_ttl(),
         others,
     };
     let bucket_type = bucket_type.map_or_else(|| Key::DEFAULT_TYPE.to_vec(), Vec::from);
-    Ok((Bucket { bucket_type, name: bucket.into() }, Register { count, by: NodeId(by), value: props }))
+    Ok((
+        Bucket {
+            bucket_type,
+            name: bucket.into(),
+        },
+        Register {
+            count,
+            by: NodeId(by),
+            value: props,
+        },
+    ))
 }
 
 /// Decodes a bucket's properties in a cluster with N = `n`. Rejects properties that no request could satisfy,
@@ -110,7 +129,9 @@ pub fn decode_unchecked(written: WrittenProps) -> Result<(Bucket, Register<Props
 pub fn decode_checked(written: WrittenProps, n: u8) -> Result<(Bucket, Register<Props>)> {
     let (bucket, register) = decode_unchecked(written)?;
     let props = &register.value;
-    props.check(n).map_err(|_| out_of_range("props", props.n_val.unwrap_or(n)))?;
+    props
+        .check(n)
+        .map_err(|_| out_of_range("props", props.n_val.unwrap_or(n)))?;
     let bytes = bucket.bucket_type.len() + bucket.name.len();
     check_limit("bytes of a bucket's name", bytes, PROPS_NAME_BYTES_MAX)?;
     Ok((bucket, register))
@@ -119,12 +140,18 @@ pub fn decode_checked(written: WrittenProps, n: u8) -> Result<(Bucket, Register<
 /// Returns the bucket under which a bucket type's properties are encoded: one in the default type that is
 /// named after the type.
 pub fn type_as_bucket(name: &[u8]) -> Bucket {
-    Bucket { bucket_type: Key::DEFAULT_TYPE.to_vec(), name: name.to_vec() }
+    Bucket {
+        bucket_type: Key::DEFAULT_TYPE.to_vec(),
+        name: name.to_vec(),
+    }
 }
 
 pub fn encode_type((name, bucket_type): (&Vec<u8>, &BucketType)) -> WrittenType {
     let BucketType { is_active, props } = bucket_type;
-    WrittenType { props: Some(encode_props((&type_as_bucket(name), props))), is_active: *is_active }
+    WrittenType {
+        props: Some(encode_props((&type_as_bucket(name), props))),
+        is_active: *is_active,
+    }
 }
 
 pub fn decode_type(WrittenType { props, is_active }: WrittenType, n: u8) -> Result<(Vec<u8>, BucketType)> {

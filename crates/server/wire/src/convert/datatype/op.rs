@@ -14,12 +14,19 @@ impl From<&Mutation> for proto::Mutation {
             Op::Counter(amount) => mutation::Op::Counter(*amount),
             Op::Set(op) => mutation::Op::Set(op.into()),
             Op::Map(op) => mutation::Op::Map(op.into()),
-            Op::Hll { precision, adds } => {
-                mutation::Op::Hll(proto::HllOp { adds: adds.clone(), precision: u32::from(*precision) })
-            }
-            Op::GSet(adds) => mutation::Op::Gset(proto::SetOp { adds: adds.clone(), removes: Vec::new() }),
+            Op::Hll { precision, adds } => mutation::Op::Hll(proto::HllOp {
+                adds: adds.clone(),
+                precision: u32::from(*precision),
+            }),
+            Op::GSet(adds) => mutation::Op::Gset(proto::SetOp {
+                adds: adds.clone(),
+                removes: Vec::new(),
+            }),
         };
-        Self { op: Some(op), context: context.as_ref().map(Into::into) }
+        Self {
+            op: Some(op),
+            context: context.as_ref().map(Into::into),
+        }
     }
 }
 
@@ -33,12 +40,16 @@ impl TryFrom<proto::Mutation> for Mutation {
                 check_depth(&op, 1)?;
                 Op::Map(op.try_into()?)
             }
-            mutation::Op::Hll(proto::HllOp { adds, precision }) => {
-                Op::Hll { precision: narrow("hll.precision", precision)?, adds }
-            }
+            mutation::Op::Hll(proto::HllOp { adds, precision }) => Op::Hll {
+                precision: narrow("hll.precision", precision)?,
+                adds,
+            },
             mutation::Op::Gset(proto::SetOp { adds, removes: _ }) => Op::GSet(adds),
         };
-        Ok(Self { op, context: optional(context)? })
+        Ok(Self {
+            op,
+            context: optional(context)?,
+        })
     }
 }
 
@@ -48,7 +59,10 @@ const OP_DEPTH_MAX: usize = DEPTH_MAX + 1;
 
 fn check_depth(op: &proto::MapOp, depth: usize) -> Result<()> {
     if depth > OP_DEPTH_MAX {
-        return Err(DecodeError::TooMany { what: "maps within maps", max: DEPTH_MAX });
+        return Err(DecodeError::TooMany {
+            what: "maps within maps",
+            max: DEPTH_MAX,
+        });
     }
     op.updates.iter().try_for_each(|update| match &update.op {
         Some(field_update::Op::Map(op)) => check_depth(op, depth + 1),
@@ -58,7 +72,10 @@ fn check_depth(op: &proto::MapOp, depth: usize) -> Result<()> {
 
 impl From<&SetOp> for proto::SetOp {
     fn from(SetOp { adds, removes }: &SetOp) -> Self {
-        Self { adds: adds.clone(), removes: removes.clone() }
+        Self {
+            adds: adds.clone(),
+            removes: removes.clone(),
+        }
     }
 }
 
@@ -70,14 +87,20 @@ impl From<proto::SetOp> for SetOp {
 
 impl From<&MapOp> for proto::MapOp {
     fn from(MapOp { removes, updates }: &MapOp) -> Self {
-        Self { removes: encode_all(removes), updates: encode_all(updates) }
+        Self {
+            removes: encode_all(removes),
+            updates: encode_all(updates),
+        }
     }
 }
 
 impl TryFrom<proto::MapOp> for MapOp {
     type Error = DecodeError;
     fn try_from(proto::MapOp { removes, updates }: proto::MapOp) -> Result<Self> {
-        Ok(Self { removes: decode_all(removes)?, updates: decode_all(updates)? })
+        Ok(Self {
+            removes: decode_all(removes)?,
+            updates: decode_all(updates)?,
+        })
     }
 }
 
@@ -91,7 +114,10 @@ impl From<&(Bytes, FieldOp)> for proto::FieldUpdate {
             FieldOp::Flag(FlagOp::Enable) => field_update::Op::Flag(true),
             FieldOp::Flag(FlagOp::Disable) => field_update::Op::Flag(false),
         };
-        Self { name: name.clone(), op: Some(op) }
+        Self {
+            name: name.clone(),
+            op: Some(op),
+        }
     }
 }
 
@@ -117,7 +143,10 @@ impl From<&Refusal> for proto::Refusal {
             Refusal::NoField(field) => Kind::NoField(field.into()),
             Refusal::TooDeep { max } => Kind::TooDeep(*max as u64),
             Refusal::TooManyDeferred { max } => Kind::TooManyDeferred(*max as u64),
-            Refusal::TooLarge { bytes, max } => Kind::TooLarge(proto::Size { bytes: *bytes, max: *max }),
+            Refusal::TooLarge { bytes, max } => Kind::TooLarge(proto::Size {
+                bytes: *bytes,
+                max: *max,
+            }),
         };
         Self { kind: Some(kind) }
     }
@@ -129,8 +158,12 @@ impl TryFrom<proto::Refusal> for Refusal {
         Ok(match choice("refusal.kind", kind)? {
             Kind::NoElement(element) => Self::NoElement(element),
             Kind::NoField(field) => Self::NoField(field.try_into()?),
-            Kind::TooDeep(max) => Self::TooDeep { max: narrow("refusal.max", max)? },
-            Kind::TooManyDeferred(max) => Self::TooManyDeferred { max: narrow("refusal.max", max)? },
+            Kind::TooDeep(max) => Self::TooDeep {
+                max: narrow("refusal.max", max)?,
+            },
+            Kind::TooManyDeferred(max) => Self::TooManyDeferred {
+                max: narrow("refusal.max", max)?,
+            },
             Kind::TooLarge(proto::Size { bytes, max }) => Self::TooLarge { bytes, max },
         })
     }

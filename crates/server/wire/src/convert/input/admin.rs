@@ -17,26 +17,37 @@ impl From<&AdminRequest> for proto::AdminRequest {
             AdminOp::StageN { n } => Op::StageN(u32::from(*n)),
             AdminOp::Clear => Op::Clear(()),
             AdminOp::Plan => Op::Plan(()),
-            AdminOp::Commit { shown } => Op::Commit(proto::Commit { shown: shown.as_ref().map(Into::into) }),
+            AdminOp::Commit { shown } => Op::Commit(proto::Commit {
+                shown: shown.as_ref().map(Into::into),
+            }),
             AdminOp::Cancel { dead } => Op::Cancel(proto::Cancel {
                 dead: dead.iter().map(|node| proto::DeadNode { node: node.0 }).collect(),
             }),
             AdminOp::SetProps { bucket, props } => {
                 Op::SetProps(props::encode_props((bucket, &to_register(props.clone()))))
             }
-            AdminOp::ResetProps { bucket: Bucket { bucket_type, name } } => {
-                Op::ResetProps(proto::Bucket { bucket_type: copy(bucket_type), name: copy(name) })
-            }
+            AdminOp::ResetProps {
+                bucket: Bucket { bucket_type, name },
+            } => Op::ResetProps(proto::Bucket {
+                bucket_type: copy(bucket_type),
+                name: copy(name),
+            }),
             AdminOp::CreateType { name, props } => Op::CreateType(encode_type(name, props)),
             AdminOp::SetTypeProps { name, props } => Op::SetTypeProps(encode_type(name, props)),
             AdminOp::ActivateType { name } => Op::ActivateType(copy(name)),
             AdminOp::SetMetadata { changes } => {
-                let changes =
-                    changes.iter().map(|(name, value)| encode_entry((name, &to_register(value.clone()))));
-                Op::SetMetadata(proto::MetadataChanges { changes: changes.collect() })
+                let changes = changes
+                    .iter()
+                    .map(|(name, value)| encode_entry((name, &to_register(value.clone()))));
+                Op::SetMetadata(proto::MetadataChanges {
+                    changes: changes.collect(),
+                })
             }
         };
-        Self { call: call.0, op: Some(op) }
+        Self {
+            call: call.0,
+            op: Some(op),
+        }
     }
 }
 
@@ -47,20 +58,33 @@ impl TryFrom<proto::AdminRequest> for AdminRequest {
             Op::Stage(staged) => {
                 decode_staged(staged).map(|(node, change)| AdminOp::Stage { node, change })?
             }
-            Op::StageN(n) => AdminOp::StageN { n: narrow("admin.n", n)? },
+            Op::StageN(n) => AdminOp::StageN {
+                n: narrow("admin.n", n)?,
+            },
             Op::Clear(()) => AdminOp::Clear,
             Op::Plan(()) => AdminOp::Plan,
-            Op::Commit(proto::Commit { shown }) => AdminOp::Commit { shown: optional(shown)? },
+            Op::Commit(proto::Commit { shown }) => AdminOp::Commit {
+                shown: optional(shown)?,
+            },
             Op::Cancel(proto::Cancel { dead }) => AdminOp::Cancel {
-                dead: dead.into_iter().map(|proto::DeadNode { node }| NodeId(node)).collect(),
+                dead: dead
+                    .into_iter()
+                    .map(|proto::DeadNode { node }| NodeId(node))
+                    .collect(),
             },
             Op::SetProps(written) => {
                 let (bucket, register) = props::decode_unchecked(written)?;
-                AdminOp::SetProps { bucket, props: register.value }
+                AdminOp::SetProps {
+                    bucket,
+                    props: register.value,
+                }
             }
-            Op::ResetProps(proto::Bucket { bucket_type, name }) => {
-                AdminOp::ResetProps { bucket: Bucket { bucket_type: bucket_type.into(), name: name.into() } }
-            }
+            Op::ResetProps(proto::Bucket { bucket_type, name }) => AdminOp::ResetProps {
+                bucket: Bucket {
+                    bucket_type: bucket_type.into(),
+                    name: name.into(),
+                },
+            },
             Op::CreateType(written) => {
                 decode_type(written).map(|(name, props)| AdminOp::CreateType { name, props })?
             }
@@ -70,20 +94,33 @@ impl TryFrom<proto::AdminRequest> for AdminRequest {
             Op::ActivateType(name) => AdminOp::ActivateType { name: name.into() },
             Op::SetMetadata(proto::MetadataChanges { changes }) => {
                 // A name may be too long. The core validates it.
-                let change = |proto::MetadataEntry { name, value, count: _, by: _ }| {
-                    (name.into(), value.map(|value| MetadataValue(value.into())))
-                };
-                AdminOp::SetMetadata { changes: changes.into_iter().map(change).collect() }
+                let change =
+                    |proto::MetadataEntry {
+                         name,
+                         value,
+                         count: _,
+                         by: _,
+                     }| { (name.into(), value.map(|value| MetadataValue(value.into()))) };
+                AdminOp::SetMetadata {
+                    changes: changes.into_iter().map(change).collect(),
+                }
             }
         };
-        Ok(Self { call: CallId(call), op })
+        Ok(Self {
+            call: CallId(call),
+            op,
+        })
     }
 }
 
 /// Wraps a value from an operator's request in a register. The count and node are zero, because no node has
 /// written the value yet.
 fn to_register<T>(value: T) -> Register<T> {
-    Register { count: 0, by: NodeId(0), value }
+    Register {
+        count: 0,
+        by: NodeId(0),
+        value,
+    }
 }
 
 fn encode_type(name: &[u8], props: &Props) -> WrittenProps {
@@ -96,22 +133,50 @@ fn decode_type(written: WrittenProps) -> Result<(Vec<u8>, Props)> {
 }
 
 impl From<&Plan> for proto::Plan {
-    fn from(Plan { changes, before, after, ring }: &Plan) -> Self {
+    fn from(
+        Plan {
+            changes,
+            before,
+            after,
+            ring,
+        }: &Plan,
+    ) -> Self {
         let changes = changes.iter().map(encode_staged).collect();
-        Self { changes, before: encode_nodes(before), after: encode_nodes(after), ring: Some(ring.into()) }
+        Self {
+            changes,
+            before: encode_nodes(before),
+            after: encode_nodes(after),
+            ring: Some(ring.into()),
+        }
     }
 }
 
 impl TryFrom<proto::Plan> for Plan {
     type Error = DecodeError;
-    fn try_from(proto::Plan { changes, before, after, ring }: proto::Plan) -> Result<Self> {
+    fn try_from(
+        proto::Plan {
+            changes,
+            before,
+            after,
+            ring,
+        }: proto::Plan,
+    ) -> Result<Self> {
         let [before, after] = [before, after].map(|ids| ids.into_iter().map(NodeId).collect::<Vec<_>>());
         let ring = match ring {
             Some(ring) => ring.try_into()?,
-            None => Ring::from_parts(RingEpoch(0), before.clone(), Some((Phase::Copying, after.clone())))
-                .map_err(|_| out_of_range("plan.before", before.len()))?,
+            None => Ring::from_parts(
+                RingEpoch(0),
+                before.clone(),
+                Some((Phase::Copying, after.clone())),
+            )
+            .map_err(|_| out_of_range("plan.before", before.len()))?,
         };
         let changes = changes.into_iter().map(decode_staged).collect::<Result<_>>()?;
-        Ok(Self { changes, before, after, ring })
+        Ok(Self {
+            changes,
+            before,
+            after,
+            ring,
+        })
     }
 }

@@ -21,39 +21,55 @@ codes!(ERRORS: StorageError => proto::StorageError { Failed, Corrupt });
 
 impl From<&Completion> for proto::Completion {
     fn from(completion: &Completion) -> Self {
-        let news = |outcome| Self { ticket: 0, outcome: Some(outcome) };
+        let news = |outcome| Self {
+            ticket: 0,
+            outcome: Some(outcome),
+        };
         match completion {
             Completion::Read { ticket, result } => {
-                encode_result(*ticket, StorageOp::Read, result, |siblings| Outcome::Read(siblings.into()))
+                encode_result(*ticket, StorageOp::Read, result, |siblings| {
+                    Outcome::Read(siblings.into())
+                })
             }
             Completion::Applied { ticket, result } => {
                 encode_result(*ticket, StorageOp::Apply, result, encode_update)
             }
             Completion::Hints { ticket, result } => {
                 encode_result(*ticket, StorageOp::Hints, result, |records| {
-                    Outcome::Hints(proto::Records { records: encode_all(records) })
+                    Outcome::Hints(proto::Records {
+                        records: encode_all(records),
+                    })
                 })
             }
             Completion::TreeHashes { ticket, result } => {
                 encode_result(*ticket, StorageOp::TreeHashes, result, |hashes| {
                     let halves = hashes.iter().flat_map(|hash| <[u64; 2]>::from(to_halves(hash.0)));
-                    Outcome::TreeHashes(proto::TreeHashes { halves: halves.collect() })
+                    Outcome::TreeHashes(proto::TreeHashes {
+                        halves: halves.collect(),
+                    })
                 })
             }
             Completion::LeafKeys { ticket, result } => {
                 encode_result(*ticket, StorageOp::LeafKeys, result, |keys| {
-                    Outcome::LeafKeys(proto::LeafKeys { keys: encode_all(keys) })
+                    Outcome::LeafKeys(proto::LeafKeys {
+                        keys: encode_all(keys),
+                    })
                 })
             }
             Completion::Page { ticket, result } => {
                 encode_result(*ticket, StorageOp::Page, result, |Page { records, next }| {
                     let next = next.as_ref().map(Into::into);
-                    Outcome::Page(proto::Page { records: encode_all(records), next })
+                    Outcome::Page(proto::Page {
+                        records: encode_all(records),
+                        next,
+                    })
                 })
             }
             Completion::Names { ticket, result } => {
                 encode_result(*ticket, StorageOp::Summaries, result, |summaries| {
-                    Outcome::Summaries(proto::RecordSummaries { summaries: encode_all(summaries) })
+                    Outcome::Summaries(proto::RecordSummaries {
+                        summaries: encode_all(summaries),
+                    })
                 })
             }
             Completion::Saved { ticket, result } => {
@@ -64,15 +80,25 @@ impl From<&Completion> for proto::Completion {
                     Outcome::Occupied(encode_partitions(partitions))
                 })
             }
-            Completion::Found { ticket, result } => {
-                encode_result(*ticket, StorageOp::Scan, result, |page| Outcome::Found(page.into()))
-            }
-            Completion::Synced { through } => Self { ticket: through.0, outcome: Some(Outcome::Synced(())) },
+            Completion::Found { ticket, result } => encode_result(*ticket, StorageOp::Scan, result, |page| {
+                Outcome::Found(page.into())
+            }),
+            Completion::Synced { through } => Self {
+                ticket: through.0,
+                outcome: Some(Outcome::Synced(())),
+            },
             Completion::SyncFailed => news(Outcome::SyncFailed(())),
             Completion::Holds { commits } => news(Outcome::Holds(*commits)),
-            Completion::Damaged { partitions, may_hold_reaped } => {
+            Completion::Damaged {
+                partitions,
+                may_hold_reaped,
+            } => {
                 let gaps = encode_partitions(partitions);
-                news(if *may_hold_reaped { Outcome::UncheckedGaps(gaps) } else { Outcome::Gaps(gaps) })
+                news(if *may_hold_reaped {
+                    Outcome::UncheckedGaps(gaps)
+                } else {
+                    Outcome::Gaps(gaps)
+                })
             }
         }
     }
@@ -82,10 +108,19 @@ impl TryFrom<proto::Completion> for Completion {
     type Error = DecodeError;
     fn try_from(proto::Completion { ticket, outcome }: proto::Completion) -> Result<Self> {
         let ticket = Ticket(ticket);
-        let refused = |error| Self::Applied { ticket, result: Ok(Err(error)) };
+        let refused = |error| Self::Applied {
+            ticket,
+            result: Ok(Err(error)),
+        };
         Ok(match choice("completion.outcome", outcome)? {
-            Outcome::Read(siblings) => Self::Read { ticket, result: Ok(siblings.try_into()?) },
-            Outcome::Applied(change) => Self::Applied { ticket, result: Ok(Ok(change.try_into()?)) },
+            Outcome::Read(siblings) => Self::Read {
+                ticket,
+                result: Ok(siblings.try_into()?),
+            },
+            Outcome::Applied(change) => Self::Applied {
+                ticket,
+                result: Ok(Ok(change.try_into()?)),
+            },
             Outcome::Refused(code) => refused(match proto::UpdateError::try_from(code).unwrap_or_default() {
                 proto::UpdateError::Unspecified => return Err(unknown_code("refusal", code)),
                 proto::UpdateError::NotFound => UpdateError::NotFound,
@@ -94,37 +129,53 @@ impl TryFrom<proto::Completion> for Completion {
             }),
             Outcome::NotChanged(refusal) => refused(UpdateError::Mutation(refusal.try_into()?)),
             Outcome::SiblingsTooLarge(bytes) => refused(UpdateError::SiblingsTooLarge { bytes }),
-            Outcome::Hints(proto::Records { records }) => {
-                Self::Hints { ticket, result: Ok(decode_all(records)?) }
-            }
-            Outcome::TreeHashes(proto::TreeHashes { halves }) => {
-                Self::TreeHashes { ticket, result: Ok(decode_hashes(&halves)?) }
-            }
-            Outcome::LeafKeys(proto::LeafKeys { keys }) => {
-                Self::LeafKeys { ticket, result: Ok(decode_all(keys)?) }
-            }
+            Outcome::Hints(proto::Records { records }) => Self::Hints {
+                ticket,
+                result: Ok(decode_all(records)?),
+            },
+            Outcome::TreeHashes(proto::TreeHashes { halves }) => Self::TreeHashes {
+                ticket,
+                result: Ok(decode_hashes(&halves)?),
+            },
+            Outcome::LeafKeys(proto::LeafKeys { keys }) => Self::LeafKeys {
+                ticket,
+                result: Ok(decode_all(keys)?),
+            },
             Outcome::Page(proto::Page { records, next }) => Self::Page {
                 ticket,
-                result: Ok(Page { records: decode_all(records)?, next: optional(next)? }),
+                result: Ok(Page {
+                    records: decode_all(records)?,
+                    next: optional(next)?,
+                }),
             },
-            Outcome::Summaries(proto::RecordSummaries { summaries }) => {
-                Self::Names { ticket, result: Ok(summaries.into_iter().map(Into::into).collect()) }
-            }
-            Outcome::Saved(()) => Self::Saved { ticket, result: Ok(()) },
-            Outcome::Occupied(partitions) => {
-                Self::Occupied { ticket, result: Ok(decode_partitions(partitions)) }
-            }
-            Outcome::Found(page) => Self::Found { ticket, result: Ok(page.try_into()?) },
+            Outcome::Summaries(proto::RecordSummaries { summaries }) => Self::Names {
+                ticket,
+                result: Ok(summaries.into_iter().map(Into::into).collect()),
+            },
+            Outcome::Saved(()) => Self::Saved {
+                ticket,
+                result: Ok(()),
+            },
+            Outcome::Occupied(partitions) => Self::Occupied {
+                ticket,
+                result: Ok(decode_partitions(partitions)),
+            },
+            Outcome::Found(page) => Self::Found {
+                ticket,
+                result: Ok(page.try_into()?),
+            },
             Outcome::Failed(failure) => decode_failure(ticket, failure)?,
             Outcome::Synced(()) => Self::Synced { through: ticket },
             Outcome::SyncFailed(()) => Self::SyncFailed,
             Outcome::Holds(commits) => Self::Holds { commits },
-            Outcome::Gaps(gaps) => {
-                Self::Damaged { partitions: decode_partitions(gaps), may_hold_reaped: false }
-            }
-            Outcome::UncheckedGaps(gaps) => {
-                Self::Damaged { partitions: decode_partitions(gaps), may_hold_reaped: true }
-            }
+            Outcome::Gaps(gaps) => Self::Damaged {
+                partitions: decode_partitions(gaps),
+                may_hold_reaped: false,
+            },
+            Outcome::UncheckedGaps(gaps) => Self::Damaged {
+                partitions: decode_partitions(gaps),
+                may_hold_reaped: true,
+            },
         })
     }
 }
@@ -137,25 +188,61 @@ fn encode_result<T>(
 ) -> proto::Completion {
     let outcome = match result {
         Ok(value) => encode(value),
-        Err(error) => Outcome::Failed(proto::Failure { kind: op.into(), error: to_code(ERRORS, *error) }),
+        Err(error) => Outcome::Failed(proto::Failure {
+            kind: op.into(),
+            error: to_code(ERRORS, *error),
+        }),
     };
-    proto::Completion { ticket: ticket.0, outcome: Some(outcome) }
+    proto::Completion {
+        ticket: ticket.0,
+        outcome: Some(outcome),
+    }
 }
 
 fn decode_failure(ticket: Ticket, proto::Failure { kind, error }: proto::Failure) -> Result<Completion> {
     let error = from_code("storage error", ERRORS, error);
     Ok(match StorageOp::try_from(kind).unwrap_or_default() {
         StorageOp::Unspecified => return Err(unknown_code("request", kind)),
-        StorageOp::Read => Completion::Read { ticket, result: Err(error?) },
-        StorageOp::Hints => Completion::Hints { ticket, result: Err(error?) },
-        StorageOp::TreeHashes => Completion::TreeHashes { ticket, result: Err(error?) },
-        StorageOp::LeafKeys => Completion::LeafKeys { ticket, result: Err(error?) },
-        StorageOp::Page => Completion::Page { ticket, result: Err(error?) },
-        StorageOp::Occupied => Completion::Occupied { ticket, result: Err(error?) },
-        StorageOp::Apply => Completion::Applied { ticket, result: Err(error?) },
-        StorageOp::Summaries => Completion::Names { ticket, result: Err(error?) },
-        StorageOp::Save => Completion::Saved { ticket, result: Err(error?) },
-        StorageOp::Scan => Completion::Found { ticket, result: Err(error?) },
+        StorageOp::Read => Completion::Read {
+            ticket,
+            result: Err(error?),
+        },
+        StorageOp::Hints => Completion::Hints {
+            ticket,
+            result: Err(error?),
+        },
+        StorageOp::TreeHashes => Completion::TreeHashes {
+            ticket,
+            result: Err(error?),
+        },
+        StorageOp::LeafKeys => Completion::LeafKeys {
+            ticket,
+            result: Err(error?),
+        },
+        StorageOp::Page => Completion::Page {
+            ticket,
+            result: Err(error?),
+        },
+        StorageOp::Occupied => Completion::Occupied {
+            ticket,
+            result: Err(error?),
+        },
+        StorageOp::Apply => Completion::Applied {
+            ticket,
+            result: Err(error?),
+        },
+        StorageOp::Summaries => Completion::Names {
+            ticket,
+            result: Err(error?),
+        },
+        StorageOp::Save => Completion::Saved {
+            ticket,
+            result: Err(error?),
+        },
+        StorageOp::Scan => Completion::Found {
+            ticket,
+            result: Err(error?),
+        },
     })
 }
 
@@ -171,7 +258,14 @@ fn encode_update(result: &Result<Change, UpdateError>) -> Outcome {
 }
 
 impl From<&Change> for proto::StateChange {
-    fn from(Change { siblings, dot, stamp, newly_owed: new_hints }: &Change) -> Self {
+    fn from(
+        Change {
+            siblings,
+            dot,
+            stamp,
+            newly_owed: new_hints,
+        }: &Change,
+    ) -> Self {
         Self {
             siblings: Some(siblings.into()),
             dot: join_dot_and_stamp(*dot, *stamp).as_ref().map(Into::into),
@@ -182,42 +276,81 @@ impl From<&Change> for proto::StateChange {
 
 impl TryFrom<proto::StateChange> for Change {
     type Error = DecodeError;
-    fn try_from(proto::StateChange { siblings, dot, new_hints }: proto::StateChange) -> Result<Self> {
+    fn try_from(
+        proto::StateChange {
+            siblings,
+            dot,
+            new_hints,
+        }: proto::StateChange,
+    ) -> Result<Self> {
         let siblings = required("applied.siblings", siblings)?;
         let (dot, stamp) = split_dot_and_stamp(optional(dot)?);
-        Ok(Self { siblings, dot, stamp, newly_owed: new_hints.into_iter().map(NodeId).collect() })
+        Ok(Self {
+            siblings,
+            dot,
+            stamp,
+            newly_owed: new_hints.into_iter().map(NodeId).collect(),
+        })
     }
 }
 
 impl From<&(Key, Siblings)> for proto::KeyedRecord {
     fn from((key, siblings): &(Key, Siblings)) -> Self {
-        Self { key: Some(key.into()), siblings: Some(siblings.into()) }
+        Self {
+            key: Some(key.into()),
+            siblings: Some(siblings.into()),
+        }
     }
 }
 
 impl TryFrom<proto::KeyedRecord> for (Key, Siblings) {
     type Error = DecodeError;
     fn try_from(proto::KeyedRecord { key, siblings }: proto::KeyedRecord) -> Result<Self> {
-        Ok((required("record.key", key)?, required("record.siblings", siblings)?))
+        Ok((
+            required("record.key", key)?,
+            required("record.siblings", siblings)?,
+        ))
     }
 }
 
 impl From<&RecordSummary> for proto::RecordSummary {
-    fn from(&RecordSummary { digest, is_owed: has_hint }: &RecordSummary) -> Self {
+    fn from(
+        &RecordSummary {
+            digest,
+            is_owed: has_hint,
+        }: &RecordSummary,
+    ) -> Self {
         let (digest_high, digest_low) = digest.map(|digest| to_halves(digest.0)).unzip();
-        Self { digest_high, digest_low, has_hint }
+        Self {
+            digest_high,
+            digest_low,
+            has_hint,
+        }
     }
 }
 
 impl From<proto::RecordSummary> for RecordSummary {
-    fn from(proto::RecordSummary { digest_high, digest_low, has_hint }: proto::RecordSummary) -> Self {
-        let digest = digest_high.zip(digest_low).map(|(high, low)| Digest(from_halves(high, low)));
-        Self { digest, is_owed: has_hint }
+    fn from(
+        proto::RecordSummary {
+            digest_high,
+            digest_low,
+            has_hint,
+        }: proto::RecordSummary,
+    ) -> Self {
+        let digest = digest_high
+            .zip(digest_low)
+            .map(|(high, low)| Digest(from_halves(high, low)));
+        Self {
+            digest,
+            is_owed: has_hint,
+        }
     }
 }
 
 fn encode_partitions(partitions: &[Partition]) -> proto::Partitions {
-    proto::Partitions { partitions: partitions.iter().map(|partition| partition.0).collect() }
+    proto::Partitions {
+        partitions: partitions.iter().map(|partition| partition.0).collect(),
+    }
 }
 
 fn decode_partitions(proto::Partitions { partitions }: proto::Partitions) -> Vec<Partition> {
@@ -226,7 +359,10 @@ fn decode_partitions(proto::Partitions { partitions }: proto::Partitions) -> Vec
 
 fn decode_hashes(halves: &[u64]) -> Result<Vec<TreeHash>> {
     match halves.as_chunks::<2>() {
-        (pairs, []) => Ok(pairs.iter().map(|&[high, low]| TreeHash(from_halves(high, low))).collect()),
+        (pairs, []) => Ok(pairs
+            .iter()
+            .map(|&[high, low]| TreeHash(from_halves(high, low)))
+            .collect()),
         _ => Err(out_of_range("halves of hashes", halves.len())),
     }
 }

@@ -34,19 +34,32 @@ fn bytes(g: &mut Gen) -> Bytes {
 }
 
 fn dots(g: &mut Gen, clock: &VersionVector) -> DotSet {
-    many(g, |g| dot_in_clock(g, clock)).into_iter().flatten().collect()
+    many(g, |g| dot_in_clock(g, clock))
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 fn dot_in_clock(g: &mut Gen, clock: &VersionVector) -> Option<Dot> {
     let last = *g.choose(clock.entries())?;
-    Some(Dot { counter: last.counter.min(number(g).max(1)), ..last })
+    Some(Dot {
+        counter: last.counter.min(number(g).max(1)),
+        ..last
+    })
 }
 
 fn counter(g: &mut Gen, clock: &VersionVector) -> Counter {
-    let recent = |g: &mut Gen| RecentRequest { request: any(g), amount: any(g) };
+    let recent = |g: &mut Gen| RecentRequest {
+        request: any(g),
+        amount: any(g),
+    };
     let count = |g: &mut Gen, dot: Dot| {
-        let made =
-            Count { counter: dot.counter, increments: any(g), decrements: any(g), recent: many(g, recent) };
+        let made = Count {
+            counter: dot.counter,
+            increments: any(g),
+            decrements: any(g),
+            recent: many(g, recent),
+        };
         (dot.actor, made)
     };
     Counter(dots(g, clock).dots().iter().map(|&dot| count(g, dot)).collect())
@@ -69,7 +82,16 @@ fn map(g: &mut Gen, clock: &VersionVector, depth: usize) -> Map {
             3 => FieldValue::Set(set(g, clock)),
             _ => FieldValue::Map(map(g, clock, depth - 1)),
         };
-        (Field { name: bytes(g), kind: value.kind() }, Entry { presence: dots(g, clock), value })
+        (
+            Field {
+                name: bytes(g),
+                kind: value.kind(),
+            },
+            Entry {
+                presence: dots(g, clock),
+                value,
+            },
+        )
     };
     Map(many(g, entry).into_iter().collect())
 }
@@ -89,7 +111,11 @@ fn hll(g: &mut Gen) -> Hll {
 
 fn deferred(g: &mut Gen) -> DeferredRemovals {
     let removals = |g: &mut Gen| many(g, removal).into_iter().collect::<BTreeSet<_>>();
-    DeferredRemovals(many(g, |g| (vector(g).entries().to_vec(), removals(g))).into_iter().collect())
+    DeferredRemovals(
+        many(g, |g| (vector(g).entries().to_vec(), removals(g)))
+            .into_iter()
+            .collect(),
+    )
 }
 
 fn removal(g: &mut Gen) -> Removal {
@@ -98,12 +124,24 @@ fn removal(g: &mut Gen) -> Removal {
         1 => RemovalTarget::Flag,
         _ => RemovalTarget::Element(bytes(g)),
     };
-    Removal { path: many(g, field).into_iter().take(16).collect(), removed }
+    Removal {
+        path: many(g, field).into_iter().take(16).collect(),
+        removed,
+    }
 }
 
 fn field(g: &mut Gen) -> Field {
-    let kinds = [FieldKind::Counter, FieldKind::Register, FieldKind::Map, FieldKind::Flag, FieldKind::Set];
-    Field { name: bytes(g), kind: *g.choose(&kinds).expect("the list is not empty") }
+    let kinds = [
+        FieldKind::Counter,
+        FieldKind::Register,
+        FieldKind::Map,
+        FieldKind::Flag,
+        FieldKind::Set,
+    ];
+    Field {
+        name: bytes(g),
+        kind: *g.choose(&kinds).expect("the list is not empty"),
+    }
 }
 
 pub fn mutation(g: &mut Gen) -> Mutation {
@@ -111,14 +149,23 @@ pub fn mutation(g: &mut Gen) -> Mutation {
         0 => Op::Counter(any(g)),
         1 => Op::Set(set_op(g)),
         2 => Op::Map(map_op(g, 3)),
-        3 => Op::Hll { precision: any(g), adds: many(g, bytes) },
+        3 => Op::Hll {
+            precision: any(g),
+            adds: many(g, bytes),
+        },
         _ => Op::GSet(many(g, bytes)),
     };
-    Mutation { op, context: option(g, context) }
+    Mutation {
+        op,
+        context: option(g, context),
+    }
 }
 
 fn set_op(g: &mut Gen) -> SetOp {
-    SetOp { adds: many(g, bytes), removes: many(g, bytes) }
+    SetOp {
+        adds: many(g, bytes),
+        removes: many(g, bytes),
+    }
 }
 
 fn map_op(g: &mut Gen, depth: usize) -> MapOp {
@@ -132,7 +179,10 @@ fn map_op(g: &mut Gen, depth: usize) -> MapOp {
         };
         (bytes(g), op)
     };
-    MapOp { removes: many(g, field), updates: many(g, update) }
+    MapOp {
+        removes: many(g, field),
+        updates: many(g, update),
+    }
 }
 
 fn bound(g: &mut Gen) -> usize {
@@ -141,7 +191,10 @@ fn bound(g: &mut Gen) -> usize {
 
 pub fn refusal(g: &mut Gen) -> Refusal {
     match below(g, 5) {
-        4 => Refusal::TooLarge { bytes: any(g), max: any(g) },
+        4 => Refusal::TooLarge {
+            bytes: any(g),
+            max: any(g),
+        },
         0 => Refusal::NoElement(bytes(g)),
         1 => Refusal::NoField(field(g)),
         2 => Refusal::TooDeep { max: bound(g) },

@@ -40,15 +40,23 @@ pub struct Event {
 /// Returns the content of the first field of the given variant, in an event or in its message.
 macro_rules! field {
     ($event:expr, $variant:ident) => {
-        $event
-            .all_fields()
-            .find_map(|field| if let Field::$variant(content) = field { Some(content) } else { None })
+        $event.all_fields().find_map(|field| {
+            if let Field::$variant(content) = field {
+                Some(content)
+            } else {
+                None
+            }
+        })
     };
 }
 
 impl Event {
     pub fn store(&self) -> Option<Store<'_>> {
-        if let Detail::Record(change) = self.detail.as_deref()? { Some((self, change)) } else { None }
+        if let Detail::Record(change) = self.detail.as_deref()? {
+            Some((self, change))
+        } else {
+            None
+        }
     }
 
     pub fn fault(&self) -> Option<&Fault> {
@@ -56,11 +64,19 @@ impl Event {
     }
 
     pub fn arrival(&self) -> Option<&Arrival> {
-        if let Detail::Arrival(arrival) = self.detail.as_deref()? { Some(arrival) } else { None }
+        if let Detail::Arrival(arrival) = self.detail.as_deref()? {
+            Some(arrival)
+        } else {
+            None
+        }
     }
 
     pub fn holdup(&self) -> Holdup {
-        if let Some(Detail::Holdup(holdup)) = self.detail.as_deref() { *holdup } else { Holdup::default() }
+        if let Some(Detail::Holdup(holdup)) = self.detail.as_deref() {
+            *holdup
+        } else {
+            Holdup::default()
+        }
     }
 
     pub fn disk_change(&self) -> Option<&DiskChange> {
@@ -69,12 +85,17 @@ impl Event {
 
     /// Returns the node's copy after an update or a disk change.
     pub fn state(&self) -> Option<&State> {
-        self.store().map(|(_, change)| &change.after).or_else(|| Some(&self.disk_change()?.after))
+        self.store()
+            .map(|(_, change)| &change.after)
+            .or_else(|| Some(&self.disk_change()?.after))
     }
 
     /// Returns the key's homes. Empty unless the event is an update or the arrival of a request.
     pub fn homes(&self) -> Vec<Lane> {
-        let homes = self.store().map(|(_, change)| &change.homes).or_else(|| Some(&self.arrival()?.homes));
+        let homes = self
+            .store()
+            .map(|(_, change)| &change.homes)
+            .or_else(|| Some(&self.arrival()?.homes));
         homes.into_iter().flatten().map(|home| Lane::of(*home)).collect()
     }
 
@@ -98,15 +119,25 @@ impl Event {
 
     /// Returns the node or client at the other end of the event's message.
     pub fn peer(&self) -> Option<Lane> {
-        self.message.as_ref().map(|message| if message.from == self.lane { message.to } else { message.from })
+        self.message.as_ref().map(|message| {
+            if message.from == self.lane {
+                message.to
+            } else {
+                message.from
+            }
+        })
     }
 
     pub fn is_lost(&self) -> bool {
-        self.message.as_ref().is_some_and(|message| message.outcome == MessageOutcome::Lost)
+        self.message
+            .as_ref()
+            .is_some_and(|message| message.outcome == MessageOutcome::Lost)
     }
 
     fn all_fields(&self) -> impl Iterator<Item = &Field> {
-        self.fields.iter().chain(self.message.iter().flat_map(|message| &message.fields))
+        self.fields
+            .iter()
+            .chain(self.message.iter().flat_map(|message| &message.fields))
     }
 
     pub fn write(&self) -> Option<WriteId> {
@@ -128,7 +159,11 @@ impl Event {
 
     /// Returns the nodes that formed the quorum of a response.
     pub fn by(&self) -> Vec<Lane> {
-        field!(self, By).into_iter().flatten().map(|node| Lane::of(*node)).collect()
+        field!(self, By)
+            .into_iter()
+            .flatten()
+            .map(|node| Lane::of(*node))
+            .collect()
     }
 
     pub fn error(&self) -> Option<&Error> {
@@ -158,7 +193,11 @@ impl Event {
 
     /// If the node switches to a new ring in this event, returns whether partitions are moving in that ring.
     pub fn ring_change(&self) -> Option<bool> {
-        if let Note::RingChanged { phase, .. } = self.note()? { Some(phase.is_some()) } else { None }
+        if let Note::RingChanged { phase, .. } = self.note()? {
+            Some(phase.is_some())
+        } else {
+            None
+        }
     }
 
     /// If the node changes its opinion of `peer` in this event, returns whether it now suspects the peer.

@@ -31,7 +31,13 @@ impl Oracle {
                 && !process.disk.is_damaged(key)
                 && !self.known.losses.is_lost_since(process.started_ns + 1, node, key)
         };
-        let keys: Vec<Key> = self.handoff.acked().map(|(key, ..)| key).filter(is_fetched).cloned().collect();
+        let keys: Vec<Key> = self
+            .handoff
+            .acked()
+            .map(|(key, ..)| key)
+            .filter(is_fetched)
+            .cloned()
+            .collect();
         for key in &keys {
             self.check_fetched(snapshot, node, key, process.disk.durable(key));
         }
@@ -45,19 +51,28 @@ impl Oracle {
         state: &Siblings,
     ) {
         // A second loss exempts writes that are newer than the other homes' replies.
-        if self.overlap.acked.get(key).is_some_and(|acked| acked.losses.get(&node) == Some(&1)) {
+        if self
+            .overlap
+            .acked
+            .get(key)
+            .is_some_and(|acked| acked.losses.get(&node) == Some(&1))
+        {
             self.check_fetched(snapshot, node, key, state);
         }
     }
 
     fn check_fetched(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key, state: &Siblings) {
         let Some(ring) = snapshot.ring(node) else { return };
-        let Some(acked) = self.overlap.acked.get_mut(key) else { return };
+        let Some(acked) = self.overlap.acked.get_mut(key) else {
+            return;
+        };
         let homes = ring.read_homes(ring.partition(key.token()), acked.n);
         let has_rival_rings = self.overlap.is_contested || acked.exempt.contains_key(&Exemption::RivalRings);
         if !homes.contains(&node)
             || acked.losses.get(&node).is_none_or(|count| *count == 0)
-            || self.findings.skip_if(has_rival_rings || ring.phase().is_some(), Skip::ClusterChanged)
+            || self
+                .findings
+                .skip_if(has_rival_rings || ring.phase().is_some(), Skip::ClusterChanged)
         {
             return;
         }
@@ -65,20 +80,25 @@ impl Oracle {
         for home in homes {
             at_homes.join(&snapshot.truth.known_in(snapshot.disk(*home).durable(key)));
         }
-        let surviving: Vec<usize> = acked.surviving().filter(|place| at_homes.contains(*place)).collect();
+        let surviving: Vec<usize> = acked
+            .surviving()
+            .filter(|place| at_homes.contains(*place))
+            .collect();
         let shown = self.known.reaped_tombstones.shown_by(snapshot.truth, key, state);
-        let missing =
-            surviving.iter().find(|place| acked.precedes_loss(node, **place) && !shown.contains(**place));
+        let missing = surviving
+            .iter()
+            .find(|place| acked.precedes_loss(node, **place) && !shown.contains(**place));
         self.findings.count(Promise::Overlap, 1);
         if let Some(write) = missing.and_then(|place| snapshot.truth.write_at(acked.example?, *place)) {
             let facts = found(ViolationKind::Other, node, snapshot.at_ns).write(write);
-            self.findings.add_missing(Promise::Overlap, key, Missing::Write(write), facts, || {
-                let at = seconds(snapshot.at_ns);
-                format!(
-                    "{node} had fetched its lost copy of {key} at {at}, but lacks {write}, which \
+            self.findings
+                .add_missing(Promise::Overlap, key, Missing::Write(write), facts, || {
+                    let at = seconds(snapshot.at_ns);
+                    format!(
+                        "{node} had fetched its lost copy of {key} at {at}, but lacks {write}, which \
                      another home has"
-                )
-            });
+                    )
+                });
         }
         // An in-flight get may already have asked the node.
         let has_running_get = self.overlap.gets.any(|get| get.key == *key);
@@ -97,11 +117,14 @@ impl AckedWrites {
     pub(super) fn on_copy_lost(&mut self, node: NodeId) {
         self.exempt_all(Exemption::CopyLost);
         *self.losses.entry(node).or_default() += 1;
-        self.before_loss.insert(node, self.exempt[&Exemption::CopyLost].clone());
+        self.before_loss
+            .insert(node, self.exempt[&Exemption::CopyLost].clone());
     }
 
     fn precedes_loss(&self, node: NodeId, place: usize) -> bool {
-        self.before_loss.get(&node).is_some_and(|writes| writes.contains(place))
+        self.before_loss
+            .get(&node)
+            .is_some_and(|writes| writes.contains(place))
     }
 
     /// Returns the writes that are exempt because of lost copies, although a home that lost nothing
@@ -111,7 +134,9 @@ impl AckedWrites {
             std::sync::LazyLock::new(Default::default);
         let exempt = self.exempt.get(&Exemption::CopyLost).unwrap_or(&NONE);
         let acknowledged = self.by_homes.iter().skip(self.losses.len() + 1);
-        acknowledged.flat_map(|writes| writes.without(&NONE)).filter(|place| exempt.contains(*place))
+        acknowledged
+            .flat_map(|writes| writes.without(&NONE))
+            .filter(|place| exempt.contains(*place))
     }
 }
 
@@ -121,13 +146,21 @@ mod tests {
 
     #[test]
     fn a_home_must_fetch_the_writes_from_before_its_own_loss() {
-        let mut acked = AckedWrites { by_homes: vec![Default::default(); 6], ..AckedWrites::default() };
+        let mut acked = AckedWrites {
+            by_homes: vec![Default::default(); 6],
+            ..AckedWrites::default()
+        };
         acked.by_homes[4].insert(0);
         acked.on_copy_lost(NodeId(1));
         acked.by_homes[4].insert(1);
         acked.on_copy_lost(NodeId(2));
-        let required =
-            |node| Vec::from_iter(acked.surviving().filter(|place| acked.precedes_loss(node, *place)));
+        let required = |node| {
+            Vec::from_iter(
+                acked
+                    .surviving()
+                    .filter(|place| acked.precedes_loss(node, *place)),
+            )
+        };
         assert_eq!(required(NodeId(1)), [0]);
         assert_eq!(required(NodeId(2)), [0, 1]);
     }

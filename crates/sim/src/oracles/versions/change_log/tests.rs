@@ -21,9 +21,17 @@ struct Forger {
 impl Forger {
     fn tombstone(&mut self) -> Version {
         self.writes += 1;
-        let actor = Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 1 };
+        let actor = Actor {
+            node: NodeId(1),
+            store: StoreId(1),
+            boot: 1,
+            sequence: 1,
+        };
         Version {
-            dot: Dot { actor, counter: self.writes },
+            dot: Dot {
+                actor,
+                counter: self.writes,
+            },
             past: self.state.context().0,
             request: RequestId(self.writes.into()),
             written_at: self.now,
@@ -34,10 +42,15 @@ impl Forger {
 
     fn change(&mut self, asked: &Op, done: &Op) {
         let mut version = self.tombstone();
-        let mutation = |op: &Op| Mutation { op: op.clone(), context: None };
+        let mutation = |op: &Op| Mutation {
+            op: op.clone(),
+            context: None,
+        };
         let mut value = MergedValue::of_any(&self.state)
             .map_or_else(|| DataType::new(done.kind()), |merged| (*merged).clone());
-        value.apply(&mutation(done), version.dot, version.request).unwrap();
+        value
+            .apply(&mutation(done), version.dot, version.request)
+            .unwrap();
         version.value = Value::DataType(value.into());
         version.request = self.request.unwrap_or(version.request);
         self.record(WriteContent::Changed(mutation(asked).into()), &version);
@@ -52,8 +65,19 @@ impl Forger {
     }
 
     fn record(&mut self, value: WriteContent, version: &Version) {
-        let &Version { request, written_at, expiry, .. } = version;
-        let write = Write { request, context: Context::EMPTY, value, written_at, expiry };
+        let &Version {
+            request,
+            written_at,
+            expiry,
+            ..
+        } = version;
+        let write = Write {
+            request,
+            context: Context::EMPTY,
+            value,
+            written_at,
+            expiry,
+        };
         self.log.on_version(0, &write, &self.state, version);
     }
 
@@ -68,16 +92,25 @@ impl Forger {
 }
 
 fn nested(op: MapOp) -> Op {
-    Op::Map(MapOp { removes: Vec::new(), updates: vec![("outer".into(), FieldOp::Map(op))] })
+    Op::Map(MapOp {
+        removes: Vec::new(),
+        updates: vec![("outer".into(), FieldOp::Map(op))],
+    })
 }
 
 fn field(op: FieldOp) -> Op {
-    nested(MapOp { removes: Vec::new(), updates: vec![("f".into(), op)] })
+    nested(MapOp {
+        removes: Vec::new(),
+        updates: vec![("f".into(), op)],
+    })
 }
 
 fn adding(element: &'static str) -> [Op; 7] {
     let adds = vec![Bytes::from(element)];
-    let set = SetOp { adds: adds.clone(), removes: Vec::new() };
+    let set = SetOp {
+        adds: adds.clone(),
+        removes: Vec::new(),
+    };
     [
         Op::Counter(element.len() as i64),
         Op::Set(set.clone()),
@@ -92,7 +125,10 @@ fn adding(element: &'static str) -> [Op; 7] {
 #[test]
 fn a_change_that_is_not_applied_as_requested_is_reported() {
     let remove = nested(MapOp {
-        removes: vec![Field { name: "f".into(), kind: FieldKind::Flag }],
+        removes: vec![Field {
+            name: "f".into(),
+            kind: FieldKind::Flag,
+        }],
         updates: Vec::new(),
     });
     let [on, off] = [FlagOp::Enable, FlagOp::Disable].map(|op| field(FieldOp::Flag(op)));
@@ -101,7 +137,12 @@ fn a_change_that_is_not_applied_as_requested_is_reported() {
         for done in [&second, &first] {
             let mut forger = Forger::after(&first);
             forger.change(&second, done);
-            assert_eq!(forger.problems().is_empty(), *done == second, "{second:?}: {}", forger.problems());
+            assert_eq!(
+                forger.problems().is_empty(),
+                *done == second,
+                "{second:?}: {}",
+                forger.problems()
+            );
         }
     }
 }
@@ -124,7 +165,10 @@ fn a_value_disappears_only_with_its_delete() {
 #[test]
 fn a_change_must_not_revive_an_expired_value() {
     for (first, second) in adding("a").iter().zip(&adding("bb")).take(6) {
-        let mut forger = Forger { expiry: Expiry(WallTime(5)), ..Forger::default() };
+        let mut forger = Forger {
+            expiry: Expiry(WallTime(5)),
+            ..Forger::default()
+        };
         forger.change(first, first);
         assert!(forger.problems_of(&forger.state.expired(WallTime(5))).is_empty());
         forger.now = WallTime(5);
@@ -139,7 +183,9 @@ fn a_retry_that_the_counter_must_remember_counts_once() {
     forger.change(&Op::Counter(1), &Op::Counter(1));
     forger.log.writes[1].execution.request = RequestId(1);
     assert!(
-        forger.problems().starts_with("at the end b/k shows 2, which is not 1 "),
+        forger
+            .problems()
+            .starts_with("at the end b/k shows 2, which is not 1 "),
         "{}",
         forger.problems()
     );
@@ -152,6 +198,11 @@ fn different_updates_with_one_id_count_at_most_once_and_excuse_no_other() {
         forger.request = Some(RequestId(7));
         forger.change(&Op::Counter(10), &Op::Counter(10));
         forger.change(&Op::Counter(100), &Op::Counter(last));
-        assert_eq!(forger.problems().is_empty(), is_right, "{last}: {}", forger.problems());
+        assert_eq!(
+            forger.problems().is_empty(),
+            is_right,
+            "{last}: {}",
+            forger.problems()
+        );
     }
 }

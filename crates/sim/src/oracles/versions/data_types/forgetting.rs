@@ -19,16 +19,27 @@ impl DataTypeOracle {
     pub fn settled(&self, truth: &Truth, states: &BTreeMap<&Key, Vec<&Siblings>>) -> BTreeSet<RequestId> {
         let mut values: BTreeMap<&Key, Vec<_>> = BTreeMap::new();
         let mut is_settled = |change: &Change, key| {
-            let Some((key, states)) = states.get_key_value(key) else { return false };
+            let Some((key, states)) = states.get_key_value(key) else {
+                return false;
+            };
             let mut is_held = |path: &Path, assigned: &Bytes| {
-                let merged = || states.iter().filter_map(|state| MergedValue::of_any(state)).collect();
+                let merged = || {
+                    states
+                        .iter()
+                        .filter_map(|state| MergedValue::of_any(state))
+                        .collect()
+                };
                 let values = values.entry(key).or_insert_with(merged);
-                values.iter().any(|value| register_values(value, path).any(|held| held == assigned))
+                values
+                    .iter()
+                    .any(|value| register_values(value, path).any(|held| held == assigned))
             };
             // An update that may still expire cannot stand in for others.
             change.is_acked
                 && self.lineage.is_none()
-                && self.dots(change).all(|dot| states.iter().all(|state| has_seen(state, dot)))
+                && self
+                    .dots(change)
+                    .all(|dot| states.iter().all(|state| has_seen(state, dot)))
                 && !matches!(effect(&change.op), Some(Effect::Assign(path, assigned)) if is_held(&path, &assigned))
         };
         truth
@@ -59,16 +70,25 @@ impl DataTypeOracle {
                     *sum = (change.request, sum.1 + amount);
                 }
                 Some(Effect::Add(path, element)) => {
-                    adds.entry((change.key, path)).or_default().entry(element).or_default().push(change);
+                    adds.entry((change.key, path))
+                        .or_default()
+                        .entry(element)
+                        .or_default()
+                        .push(change);
                 }
                 Some(Effect::Remove(path, element)) => {
-                    removes.entry((change.key, path)).or_default().push((element, change));
+                    removes
+                        .entry((change.key, path))
+                        .or_default()
+                        .push((element, change));
                 }
                 _ => {}
             }
         }
         obsolete.sums = sums.into_values().collect();
-        obsolete.changes.retain(|request| !obsolete.sums.contains_key(request));
+        obsolete
+            .changes
+            .retain(|request| !obsolete.sums.contains_key(request));
         for (set, elements) in &adds {
             for (element, adds) in elements {
                 let removes = removes.get(set).into_iter().flatten();
@@ -85,29 +105,53 @@ impl DataTypeOracle {
 
     /// Removes from `obsolete` the updates that one element still needs.
     fn keep_element(&self, adds: &[&Change], removes: &[&Change], obsolete: &mut BTreeSet<RequestId>) {
-        let old: Vec<&Change> = adds.iter().copied().filter(|add| obsolete.contains(&add.request)).collect();
+        let old: Vec<&Change> = adds
+            .iter()
+            .copied()
+            .filter(|add| obsolete.contains(&add.request))
+            .collect();
         let unseen = old.iter().rfind(|add| !self.is_removed(add, removes));
-        old.iter().rev().take(2).chain(unseen).for_each(|add| _ = obsolete.remove(&add.request));
-        let kept: Vec<&Change> =
-            adds.iter().copied().filter(|add| !obsolete.contains(&add.request)).collect();
+        old.iter()
+            .rev()
+            .take(2)
+            .chain(unseen)
+            .for_each(|add| _ = obsolete.remove(&add.request));
+        let kept: Vec<&Change> = adds
+            .iter()
+            .copied()
+            .filter(|add| !obsolete.contains(&add.request))
+            .collect();
         for dot in kept.into_iter().flat_map(|add| self.dots(add)) {
-            let first = removes.iter().find(|remove| remove.is_acked && had_read(remove, dot));
-            first.iter().for_each(|remove| _ = obsolete.remove(&remove.request));
+            let first = removes
+                .iter()
+                .find(|remove| remove.is_acked && had_read(remove, dot));
+            first
+                .iter()
+                .for_each(|remove| _ = obsolete.remove(&remove.request));
         }
     }
 
     fn is_removed(&self, add: &Change, removes: &[&Change]) -> bool {
-        self.dots(add).all(|dot| removes.iter().any(|remove| remove.is_acked && had_read(remove, dot)))
+        self.dots(add).all(|dot| {
+            removes
+                .iter()
+                .any(|remove| remove.is_acked && had_read(remove, dot))
+        })
     }
 
     /// Records which retries may count again, since that depends on updates that the run is about to forget.
     pub fn note_recounts(&mut self, truth: &Truth) {
         let changes = || truth.changes().iter().map(|(change, _)| change);
-        let keys: BTreeSet<usize> =
-            changes().filter(|change| self.is_repeated_increment(change)).map(|change| change.key).collect();
+        let keys: BTreeSet<usize> = changes()
+            .filter(|change| self.is_repeated_increment(change))
+            .map(|change| change.key)
+            .collect();
         for key in keys {
-            let (history, executions) =
-                self.history(changes().filter(|change| change.key == key), |_, _| true, |_, _| true);
+            let (history, executions) = self.history(
+                changes().filter(|change| change.key == key),
+                |_, _| true,
+                |_, _| true,
+            );
             let recounts = self
                 .recounts(&history, &executions)
                 .map(|id| (executions[id].0.request, executions[id].1.dot));

@@ -33,7 +33,10 @@ impl Execution {
     /// Describes the execution in which a coordinator holding `before` created `version` for `write`.
     pub fn new(number: usize, write: &Write, before: &Siblings, version: &Version) -> Self {
         // If clocks are compared, an update's context carries its coordinator's time.
-        let times = [write.written_at.0, context_time(&write.context).unwrap_or(write.written_at).0];
+        let times = [
+            write.written_at.0,
+            context_time(&write.context).unwrap_or(write.written_at).0,
+        ];
         // An assignment is ordered after its coordinator's earlier ones, and another node's clock may have
         // expired a value.
         let known_times = [version.dot.counter, latest_expiry(before)];
@@ -75,8 +78,14 @@ fn latest_expiry(state: &Siblings) -> Time {
 /// Returns the latest time that the nodes may have reached when they ended up in `state`. Another oracle
 /// checks their clocks.
 pub fn end_time(state: &Siblings) -> Time {
-    let values = state.versions().iter().filter(|version| matches!(version.value, Value::DataType(_)));
-    let first_expiry = values.map(|version| version.expiry).min().unwrap_or(Expiry::NEVER);
+    let values = state
+        .versions()
+        .iter()
+        .filter(|version| matches!(version.value, Value::DataType(_)));
+    let first_expiry = values
+        .map(|version| version.expiry)
+        .min()
+        .unwrap_or(Expiry::NEVER);
     first_expiry.0.0.saturating_sub(1).max(latest_expiry(state))
 }
 
@@ -90,7 +99,10 @@ pub struct HistoryBuilder {
 impl HistoryBuilder {
     /// `settings` is an empty history.
     pub fn new(settings: &History) -> Self {
-        Self { history: settings.clone(), by_actor: BTreeMap::new() }
+        Self {
+            history: settings.clone(),
+            by_actor: BTreeMap::new(),
+        }
     }
 
     /// Adds an update with its client's context, or a delete if `update` is `None`.

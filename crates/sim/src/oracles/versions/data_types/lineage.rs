@@ -15,16 +15,21 @@ pub struct Lineage {
 }
 
 fn data_types(state: &Siblings) -> impl Iterator<Item = &Version> {
-    state.versions().iter().filter(|version| matches!(version.value, Value::DataType(_)))
+    state
+        .versions()
+        .iter()
+        .filter(|version| matches!(version.value, Value::DataType(_)))
 }
 
 impl Lineage {
     /// Records that a coordinator holding `before` created `version` at time `now`.
     pub fn on_version(&mut self, before: &Siblings, version: &Version, now: WallTime) {
         if data_types(before).any(|held| !held.expiry.is_due(now)) {
-            self.parents.insert(version.dot, data_types(before).map(|held| held.dot).collect());
+            self.parents
+                .insert(version.dot, data_types(before).map(|held| held.dot).collect());
         }
-        self.mortal.extend((version.expiry != Expiry::NEVER).then_some(version.dot));
+        self.mortal
+            .extend((version.expiry != Expiry::NEVER).then_some(version.dot));
     }
 
     /// Returns the dots that were given a time to live, and those whose content `states` must still contain.

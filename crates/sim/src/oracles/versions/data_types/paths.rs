@@ -28,19 +28,29 @@ fn field(path: &[String], kind: FieldKind, name: &Bytes) -> Path {
 }
 
 /// Describes a mismatch in the final value of `key`.
-pub fn describe(key: &Key, Mismatch { path, wrong, text, .. }: &Mismatch) -> String {
+pub fn describe(
+    key: &Key,
+    Mismatch {
+        path, wrong, text, ..
+    }: &Mismatch,
+) -> String {
     let (fields, problem) = match (path.strip_suffix(&[PRESENCE.to_owned()]), wrong) {
         (Some(fields), Wrong::Lost) => (fields, "is missing"),
         (Some(fields), _) => (fields, "exists, although it must be gone"),
         (None, _) => (&path[..], &text[..]),
     };
-    let place = fields.iter().fold(key.to_string(), |outer, field| format!("the {field} in {outer}"));
+    let place = fields
+        .iter()
+        .fold(key.to_string(), |outer, field| format!("the {field} in {outer}"));
     format!("at the end {place} {problem}")
 }
 
 /// Translates an update that a client sent with `context`.
 pub fn action(op: &Op, context: Option<&Context>) -> Action {
-    let mut update = Update { changes: BTreeMap::new(), sees_itself: context.is_none() };
+    let mut update = Update {
+        changes: BTreeMap::new(),
+        sees_itself: context.is_none(),
+    };
     update.touch(&[]);
     match op {
         Op::Counter(amount) => update.at(&[]).push(Change::Count(*amount)),
@@ -66,19 +76,23 @@ impl Update {
     }
 
     fn touch(&mut self, path: &[String]) {
-        self.changes.insert(child(path, PRESENCE.into()), vec![Change::Add(PRESENCE.into())]);
+        self.changes
+            .insert(child(path, PRESENCE.into()), vec![Change::Add(PRESENCE.into())]);
     }
 
     fn remove(&mut self, path: &[String], element: String) {
         if self.sees_itself {
-            self.at(path).retain(|change| !matches!(change, Change::Add(added) if *added == element));
+            self.at(path)
+                .retain(|change| !matches!(change, Change::Add(added) if *added == element));
         }
         self.at(path).push(Change::Remove(element));
     }
 
     fn change_set(&mut self, path: &[String], op: &SetOp) {
         self.at(path).extend(op.adds.iter().map(text).map(Change::Add));
-        op.removes.iter().for_each(|element| self.remove(path, text(element)));
+        op.removes
+            .iter()
+            .for_each(|element| self.remove(path, text(element)));
     }
 
     fn change_map(&mut self, outer: &[String], op: &MapOp) {
@@ -125,7 +139,12 @@ pub fn reading(value: Option<&DataType>) -> Reading {
 }
 
 fn add_presence(reading: &mut Reading, path: &[String]) {
-    reading.parts.entry(child(path, PRESENCE.into())).or_default().elements.insert(PRESENCE.into());
+    reading
+        .parts
+        .entry(child(path, PRESENCE.into()))
+        .or_default()
+        .elements
+        .insert(PRESENCE.into());
 }
 
 fn add_fields(reading: &mut Reading, outer: &[String], map: &Map) {

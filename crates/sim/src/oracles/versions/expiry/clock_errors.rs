@@ -14,13 +14,19 @@ pub struct Leads {
 impl Leads {
     pub fn add_to(self, all: &mut Option<Self>) {
         let other = all.unwrap_or(self);
-        *all = Some(Self { least: self.least.min(other.least), most: self.most.max(other.most) });
+        *all = Some(Self {
+            least: self.least.min(other.least),
+            most: self.most.max(other.most),
+        });
     }
 
     /// Returns the bounds on the lead at index `rank` in ascending order.
     fn ranked<T>(all: &mut [T], rank: usize, of: impl Fn(&T) -> Self) -> Self {
         let least = of(all.select_nth_unstable_by_key(rank, |item| of(item).least).1).least;
-        Self { least, most: of(all.select_nth_unstable_by_key(rank, |item| of(item).most).1).most }
+        Self {
+            least,
+            most: of(all.select_nth_unstable_by_key(rank, |item| of(item).most).1).most,
+        }
     }
 }
 
@@ -39,7 +45,12 @@ impl ClockErrors {
         let mut members = 1;
         let mut all = Vec::with_capacity(process.peer_clocks.last.len() + 1);
         let own_us = process.clock.lead_us(now_ns);
-        all.push([Leads { least: own_us, most: own_us }; 2]);
+        all.push(
+            [Leads {
+                least: own_us,
+                most: own_us,
+            }; 2],
+        );
         for peer in status.cluster().active().filter(|peer| *peer != status.node()) {
             members += 1;
             let measured = process.peer_clocks.last.get(&NodeIndex::from_id(peer));
@@ -50,14 +61,24 @@ impl ClockErrors {
         let needed = 1 + if has_majority { members } else { known } / 2;
         let of_reads = Leads::ranked(&mut all, known - needed, |[of_reads, _]| *of_reads);
         let of_writes = Leads::ranked(&mut all, needed - 1, |[_, of_writes]| *of_writes);
-        Some(Self { of_reads, of_writes, has_majority })
+        Some(Self {
+            of_reads,
+            of_writes,
+            has_majority,
+        })
     }
 }
 
 /// Returns the leads that a node may assume for its peer, for reads and for writes, given its clock `own` and
 /// its own lead `own_us`.
 fn leads_of(measurement: &Measurement, own: &Clock, own_us: i64, now_ns: u64) -> [Leads; 2] {
-    let Measurement { asked_ns, arrived_ns, own: own_before, peer_lead_us, peer_drift_ppb } = *measurement;
+    let Measurement {
+        asked_ns,
+        arrived_ns,
+        own: own_before,
+        peer_lead_us,
+        peer_drift_ppb,
+    } = *measurement;
     let micros = |ns: u64| (ns / 1_000) as i64;
     let drift =
         (micros(now_ns - asked_ns) / 1_000 + 1) * (own.drift_ppb.abs() + peer_drift_ppb.abs()) / 1_000_000;
@@ -66,10 +87,16 @@ fn leads_of(measurement: &Measurement, own: &Clock, own_us: i64, now_ns: u64) ->
     // The round trip can only mask an error in the node's own clock.
     let around = |lead: i64| {
         let hidden = own_us.clamp(lead - round_trip, lead + round_trip);
-        Leads { least: lead.min(hidden) - blur, most: lead.max(hidden) + blur }
+        Leads {
+            least: lead.min(hidden) - blur,
+            most: lead.max(hidden) + blur,
+        }
     };
     // A node cannot distinguish a forward jump from a suspend.
     let slept = micros(own.suspended_ns - own_before.suspended_ns);
     let jumped = own.offset_us - own_before.offset_us;
-    [around(peer_lead_us - slept), around(peer_lead_us + jumped.max(-slept))]
+    [
+        around(peer_lead_us - slept),
+        around(peer_lead_us + jumped.max(-slept)),
+    ]
 }

@@ -24,7 +24,10 @@ impl RequestedTtls {
     }
 
     pub fn of(&self, key: &Key) -> impl Iterator<Item = u32> {
-        let of_type = self.0.iter().filter(|(bucket_type, ..)| bucket_type == key.bucket_type());
+        let of_type = self
+            .0
+            .iter()
+            .filter(|(bucket_type, ..)| bucket_type == key.bucket_type());
         of_type
             .filter(|(_, bucket, _)| bucket.as_ref().is_none_or(|name| name == key.bucket()))
             .map(|(.., ttl)| *ttl)

@@ -27,7 +27,9 @@ impl Recorder {
     /// Records what a stopped node has lost. `synced` holds the keys that lost updates which the disk had
     /// confirmed.
     pub fn record_loss(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, synced: &BTreeSet<Key>) {
-        self.record_disk(snapshot, node, |key| Occasion::Stop { was_synced: synced.contains(key) });
+        self.record_disk(snapshot, node, |key| Occasion::Stop {
+            was_synced: synced.contains(key),
+        });
     }
 
     pub fn record_disk(
@@ -38,11 +40,15 @@ impl Recorder {
     ) {
         let process = &snapshot.processes[node.position()];
         let held = process.disk.keys().filter(|_| process.exists);
-        let now: BTreeMap<Key, Siblings> =
-            held.map(|key| (key.clone(), process.disk.read(key).clone())).collect();
+        let now: BTreeMap<Key, Siblings> = held
+            .map(|key| (key.clone(), process.disk.read(key).clone()))
+            .collect();
         let known = self.copies.entry(node).or_default();
         let nothing = Siblings::default();
-        for key in known.keys().chain(now.keys().filter(|key| !known.contains_key(*key))) {
+        for key in known
+            .keys()
+            .chain(now.keys().filter(|key| !known.contains_key(*key)))
+        {
             let [before, after] = [&*known, &now].map(|copies| copies.get(key).unwrap_or(&nothing));
             if before != after {
                 self.recording.disk_changes.push(DiskChange {
@@ -52,7 +58,11 @@ impl Recorder {
                     key: key.clone(),
 
                     after: State::of(after, snapshot.truth),
-                    occasion: if process.exists { occasion(key) } else { Occasion::Destruction },
+                    occasion: if process.exists {
+                        occasion(key)
+                    } else {
+                        Occasion::Destruction
+                    },
                     is_in_fault: self.is_in_fault,
                 });
             }

@@ -32,12 +32,17 @@ impl PendingParts {
         }
         for PendingPart { recording, undecided } in &mut self.0 {
             undecided.retain(|&index| {
-                let Some(&outcome) = outcomes.get(&recording.message_number(index)) else { return false };
+                let Some(&outcome) = outcomes.get(&recording.message_number(index)) else {
+                    return false;
+                };
                 recording.messages[index].outcome = outcome;
                 outcome != MessageOutcome::Lost
             });
         }
-        self.0.push_back(PendingPart { recording: part, undecided });
+        self.0.push_back(PendingPart {
+            recording: part,
+            undecided,
+        });
     }
 
     /// Removes the oldest part, unless it must still wait at `now_ns`.
@@ -72,9 +77,14 @@ impl Recorder {
         };
         let mut moved = BTreeMap::new();
         let of_calls = self.calls.values_mut().flat_map(|call| {
-            [Some(&mut call.request_message), call.response_message.as_mut()].into_iter().flatten()
+            [Some(&mut call.request_message), call.response_message.as_mut()]
+                .into_iter()
+                .flatten()
         });
-        for index in of_calls.chain(self.in_flight.values_mut().flatten()).chain(self.on_links.values_mut()) {
+        for index in of_calls
+            .chain(self.in_flight.values_mut().flatten())
+            .chain(self.on_links.values_mut())
+        {
             *index = *moved.entry(*index).or_insert_with(|| {
                 whole.messages.push(part.messages[*index].clone());
                 whole.message_numbers.push(part.message_numbers[*index]);
@@ -83,16 +93,33 @@ impl Recorder {
         }
 
         // Each client's latest request may still be retried.
-        let latest: BTreeMap<u32, usize> =
-            whole.requests.iter().zip(0..).map(|(trace, index)| (trace.client, index)).collect();
-        let open: BTreeSet<usize> =
-            latest.into_values().chain(self.calls.values().map(|call| call.request)).collect();
+        let latest: BTreeMap<u32, usize> = whole
+            .requests
+            .iter()
+            .zip(0..)
+            .map(|(trace, index)| (trace.client, index))
+            .collect();
+        let open: BTreeSet<usize> = latest
+            .into_values()
+            .chain(self.calls.values().map(|call| call.request))
+            .collect();
         for (index, request) in mem::take(&mut whole.requests).into_iter().enumerate() {
-            if open.contains(&index) { &mut whole.requests } else { &mut part.requests }.push(request);
+            if open.contains(&index) {
+                &mut whole.requests
+            } else {
+                &mut part.requests
+            }
+            .push(request);
         }
-        self.calls.values_mut().for_each(|call| call.request = open.range(..call.request).count());
-        self.requests =
-            whole.requests.iter().zip(0..).map(|(trace, index)| (trace.request.0, index)).collect();
+        self.calls
+            .values_mut()
+            .for_each(|call| call.request = open.range(..call.request).count());
+        self.requests = whole
+            .requests
+            .iter()
+            .zip(0..)
+            .map(|(trace, index)| (trace.request.0, index))
+            .collect();
         part
     }
 }

@@ -29,7 +29,9 @@ impl Slots {
 
     /// Returns whether a slot is settled without the vote of its home.
     pub fn has_replaced_home(&self) -> bool {
-        self.slots.iter().any(|slot| slot.is_settled && slot.voter != Some(slot.home))
+        self.slots
+            .iter()
+            .any(|slot| slot.is_settled && slot.voter != Some(slot.home))
     }
 
     /// Returns the available nodes that could still add a vote, in the format of [`Self::writes_to_send`].
@@ -42,7 +44,12 @@ impl Slots {
     ) -> Vec<(NodeId, Option<NodeId>)> {
         let mut writes = Vec::new();
         for index in 0..self.slots.len() {
-            let Slot { home, voter, is_settled, .. } = self.slots[index];
+            let Slot {
+                home,
+                voter,
+                is_settled,
+                ..
+            } = self.slots[index];
             if voter == Some(home) || !is_settled {
                 continue;
             }
@@ -55,8 +62,10 @@ impl Slots {
             if voter.is_none() {
                 let another = self.take_fallback(&suspected);
                 self.nodes_asked.extend(another.map(|fallback| (fallback, home)));
-                let fallbacks =
-                    self.nodes_asked.iter().filter(|(node, slot_home)| *slot_home == home && *node != home);
+                let fallbacks = self
+                    .nodes_asked
+                    .iter()
+                    .filter(|(node, slot_home)| *slot_home == home && *node != home);
                 let available = fallbacks.filter(|(node, _)| *node != me && !suspected(*node));
                 let hint_home = |node| (!self.full_fallbacks.contains(node)).then_some(home);
                 writes.extend(available.map(|(node, _)| (*node, hint_home(node))));
@@ -72,7 +81,9 @@ impl Slots {
             let is_available = !suspected(node) && !self.has_refused(node);
             node != home && is_available && self.slots.iter().any(|slot| slot.voter == Some(home))
         };
-        self.slots.iter().any(|slot| slot.is_settled && slot.voter.is_none())
+        self.slots
+            .iter()
+            .any(|slot| slot.is_settled && slot.voter.is_none())
             && self.fallbacks.iter().all(|node| suspected(*node))
             && self.nodes_asked.iter().any(is_spare)
     }
@@ -81,10 +92,16 @@ impl Slots {
     /// own slot.
     pub fn nodes_to_do_without(&self, total: u8) -> Option<Vec<NodeId>> {
         let voters = self.slots.iter().filter(|slot| slot.voter.is_some()).count();
-        let spares = self.nodes_asked.iter().filter(|(node, home)| self.is_spare(*node, *home)).count();
+        let spares = self
+            .nodes_asked
+            .iter()
+            .filter(|(node, home)| self.is_spare(*node, *home))
+            .count();
         let involved = self.nodes_asked.iter().flat_map(|(node, home)| [*node, *home]);
         (self.are_settled() && (voters + 1..=voters + spares).contains(&usize::from(total))).then(|| {
-            involved.filter(|node| !self.is_voter(*node) && !self.has_answered_as_fallback(*node)).collect()
+            involved
+                .filter(|node| !self.is_voter(*node) && !self.has_answered_as_fallback(*node))
+                .collect()
         })
     }
 
@@ -92,7 +109,10 @@ impl Slots {
     fn is_spare(&self, node: NodeId, home: NodeId) -> bool {
         self.has_answered_as_fallback(node)
             && !self.is_voter(node)
-            && self.slots.iter().any(|slot| slot.home == home && slot.voter.is_some())
+            && self
+                .slots
+                .iter()
+                .any(|slot| slot.home == home && slot.voter.is_some())
     }
 
     fn is_voter(&self, node: NodeId) -> bool {
@@ -111,7 +131,10 @@ impl Slots {
                 .nodes_asked
                 .iter()
                 .filter(|(node, home)| *home == slot.home && slot.voter != Some(*node));
-            asked.map(|(node, _)| *node).chain([slot.home]).collect::<Vec<_>>()
+            asked
+                .map(|(node, _)| *node)
+                .chain([slot.home])
+                .collect::<Vec<_>>()
         };
         open.flat_map(silent_of).collect()
     }

@@ -13,11 +13,19 @@ struct Key {
 
 impl Key {
     fn new(policy: Policy) -> Self {
-        Self { state: Siblings::default(), policy }
+        Self {
+            state: Siblings::default(),
+            policy,
+        }
     }
 
     fn put(&mut self, time: u64, value: Value, context: Context) {
-        let actor = Actor { node: NodeId(time), store: StoreId(1), boot: 1, sequence: 0 };
+        let actor = Actor {
+            node: NodeId(time),
+            store: StoreId(1),
+            boot: 1,
+            sequence: 0,
+        };
         let version = Version {
             dot: Dot { actor, counter: 1 },
             past: context.0,
@@ -41,12 +49,18 @@ impl Key {
         let defaults = Config::new(NodeId(1), Ring::new(&[NodeId(1)], 8, 1).unwrap()).effective_props();
         Replacement {
             request: &ReplaceRequest {
-                window: Some(Window { since_us: 100, until_us: 200 }),
+                window: Some(Window {
+                    since_us: 100,
+                    until_us: 200,
+                }),
                 ..ReplaceRequest::default()
             },
             file,
             held: &Answer::new(&self.state, self.policy, None, Vec::new()),
-            props: &EffectiveProps { policy: self.policy, ..defaults },
+            props: &EffectiveProps {
+                policy: self.policy,
+                ..defaults
+            },
             now: WallTime(300),
         }
         .plan()
@@ -63,9 +77,17 @@ impl Key {
     }
 
     fn assert_has(&self, expected: &[&'static str]) {
-        let values: Vec<_> =
-            self.state.visible(self.policy).versions().iter().map(|version| version.value.clone()).collect();
-        assert_eq!(values, Vec::from_iter(expected.iter().map(|value| Value::Data((*value).into()))));
+        let values: Vec<_> = self
+            .state
+            .visible(self.policy)
+            .versions()
+            .iter()
+            .map(|version| version.value.clone())
+            .collect();
+        assert_eq!(
+            values,
+            Vec::from_iter(expected.iter().map(|value| Value::Data((*value).into())))
+        );
     }
 }
 
@@ -80,7 +102,11 @@ fn a_write_between_the_get_and_the_rollback_survives_in_every_bucket() {
         assert_eq!(outcome, ReplaceOutcome::Replaced);
         key.overwrite(301, "good");
         key.apply(302, &writes);
-        key.assert_has(if policy == Policy::KeepSiblings { &["good", "old"] } else { &["good"] });
+        key.assert_has(if policy == Policy::KeepSiblings {
+            &["good", "old"]
+        } else {
+            &["good"]
+        });
         assert_eq!(key.plan(&file), (ReplaceOutcome::Later, Vec::new()));
     }
 }
@@ -117,7 +143,10 @@ fn a_good_sibling_from_before_the_window_stays() {
 fn a_key_without_a_tombstone_is_not_known_to_be_in_the_window() {
     let mut exported = Key::new(Policy::KeepSiblings);
     exported.overwrite(1, "old");
-    assert_eq!(Key::new(Policy::KeepSiblings).plan(&exported.state), (ReplaceOutcome::Missing, Vec::new()));
+    assert_eq!(
+        Key::new(Policy::KeepSiblings).plan(&exported.state),
+        (ReplaceOutcome::Missing, Vec::new())
+    );
 }
 
 #[test]

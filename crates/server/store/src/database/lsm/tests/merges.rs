@@ -35,12 +35,16 @@ fn two_tables(tree: &Tree) -> u64 {
 }
 
 fn step(tree: &Tree, merge: Merge, free_bytes: u64) -> Option<Merge> {
-    tree.merge_step(merge, TABLE_BYTES, free_bytes).expect("merged")?.rest
+    tree.merge_step(merge, TABLE_BYTES, free_bytes)
+        .expect("merged")?
+        .rest
 }
 
 fn compact_on_a_full_disk(tree: &Tree) {
     loop {
-        let Some(merge) = tree.runs().merge_of_flushes(u64::MAX, TOP_LEVEL_BYTES) else { break };
+        let Some(merge) = tree.runs().merge_of_flushes(u64::MAX, TOP_LEVEL_BYTES) else {
+            break;
+        };
         step(tree, merge, two_tables(tree));
     }
     for mut merge in Merge::of_all_levels() {
@@ -54,8 +58,10 @@ fn assert_holds(tree: &Tree, expected: &BTreeMap<Slice, (u64, Slice)>, random: &
     let seed = random.seed;
     let tables = tree.snapshot();
     for key in (0..KEYS).map(key) {
-        let found =
-            tables.latest(&key).expect("readable").and_then(|(_, batch, value)| Some((batch, value?)));
+        let found = tables
+            .latest(&key)
+            .expect("readable")
+            .and_then(|(_, batch, value)| Some((batch, value?)));
         assert_eq!(found.as_ref(), expected.get(&key), "seed {seed}");
     }
     let first = random.below(KEYS);
@@ -66,9 +72,14 @@ fn assert_holds(tree: &Tree, expected: &BTreeMap<Slice, (u64, Slice)>, random: &
     };
     let range = (bound(first), bound(first + KEYS / 4));
     let to_vec = |bound: &Bound<Slice>| bound.as_ref().map(|key| key.to_vec());
-    let entries = tables.range((to_vec(&range.0), to_vec(&range.1))).map(|entry| entry.expect("readable"));
+    let entries = tables
+        .range((to_vec(&range.0), to_vec(&range.1)))
+        .map(|entry| entry.expect("readable"));
     let values = entries.filter_map(|(.., value)| value);
-    assert!(values.eq(expected.range(range).map(|(_, (_, value))| value.clone())), "seed {seed}");
+    assert!(
+        values.eq(expected.range(range).map(|(_, (_, value))| value.clone())),
+        "seed {seed}"
+    );
     assert_eq!(
         fs::read_dir(tree.table_folder()).expect("listed").count(),
         tree.tables().len(),
@@ -97,7 +108,9 @@ fn no_step_of_a_merge_changes_what_a_tree_holds() {
             tree.add(TABLE_BYTES, entries).expect("flushed");
             let mut rest = None;
             for _ in 0..random.below(20) {
-                let Some(merge) = rest.or_else(|| tree.runs().due_merge(3, TOP_LEVEL_BYTES)) else { break };
+                let Some(merge) = rest.or_else(|| tree.runs().due_merge(3, TOP_LEVEL_BYTES)) else {
+                    break;
+                };
                 let free_bytes = two_tables(&tree) << random.below(4);
                 let merged = tree.merge_step(merge, TABLE_BYTES << random.below(3), free_bytes);
                 rest = merged.expect("merged").expect("a step").rest;
@@ -109,7 +122,11 @@ fn no_step_of_a_merge_changes_what_a_tree_holds() {
         }
         compact_on_a_full_disk(&tree);
         assert_holds(&tree, &expected, &mut random);
-        assert_eq!(tree.tables().iter().flat_map(Table::scan).count(), expected.len(), "seed {seed}");
+        assert_eq!(
+            tree.tables().iter().flat_map(Table::scan).count(),
+            expected.len(),
+            "seed {seed}"
+        );
     }
 }
 
@@ -117,13 +134,19 @@ fn no_step_of_a_merge_changes_what_a_tree_holds() {
 fn a_few_deletes_that_span_hundreds_of_tables_need_the_space_of_two() {
     let (_dir, tree) = new_tree();
     let value = Slice::from([7; TABLE_BYTES as usize]);
-    tree.load(TABLE_BYTES..=TABLE_BYTES, (1..=300).map(|number| Ok((key(number), 1, Some(value.clone())))))
-        .expect("loaded");
+    tree.load(
+        TABLE_BYTES..=TABLE_BYTES,
+        (1..=300).map(|number| Ok((key(number), 1, Some(value.clone())))),
+    )
+    .expect("loaded");
     assert_eq!(tree.tables().len(), 300);
     add(&tree, (0..=310).step_by(10).map(key), 2, None);
 
     let merge = tree.runs().merge_of_flushes(2, u64::MAX).expect("a flush");
-    assert!(matches!(tree.merge_step(merge, TABLE_BYTES, two_tables(&tree) - 1), Err(EngineError::NoRoom)));
+    assert!(matches!(
+        tree.merge_step(merge, TABLE_BYTES, two_tables(&tree) - 1),
+        Err(EngineError::NoRoom)
+    ));
     compact_on_a_full_disk(&tree);
     assert_eq!(tree.tables().iter().flat_map(Table::scan).count(), 270);
 }
@@ -138,11 +161,16 @@ fn a_merge_that_finds_damage_changes_nothing() {
         }
         super::merge_flushes(&tree).expect("moved");
         add(&tree, (0..4).map(key), 2, Some(&[8; 4_096]));
-        super::patch(&table::path(dir.path(), damaged_table), |bytes| bytes[offset] ^= 1);
+        super::patch(&table::path(dir.path(), damaged_table), |bytes| {
+            bytes[offset] ^= 1
+        });
         let before = super::files(dir.path());
 
         let merge = tree.runs().merge_of_flushes(2, u64::MAX).expect("a flush");
-        assert!(tree.merge_step(merge, TABLE_BYTES, two_tables(&tree)).is_err_and(|error| error.is_damage()));
+        assert!(
+            tree.merge_step(merge, TABLE_BYTES, two_tables(&tree))
+                .is_err_and(|error| error.is_damage())
+        );
         assert_eq!(super::files(dir.path()), before);
     }
 }
