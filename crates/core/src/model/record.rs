@@ -70,18 +70,27 @@ impl Write {
         }
     }
 
-    /// Returns the number of earlier attempts that may have been applied, or 0 if the client does not count them.
+    /// Returns the number of earlier attempts that may have been applied, or 0 if the client does not count
+    /// them.
     pub(crate) fn attempt(&self) -> u64 {
         self.context.0.attempt_of(self.request)
     }
 
+    /// Returns whether `version` is the result of some attempt of this write.
     fn has_created(&self, version: &Version) -> bool {
-        version.request == self.request
-            && !version.has_expired()
-            && match &self.value {
-                WriteContent::Value(value) => *value == version.value,
-                WriteContent::Changed(_) => matches!(version.value, Value::DataType(_)),
-            }
+        if version.request != self.request || version.has_expired() {
+            return false;
+        }
+
+        match &self.value {
+            WriteContent::Value(value) => *value == version.value,
+            WriteContent::Changed(_) => version.is_data_type(),
+        }
+    }
+
+    /// Returns the version in `state` that some attempt of this write has created.
+    fn version_in<'a>(&self, state: &'a Siblings) -> Option<&'a Version> {
+        state.versions().iter().find(|version| self.has_created(version))
     }
 
     /// Returns whether `state` shows an earlier attempt of this write, but not the one just before it. The
@@ -89,34 +98,47 @@ impl Write {
     /// write needs a new version, whose number supersedes them.
     pub(crate) fn has_unknown_attempts(&self, state: &Siblings, policy: Policy) -> bool {
         let attempt = self.attempt();
-        attempt > 1
-            && state
-                .versions()
-                .iter()
-                .all(|version| version.past.attempt_of(self.request) < attempt - 1)
-            && state
-                .visible(policy)
-                .versions()
-                .iter()
-                .any(|version| self.has_created(version))
+        if attempt <= 1 {
+            return false;
+        }
+
+        let knows_previous = state
+            .versions()
+            .iter()
+            .any(|version| version.past.attempt_of(self.request) >= attempt - 1);
+        !knows_previous && self.version_in(&state.visible(policy)).is_some()
     }
 
-    /// Returns whether `state` shows that an earlier attempt was applied, even if its value has since expired.
+    /// Returns whether `state` shows that an earlier attempt was applied, even if its value has since
+    /// expired.
     pub(crate) fn was_applied_to(&self, state: &Siblings) -> bool {
+        if self.dot_in(state, None).is_some() {
+            return true;
+        }
+
         // An expired value cannot be compared, so only a numbered retry is known not to reuse the ID.
         let has_expired = |version: &Version| version.request == self.request && version.has_expired();
-        self.dot_in(state, None).is_some() || (self.attempt() > 0 && state.versions().iter().any(has_expired))
+        self.attempt() > 0 && state.versions().iter().any(has_expired)
     }
 
     /// Returns the dot of this write if it has already been applied: `state` contains its version, or covers
     /// `earlier_dot`. If a numbered attempt of it has been replaced, returns the dot of the replacement.
     pub(crate) fn dot_in(&self, state: &Siblings, earlier_dot: Option<Dot>) -> Option<Dot> {
-        let is_own = |version: &&Version| self.has_created(version);
-        let is_known = |dot: &Dot| state.counter(dot.actor) >= dot.counter;
-        let is_successor = |version: &&Version| version.past.attempt_of(self.request) > 0;
-        let own = state.versions().iter().find(is_own).map(|version| version.dot);
-        own.or(earlier_dot.filter(is_known))
-            .or_else(|| Some(state.versions().iter().find(is_successor)?.dot))
+        if let Some(own) = self.version_in(state) {
+            return Some(own.dot);
+        }
+
+        if let Some(dot) = earlier_dot
+            && state.counter(dot.actor) >= dot.counter
+        {
+            return Some(dot);
+        }
+
+        let successor = state
+            .versions()
+            .iter()
+            .find(|version| version.past.attempt_of(self.request) > 0)?;
+        Some(successor.dot)
     }
 }
 
@@ -193,11 +215,14 @@ impl Record {
 
     /// Adds hints for `homes`. Returns those that had none.
     fn add_hints(&mut self, homes: impl IntoIterator<Item = NodeId>) -> Vec<NodeId> {
-        let mut add = |home: &NodeId| {
-            let position = self.hints.binary_search(home);
-            position.map_err(|index| self.hints.insert(index, *home)).is_err()
-        };
-        homes.into_iter().filter(|home| add(home)).collect()
+        let mut added = Vec::new();
+        for home in homes {
+            if let Err(index) = self.hints.binary_search(&home) {
+                self.hints.insert(index, home);
+                added.push(home);
+            }
+        }
+        added
     }
 
     fn has_hint(&self, home: NodeId) -> bool {

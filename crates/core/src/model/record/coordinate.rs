@@ -23,13 +23,31 @@ pub(super) struct Coordination<'a> {
     pub limits: &'a Limits,
 }
 
+impl Coordination<'_> {
+    /// Returns whether `actor` belongs to this store, which cannot have forgotten any of its dots.
+    fn may_continue(&self, actor: Actor) -> bool {
+        actor.store == self.mint.store && actor.boot >= self.continuous_since
+    }
+}
+
 impl Record {
-    /// Issues a dot for `write`, and adds the new version to the record. Returns the dot.
-    pub(super) fn coordinate(
+    /// Adds `write` to the record, unless the version of an earlier attempt suffices. Returns its dot.
+    pub(super) fn coordinate_once(
         &mut self,
         write: &Write,
+        earlier_dot: Option<Dot>,
         settings: Coordination<'_>,
     ) -> Result<Dot, UpdateError> {
+        if let Some(dot) = write.dot_in(&self.siblings, earlier_dot)
+            && !write.has_unknown_attempts(&self.siblings, settings.policy)
+        {
+            return Ok(dot);
+        }
+        self.coordinate(write, settings)
+    }
+
+    /// Issues a dot for `write`, and adds the new version to the record. Returns the dot.
+    fn coordinate(&mut self, write: &Write, settings: Coordination<'_>) -> Result<Dot, UpdateError> {
         let version = match &write.value {
             WriteContent::Value(value) => self.version_of_value(write, value, settings)?,
             WriteContent::Changed(mutation) => {
@@ -38,6 +56,7 @@ impl Record {
                 self.version_of_change(write, mutation, settings)?
             }
         };
+
         let dot = version.dot;
         assert!(
             dot.counter > self.siblings.counter(dot.actor),
@@ -45,28 +64,41 @@ impl Record {
         );
         self.last_dot = Some(dot);
         self.stamp = None;
+
         let state = self
             .siblings
             .with(version, settings.policy)
             .without_values_behind_tombstone(settings.policy);
         let before = core::mem::replace(&mut self.siblings, state);
-        // A version that wins by timestamp absorbs the causal histories of the losers, so it is pruned again.
-        // An older winner is not, because other homes may still have the versions that it replaced.
-        if let [winner] = self.siblings.versions()
-            && winner.dot == dot
-            && settings.policy != Policy::KeepSiblings
-            && winner.past.entries().len() + winner.past.attempt_entries().len()
-                > settings.past_entries_max.min(settings.limits.retries_max)
-            && !has_data_type(&before)
-            && let past = pruned(&winner.past, &actors(&before), settings.past_entries_max)
-            && let past = with_newest_retries(past, settings.past_entries_max, settings.limits)
-        {
-            self.siblings = Siblings::from_versions(alloc::vec![Version {
-                past,
-                ..winner.clone()
-            }]);
+        if settings.policy != Policy::KeepSiblings {
+            self.prune_winner(dot, &before, settings);
         }
         Ok(dot)
+    }
+
+    /// Prunes the new version `dot` again if it has won by timestamp, and so has absorbed the causal
+    /// histories of the losers in `before`.
+    fn prune_winner(&mut self, dot: Dot, before: &Siblings, settings: Coordination<'_>) {
+        let [winner] = self.siblings.versions() else {
+            return;
+        };
+        // An older winner is not pruned, because other homes may still have the versions that it replaced.
+        if winner.dot != dot {
+            return;
+        }
+
+        // Attempt entries count twice, because they are larger.
+        let size = winner.past.entries().len() + winner.past.attempt_entries().len();
+        if size <= settings.past_entries_max.min(settings.limits.retries_max) || has_data_type(before) {
+            return;
+        }
+
+        let past = pruned(&winner.past, &actors(before), settings.past_entries_max);
+        let past = with_newest_retries(past, settings.past_entries_max, settings.limits);
+        self.siblings = Siblings::from_versions(alloc::vec![Version {
+            past,
+            ..winner.clone()
+        }]);
     }
 
     fn version_of_value(
@@ -76,14 +108,8 @@ impl Record {
         settings: Coordination<'_>,
     ) -> Result<Version, UpdateError> {
         let past = self.past_of(write, settings);
-        let is_free = |lane: Actor| {
-            let mut in_lane = self
-                .siblings
-                .versions()
-                .iter()
-                .filter(|version| version.dot.actor == lane);
-            in_lane.all(|version| past.contains(version.dot) || !blocks_lane(version, write))
-        };
+        let is_free = |lane| self.is_lane_free(lane, write, &past);
+
         Ok(Version {
             dot: self.next_dot(0..CHANGE_LANE, is_free, &write.context.0, settings)?,
             past,
@@ -94,14 +120,23 @@ impl Record {
         })
     }
 
+    /// Returns whether `write`, with the causal history `past`, replaces every version that blocks `lane`.
+    fn is_lane_free(&self, lane: Actor, write: &Write, past: &VersionVector) -> bool {
+        self.siblings
+            .versions()
+            .iter()
+            .filter(|version| version.dot.actor == lane)
+            .all(|version| past.contains(version.dot) || !blocks_lane(version, write))
+    }
+
     fn version_of_change(
         &self,
         write: &Write,
         mutation: &Mutation,
         settings: Coordination<'_>,
     ) -> Result<Version, UpdateError> {
-        let held = MergedValue::of(&self.siblings, mutation.op.kind());
-        let is_free = |lane: Actor| held.staying().iter().all(|dot| dot.actor != lane);
+        let merged = MergedValue::of(&self.siblings, mutation.op.kind());
+        let is_free = |lane: Actor| merged.staying().iter().all(|dot| dot.actor != lane);
         let context = mutation
             .context
             .as_ref()
@@ -112,7 +147,7 @@ impl Record {
         // The causal history omits the client's context, which may cover versions that have not arrived here
         // yet.
         let attempt = u32::try_from(write.attempt()).unwrap_or(u32::MAX);
-        let Context(past) = Context(held.past()).with_attempt(write.request, attempt);
+        let Context(past) = Context(merged.past()).with_attempt(write.request, attempt);
         let past = past.with_newest_attempt(write.request, &self.siblings);
         let past = with_newest_retries(past, settings.past_entries_max, settings.limits);
 
@@ -120,7 +155,7 @@ impl Record {
         let attempts = past
             .attempt_entries()
             .iter()
-            .chain(held.deleted().attempt_entries());
+            .chain(merged.deleted().attempt_entries());
         let attempts: VersionVector = attempts.copied().collect();
         let retries = attempts.attempts();
         let edit = Edit {
@@ -130,23 +165,20 @@ impl Record {
             retries,
             limits: settings.limits,
         };
-        let is_applied = self
-            .siblings
-            .versions()
-            .iter()
-            .any(|version| write.has_created(version));
-        let value = if is_applied {
-            held.unchanged(edit)
+
+        // A retry can need a new version, but its operation must not be applied twice.
+        let value = if write.version_in(&self.siblings).is_some() {
+            merged.unchanged(edit)
         } else {
-            held.updated(edit).map_err(UpdateError::Mutation)?
+            merged.updated(edit).map_err(UpdateError::Mutation)?
         };
-        let value = Value::DataType(Arc::new(value));
+
         Ok(Version {
             dot,
             past,
             request: write.request,
             written_at: write.written_at,
-            value,
+            value: Value::DataType(Arc::new(value)),
             expiry: write.expiry,
         })
     }
@@ -172,10 +204,12 @@ impl Record {
         if settings.policy == Policy::KeepSiblings {
             self.assert_replaces_only_read_values(&seen, &write.context.0);
         }
+
         let seen = seen
             .with_latest(WallTime::default())
             .with_newest_attempt(write.request, &self.siblings);
         let seen = with_newest_retries(seen, settings.past_entries_max, settings.limits);
+
         if seen.entries().len() <= settings.past_entries_max
             || write.value == Value::Tombstone.into()
             || has_data_type(&self.siblings)
@@ -187,10 +221,7 @@ impl Record {
 
     fn assert_replaces_only_read_values(&self, past: &VersionVector, context: &VersionVector) {
         let versions = self.siblings.versions();
-        for Version { dot, .. } in versions
-            .iter()
-            .filter(|version| version.value != Value::Tombstone)
-        {
+        for Version { dot, .. } in versions.iter().filter(|version| !version.is_tombstone()) {
             let was_replaced = || versions.iter().any(|other| other.past.contains(*dot));
             assert!(
                 context.contains(*dot) || !past.contains(*dot) || was_replaced(),
@@ -207,6 +238,7 @@ impl Record {
     fn spent_tombstones(&self, context: &VersionVector) -> impl Iterator<Item = &Version> {
         let versions = self.siblings.versions();
         let is_stamped = self.is_stamped();
+
         let unseen = versions.iter().filter(|version| !context.contains(version.dot));
         let mut staying = Vec::new();
         for version in unseen.clone() {
@@ -214,17 +246,20 @@ impl Record {
                 staying.push(version.dot);
             }
         }
+
         versions.iter().filter(move |version| {
             let Dot { actor, counter } = version.dot;
             if !version.has_expired() {
                 return is_stamped;
             }
             // The expired content of a data type may still be renewed.
-            !actor.is_change_lane()
-                && (is_stamped
-                    || !staying
-                        .iter()
-                        .any(|dot| dot.actor == actor && dot.counter <= counter))
+            if actor.is_change_lane() {
+                return false;
+            }
+            is_stamped
+                || !staying
+                    .iter()
+                    .any(|dot| dot.actor == actor && dot.counter <= counter)
         })
     }
 
@@ -260,25 +295,22 @@ impl Record {
         settings: Coordination<'_>,
     ) -> Result<Dot, UpdateError> {
         let highest_known = |actor| self.siblings.counter(actor).max(context.counter(actor));
+
         if let Some(last) = self.last_dot
             && let Some(actor) = lanes
                 .clone()
                 .map(|lane| last.actor.in_lane(lane))
                 .find(|&actor| is_free(actor))
-            && actor.store == settings.mint.store
-            && actor.boot >= settings.continuous_since
+            && settings.may_continue(actor)
             && highest_known(actor) <= last.counter
             && let Some(next) = (Dot { actor, ..last }).next()
         {
             return Ok(next);
         }
+
         let actor = settings.mint.in_lane(lanes.start);
-        Dot {
-            actor,
-            counter: highest_known(actor),
-        }
-        .next()
-        .ok_or(UpdateError::Spent)
+        let counter = highest_known(actor);
+        Dot { actor, counter }.next().ok_or(UpdateError::Spent)
     }
 }
 
@@ -287,10 +319,7 @@ pub(super) fn actors(state: &Siblings) -> Vec<Actor> {
 }
 
 fn has_data_type(state: &Siblings) -> bool {
-    state
-        .versions()
-        .iter()
-        .any(|version| matches!(version.value, Value::DataType(_)))
+    state.versions().iter().any(Version::is_data_type)
 }
 
 /// Returns whether `write` must avoid the lane of `version`. Expired values must not pile up behind a live

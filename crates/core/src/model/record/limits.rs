@@ -26,12 +26,14 @@ pub(super) fn check_growth(
         let before = &before.expired(write.expiry_cutoff().0);
         return check_data_type(mutation.op.kind(), before, after, bytes_max).map_err(UpdateError::Mutation);
     }
+
     let count = before.versions().len();
     let bytes = before.value_bytes();
     // A write that replaces all siblings inherits their entries, plus their dots.
     let has_long_pasts = past_entries(after) > PAST_ENTRIES_MAX.max(past_entries(before) + count);
     let has_too_many =
         after.value_count() > SIBLINGS_MAX.max(before.value_count()) || after.outnumbers(count, VERSIONS_MAX);
+
     if after.outgrows(bytes, bytes_max) || has_too_many || has_long_pasts {
         return Err(UpdateError::SiblingsTooLarge { bytes });
     }
@@ -47,16 +49,17 @@ fn check_data_type(kind: Kind, before: &Siblings, after: &Siblings, max: u64) ->
             _ => None,
         });
     let bytes = sizes.max().unwrap_or(0);
-    let bytes_before = || {
-        MergedValue::of(before, kind)
-            .value
-            .map_or(0, |value| value.size_bytes())
-    };
-    if bytes > max && bytes > bytes_before() {
-        Err(Refusal::TooLarge { bytes, max })
-    } else {
-        Ok(())
+    if bytes <= max {
+        return Ok(());
     }
+
+    let bytes_before = MergedValue::of(before, kind)
+        .value
+        .map_or(0, |value| value.size_bytes());
+    if bytes > bytes_before {
+        return Err(Refusal::TooLarge { bytes, max });
+    }
+    Ok(())
 }
 
 fn past_entries(state: &Siblings) -> usize {

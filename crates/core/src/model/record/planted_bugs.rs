@@ -11,7 +11,7 @@ use crate::model::time::WallTime;
 use crate::model::version::{Actor, Context, Dot, Policy, Siblings, pruned_by_counter};
 
 impl Record {
-    /// Call this before the write is coordinated.
+    /// Applies `flaw` to this record, and returns the write to coordinate in place of `write`.
     pub(super) fn apply_planted_bugs<'a>(
         &mut self,
         write: &'a Write,
@@ -28,6 +28,7 @@ impl Record {
                 ..write.clone()
             });
         }
+
         if flaw == Some(Flaw::AssignmentIgnoresContext)
             && let WriteContent::Changed(mutation) = &write.value
             && matches!(&mutation.op, Op::Map(op) if op.only_assigns())
@@ -43,18 +44,22 @@ impl Record {
                 ..write.clone()
             });
         }
+
         if flaw == Some(Flaw::WinnerForgetsLosers)
             && policy == Policy::LastWriteWins
             && self.siblings.latest_time() < Some(write.written_at)
         {
             self.siblings = Siblings::default();
         }
+
         if flaw == Some(Flaw::ReceiveKeepsIncarnation) {
             self.last_dot = self.last_dot.or_else(|| self.last_received_dot(mint));
         }
+
         if flaw == Some(Flaw::VectorsWithoutDots) {
             return Cow::Owned(self.without_dots(write));
         }
+
         Cow::Borrowed(write)
     }
 
@@ -70,26 +75,28 @@ impl Record {
     /// the entire state, it replaces none of the stored versions.
     fn without_dots(&self, write: &Write) -> Write {
         let mut write = write.clone();
-        if !write.context.0.covers(&self.siblings.context().0) {
-            let first_stored = |actor| {
-                let stored = self
-                    .siblings
-                    .versions()
-                    .iter()
-                    .filter(|version| version.dot.actor == actor);
-                stored
-                    .map(|version| version.dot.counter)
-                    .min()
-                    .unwrap_or(u64::MAX)
-            };
-            let known = write.context.0.entries().iter();
-            let before = known.map(|dot| Dot {
-                counter: dot.counter.min(first_stored(dot.actor) - 1),
-                ..*dot
-            });
-            write.context = Context(before.filter(|dot| dot.counter > 0).collect());
+        if write.context.0.covers(&self.siblings.context().0) {
+            return write;
         }
+
+        let before_stored = write.context.0.entries().iter().map(|dot| Dot {
+            counter: dot
+                .counter
+                .min(self.lowest_counter(dot.actor).unwrap_or(u64::MAX) - 1),
+            ..*dot
+        });
+        write.context = Context(before_stored.filter(|dot| dot.counter > 0).collect());
         write
+    }
+
+    /// Returns the lowest counter among the stored versions of `actor`.
+    fn lowest_counter(&self, actor: Actor) -> Option<u64> {
+        self.siblings
+            .versions()
+            .iter()
+            .filter(|version| version.dot.actor == actor)
+            .map(|version| version.dot.counter)
+            .min()
     }
 }
 

@@ -38,11 +38,13 @@ impl Stamp {
     fn continued(self, new: Self) -> Self {
         let Some(now) = new.since else { return self };
         let Some(new_due) = new.due else { return self };
+
         let since = self.since.unwrap_or(now);
-        let due = WallTime(since.0.saturating_add(new_due.0.saturating_sub(now.0)));
+        let retention = new_due.0.saturating_sub(now.0);
+        let due = WallTime(since.0.saturating_add(retention));
         Self {
             since: Some(since),
-            due: Some(due).filter(|due| *due > now),
+            due: (due > now).then_some(due),
             ..self
         }
     }
@@ -79,6 +81,7 @@ impl Record {
         !self.siblings.is_empty() && !self.siblings.is_found()
     }
 
+    /// Returns whether `stamp` was made for the tombstones that this record has now.
     fn fits(&self, stamp: &Stamp) -> bool {
         self.has_only_tombstones() && stamp.state == self.siblings.digest().0 as u64
     }
@@ -91,8 +94,11 @@ impl Record {
         if !self.fits(&new) {
             return Err(UpdateError::MovedOn);
         }
-        let valid = self.current_stamp().filter(|old| old.fence >= valid_from);
-        let stamp = valid.map_or(new, |old| old.continued(new));
+
+        let stamp = match self.current_stamp() {
+            Some(old) if old.fence >= valid_from => old.continued(new),
+            _ => new,
+        };
         self.stamp = Some(stamp);
         Ok(stamp)
     }

@@ -12,7 +12,7 @@ use crate::model::datatype::Refusal;
 use crate::model::encodings::stamp::{join_dot_and_stamp, to_merge};
 use crate::model::flaw::Flaw;
 use crate::model::id::NodeId;
-use crate::model::limits::Limits;
+use crate::model::limits::{KeptIds, Limits};
 use crate::model::time::WallTime;
 use crate::model::version::{Actor, Digest, Dot, Policy, Siblings, Value};
 
@@ -69,8 +69,8 @@ pub enum Update {
     /// as missing. If the record has become readable again, the state is merged into it.
     Salvage { siblings: Siblings, policy: Policy },
     /// Applies an [`Update::Coordinate`], unless the siblings would grow, and exceed `siblings_bytes_max` or
-    /// [`SIBLINGS_MAX`](crate::model::version::SIBLINGS_MAX). For a data type operation, `siblings_bytes_max` limits
-    /// the size of the resulting value instead.
+    /// [`SIBLINGS_MAX`](crate::model::version::SIBLINGS_MAX). For a data type operation, `siblings_bytes_max`
+    /// limits the size of the resulting value instead.
     CoordinateWithin {
         siblings_bytes_max: u64,
         coordinate: Box<Update>,
@@ -83,7 +83,7 @@ pub enum Update {
     Stamp { stamp: Stamp, valid_from: u64 },
     /// Applies a data type operation while its counters keep more request IDs than usual, because an
     /// unreachable node may have counted the same requests.
-    KeepingNames(Box<Update>, crate::model::limits::KeptIds),
+    KeepingNames(Box<Update>, KeptIds),
 }
 
 /// Recordings contain hashes of outputs, so `Stamp` hashes like its released form, and the other released
@@ -101,18 +101,8 @@ impl Hash for Update {
                 policy,
                 flaw,
             } => {
-                (
-                    0_isize,
-                    write,
-                    made,
-                    mint,
-                    continuous_since,
-                    past_entries_max,
-                    owed,
-                    policy,
-                    flaw,
-                )
-                    .hash(state);
+                (0_isize, write, made, mint, continuous_since).hash(state);
+                (past_entries_max, owed, policy, flaw).hash(state);
             }
             Self::Merge {
                 siblings,
@@ -246,11 +236,11 @@ impl Update {
         stored: Option<&Record>,
         limits: &Limits,
     ) -> Result<(Option<Record>, Change), UpdateError> {
+        self.check_preconditions(stored)?;
+
         let mut record = stored.cloned().unwrap_or_default();
         let mut dot = None;
-        let mut stamp = None;
-        let mut homes_added = Vec::new();
-        let mut is_kept = true;
+        let mut new_stamp = None;
         match self {
             Self::Coordinate {
                 write,
@@ -258,9 +248,9 @@ impl Update {
                 mint,
                 continuous_since,
                 past_entries_max,
-                owed: hint_home,
                 policy,
                 flaw,
+                ..
             } => {
                 let settings = Coordination {
                     mint: *mint,
@@ -270,65 +260,23 @@ impl Update {
                     limits,
                 };
                 let write =
-                    &*record.apply_planted_bugs(write, *mint, settings.past_entries_max, *policy, *flaw);
-                let known = write
-                    .dot_in(&record.siblings, *made)
-                    .filter(|_| !write.has_unknown_attempts(&record.siblings, *policy));
-                dot = Some(known.map_or_else(|| record.coordinate(write, settings), Ok)?);
-                homes_added = record.add_hints(*hint_home);
+                    record.apply_planted_bugs(write, *mint, settings.past_entries_max, *policy, *flaw);
+                dot = Some(record.coordinate_once(&write, *made, settings)?);
             }
-            Self::Stamp {
-                stamp: new,
-                valid_from,
-            } => stamp = Some(record.set_stamp(*new, *valid_from)?),
-            Self::Merge {
-                siblings,
-                owed: hint_home,
-                policy,
-            } => {
+            Self::Stamp { stamp, valid_from } => new_stamp = Some(record.set_stamp(*stamp, *valid_from)?),
+            Self::Merge { siblings, policy, .. } | Self::Salvage { siblings, policy } => {
                 record.merge(siblings, *policy);
-                homes_added = record.add_hints(*hint_home);
             }
-            Self::Owe { home } if stored.is_some() => homes_added = record.add_hints([*home]),
-            Self::Redirect { home, to } if record.has_hint(*home) => {
-                record.hints.retain(|hint| hint != home);
-                homes_added = record.add_hints(to.iter().copied());
-            }
-            Self::Confirm => is_kept = stored.is_some(),
-            Self::Drop { held } if stored.is_some() => {
-                if !record.hints.is_empty() || record.siblings.digest() != *held {
-                    return Err(UpdateError::MovedOn);
-                }
-                is_kept = false;
-            }
-            Self::Settle {
-                home,
-                delivered,
-                settled: after_last_hint,
-            } if record.has_hint(*home) => {
-                record.delete_hint(*home, *delivered);
-                is_kept = !record.hints.is_empty() || *after_last_hint == LastHintAction::KeepRecord;
-            }
-            Self::Expire { now, policy } if stored.is_some() => record.expire(*now, *policy),
-            Self::Owe { .. }
-            | Self::Redirect { .. }
-            | Self::Drop { .. }
-            | Self::Settle { .. }
-            | Self::Expire { .. } => {
-                return Err(UpdateError::NotFound);
-            }
-            Self::Salvage { siblings, policy } => {
-                record.merge(siblings, *policy);
-                is_kept = record != Record::default();
-            }
+            Self::Redirect { home, .. } => record.hints.retain(|hint| hint != home),
+            Self::Settle { home, delivered, .. } => record.delete_hint(*home, *delivered),
+            Self::Expire { now, policy } => record.expire(*now, *policy),
+            Self::Owe { .. } | Self::Confirm | Self::Drop { .. } => {}
             Self::KeepingNames(change, kept) => {
-                return change.apply_within(
-                    stored,
-                    &Limits {
-                        kept_names: Some(*kept),
-                        ..*limits
-                    },
-                );
+                let limits = Limits {
+                    kept_names: Some(*kept),
+                    ..*limits
+                };
+                return change.apply_within(stored, &limits);
             }
             Self::CoordinateWithin {
                 siblings_bytes_max,
@@ -337,14 +285,52 @@ impl Update {
                 return coordinate.apply_up_to(*siblings_bytes_max, stored, limits);
             }
         }
+
+        let newly_owed = record.add_hints(self.hinted_homes().iter().copied());
         let change = Change {
             siblings: record.siblings.clone(),
             dot,
-            stamp,
-            newly_owed: homes_added,
+            stamp: new_stamp,
+            newly_owed,
         };
-        self.assert_keeps_hints(stored, is_kept.then_some(&record));
-        Ok((is_kept.then_some(record), change))
+
+        let updated = self.keeps_record(stored, &record).then_some(record);
+        self.assert_keeps_hints(stored, updated.as_ref());
+        Ok((updated, change))
+    }
+
+    /// Checks that the record or hint that this update refers to exists, and that a drop is still safe.
+    fn check_preconditions(&self, stored: Option<&Record>) -> Result<(), UpdateError> {
+        match self {
+            Self::Owe { .. } | Self::Expire { .. } => {
+                stored.ok_or(UpdateError::NotFound)?;
+            }
+            Self::Redirect { home, .. } | Self::Settle { home, .. } => {
+                let record = stored.ok_or(UpdateError::NotFound)?;
+                if !record.has_hint(*home) {
+                    return Err(UpdateError::NotFound);
+                }
+            }
+            Self::Drop { held } => {
+                let record = stored.ok_or(UpdateError::NotFound)?;
+                if !record.hints.is_empty() || record.siblings.digest() != *held {
+                    return Err(UpdateError::MovedOn);
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Returns whether the store must keep the record `after`, which this update has made from `before`.
+    fn keeps_record(&self, before: Option<&Record>, after: &Record) -> bool {
+        match self {
+            Self::Confirm => before.is_some(),
+            Self::Drop { .. } => false,
+            Self::Settle { settled, .. } => !after.hints.is_empty() || *settled == LastHintAction::KeepRecord,
+            Self::Salvage { .. } => *after != Record::default(),
+            _ => true,
+        }
     }
 
     /// Asserts that this update has stored its hints, and has removed only what others are known to have.
@@ -354,6 +340,7 @@ impl Update {
             self.hinted_homes().iter().all(has_hint),
             "an update omits its hint"
         );
+
         let Some(before) = before else { return };
         let (released, is_held_elsewhere) = match self {
             Self::Settle { home, delivered, .. } if before.siblings.digest() == *delivered => {
@@ -363,6 +350,7 @@ impl Update {
             Self::Drop { held } => (None, before.siblings.digest() == *held),
             _ => (None, false),
         };
+
         assert!(
             before
                 .hints
@@ -376,6 +364,7 @@ impl Update {
         );
     }
 
+    /// Applies this update, unless its write grows the key beyond `siblings_bytes_max` or another limit.
     fn apply_up_to(
         &self,
         siblings_bytes_max: u64,

@@ -1,17 +1,31 @@
 //! Lets the retry of a write replace its earlier attempts.
 //!
-//! A node can store a write and fail before anybody hears of it. The client retries the write elsewhere, and
-//! later deletes it. When the node returns, no causal history contains the dot of the first attempt, so the
-//! deleted value would come back. Therefore a retry has an [`Attempt`] in its history, which contexts carry
-//! into later writes. A version is replaced wherever a history has a later attempt of its request than its
-//! own.
+//! A node can store a write and fail before anybody hears of it. The client then retries the write on another
+//! node, which gives it another dot. Vector clocks treat the two attempts as unrelated writes, so the first
+//! one would come back with its node, even after the second has been overwritten or deleted.
 //!
-//! Attempts can have different histories, because each also replaces what its coordinator had. If only the
-//! earlier attempt has replaced some write, it leaves a tombstone like that of an expired value, so that this
-//! write stays replaced.
+//! A retry therefore has an *attempt entry* in its causal history: an [`Attempt`], which names the request
+//! and counts its earlier attempts. Contexts carry the entry into later writes. The rule is that **a history
+//! with attempt *n* of a request replaces the versions of all earlier attempts**, whatever their dots.
 //!
-//! The earlier attempt of a data type operation always leaves such a tombstone. Another home may have built on
-//! its content, which is the same problem as a value that has expired here and was renewed there.
+//! # Example
+//!
+//! | event | dot | causal history |
+//! |---|---|---|
+//! | Node A stores request R, and crashes. | `A:1` | empty |
+//! | The client retries R on node B. | `B:1` | attempt 1 of R |
+//! | The client reads the key, and deletes it. | `B:2` | `B:1`, attempt 1 of R |
+//!
+//! When A returns, no history contains `A:1`. But that version is attempt 0 of R, so the delete replaces it.
+//!
+//! # Tombstones
+//!
+//! An earlier attempt is usually dropped. In two cases it becomes a tombstone, as if it had expired:
+//!
+//! - It has replaced a write that the later attempt has not, and that write must stay replaced. This can
+//!   happen because an attempt may also replace versions that only its own coordinator had.
+//! - It is an operation on a data type. Another replica may have built on its content, just as one may have
+//!   renewed a value that has expired here.
 
 #[cfg(test)]
 mod laws;
@@ -49,18 +63,19 @@ impl Context {
         let Some(context) = &passed else {
             return (None, None);
         };
+
         let is_new = |attempt: &Attempt| {
             attempt.request == RequestHash::of(request) && attempt.serial == 0 && attempt.number > 0
         };
         let Some(attempt) = context.0.attempts().iter().find(is_new) else {
             return (passed, None);
         };
+
         let mut only_attempt = Self::EMPTY;
         only_attempt.0.insert_attempt(attempt);
-        (
-            Some(context.without_attempt(request)).filter(|rest| !rest.0.is_empty()),
-            Some(only_attempt),
-        )
+        let rest = context.without_attempt(request);
+        let client_context = if rest.0.is_empty() { None } else { Some(rest) };
+        (client_context, Some(only_attempt))
     }
 
     /// Undoes [`Self::with_attempt`].
@@ -87,6 +102,7 @@ impl VersionVector {
         if number == 0 {
             return self;
         }
+
         let histories = stored
             .versions()
             .iter()
@@ -98,6 +114,7 @@ impl VersionVector {
             .max()
             .unwrap_or(0)
             .saturating_add(1);
+
         let request = RequestHash::of(request);
         let mut history = self.without_new_attempt(request);
         history.insert_attempt(Attempt {
@@ -118,61 +135,130 @@ impl Version {
         if self.past.attempt_of(other.request) <= other.past.attempt_of(other.request) {
             return false;
         }
+
         let Value::DataType(value) = &other.value else {
+            // In the change lane, this is the tombstone of a data type.
             return !other.dot.actor.is_change_lane();
         };
+
         let own: VersionVector = [other.dot].into_iter().collect();
-        let merged = value
+        let mut other_writes = value
             .clock()
             .actor_entries()
             .iter()
-            .filter(|dot| !own.contains_version_of(**dot));
-        other.dot.actor.is_change_lane()
-            && merged
-                .chain(other.past.actor_entries())
-                .all(|dot| self.past.contains_version_of(*dot))
+            .filter(|dot| !own.contains_version_of(**dot))
+            .chain(other.past.actor_entries());
+        other.dot.actor.is_change_lane() && other_writes.all(|dot| self.past.contains_version_of(*dot))
+    }
+
+    /// Returns whether this version's causal history contains every dot in that of `other`.
+    fn covers_past_of(&self, other: &Self) -> bool {
+        other
+            .past
+            .actor_entries()
+            .iter()
+            .all(|&dot| self.past.contains(dot))
     }
 }
 
 impl Siblings {
     /// Returns both states without the earlier attempts of retried requests, or `None` if neither changes.
-    pub(super) fn without_earlier_attempts<'a>(&'a self, other: &'a Self) -> Option<[Self; 2]> {
-        let all = || self.versions().iter().chain(other.versions());
-        let mut entries: Vec<RequestHash> = all()
+    pub(super) fn without_earlier_attempts(&self, other: &Self) -> Option<[Self; 2]> {
+        let retries = Retries::find(self, other)?;
+        if !retries.versions().any(|version| retries.must_change(version)) {
+            return None;
+        }
+
+        // Two versions can replace each other if each has won by timestamp against a retry of the other.
+        if retries
+            .versions()
+            .all(|version| retries.is_earlier_attempt(version))
+        {
+            return None;
+        }
+
+        Some([retries.apply_to(self), retries.apply_to(other)])
+    }
+}
+
+/// The retries that are recorded in two states of a key.
+struct Retries<'a> {
+    ours: &'a Siblings,
+    theirs: &'a Siblings,
+    /// The requests that have an attempt entry in either state, sorted.
+    requests: Vec<RequestHash>,
+}
+
+impl<'a> Retries<'a> {
+    /// Collects the retries, or returns `None` if there are none.
+    fn find(ours: &'a Siblings, theirs: &'a Siblings) -> Option<Self> {
+        let versions = ours.versions().iter().chain(theirs.versions());
+        let mut requests: Vec<RequestHash> = versions
             .flat_map(|version| version.past.attempts().iter())
             .map(|attempt| attempt.request)
             .collect();
-        if entries.is_empty() {
+        if requests.is_empty() {
             return None;
         }
-        entries.sort_unstable();
-        let is_retried = |version: &Version| entries.binary_search(&RequestHash::of(version.request)).is_ok();
-        let successors = |old: &'a Version| all().filter(move |new| new.knows_later_attempt_of(old));
-        let is_earlier = |old: &'a Version| is_retried(old) && successors(old).next().is_some();
-        let remainder = |old: &'a Version| {
-            if !is_earlier(old) {
-                return Some(old.clone());
-            }
-            let knows_all = |successor: &Version| {
-                old.past
-                    .actor_entries()
-                    .iter()
-                    .all(|&dot| successor.past.contains(dot))
-            };
-            // Without a timestamp, the tombstone never wins in a bucket that shows one value.
-            let ended = || Version {
-                value: Value::Tombstone,
-                expiry: LONG_AGO,
-                written_at: WallTime(0),
-                ..old.clone()
-            };
-            (old.dot.actor.is_change_lane() || !successors(old).any(knows_all)).then(ended)
-        };
-        let must_change = |old: &'a Version| is_earlier(old) && remainder(old).as_ref() != Some(old);
-        // Two versions can replace each other if each has won by timestamp against a retry of the other.
-        (all().any(must_change) && !all().all(is_earlier)).then(|| {
-            [self, other]
-                .map(|state| Self::from_versions(state.versions().iter().filter_map(remainder).collect()))
+
+        requests.sort_unstable();
+        Some(Self {
+            ours,
+            theirs,
+            requests,
         })
+    }
+
+    fn versions(&self) -> impl Iterator<Item = &'a Version> {
+        self.ours.versions().iter().chain(self.theirs.versions())
+    }
+
+    /// Returns the versions that are, or have replaced, a later attempt of the request that wrote `old`.
+    fn successors(&self, old: &Version) -> impl Iterator<Item = &'a Version> {
+        self.versions().filter(move |new| new.knows_later_attempt_of(old))
+    }
+
+    fn is_earlier_attempt(&self, version: &Version) -> bool {
+        let is_retried = self
+            .requests
+            .binary_search(&RequestHash::of(version.request))
+            .is_ok();
+        is_retried && self.successors(version).next().is_some()
+    }
+
+    /// Returns whether `version` is an earlier attempt that has yet to be dropped or turned into a tombstone.
+    fn must_change(&self, version: &Version) -> bool {
+        self.is_earlier_attempt(version) && self.remainder(version).as_ref() != Some(version)
+    }
+
+    /// Returns what remains of `version`: itself, a tombstone, or nothing.
+    fn remainder(&self, version: &Version) -> Option<Version> {
+        if !self.is_earlier_attempt(version) {
+            return Some(version.clone());
+        }
+
+        let needs_tombstone = version.dot.actor.is_change_lane()
+            || !self
+                .successors(version)
+                .any(|successor| successor.covers_past_of(version));
+        if !needs_tombstone {
+            return None;
+        }
+
+        Some(Version {
+            value: Value::Tombstone,
+            expiry: LONG_AGO,
+            // Without a timestamp, the tombstone never wins in a bucket that shows one value.
+            written_at: WallTime(0),
+            ..version.clone()
+        })
+    }
+
+    fn apply_to(&self, state: &Siblings) -> Siblings {
+        let remaining = state
+            .versions()
+            .iter()
+            .filter_map(|version| self.remainder(version));
+        Siblings::from_versions(remaining.collect())
     }
 }

@@ -30,14 +30,14 @@ impl Context {
     /// Returns the timestamp of a write with this context that reaches the first node at `now`. It is later
     /// than every version in the context, even if the clock is behind.
     pub fn write_time(&self, now: WallTime) -> WallTime {
-        // A gap of one microsecond is reserved: see `compat::context_time`.
+        if self.0.latest() == WallTime(0) {
+            return now;
+        }
+
+        // A gap of one microsecond is reserved: see `encodings::context_time`.
         let after_context = self.0.latest().0.saturating_add(2);
         let limited = after_context.min(now.0.saturating_add(AHEAD_MAX_US));
-        if self.0.latest() == WallTime(0) {
-            now
-        } else {
-            now.max(WallTime(limited))
-        }
+        now.max(WallTime(limited))
     }
 }
 

@@ -1,3 +1,5 @@
+//! Dots, which identify writes, and the actors that issue them.
+
 use core::fmt;
 
 use crate::model::id::{NodeId, StoreId};
@@ -63,6 +65,7 @@ impl Dot {
     /// that it has reached this one. So counters never overflow, and every stored dot can be read back.
     pub const COUNTER_MAX: u64 = u64::MAX / 2;
 
+    /// Returns the actor's next dot, or `None` if it has reached [`Self::COUNTER_MAX`].
     pub(crate) fn next(self) -> Option<Self> {
         (self.counter < Self::COUNTER_MAX).then(|| Self {
             counter: self.counter + 1,
@@ -73,18 +76,11 @@ impl Dot {
     /// Returns the bytes that are hashed for the digests of states: five little-endian words.
     #[inline]
     pub(crate) fn to_bytes(self) -> [u8; 40] {
-        let Self {
-            actor:
-                Actor {
-                    node,
-                    store,
-                    boot,
-                    sequence,
-                },
-            counter,
-        } = self;
+        let Self { actor, counter } = self;
+        let words = [actor.node.0, actor.store.0, actor.boot, actor.sequence, counter];
+
         let mut bytes = [0; 40];
-        for (index, word) in [node.0, store.0, boot, sequence, counter].into_iter().enumerate() {
+        for (index, word) in words.into_iter().enumerate() {
             bytes[8 * index..8 * index + 8].copy_from_slice(&word.to_le_bytes());
         }
         bytes

@@ -55,19 +55,26 @@ impl Default for Expiry {
 /// Hashes nothing for [`Expiry::NEVER`], so that traces without expiry have the same digests in all releases.
 impl Hash for Expiry {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        self.time().into_iter().for_each(|time| time.hash(state));
+        if let Some(time) = self.time() {
+            time.hash(state);
+        }
     }
 }
 
 impl Version {
     /// Returns whether this is the tombstone of an expired value. The tombstone of a delete has no expiry.
     pub fn has_expired(&self) -> bool {
-        self.expiry != Expiry::NEVER && matches!(self.value, Value::Tombstone)
+        self.expiry != Expiry::NEVER && self.is_tombstone()
     }
 
     /// Returns everything in which two copies of a version can differ, apart from their causal histories.
     pub(super) fn expiry_state(&self) -> (Expiry, bool) {
         (self.expiry, self.has_expired())
+    }
+
+    /// Returns whether `copy`, which has the same dot, adds nothing to what this version knows of its expiry.
+    fn knows_expiry_of(&self, copy: &Self) -> bool {
+        self.expiry <= copy.expiry && (self.is_tombstone() || !copy.is_tombstone())
     }
 }
 
@@ -78,6 +85,7 @@ impl Siblings {
         if !self.next_expiry().is_due(now) {
             return self.clone();
         }
+
         let state = self.map(|version| {
             if self.expiry_of(version).is_due(now) {
                 Version {
@@ -88,15 +96,9 @@ impl Siblings {
                 version.clone()
             }
         });
-        let data_types = |state: &Self| {
-            state
-                .versions()
-                .iter()
-                .filter(|version| matches!(version.value, Value::DataType(_)))
-                .count()
-        };
+
         assert!(
-            [0, data_types(self)].contains(&data_types(&state)),
+            [0, self.data_types().count()].contains(&state.data_types().count()),
             "a part of a data type expires"
         );
         state
@@ -114,13 +116,11 @@ impl Siblings {
     /// Returns when `version` expires. Clients see concurrent versions of a data type as one value, so they
     /// all expire with the last.
     fn expiry_of(&self, version: &Version) -> Expiry {
-        let is_data_type = |version: &&Version| matches!(version.value, Value::DataType(_));
-        if version.expiry == Expiry::NEVER || !is_data_type(&version) {
+        if version.expiry == Expiry::NEVER || !version.is_data_type() {
             return version.expiry;
         }
-        self.versions()
-            .iter()
-            .filter(is_data_type)
+
+        self.data_types()
             .map(|version| version.expiry)
             .max()
             .unwrap_or_default()
@@ -138,18 +138,18 @@ impl Siblings {
     /// through a release without that field.
     pub(super) fn with_expiries_of(&self, other: &Self) -> Self {
         let is_known = |ours: &Version| {
-            other.by_dot(ours.dot).is_none_or(|theirs| {
-                let is_tombstone = |version: &Version| matches!(version.value, Value::Tombstone);
-                ours.expiry <= theirs.expiry && (is_tombstone(ours) || !is_tombstone(theirs))
-            })
+            other
+                .by_dot(ours.dot)
+                .is_none_or(|theirs| ours.knows_expiry_of(theirs))
         };
         if self.versions().iter().all(is_known) {
             return self.clone();
         }
+
         self.map(|ours| match other.by_dot(ours.dot) {
             Some(theirs) => Version {
                 expiry: ours.expiry.min(theirs.expiry),
-                value: if matches!(theirs.value, Value::Tombstone) {
+                value: if theirs.is_tombstone() {
                     Value::Tombstone
                 } else {
                     ours.value.clone()

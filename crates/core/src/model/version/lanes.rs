@@ -1,14 +1,30 @@
-//! Derives additional actors from the one that a store has for a key, so that a key needs only a few, however
-//! long it is used.
+//! Lets one store have several entries in a key's vector clock, without the clock growing forever.
 //!
-//! A version vector cannot contain a dot without the earlier dots of its actor. So versions that must be
-//! replaced independently need different actors. These are the *lanes* of one actor. They share its counter,
-//! and are reused as soon as they are free.
+//! The entry `A:2` in a vector clock means "the second write of actor A, *and the first*". So no version can
+//! replace a write without also replacing all earlier writes of the same actor. In the two cases below, that
+//! would remove too much. A new actor each time would avoid it, but each would add an entry to the clock.
 //!
-//! A data type that restarts after an expiry must not claim to have seen the expired content, because another
-//! home may have extended its expiry. So its content gets the dots of a new *generation* of the lane, with
-//! the same counters as the versions. A dot of the lane in a vector implies that counter in all generations,
-//! so the vector need not list them.
+//! # Lanes
+//!
+//! **Versions that must be replaced independently are written in different *lanes*.** A lane is an actor that
+//! is derived from the store's actor for the key. All lanes share one counter, and a lane is reused as soon
+//! as it is free, so a key needs only a few.
+//!
+//! For example, store A writes a permanent value as `A:1`, and then a sibling that expires in a minute. If
+//! that were `A:2`, no write could replace its tombstone and keep the permanent value. So it goes into lane
+//! 1, as `A1:2`. A causal history can contain that dot without `A:1`.
+//!
+//! # Generations
+//!
+//! A data type has a clock of its own, and an element counts as removed if the clock covers its dot, but the
+//! value lacks it. Suppose that a set with the element `L:1` expires here, while another replica has renewed
+//! it. If the next add started an empty set with the clock `L:2`, a merge would remove the renewed element.
+//!
+//! So **after an expiry, new content is written in a new *generation* of the lane.** The version is still
+//! `L:2`, but its element and its clock have the dot `G:2`, which says nothing about `L:1`. In a causal
+//! history, `L:2` implies that counter in all generations of L, so histories need not list them.
+//!
+//! # Encoding
 //!
 //! Every release stores and compares such actors like any others. They differ only in their `sequence`:
 //!
@@ -24,6 +40,7 @@ const LANE_SHIFT: u32 = 49;
 const LANE_MASK: u64 = 0x7f;
 const IS_GENERATION: u64 = 1 << 63;
 const GENERATION_SHIFT: u32 = 33;
+/// The bits of a lane's sequence that its generations keep.
 const ORIGIN_MASK: u64 = (1 << GENERATION_SHIFT) - 1;
 
 /// The lane for data type operations. All lower ones are for plain values and deletes.
@@ -35,9 +52,10 @@ pub fn first_lane(actor: Actor) -> Actor {
 }
 
 impl Actor {
+    /// Returns the lane with the number `lane` that belongs to the same actor as this one.
     pub(crate) fn in_lane(self, lane: u64) -> Self {
         Self {
-            sequence: self.sequence & !(LANE_MASK << LANE_SHIFT) | lane << LANE_SHIFT,
+            sequence: (self.sequence & !(LANE_MASK << LANE_SHIFT)) | (lane << LANE_SHIFT),
             ..self
         }
     }
@@ -49,7 +67,7 @@ impl Actor {
     /// Returns the generation of this lane that starts at `counter`.
     pub(crate) fn generation(self, counter: u64) -> Self {
         Self {
-            sequence: IS_GENERATION | counter << GENERATION_SHIFT | self.sequence & ORIGIN_MASK,
+            sequence: IS_GENERATION | (counter << GENERATION_SHIFT) | (self.sequence & ORIGIN_MASK),
             ..self
         }
     }
@@ -61,8 +79,8 @@ impl Actor {
             && (self.sequence ^ lane.sequence) & ORIGIN_MASK == 0
     }
 
-    /// Excludes attempt entries, whose sequence is a hash.
     fn is_generation(self) -> bool {
+        // Node 0 marks an attempt entry, whose sequence is a hash and may have any bit set.
         self.sequence & IS_GENERATION != 0 && self.node != NodeId(0)
     }
 }
@@ -73,6 +91,7 @@ impl VersionVector {
         if !generation.is_generation() {
             return 0;
         }
+
         let lanes = self
             .entries()
             .iter()
@@ -91,6 +110,7 @@ impl VersionVector {
         if !self.entries().iter().any(is_implied) {
             return self;
         }
+
         self.entries()
             .iter()
             .copied()
@@ -102,7 +122,8 @@ impl VersionVector {
     pub(crate) fn with_generations_of(&self, clock: &Self) -> Self {
         let mut listed = self.clone();
         for &Dot { actor, .. } in clock.entries() {
-            if let counter @ 1.. = self.counter_of_lane(actor) {
+            let counter = self.counter_of_lane(actor);
+            if counter > 0 {
                 listed.insert(Dot { actor, counter });
             }
         }

@@ -41,6 +41,7 @@ pub(crate) fn pruned(past: &VersionVector, parents: &[Actor], entries_max: usize
         .collect::<VersionVector>()
         .without_generations();
     let actors = pruned_by_rank(&actors, entries_max, rank);
+
     past.attempt_entries()
         .iter()
         .chain(actors.entries())
@@ -58,6 +59,7 @@ pub(crate) fn with_newest_retries(past: VersionVector, entries_max: usize, limit
     };
     let free = capacity.saturating_sub(past.actor_entries().len());
     let room = (free / 2).max(RETRIES_MIN).min(limits.retries_max);
+
     match past.attempt_entries().len().saturating_sub(room) {
         0 => past,
         excess => past.entries()[excess..].iter().copied().collect(),
@@ -75,23 +77,42 @@ pub(super) fn pruned_by_rank(
     if entries.len() <= entries_max {
         return past.clone();
     }
+
     // Entries are sorted by actor, so those of one store are adjacent. This must not be quadratic, because a
     // client can send a context with thousands of entries.
     let stores = entries.chunk_by(|one, next| is_same_store(one.actor, next.actor));
-    let aged = stores.flat_map(|dots| {
-        let actors: BTreeSet<Actor> = dots.iter().map(|dot| first_lane(dot.actor)).collect();
-        let ages: BTreeMap<Actor, usize> = actors.into_iter().rev().zip(0..).collect();
-        dots.iter().map(move |dot| (ages[&first_lane(dot.actor)], dot))
-    });
-    let mut order: Vec<_> = aged
-        .map(|(age, dot)| (Reverse(rank(age, dot)), dot.counter, *dot))
+    let mut ranked: Vec<RankedEntry> = stores
+        .flat_map(with_ages)
+        .map(|(age, dot)| RankedEntry {
+            rank: Reverse(rank(age, dot)),
+            counter: dot.counter,
+            dot: *dot,
+        })
         .collect();
-    order.sort_unstable();
-    let removable = order.iter().filter(|(Reverse(rank), ..)| rank.is_some()).count();
-    order.drain(..(entries.len() - entries_max).min(removable));
+    ranked.sort_unstable();
+
+    let excess = entries.len() - entries_max;
+    let removable = ranked.iter().filter(|entry| entry.rank.0.is_some()).count();
+    ranked.drain(..excess.min(removable));
+
     // Sort by actor again, so that the vector appends each entry.
-    order.sort_unstable_by_key(|&(.., dot)| dot);
-    order.into_iter().map(|(.., dot)| dot).collect()
+    ranked.sort_unstable_by_key(|entry| entry.dot);
+    ranked.into_iter().map(|entry| entry.dot).collect()
+}
+
+/// An entry of a causal history. Entries sort in the order in which they are pruned.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct RankedEntry {
+    rank: Reverse<Option<usize>>,
+    counter: u64,
+    dot: Dot,
+}
+
+/// Pairs each of one store's `dots` with its age, which is 0 for the lanes of the newest actor.
+fn with_ages(dots: &[Dot]) -> impl Iterator<Item = (usize, &Dot)> {
+    let actors: BTreeSet<Actor> = dots.iter().map(|dot| first_lane(dot.actor)).collect();
+    let ages: BTreeMap<Actor, usize> = actors.into_iter().rev().zip(0..).collect();
+    dots.iter().map(move |dot| (ages[&first_lane(dot.actor)], dot))
 }
 
 fn is_same_store(one: Actor, other: Actor) -> bool {

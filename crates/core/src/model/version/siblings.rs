@@ -1,3 +1,5 @@
+//! The state of a key, which is a set of concurrent versions, and how two states merge.
+
 #[cfg(test)]
 mod tests;
 
@@ -57,6 +59,32 @@ pub struct Version {
     pub value: Value,
     /// When the value turns into a tombstone.
     pub expiry: Expiry,
+}
+
+impl Version {
+    #[inline]
+    pub(crate) fn is_tombstone(&self) -> bool {
+        matches!(self.value, Value::Tombstone)
+    }
+
+    #[inline]
+    pub(crate) fn is_data_type(&self) -> bool {
+        matches!(self.value, Value::DataType(_))
+    }
+
+    /// Returns the highest counter of `actor` in the dot, the causal history and the data type's clock.
+    fn counter(&self, actor: Actor) -> u64 {
+        let own = if self.dot.actor == actor {
+            self.dot.counter
+        } else {
+            0
+        };
+        let merged = match &self.value {
+            Value::DataType(value) => value.clock().counter(actor),
+            Value::Data(_) | Value::Tombstone => 0,
+        };
+        own.max(self.past.counter(actor)).max(merged)
+    }
 }
 
 /// What happens to concurrent versions of a key. All replicas of a bucket must use the same policy.
@@ -134,6 +162,7 @@ impl Siblings {
     pub fn from_versions(mut versions: Vec<Version>) -> Self {
         versions.sort_by_key(|version| version.dot);
         versions.dedup_by_key(|version| version.dot);
+
         let keep: Vec<bool> = versions
             .iter()
             .map(|version| !is_superseded(version.dot, &versions))
@@ -156,9 +185,12 @@ impl Siblings {
     /// Returns whether the key has a value: at least one version that is not a tombstone.
     #[inline]
     pub fn is_found(&self) -> bool {
-        self.0
-            .iter()
-            .any(|version| !matches!(version.value, Value::Tombstone))
+        self.0.iter().any(|version| !version.is_tombstone())
+    }
+
+    /// Returns the versions whose value is a data type.
+    pub(super) fn data_types(&self) -> impl Iterator<Item = &Version> {
+        self.0.iter().filter(|version| version.is_data_type())
     }
 
     /// Returns the context with which a write replaces all these versions.
@@ -168,6 +200,7 @@ impl Siblings {
             seen.join(&version.past);
             seen.insert(version.dot);
         }
+
         let mut seen = seen.without_generations();
         for version in self.versions() {
             if let Value::DataType(value) = &version.value {
@@ -175,6 +208,7 @@ impl Siblings {
                 seen.join(value.clock());
             }
         }
+
         Context(seen.with_latest(self.latest_time().unwrap_or_default()))
     }
 
@@ -183,21 +217,24 @@ impl Siblings {
         if self.has_expiry() {
             let mut bytes = CanonicalBytes::with_capacity(256);
             self.0.len().hash(&mut bytes);
-            self.0
-                .iter()
-                .for_each(|version| (version.dot, version.expiry_state()).hash(&mut bytes));
+            for version in self.versions() {
+                (version.dot, version.expiry_state()).hash(&mut bytes);
+            }
             return Digest(xxh3_128(bytes.as_slice()));
         }
+
         if let [version] = self.versions() {
             return Digest(xxh3_128(&version.dot.to_bytes()));
         }
+
         // A few dots fit on the stack.
         if let Some(dots) = [[0; 40]; 6].get_mut(..self.0.len()) {
-            dots.iter_mut()
-                .zip(self.versions())
-                .for_each(|(dot, version)| *dot = version.dot.to_bytes());
+            for (dot, version) in dots.iter_mut().zip(self.versions()) {
+                *dot = version.dot.to_bytes();
+            }
             return Digest(xxh3_128(dots.as_flattened()));
         }
+
         let dots: Vec<[u8; 40]> = self
             .versions()
             .iter()
@@ -209,13 +246,8 @@ impl Siblings {
     /// Returns whether both states have the same versions. This is faster than comparing their
     /// [digests](Self::digest).
     pub fn is_same_set(&self, other: &Self) -> bool {
-        let [own, theirs] = [self, other].map(|state| {
-            state
-                .0
-                .iter()
-                .map(|version| (version.dot, version.expiry_state()))
-        });
-        Arc::ptr_eq(&self.0, &other.0) || own.eq(theirs)
+        let identity = |version: &Version| (version.dot, version.expiry_state());
+        Arc::ptr_eq(&self.0, &other.0) || self.0.iter().map(identity).eq(other.0.iter().map(identity))
     }
 
     /// Returns the versions that a client sees under `policy`.
@@ -224,11 +256,10 @@ impl Siblings {
     /// replaces the hidden versions.
     #[must_use]
     pub fn visible(&self, policy: Policy) -> Self {
-        match policy {
-            Policy::KeepSiblings => self.clone(),
-            _ if self.0.len() < 2 => self.clone(),
-            _ => Self::latest_of(self.versions().iter()),
+        if policy == Policy::KeepSiblings || self.0.len() < 2 {
+            return self.clone();
         }
+        Self(latest_of(self.0.iter()).cloned().into_iter().collect())
     }
 
     /// Returns the total size of the values, in bytes.
@@ -251,10 +282,7 @@ impl Siblings {
 
     /// Returns the number of versions that are not tombstones.
     pub(crate) fn value_count(&self) -> usize {
-        self.0
-            .iter()
-            .filter(|version| !matches!(version.value, Value::Tombstone))
-            .count()
+        self.0.iter().filter(|version| !version.is_tombstone()).count()
     }
 
     /// Returns whether the number of versions exceeds both `max` and `before`, the earlier number.
@@ -267,19 +295,11 @@ impl Siblings {
     /// This includes the clocks of data types, which contain every merged dot even if the causal histories
     /// were pruned.
     pub fn counter(&self, actor: Actor) -> u64 {
-        let highest = |version: &Version| {
-            let own = if version.dot.actor == actor {
-                version.dot.counter
-            } else {
-                0
-            };
-            let merged = match &version.value {
-                Value::DataType(value) => value.clock().counter(actor),
-                Value::Data(_) | Value::Tombstone => 0,
-            };
-            own.max(version.past.counter(actor)).max(merged)
-        };
-        self.versions().iter().map(highest).max().unwrap_or(0)
+        self.versions()
+            .iter()
+            .map(|version| version.counter(actor))
+            .max()
+            .unwrap_or(0)
     }
 
     /// Returns the version that `request` wrote, unless it has been replaced.
@@ -290,7 +310,8 @@ impl Siblings {
     /// Returns this state with a new `version`. The versions in its causal history are dropped, and the
     /// others become its siblings.
     ///
-    /// The dot must be new. [`Update::Coordinate`](crate::compat::record::Update::Coordinate) issues such dots.
+    /// The dot must be new. [`Update::Coordinate`](crate::compat::record::Update::Coordinate) issues such
+    /// dots.
     ///
     /// # Panics
     ///
@@ -323,14 +344,18 @@ impl Siblings {
         if self.is_empty() {
             return other.clone();
         }
+
         if let Some([ours, theirs]) = self.without_earlier_attempts(other) {
             return ours.merge(&theirs, policy);
         }
+
+        // The merge keeps only one copy of each version, so both copies must first agree on its expiry.
         if self.has_expiry() || other.has_expiry() {
-            return self
-                .with_expiries_of(other)
-                .merge_by(&other.with_expiries_of(self), policy);
+            let ours = self.with_expiries_of(other);
+            let theirs = other.with_expiries_of(self);
+            return ours.merge_by(&theirs, policy);
         }
+
         self.merge_by(other, policy)
     }
 
@@ -346,29 +371,47 @@ impl Siblings {
         }
     }
 
-    fn merge_causally(&self, other: &Self) -> Self {
+    /// Returns the versions of this state that `other` has not replaced.
+    fn kept_by(&self, other: &Self) -> impl Iterator<Item = &Version> {
         // No version replaces another in the same state, so one that is in both states needs no search.
-        let is_kept =
-            |ours: &&Version| other.by_dot(ours.dot).is_some() || !is_superseded(ours.dot, &other.0);
-        let is_added =
-            |theirs: &&Version| self.by_dot(theirs.dot).is_none() && !is_superseded(theirs.dot, &self.0);
-        let kept = self.0.iter().filter(is_kept).count();
-        let added = other.0.iter().filter(is_added).count();
+        self.0
+            .iter()
+            .filter(|version| other.by_dot(version.dot).is_some() || !is_superseded(version.dot, &other.0))
+    }
+
+    /// Returns the versions of this state that `other` neither has nor has replaced.
+    fn new_to(&self, other: &Self) -> impl Iterator<Item = &Version> {
+        self.0
+            .iter()
+            .filter(|version| other.by_dot(version.dot).is_none() && !is_superseded(version.dot, &other.0))
+    }
+
+    fn merge_causally(&self, other: &Self) -> Self {
+        let kept = self.kept_by(other).count();
+        let added = other.new_to(self).count();
+
         // The result usually equals one of the two states, which can be returned without copying.
         if added == 0 && kept == self.0.len() {
             return self.clone();
         }
+
         // Two versions can replace each other if one has won by timestamp against a context without a time.
         if kept + added == 0 {
             return self.merge_last_write_wins(other);
         }
-        let is_theirs = |ours: &Version| other.by_dot(ours.dot) == Some(ours);
-        if kept + added == other.0.len() && (kept == 0 || self.0.iter().filter(is_kept).all(is_theirs)) {
+
+        let equals_other = kept + added == other.0.len()
+            && (kept == 0
+                || self
+                    .kept_by(other)
+                    .all(|ours| other.by_dot(ours.dot) == Some(ours)));
+        if equals_other {
             return other.clone();
         }
+
         let mut merged = Vec::with_capacity(kept + added);
-        merged.extend(self.0.iter().filter(is_kept).cloned());
-        merged.extend(other.0.iter().filter(is_added).cloned());
+        merged.extend(self.kept_by(other).cloned());
+        merged.extend(other.new_to(self).cloned());
         merged.sort_by_key(|version| version.dot);
         Self::with_pasts_of_copies(merged, other)
     }
@@ -377,10 +420,9 @@ impl Siblings {
     /// attempts that ours has not encountered.
     fn with_pasts_of_copies(mut versions: Vec<Version>, other: &Self) -> Self {
         for ours in &mut versions {
-            other
-                .by_dot(ours.dot)
-                .into_iter()
-                .for_each(|theirs| ours.past.join(&theirs.past));
+            if let Some(theirs) = other.by_dot(ours.dot) {
+                ours.past.join(&theirs.past);
+            }
         }
         Self(Arc::from(versions))
     }
@@ -393,6 +435,8 @@ impl Siblings {
             let Some(index) = self.0.iter().position(is_successor) else {
                 continue;
             };
+
+            // No history may contain the dot of a version that stays in the state.
             let has_survivor = self.0.iter().any(|version| replaced.past.contains(version.dot));
             if !has_survivor && !self.0[index].past.covers(&replaced.past) {
                 let mut merged = self.0.to_vec();
@@ -426,50 +470,39 @@ impl Siblings {
     /// Keeps only the latest of `versions`, and adds the others to its causal history. So they do not
     /// reappear from a node that was down, even if the bucket keeps siblings by then.
     fn replaced_by_latest<'a>(versions: &(impl Iterator<Item = &'a Version> + Clone)) -> Self {
-        let Some(latest) = versions
-            .clone()
-            .max_by_key(|version| (version.written_at, version.dot))
-        else {
+        let Some(latest) = latest_of(versions.clone()) else {
             return Self::default();
         };
-        // If the latest version has replaced one with a long history, it may have pruned that history on
-        // purpose.
-        let is_pruned = |version: &&Version| {
-            version.past.entries().len() >= LONG_PAST_ENTRIES && latest.past.contains(version.dot)
-        };
-        let known = versions
-            .clone()
-            .filter(|version| !is_pruned(version))
-            .flat_map(|version| version.past.entries().iter().chain([&version.dot]));
-        // Of its own actor, a history can only contain earlier dots.
-        let before_latest = |dot: &Dot| {
-            if dot.actor == latest.dot.actor {
-                Dot {
-                    counter: dot.counter.min(latest.dot.counter - 1),
-                    ..*dot
-                }
-            } else {
-                *dot
-            }
-        };
+
         let mut winner = latest.clone();
-        known
-            .map(before_latest)
-            .filter(|dot| dot.counter > 0)
-            .for_each(|dot| winner.past.insert(dot));
+        for version in versions.clone() {
+            // If the latest version has replaced one with a long history, it may have pruned that history on
+            // purpose.
+            if version.past.entries().len() >= LONG_PAST_ENTRIES && latest.past.contains(version.dot) {
+                continue;
+            }
+
+            for mut dot in version.past.entries().iter().copied().chain([version.dot]) {
+                // Of its own actor, a history can only contain earlier dots.
+                if dot.actor == latest.dot.actor {
+                    dot.counter = dot.counter.min(latest.dot.counter - 1);
+                }
+                if dot.counter > 0 {
+                    winner.past.insert(dot);
+                }
+            }
+        }
         Self(Arc::new([winner]))
     }
 
     pub(crate) fn latest_time(&self) -> Option<WallTime> {
         self.versions().iter().map(|version| version.written_at).max()
     }
+}
 
-    fn latest_of<'a>(versions: impl Iterator<Item = &'a Version>) -> Self {
-        let latest = versions
-            .max_by_key(|version| (version.written_at, version.dot))
-            .cloned();
-        Self(latest.into_iter().collect())
-    }
+/// Returns the version with the latest timestamp. Ties go to the higher dot.
+fn latest_of<'a>(versions: impl Iterator<Item = &'a Version>) -> Option<&'a Version> {
+    versions.max_by_key(|version| (version.written_at, version.dot))
 }
 
 fn is_superseded(dot: Dot, versions: &[Version]) -> bool {

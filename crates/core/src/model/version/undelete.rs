@@ -21,13 +21,15 @@ impl Siblings {
         let mut past = self.context().0;
         past.join(&deleted.0);
         let past = past.with_latest(WallTime::default());
+
         let hash = digest(&(self.digest(), &past));
+        let store = StoreId(hash as u64);
+        let boot = (hash >> 64) as u64;
+
         let mut versions = Vec::new();
         let mut kinds = Vec::new();
         let has_data_type = MergedValue::of_any(self).is_some();
         for (sequence, old) in (0..).zip(self.versions()) {
-            let store = StoreId(hash as u64);
-            let boot = (hash >> 64) as u64;
             let dot = Dot {
                 actor: Actor {
                     store,
@@ -37,10 +39,12 @@ impl Siblings {
                 },
                 counter: 1,
             };
+
             let (value, past) = match &old.value {
                 // The causal history of a plain value would remove the elements of a sibling data type.
                 Value::Data(_) if has_data_type => (old.value.clone(), VersionVector::EMPTY),
                 Value::Data(_) => (old.value.clone(), past.clone()),
+                // All siblings of one kind are restored as a single version.
                 Value::DataType(value) if !kinds.contains(&value.kind()) => {
                     kinds.push(value.kind());
                     let Some(mut merged) = MergedValue::of(self, value.kind()).value else {
@@ -55,6 +59,7 @@ impl Siblings {
                 }
                 Value::DataType(_) | Value::Tombstone => continue,
             };
+
             let written_at = deleted.write_time(old.written_at);
             versions.push(Version {
                 dot,
@@ -64,6 +69,7 @@ impl Siblings {
                 ..old.clone()
             });
         }
+
         Self::from_versions(versions)
     }
 }

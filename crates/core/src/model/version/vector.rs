@@ -43,6 +43,7 @@ impl VersionVector {
                 .find(|dot| dot.actor == actor)
                 .map_or(0, |dot| dot.counter);
         }
+
         self.dots
             .binary_search_by_key(&actor, |dot| dot.actor)
             .map_or(0, |index| self.dots[index].counter)
@@ -78,8 +79,11 @@ impl VersionVector {
                 .reserve(other.dots.len() + usize::from(!other.is_empty()));
             self.dots.extend_from_slice(&other.dots);
         } else {
-            other.dots.iter().for_each(|dot| self.insert(*dot));
+            for &dot in &other.dots {
+                self.insert(dot);
+            }
         }
+
         self.latest = self.latest.max(other.latest);
     }
 
