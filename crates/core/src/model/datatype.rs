@@ -75,6 +75,7 @@ pub const DEPTH_MAX: usize = 16;
 /// The maximum number of [deferred removes](DeferredRemovals) in one value.
 pub const DEFERRED_MAX: usize = 1_024;
 
+/// The value of a counter, set, map or HyperLogLog, with the metadata that merges need.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DataType {
     clock: VersionVector,
@@ -82,6 +83,7 @@ pub struct DataType {
     deferred: DeferredRemovals,
 }
 
+/// The content of a [`DataType`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum State {
     Counter(Counter),
@@ -103,6 +105,7 @@ pub(crate) struct Edit<'a> {
     pub limits: &'a Limits,
 }
 
+/// An operation while it is being applied to a state.
 struct OpRun<'a> {
     edit: &'a Edit<'a>,
     /// The client's context, if it sent one.
@@ -192,6 +195,7 @@ impl DataType {
         if self.kind() != other.kind() {
             return self.clone();
         }
+
         let state = self.state.merge(&self.clock, &other.state, &other.clock);
         let mut clock = self.clock.clone();
         clock.join(&other.clock);
@@ -200,6 +204,7 @@ impl DataType {
             state,
             deferred: self.deferred.clone(),
         };
+
         merged.deferred.join(&other.deferred);
         merged.apply_deferred();
         merged
@@ -222,6 +227,7 @@ impl DataType {
         self.deferred.remove_arrived(&self.clock, arrivals);
     }
 
+    /// Applies `mutation` under `dot`, with the default limits, to a value that has no siblings.
     pub fn apply(&mut self, mutation: &Mutation, dot: Dot, request: RequestId) -> Result<(), Refusal> {
         let none = &VersionVector::EMPTY;
         let edit = Edit {
@@ -231,14 +237,12 @@ impl DataType {
             retries: Attempts::default(),
             limits: &Limits::DEFAULT,
         };
-        self.edit(
-            &edit,
-            &Arrivals {
-                deleted: none,
-                staying: &[],
-                replaced: none,
-            },
-        )
+        let arrivals = Arrivals {
+            deleted: none,
+            staying: &[],
+            replaced: none,
+        };
+        self.edit(&edit, &arrivals)
     }
 
     fn edit(&mut self, edit: &Edit<'_>, arrivals: &Arrivals<'_>) -> Result<(), Refusal> {
@@ -246,6 +250,7 @@ impl DataType {
         if op.depth() > DEPTH_MAX {
             return Err(Refusal::TooDeep { max: DEPTH_MAX });
         }
+
         let seen = edit.mutation.context.as_ref().map(|context| &context.0);
         // The context of an expired value lists no generations, but a merge may have renewed their content.
         let removable = seen.map(|seen| seen.with_generations_of(&self.clock));
@@ -260,19 +265,21 @@ impl DataType {
 
         let max = edit.limits.deferred_max;
         self.deferred.remove_arrived(&self.clock, arrivals);
-        if let Some(seen) = seen.filter(|_| !run.deferred.is_empty())
+        if let Some(seen) = seen
+            && !run.deferred.is_empty()
             && let Some(awaited) = arrivals.awaited(seen, &self.clock)
         {
             let before = self.deferred.len();
-            run.deferred
-                .into_iter()
-                .for_each(|removal| self.deferred.add(&awaited, removal));
+            for removal in run.deferred {
+                self.deferred.add(&awaited, removal);
+            }
             // A merge can exceed the limit, which is no reason to reject an operation that defers no
             // additional remove.
             if self.deferred.len() > before.max(max) {
                 return Err(Refusal::TooManyDeferred { max });
             }
         }
+
         self.clock.insert(edit.dot);
         Ok(())
     }
@@ -282,10 +289,18 @@ impl DataType {
         if self.deferred.is_empty() {
             return;
         }
-        let removals = || self.deferred.removals();
+
         self.state.change(
-            |selection| removals().for_each(|(_, removal)| selection.add_removal(removal)),
-            |state| removals().for_each(|(seen, removal)| state.remove_known(removal, &seen)),
+            |selection| {
+                for (_, removal) in self.deferred.removals() {
+                    selection.add_removal(removal);
+                }
+            },
+            |state| {
+                for (seen, removal) in self.deferred.removals() {
+                    state.remove_known(removal, &seen);
+                }
+            },
         );
         self.deferred.remove_completed(&self.clock);
     }
@@ -365,7 +380,9 @@ impl OpRun<'_> {
             (State::Map(map), Op::Map(op)) => self.change_map(map, op)?,
             (State::Hll(hll), Op::Hll { precision, adds }) => {
                 *hll = hll.reduced(*precision);
-                adds.iter().for_each(|element| hll.add(element));
+                for element in adds {
+                    hll.add(element);
+                }
             }
             (State::GSet(set), Op::GSet(adds)) => set.extend(adds.iter().cloned()),
             _ => {}
@@ -374,9 +391,10 @@ impl OpRun<'_> {
     }
 
     fn change_set(&mut self, set: &mut Set, op: &SetOp) -> Result<(), Refusal> {
-        op.adds
-            .iter()
-            .for_each(|element| set.add(self.edit.dot, element.clone()));
+        for element in &op.adds {
+            set.add(self.edit.dot, element.clone());
+        }
+
         for element in &op.removes {
             match self.seen {
                 None => set.remove(element)?,
@@ -401,6 +419,7 @@ impl OpRun<'_> {
                 }
             }
         }
+
         for (name, op) in &op.updates {
             let field = Field {
                 name: name.clone(),

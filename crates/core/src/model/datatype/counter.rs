@@ -71,6 +71,7 @@ impl Counter {
             sum.saturating_add_unsigned(count.increments)
                 .saturating_sub_unsigned(count.decrements)
         });
+
         let requests = self.duplicates(|_| true);
         for pair in requests.windows(2) {
             let [(request, ..), (again, _, amount)] = pair else {
@@ -81,6 +82,11 @@ impl Counter {
             }
         }
         value
+    }
+
+    /// Returns the dot of each actor's latest change.
+    pub(super) fn dots(&self) -> impl Iterator<Item = Dot> {
+        self.0.iter().map(|(&actor, count)| count.dot(actor))
     }
 
     pub(super) fn value_bytes(&self) -> u64 {
@@ -97,10 +103,13 @@ impl Counter {
         let dot = edit.dot;
         let request = request_hash(edit.request);
         let actor = dot.actor;
-        if let Some(own) = self.0.get_mut(&actor).filter(|own| own.counter == dot.counter) {
+        if let Some(own) = self.0.get_mut(&actor)
+            && own.counter == dot.counter
+        {
             own.add_to_latest(request, amount);
             return;
         }
+
         if self
             .0
             .values()
@@ -109,6 +118,7 @@ impl Counter {
         {
             return;
         }
+
         let others = self.duplicates(|other| other != actor);
         let own = self.0.entry(actor).or_default();
         own.undo_duplicates(actor, &others);
@@ -128,6 +138,7 @@ impl Counter {
     pub(super) fn rewrite(&mut self, dot: Dot) {
         let value = self.value();
         let share = REQUESTS_MAX / self.0.len().max(1);
+
         let mut seen = BTreeSet::new();
         let latest = self
             .0
@@ -137,18 +148,16 @@ impl Counter {
             .copied()
             .filter(|entry| entry.amount != 0 && seen.insert(entry.request))
             .collect();
+
         let increments = value.max(0).unsigned_abs();
         let decrements = value.min(0).unsigned_abs();
-        self.0 = [(
-            dot.actor,
-            Count {
-                counter: dot.counter,
-                increments,
-                decrements,
-                recent,
-            },
-        )]
-        .into();
+        let count = Count {
+            counter: dot.counter,
+            increments,
+            decrements,
+            recent,
+        };
+        self.0 = [(dot.actor, count)].into();
     }
 
     /// Limits the requests that all actors of the editing node remember between them. The node's other actors
@@ -162,6 +171,7 @@ impl Counter {
         if own + earlier.map(|(_, count)| count.recent.len()).sum::<usize>() <= max {
             return;
         }
+
         let all = self.duplicates(|_| true);
         let mut remaining = max.saturating_sub(own);
         for (&earlier, count) in self.0.iter_mut().rev().filter(|(other, _)| is_earlier(other)) {
@@ -181,6 +191,7 @@ impl Counter {
             let slot = &mut hits[recent.request as usize & mask];
             *slot = slot.saturating_add(1);
         }
+
         let mut found = Vec::new();
         for (&actor, count) in self.0.iter().filter(|(actor, _)| is_selected(**actor)) {
             let repeated = count
@@ -212,6 +223,13 @@ fn is_open(requests: &[CountedRequest], actor: Actor, request: u64) -> bool {
 }
 
 impl Count {
+    fn dot(&self, actor: Actor) -> Dot {
+        Dot {
+            actor,
+            counter: self.counter,
+        }
+    }
+
     fn add(&mut self, amount: i64) {
         let size = u128::from(amount.unsigned_abs());
         let sum = if amount < 0 {
@@ -299,35 +317,22 @@ impl Count {
 impl DotStore for Counter {
     fn merge(&self, clock: &VersionVector, other: &Self, other_clock: &VersionVector) -> Self {
         let mut merged = BTreeMap::new();
-        let mut keep = |counts: &Self, others: &Self, seen: &VersionVector| {
-            for (&actor, count) in &counts.0 {
-                let dot = Dot {
-                    actor,
-                    counter: count.counter,
-                };
-                let copy = others
-                    .0
-                    .get(&actor)
-                    .filter(|other| other.counter == count.counter);
-                if copy.is_some() || !seen.contains(dot) {
-                    merged
-                        .entry(actor)
-                        .or_insert_with(|| copy.map_or_else(|| count.clone(), |copy| count.merge(copy)));
+        for (ours, theirs, seen_by_them) in [(self, other, other_clock), (other, self, clock)] {
+            for (&actor, count) in &ours.0 {
+                if let Some(copy) = theirs.0.get(&actor)
+                    && copy.counter == count.counter
+                {
+                    merged.entry(actor).or_insert_with(|| count.merge(copy));
+                } else if !seen_by_them.contains(count.dot(actor)) {
+                    merged.entry(actor).or_insert_with(|| count.clone());
                 }
             }
-        };
-        keep(self, other, other_clock);
-        keep(other, self, clock);
+        }
         Self(merged)
     }
 
     fn remove_dots(&mut self, seen: &VersionVector) {
-        self.0.retain(|&actor, count| {
-            !seen.contains(Dot {
-                actor,
-                counter: count.counter,
-            })
-        });
+        self.0.retain(|&actor, count| !seen.contains(count.dot(actor)));
     }
 
     fn is_empty(&self) -> bool {

@@ -1,3 +1,8 @@
+//! Removes that reach a replica before the elements that they remove.
+//!
+//! For example, a client reads an element with the dot `A:1` from replica A, and removes it at replica B,
+//! which does not have it yet. B keeps the remove until `A:1` arrives, or that merge would add the element.
+
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
@@ -48,14 +53,19 @@ impl Arrivals<'_> {
             .copied()
             .filter(|&dot| !self.is_settled(dot, clock))
             .collect();
-        // Otherwise the client may have read content that has expired here, and that another home has
-        // renewed.
-        let has_read_this_value = || {
-            seen.iter()
-                .any(|&dot| clock.counter(dot.actor) > 0 && !self.deleted.contains_version_of(dot))
-        };
-        let is_done = open.is_empty() || (self.have_arrived(&open, clock) && has_read_this_value());
-        (!is_done).then_some(open)
+        if open.is_empty() {
+            return None;
+        }
+        if !self.have_arrived(&open, clock) {
+            return Some(open);
+        }
+
+        // A client that has not read this value may have read content that has expired here, and that another
+        // home has renewed.
+        let has_read_this_value = seen
+            .iter()
+            .any(|&dot| clock.counter(dot.actor) > 0 && !self.deleted.contains_version_of(dot));
+        if has_read_this_value { None } else { Some(open) }
     }
 
     /// Returns whether no more content can arrive under `dot`.
@@ -116,6 +126,7 @@ impl DeferredRemovals {
         }
     }
 
+    /// Returns each remove, with the dots that it is waiting for.
     pub(super) fn removals(&self) -> impl Iterator<Item = (VersionVector, &Removal)> {
         self.0.iter().flat_map(|(dots, removals)| {
             let dots: VersionVector = dots.iter().copied().collect();

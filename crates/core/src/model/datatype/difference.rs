@@ -41,7 +41,11 @@ impl DataType {
         let Form::Large(old) = &base.state else {
             return None;
         };
-        let (changed, removed) = (new.kind == old.kind).then(|| new.changes_since(old))??;
+        if new.kind != old.kind {
+            return None;
+        }
+
+        let (changed, removed) = new.changes_since(old)?;
         let changed = Self::from_parts(self.clock.clone(), changed, self.deferred.clone());
         Some(Difference::new([digest(base), digest(self)], changed, removed))
     }
@@ -79,6 +83,7 @@ impl DataType {
         if digest(self) != *base_digest {
             return None;
         }
+
         let mut state = Form::Large(base.with_changes(&changed.to_state(), removed)?);
         state.adapt();
         let result = Self {

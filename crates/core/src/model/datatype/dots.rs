@@ -1,3 +1,5 @@
+//! The merge rule that all observed-remove types share.
+
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
@@ -66,18 +68,16 @@ impl DotStore for DotSet {
 /// Merges the parts of a set or map key by key. A part without dots is removed.
 impl<K: Clone + Ord, V: DotStore + Clone> DotStore for BTreeMap<K, V> {
     fn merge(&self, clock: &VersionVector, other: &Self, other_clock: &VersionVector) -> Self {
-        let without = |part: &V, seen: &VersionVector| {
-            let mut part = part.clone();
-            part.remove_dots(seen);
-            part
-        };
         let own = self.iter().map(|(key, part)| match other.get(key) {
             Some(others) => (key, part.merge(clock, others, other_clock)),
-            None => (key, without(part, other_clock)),
+            None => (key, without_dots(part, other_clock)),
         });
-        let added = other.iter().filter(|(key, _)| !self.contains_key(key));
-        let merged = own.chain(added.map(|(key, part)| (key, without(part, clock))));
-        merged
+        let added = other
+            .iter()
+            .filter(|(key, _)| !self.contains_key(key))
+            .map(|(key, part)| (key, without_dots(part, clock)));
+
+        own.chain(added)
             .filter(|(_, part)| !part.is_empty())
             .map(|(key, part)| (key.clone(), part))
             .collect()
@@ -95,7 +95,15 @@ impl<K: Clone + Ord, V: DotStore + Clone> DotStore for BTreeMap<K, V> {
     }
 }
 
-macro_rules! wraps_causal {
+/// Returns what remains of `part` after a merge with a value that lacks it, and has the clock `seen`.
+fn without_dots<V: DotStore + Clone>(part: &V, seen: &VersionVector) -> V {
+    let mut part = part.clone();
+    part.remove_dots(seen);
+    part
+}
+
+/// Implements [`DotStore`] for newtypes around one.
+macro_rules! delegate_dot_store {
     ($($wrapper:ty),*) => {
         $(impl DotStore for $wrapper {
             fn merge(&self, clock: &VersionVector, other: &Self, other_clock: &VersionVector) -> Self {
@@ -113,4 +121,4 @@ macro_rules! wraps_causal {
     };
 }
 
-wraps_causal!(Flag, Map, Set);
+delegate_dot_store!(Flag, Map, Set);

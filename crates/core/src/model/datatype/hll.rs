@@ -85,6 +85,7 @@ impl Hll {
         if precision >= self.precision {
             return self.clone();
         }
+
         let spare = self.precision - precision;
         let mut reduced = Self::new(precision);
         for (index, &rank) in self.registers.iter().enumerate().filter(|(_, rank)| **rank > 0) {
@@ -97,6 +98,7 @@ impl Hll {
             } else {
                 leading as u8 + 1
             };
+
             let register = &mut reduced.registers[index >> spare];
             *register = (*register).max(rank);
         }

@@ -1,8 +1,9 @@
 //! Keeps a counter from adding an imported count to a later copy of itself.
 //!
-//! An [import](crate::io::import) can rename the actors of a counter. If a stale disk then brings back a later
-//! state of that counter, one history is present under two names. A count includes all earlier ones of its actor,
-//! so only the latest may be read. The exception is an actor that has started from zero after a delete.
+//! An [import](crate::io::import) can rename the actors of a counter. If a stale disk then brings back a
+//! later state of that counter, one history is present under two names. A count includes all earlier ones of
+//! its actor, so only the latest may be read. The exception is an actor that has started from zero after a
+//! delete.
 //!
 //! The earlier count stays in the store, because a delete of the later one may still arrive.
 
@@ -26,6 +27,7 @@ impl DataType {
         if overtaken.is_empty() || !matches!(self.kind(), Kind::Counter | Kind::Map) {
             return None;
         }
+
         let deleted = deleted.with_generations_of(&self.clock);
         let mut value = self.clone();
         value.state.change(
@@ -42,23 +44,9 @@ impl DataType {
 
 impl Counter {
     fn remove_included_counts(&mut self, deleted: &VersionVector) {
-        let dots: Vec<Dot> = self
-            .0
-            .iter()
-            .map(|(&actor, count)| Dot {
-                actor,
-                counter: count.counter,
-            })
-            .collect();
+        let dots: Vec<Dot> = self.dots().collect();
         for &dot in &dots {
-            let includes = |later: &Dot| {
-                follows(*later, dot)
-                    && !deleted.contains(Dot {
-                        actor: later.actor,
-                        ..dot
-                    })
-            };
-            if dots.iter().any(includes) {
+            if dots.iter().any(|&later| includes(later, dot, deleted)) {
                 self.0.remove(&dot.actor);
             }
         }
@@ -75,6 +63,16 @@ impl Map {
             }
         }
     }
+}
+
+/// Returns whether the count at `later` includes the one at `dot`: it follows it, and that count was not
+/// deleted under the name of `later`.
+fn includes(later: Dot, dot: Dot, deleted: &VersionVector) -> bool {
+    let renamed = Dot {
+        actor: later.actor,
+        ..dot
+    };
+    follows(later, dot) && !deleted.contains(renamed)
 }
 
 /// Returns whether `later` comes after `dot` in the history of one actor. Of two names for the same dot, the

@@ -41,7 +41,7 @@ impl Clone for LargeState {
 }
 
 impl LargeState {
-    /// `state` must be a set, a grow-only set or a map.
+    /// Splits `state`, which must be a set, a grow-only set or a map, into parts.
     pub fn new(state: &State) -> Self {
         let tree = Tree::default().edited(split(state).into_iter().map(Edit::Put));
         Self {
@@ -80,6 +80,7 @@ impl LargeState {
     ) -> R {
         let mut selection = Selection::new(&self.tree);
         select(&mut selection);
+
         let mut state = self.excerpt(&selection.places);
         let result = change(&mut state);
         *self = self.with_excerpt(&selection.places, &state);
@@ -103,16 +104,16 @@ impl LargeState {
             new.binary_search_by(|other| other.place.cmp(&part.place))
                 .is_err()
         });
+
         let bytes: u64 = new.iter().chain(&old).map(|part| part.totals().size_bytes).sum();
         if bytes > self.totals().size_bytes / 2 {
             return None;
         }
+
         let mut selection = Selection::new(&self.tree);
         selection.add_parts(new);
-        Some((
-            self.excerpt(&selection.places),
-            old.iter().map(|part| removal_of(&part.place)).collect(),
-        ))
+        let removed = old.iter().map(|part| removal_of(&part.place)).collect();
+        Some((self.excerpt(&selection.places), removed))
     }
 
     /// Returns the size of the parts that only one of the two states has.
@@ -135,10 +136,12 @@ impl LargeState {
         let places: Vec<Place> = removed.iter().map(place_of).collect();
         let puts = split(changed).into_iter().map(Edit::Put);
         let tree = self.tree.edited(puts.chain(places.iter().map(Edit::Remove)));
+
         let is_valid = changed.kind() == self.kind && missing_containers(&tree, &places).is_empty();
         is_valid.then(|| self.with_tree(tree))
     }
 
+    /// Returns a state that consists of only the parts at `places`.
     fn excerpt(&self, places: &BTreeSet<Place>) -> State {
         join(self.kind, places.iter().filter_map(|place| self.tree.get(place)))
     }
@@ -148,13 +151,17 @@ impl LargeState {
         if places.is_empty() {
             return self.clone();
         }
+
+        // The first edit of a place wins, so this removes only the parts that the excerpt no longer has.
         let puts = split(excerpt).into_iter().map(Edit::Put);
         let tree = self.tree.edited(puts.chain(places.iter().map(Edit::Remove)));
+
         // A field can be empty in the excerpt, and still have content outside it.
-        match missing_containers(&tree, places) {
-            missing if missing.is_empty() => self.with_tree(tree),
-            missing => self.with_tree(tree.edited(missing.into_iter().map(Edit::Put))),
+        let missing = missing_containers(&tree, places);
+        if missing.is_empty() {
+            return self.with_tree(tree);
         }
+        self.with_tree(tree.edited(missing.into_iter().map(Edit::Put)))
     }
 
     fn with_tree(&self, tree: Tree) -> Self {

@@ -1,3 +1,5 @@
+//! Maps, whose fields are data types themselves.
+
 use alloc::collections::BTreeMap;
 
 use bytes::Bytes;
@@ -107,10 +109,10 @@ impl Map {
     }
 
     pub(super) fn remove(&mut self, field: &Field) -> Result<(), Refusal> {
-        self.0
-            .remove(field)
-            .map(|_| ())
-            .ok_or_else(|| Refusal::NoField(field.clone()))
+        match self.0.remove(field) {
+            Some(_) => Ok(()),
+            None => Err(Refusal::NoField(field.clone())),
+        }
     }
 
     /// Removes whatever the dots in `seen` wrote to the target at the end of `path`.
@@ -121,6 +123,7 @@ impl Map {
         let Some(entry) = self.0.get_mut(field) else {
             return;
         };
+
         match (rest, removed, &mut entry.value) {
             ([], RemovalTarget::Field, _) => entry.remove_dots(seen),
             ([], RemovalTarget::Element(element), FieldValue::Set(set)) => set.remove_known(element, seen),
@@ -128,6 +131,7 @@ impl Map {
             (rest, _, FieldValue::Map(map)) => map.remove_known(rest, removed, seen),
             _ => {}
         }
+
         if entry.is_empty() {
             self.0.remove(field);
         }

@@ -1,9 +1,11 @@
+//! Merges the siblings of a key into the one data type that clients read and modify.
+
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::deferred::Arrivals;
 use super::{DataType, Edit, Kind, Refusal};
-use crate::model::version::{Dot, Siblings, Value, VersionVector};
+use crate::model::version::{Dot, Siblings, Value, Version, VersionVector};
 
 /// The result of merging all siblings of one kind of data type.
 ///
@@ -34,33 +36,37 @@ impl MergedValue {
         let mut result = Self::default();
         for version in siblings.versions() {
             match &version.value {
-                Value::DataType(value) if value.kind() == kind => result.merge(value),
-                Value::Tombstone if version.has_expired() => {}
+                Value::DataType(value) if value.kind() == kind => {
+                    result.merge(value);
+                    result.mark_replaced(version);
+                }
+                Value::Tombstone if version.has_expired() => result.mark_replaced(version),
                 Value::Tombstone | Value::Data(_) => {
                     result.deleted.join(&version.past);
                     result.staying.push(version.dot);
-                    continue;
                 }
-                Value::DataType(_) => {
-                    result.staying.push(version.dot);
-                    continue;
-                }
+                Value::DataType(_) => result.staying.push(version.dot),
             }
-            result.replaced.join(&version.past);
-            result.replaced.insert(version.dot);
         }
-        if let Some(mut value) = result.value.take_if(|_| !result.staying.is_empty()) {
+
+        if !result.staying.is_empty()
+            && let Some(mut value) = result.value.take()
+        {
             Arc::make_mut(&mut value).apply_siblings(&result.arrivals());
             result.value = Some(value);
         }
-        if let Some(value) = result
-            .value
-            .as_ref()
-            .and_then(|value| value.without_included_counts(&result.deleted))
+
+        if let Some(value) = &result.value
+            && let Some(readable) = value.without_included_counts(&result.deleted)
         {
-            result.with_all_counts = result.value.replace(Arc::new(value));
+            result.with_all_counts = result.value.replace(Arc::new(readable));
         }
         result
+    }
+
+    fn mark_replaced(&mut self, version: &Version) {
+        self.replaced.join(&version.past);
+        self.replaced.insert(version.dot);
     }
 
     fn value_to_edit(&self, kind: Kind) -> DataType {
@@ -78,14 +84,14 @@ impl MergedValue {
 
     /// Merges all siblings of the same kind as the first data type in `siblings`.
     pub fn of_any(siblings: &Siblings) -> Option<Arc<DataType>> {
-        let mut values = siblings
+        let kind = siblings
             .versions()
             .iter()
-            .filter_map(|version| match &version.value {
+            .find_map(|version| match &version.value {
                 Value::DataType(value) => Some(value.kind()),
                 Value::Data(_) | Value::Tombstone => None,
-            });
-        Self::of(siblings, values.next()?).value
+            })?;
+        Self::of(siblings, kind).value
     }
 
     fn merge(&mut self, other: &Arc<DataType>) {
@@ -118,6 +124,8 @@ impl MergedValue {
         if previous <= clock.counter(lane).max(self.deleted.counter(lane)) {
             return dot;
         }
+
+        // Continue the generation of the lane's previous version, unless its content has expired too.
         let is_current = |entry: &&Dot| entry.counter == previous && entry.actor.is_generation_of(lane);
         let current = clock.entries().iter().find(is_current).map(|entry| entry.actor);
         Dot {
@@ -139,18 +147,24 @@ impl MergedValue {
     /// Returns the causal history of a version that supersedes the merged and the expired versions, as far as
     /// that is possible without covering the others.
     pub(crate) fn past(&self) -> VersionVector {
-        let before_staying = |dot: &Dot| {
-            let staying = self.staying.iter().filter(|staying| staying.actor == dot.actor);
-            let first = staying.map(|staying| staying.counter).min().unwrap_or(u64::MAX);
-            Dot {
-                counter: dot.counter.min(first - 1),
-                ..*dot
-            }
-        };
-        let entries = self.replaced.entries().iter().map(before_staying);
+        let entries = self
+            .replaced
+            .entries()
+            .iter()
+            .map(|&dot| self.before_staying(dot));
         entries
             .filter(|dot| dot.counter > 0)
             .collect::<VersionVector>()
             .without_generations()
+    }
+
+    /// Lowers the counter of `dot` until it covers none of the versions that stay. The result may be 0.
+    fn before_staying(&self, dot: Dot) -> Dot {
+        let staying = self.staying.iter().filter(|staying| staying.actor == dot.actor);
+        let first = staying.map(|staying| staying.counter).min().unwrap_or(u64::MAX);
+        Dot {
+            counter: dot.counter.min(first - 1),
+            ..dot
+        }
     }
 }

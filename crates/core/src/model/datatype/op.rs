@@ -1,3 +1,5 @@
+//! The operations with which clients modify data types.
+
 use alloc::vec::Vec;
 use core::fmt;
 

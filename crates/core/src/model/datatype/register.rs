@@ -1,3 +1,5 @@
+//! Registers and flags, which exist only as fields of a map.
+
 use alloc::collections::BTreeMap;
 
 use bytes::Bytes;
@@ -23,10 +25,10 @@ impl Register {
     /// Returns the value for clients, or `None` if all assignments were removed.
     pub fn value(&self) -> Option<&Bytes> {
         // Assignments made by older releases have no timestamp, and are ordered by actor.
-        let order = |dot: Dot| (Some(dot.counter).filter(|&time| time >= TIMED_COUNTER_MIN), dot);
+        let timestamp = |dot: Dot| (dot.counter >= TIMED_COUNTER_MIN).then_some(dot.counter);
         self.0
             .iter()
-            .max_by_key(|(dot, _)| order(**dot))
+            .max_by_key(|&(&dot, _)| (timestamp(dot), dot))
             .map(|(_, value)| value)
     }
 
@@ -55,15 +57,13 @@ impl Op {
 impl DotStore for Register {
     fn merge(&self, clock: &VersionVector, other: &Self, other_clock: &VersionVector) -> Self {
         let mut merged = BTreeMap::new();
-        let mut keep = |values: &Self, others: &Self, seen: &VersionVector| {
-            for (dot, value) in &values.0 {
-                if others.0.contains_key(dot) || !seen.contains(*dot) {
+        for (ours, theirs, seen_by_them) in [(self, other, other_clock), (other, self, clock)] {
+            for (dot, value) in &ours.0 {
+                if theirs.0.contains_key(dot) || !seen_by_them.contains(*dot) {
                     merged.entry(*dot).or_insert_with(|| value.clone());
                 }
             }
-        };
-        keep(self, other, other_clock);
-        keep(other, self, clock);
+        }
         Self(merged)
     }
 

@@ -14,6 +14,7 @@ impl DataType {
             State::Map(map) => map.rewrite(dot),
             State::Hll(_) | State::GSet(_) => {}
         }
+
         self.state = Form::of(state);
         self.clock.insert(dot);
     }
@@ -21,7 +22,9 @@ impl DataType {
 
 impl Set {
     fn rewrite(&mut self, dot: Dot) {
-        self.0.values_mut().for_each(|dots| dots.replace(dot));
+        for dots in self.0.values_mut() {
+            dots.replace(dot);
+        }
     }
 }
 
@@ -32,14 +35,13 @@ impl Map {
             match &mut entry.value {
                 FieldValue::Counter(counter) => counter.rewrite(dot),
                 FieldValue::Register(register) => {
-                    register.0 = register
-                        .value()
-                        .map(|value| (dot, value.clone()))
-                        .into_iter()
-                        .collect();
+                    if let Some(value) = register.value() {
+                        register.assign(dot, value.clone());
+                    }
                 }
                 FieldValue::Map(map) => map.rewrite(dot),
-                FieldValue::Flag(flag) => flag.0 = flag.0.dots().iter().map(|_| dot).collect(),
+                FieldValue::Flag(flag) if flag.is_on() => flag.0.replace(dot),
+                FieldValue::Flag(_) => {}
                 FieldValue::Set(set) => set.rewrite(dot),
             }
         }

@@ -1,3 +1,5 @@
+//! Sets whose elements can be removed.
+
 use alloc::collections::BTreeMap;
 
 use bytes::Bytes;
@@ -29,12 +31,13 @@ impl Set {
     }
 
     pub(super) fn remove(&mut self, element: &Bytes) -> Result<(), Refusal> {
-        self.0
-            .remove(element)
-            .map(|_| ())
-            .ok_or_else(|| Refusal::NoElement(element.clone()))
+        match self.0.remove(element) {
+            Some(_) => Ok(()),
+            None => Err(Refusal::NoElement(element.clone())),
+        }
     }
 
+    /// Undoes the adds of `element` whose dots are in `seen`.
     pub(super) fn remove_known(&mut self, element: &Bytes, seen: &VersionVector) {
         if let Some(dots) = self.0.get_mut(element) {
             dots.remove_dots(seen);

@@ -10,6 +10,7 @@ const PART_BYTES: u64 = 24;
 /// The surcharge for a field other than a flag, which takes over a kilobyte of memory however small its value
 /// is. It keeps a value's memory use within a small multiple of its size.
 const FIELD_BYTES: u64 = 400;
+/// The estimated ratio of memory use to size, for small states and deferred removes.
 const MEMORY_FACTOR: u64 = 3;
 /// An upper bound on the size of a clock's dot, both in memory and encoded.
 const DOT_BYTES: u64 = 64;
@@ -87,9 +88,6 @@ fn of_removal(Removal { path, removed }: &Removal) -> u64 {
     } else {
         0
     };
-    element
-        + path
-            .iter()
-            .map(|Field { name, .. }| of_content(name))
-            .sum::<u64>()
+    let names: u64 = path.iter().map(|field| of_content(&field.name)).sum();
+    element + names
 }

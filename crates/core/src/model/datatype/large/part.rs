@@ -84,7 +84,7 @@ impl Place {
 
 impl Part {
     pub fn totals(&self) -> Totals {
-        let (value_bytes, size_bytes, content_bytes) = match (&self.content, self.place.path.last()) {
+        let mut totals = match (&self.content, self.place.path.last()) {
             (Content::Field(entry), Some(field)) => {
                 let size_bytes = of_field(field, entry);
                 let names: usize = self
@@ -93,48 +93,38 @@ impl Part {
                     .iter()
                     .map(|outer| size_of::<Field>() + outer.name.len())
                     .sum();
-                let value_bytes = field.name.len() as u64 + entry.value.value_bytes();
-                (
-                    value_bytes,
+                Totals {
+                    value_bytes: field.name.len() as u64 + entry.value.value_bytes(),
                     size_bytes,
-                    FIELD_MEMORY_FACTOR * size_bytes + names as u64,
-                )
+                    memory_bytes: FIELD_MEMORY_FACTOR * size_bytes + names as u64,
+                }
             }
             _ => {
                 let element = self.place.element.as_deref().unwrap_or_default();
-                (element.len() as u64, of_content(element), element.len() as u64)
+                Totals {
+                    value_bytes: element.len() as u64,
+                    size_bytes: of_content(element),
+                    memory_bytes: element.len() as u64,
+                }
             }
         };
-        let mut memory_bytes = PART_MEMORY_BYTES + content_bytes;
-        self.visit_dots(|_| memory_bytes += size_of::<Dot>() as u64);
-        Totals {
-            value_bytes,
-            size_bytes,
-            memory_bytes,
-        }
+
+        totals.memory_bytes += PART_MEMORY_BYTES;
+        self.visit_dots(|_| totals.memory_bytes += size_of::<Dot>() as u64);
+        totals
     }
 
     pub fn visit_dots(&self, mut visit: impl FnMut(Dot)) {
         let dots = match &self.content {
             Content::Element(dots) => &dots[..],
             Content::Field(entry) => {
-                match &entry.value {
-                    FieldValue::Counter(counter) => {
-                        counter.0.iter().for_each(|(&actor, count)| {
-                            visit(Dot {
-                                actor,
-                                counter: count.counter,
-                            })
-                        });
-                    }
-                    FieldValue::Register(register) => register.0.keys().copied().for_each(&mut visit),
-                    FieldValue::Flag(flag) => flag.0.dots().iter().copied().for_each(&mut visit),
-                    FieldValue::Map(_) | FieldValue::Set(_) => {}
-                }
+                visit_value_dots(&entry.value, &mut visit);
                 entry.presence.dots()
             }
         };
-        dots.iter().copied().for_each(visit);
+        for &dot in dots {
+            visit(dot);
+        }
     }
 
     /// Returns the element with its dots, or `None` if this is a field.
@@ -154,6 +144,28 @@ impl Part {
         let mut splitter = Splitter::default();
         splitter.add(place.clone(), Content::Field(Box::new(entry)));
         splitter.parts.pop()
+    }
+}
+
+/// Visits the dots in a field's value, except those of nested sets and maps, which are in other parts.
+fn visit_value_dots(value: &FieldValue, visit: &mut impl FnMut(Dot)) {
+    match value {
+        FieldValue::Counter(counter) => {
+            for dot in counter.dots() {
+                visit(dot);
+            }
+        }
+        FieldValue::Register(register) => {
+            for &dot in register.0.keys() {
+                visit(dot);
+            }
+        }
+        FieldValue::Flag(flag) => {
+            for &dot in flag.0.dots() {
+                visit(dot);
+            }
+        }
+        FieldValue::Map(_) | FieldValue::Set(_) => {}
     }
 }
 
@@ -182,9 +194,11 @@ struct Splitter {
 
 impl Splitter {
     fn add(&mut self, place: Place, content: Content) {
+        // The level depends only on the place, so a change of content does not reshape the tree.
         self.bytes.clear();
         place.hash(&mut self.bytes);
         let level = (xxh3_64(self.bytes.as_slice()).trailing_zeros() / 4) as u8;
+
         content.hash(&mut self.bytes);
         self.parts.push(Arc::new(Part {
             place,
@@ -211,6 +225,7 @@ impl Splitter {
                 kind: field.kind,
             };
             let path: Arc<[Field]> = outer.iter().cloned().chain([own]).collect();
+
             let value = match &entry.value {
                 FieldValue::Map(_) | FieldValue::Set(_) => field.kind.empty(),
                 FieldValue::Register(Register(values)) => FieldValue::Register(Register(
@@ -222,13 +237,12 @@ impl Splitter {
                 presence: entry.presence.clone(),
                 value,
             }));
-            self.add(
-                Place {
-                    path: Arc::clone(&path),
-                    element: None,
-                },
-                content,
-            );
+            let place = Place {
+                path: Arc::clone(&path),
+                element: None,
+            };
+            self.add(place, content);
+
             match &entry.value {
                 FieldValue::Map(map) => self.add_map(&path, map),
                 FieldValue::Set(set) => self.add_set(&path, set),
@@ -260,23 +274,26 @@ fn take_elements<'a>(
 }
 
 fn take_map<'a>(parts: &mut Peekable<impl Iterator<Item = &'a Part>>, depth: usize) -> Map {
-    let take_field = || {
-        let part = parts.next_if(|part| part.place.path.len() == depth)?;
-        let Content::Field(entry) = &part.content else {
-            return None;
-        };
-        let value = match &entry.value {
-            FieldValue::Map(_) => FieldValue::Map(take_map(parts, depth + 1)),
-            FieldValue::Set(_) => FieldValue::Set(Set(take_elements(parts).collect())),
-            value => value.clone(),
-        };
-        Some((
-            part.place.path.last()?.clone(),
-            Entry {
-                presence: entry.presence.clone(),
-                value,
-            },
-        ))
+    Map(iter::from_fn(|| take_field(parts, depth)).collect())
+}
+
+/// Takes the next part and everything that it contains, if it is a field at `depth`.
+fn take_field<'a>(
+    parts: &mut Peekable<impl Iterator<Item = &'a Part>>,
+    depth: usize,
+) -> Option<(Field, Entry)> {
+    let part = parts.next_if(|part| part.place.path.len() == depth)?;
+    let Content::Field(entry) = &part.content else {
+        return None;
     };
-    Map(iter::from_fn(take_field).collect())
+
+    let value = match &entry.value {
+        FieldValue::Map(_) => FieldValue::Map(take_map(parts, depth + 1)),
+        FieldValue::Set(_) => FieldValue::Set(Set(take_elements(parts).collect())),
+        value => value.clone(),
+    };
+
+    let field = part.place.path.last()?.clone();
+    let presence = entry.presence.clone();
+    Some((field, Entry { presence, value }))
 }

@@ -47,7 +47,9 @@ impl<'a> Selection<'a> {
     }
 
     pub(super) fn add_parts<'b>(&mut self, parts: impl IntoIterator<Item = &'b Part>) {
-        parts.into_iter().for_each(|part| self.add(part.place.clone()));
+        for part in parts {
+            self.add(part.place.clone());
+        }
     }
 
     fn add_map_op(&mut self, path: &mut Vec<Field>, op: &MapOp) {
@@ -56,6 +58,7 @@ impl<'a> Selection<'a> {
             self.add_field_with_content(path);
             path.pop();
         }
+
         for (name, op) in &op.updates {
             path.push(Field {
                 name: name.clone(),
@@ -73,7 +76,9 @@ impl<'a> Selection<'a> {
 
     fn add_elements<'b>(&mut self, path: &[Field], elements: impl Iterator<Item = &'b Bytes>) {
         let path: Arc<[Field]> = path.into();
-        elements.for_each(|element| self.add(Place::element(&path, element)));
+        for element in elements {
+            self.add(Place::element(&path, element));
+        }
     }
 
     fn add_field_with_content(&mut self, path: &[Field]) {
@@ -84,6 +89,7 @@ impl<'a> Selection<'a> {
     fn add(&mut self, place: Place) {
         let containers = place.path.len() - usize::from(place.element.is_none());
         for length in (1..=containers).rev() {
+            // If a field is already selected, so are those that enclose it.
             if !self.places.insert(Place::field(&place.path[..length])) {
                 break;
             }

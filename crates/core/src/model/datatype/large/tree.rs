@@ -10,7 +10,6 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::cmp::Ordering;
 use core::{iter, slice};
 
 use once_cell::race::OnceBox;
@@ -62,6 +61,7 @@ impl Tree {
         let mut edits: Vec<Edit> = edits.collect();
         edits.sort_by(|a, b| a.place().cmp(b.place()));
         edits.dedup_by(|a, b| a.place() == b.place());
+
         let children = edit_nodes(self.top(), TOP_HEIGHT, &edits);
         Self((!children.is_empty()).then(|| Child::node(children)))
     }
@@ -80,6 +80,7 @@ impl Tree {
 
     /// Returns the parts from `start` on, in order.
     pub fn parts_from<'a>(&'a self, start: &Place) -> impl Iterator<Item = &'a Part> + use<'a> {
+        // Descend towards `start`, and remember the subtrees to the right of the path.
         let mut stack = Vec::with_capacity(usize::from(TOP_HEIGHT) + 1);
         let mut children = self.top();
         while let Some(Child::Node(_)) = children.first() {
@@ -89,7 +90,9 @@ impl Tree {
             stack.push(children[index + 1..].iter());
             children = children[index].children();
         }
-        stack.push(children[children.partition_point(|child| child.first().place < *start)..].iter());
+
+        let skipped = children.partition_point(|child| child.first().place < *start);
+        stack.push(children[skipped..].iter());
         walk(stack, |_| true)
     }
 
@@ -104,6 +107,7 @@ impl Tree {
 
     /// Returns the parts of this tree that are missing or different in `other`, and vice versa.
     pub fn differences<'a>(&'a self, other: &'a Self) -> [Vec<&'a Part>; 2] {
+        // Descend one level at a time, and only into the subtrees whose digests differ.
         let mut sides = [self, other].map(|tree| Vec::from_iter(&tree.0));
         for _ in 0..=TOP_HEIGHT {
             sides = without_common(&sides).map(|side| side.into_iter().flat_map(Child::children).collect());
@@ -170,27 +174,33 @@ impl Child {
         }
     }
 
+    /// Visits all dots of a part, or the earliest dot of each actor below a node.
     fn visit_earliest(&self, visit: &mut dyn FnMut(Dot)) {
-        let node = match self {
-            Self::Part(part) => return part.visit_dots(visit),
-            Self::Node(node) => node,
-        };
-        let find = || {
-            let mut counters = BTreeMap::new();
-            for child in &node.children {
-                child.visit_earliest(&mut |dot| {
-                    let counter = counters.entry(dot.actor).or_insert(dot.counter);
-                    *counter = dot.counter.min(*counter);
-                });
+        match self {
+            Self::Part(part) => part.visit_dots(visit),
+            Self::Node(node) => {
+                for &dot in node.earliest.get_or_init(|| Box::new(node.find_earliest())) {
+                    visit(dot);
+                }
             }
-            Box::new(
-                counters
-                    .into_iter()
-                    .map(|(actor, counter)| Dot { actor, counter })
-                    .collect(),
-            )
-        };
-        node.earliest.get_or_init(find).iter().copied().for_each(visit);
+        }
+    }
+}
+
+impl Node {
+    fn find_earliest(&self) -> Vec<Dot> {
+        let mut counters = BTreeMap::new();
+        for child in &self.children {
+            child.visit_earliest(&mut |dot| {
+                let counter = counters.entry(dot.actor).or_insert(dot.counter);
+                *counter = dot.counter.min(*counter);
+            });
+        }
+
+        counters
+            .into_iter()
+            .map(|(actor, counter)| Dot { actor, counter })
+            .collect()
     }
 }
 
@@ -215,7 +225,9 @@ fn edit_nodes(nodes: &[Child], height: u8, mut edits: &[Edit]) -> Vec<Child> {
     if height == 0 {
         return edit_parts(nodes, edits);
     }
+
     let mut result = Vec::with_capacity(nodes.len() + 1);
+    // An empty tree has no nodes, but needs one pass for the edits that fill it.
     for index in 0..nodes.len().max(1) {
         let count = match nodes.get(index + 1) {
             Some(next) => edits.partition_point(|edit| *edit.place() < next.first().place),
@@ -223,19 +235,12 @@ fn edit_nodes(nodes: &[Child], height: u8, mut edits: &[Edit]) -> Vec<Child> {
         };
         let (own, later) = edits.split_at(count);
         edits = later;
+
         match nodes.get(index) {
             Some(node) if own.is_empty() => append(&mut result, node.clone(), height),
             node => {
                 let children = edit_nodes(node.map_or(&[], Child::children), height - 1, own);
-                let mut children = children.into_iter().peekable();
-                while let Some(first) = children.next() {
-                    let rest = iter::from_fn(|| children.next_if(|child| child.level() < height));
-                    append(
-                        &mut result,
-                        Child::node(iter::once(first).chain(rest).collect()),
-                        height,
-                    );
-                }
+                append_as_nodes(&mut result, children, height);
             }
         }
     }
@@ -257,34 +262,50 @@ fn edit_parts(mut parts: &[Child], edits: &[Edit]) -> Vec<Child> {
     result
 }
 
+/// Groups `children` into nodes of `height`, and appends those. A child whose level reaches that height
+/// starts a new node.
+fn append_as_nodes(nodes: &mut Vec<Child>, children: Vec<Child>, height: u8) {
+    let mut children = children.into_iter().peekable();
+    while let Some(first) = children.next() {
+        let rest = iter::from_fn(|| children.next_if(|child| child.level() < height));
+        let node = Child::node(iter::once(first).chain(rest).collect());
+        append(nodes, node, height);
+    }
+}
+
 /// Appends `node`, or merges it into the preceding node if it has lost the part that started it.
 fn append(nodes: &mut Vec<Child>, node: Child, height: u8) {
-    match nodes.last_mut().filter(|_| node.level() < height) {
-        None => nodes.push(node),
-        Some(last) => {
-            let mut children = last.children().to_vec();
-            node.children()
-                .iter()
-                .for_each(|child| append(&mut children, child.clone(), height - 1));
-            *last = Child::node(children);
+    if let Some(last) = nodes.last_mut()
+        && node.level() < height
+    {
+        let mut children = last.children().to_vec();
+        for child in node.children() {
+            append(&mut children, child.clone(), height - 1);
         }
+        *last = Child::node(children);
+    } else {
+        nodes.push(node);
     }
 }
 
 /// Removes the children that both sides have. Both must be sorted and of the same height.
 fn without_common<'a>(sides: &[Vec<&'a Child>; 2]) -> [Vec<&'a Child>; 2] {
-    let [mut left, mut right] = sides.each_ref().map(|side| side.iter().copied().peekable());
-    let [mut only_left, mut only_right] = [Vec::new(), Vec::new()];
+    let mut left = sides[0].iter().copied().peekable();
+    let mut right = sides[1].iter().copied().peekable();
+    let mut only_left = Vec::new();
+    let mut only_right = Vec::new();
+
     while let (Some(a), Some(b)) = (left.peek(), right.peek()) {
         if a.digest() == b.digest() {
             left.next();
             right.next();
-        } else if a.first().place.cmp(&b.first().place) == Ordering::Less {
+        } else if a.first().place < b.first().place {
             only_left.extend(left.next());
         } else {
             only_right.extend(right.next());
         }
     }
+
     only_left.extend(left);
     only_right.extend(right);
     [only_left, only_right]
