@@ -1,13 +1,14 @@
 //! Buckets, bucket types and their properties. They are part of the cluster state, which is spread by gossip.
 
+mod effective_props;
 mod props;
 pub(crate) mod quorum;
 mod types;
 mod unknown_props;
 
+pub use self::effective_props::EffectiveProps;
 pub use self::props::{
-    Bucket, EffectiveProps, HLL_PRECISION_DEFAULT, HLL_PRECISIONS, PROPS_BUCKETS_MAX, PROPS_NAME_BYTES_MAX,
-    Props, PropsError,
+    Bucket, HLL_PRECISION_DEFAULT, HLL_PRECISIONS, PROPS_BUCKETS_MAX, PROPS_NAME_BYTES_MAX, Props, PropsError,
 };
 pub use self::types::{BucketType, Datatype, TYPES_MAX, TypeError};
 pub use self::unknown_props::{

@@ -4,6 +4,8 @@
 //! Properties are part of the cluster state, with one [`Register`] per bucket. If two operators concurrently
 //! set properties of the same bucket, all nodes keep the complete set of one of them. The two sets are never
 //! mixed, because a mix has not been validated.
+//!
+//! [`Register`]: crate::model::membership::Register
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -15,8 +17,7 @@ use super::unknown_props::{OTHER_NAME_BYTES_MAX, OTHERS_BYTES_MAX, OTHERS_MAX, U
 use crate::model::bucket::quorum::Quorum;
 use crate::model::id::NodeId;
 use crate::model::key::Key;
-use crate::model::membership::{Cluster, Register};
-use crate::model::version::Policy;
+use crate::model::membership::Cluster;
 
 /// The maximum number of buckets with properties. Each side of a network partition enforces the limit
 /// separately, and the merged cluster keeps the properties of both sides even if that exceeds it.
@@ -28,10 +29,8 @@ const PROPS_NAMES_MAX: usize = 2 * PROPS_BUCKETS_MAX;
 /// The maximum combined length of bucket type and bucket name, for buckets with properties. Every node keeps
 /// these names in memory and gossips them.
 pub const PROPS_NAME_BYTES_MAX: usize = 512;
-/// With up to this many buckets with properties, a key's bucket is found by linear scan instead of a map
-/// lookup.
-const BUCKETS_SCANNED_MAX: usize = 8;
 
+/// The full name of a bucket.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Bucket {
     /// [`Key::DEFAULT_TYPE`] if the client specified none.
@@ -88,11 +87,11 @@ pub struct Props {
     pub basic_quorum: Option<bool>,
     /// Whether gets return all concurrent versions. `false` **loses acknowledged writes**: if two clients
     /// write concurrently, one of the versions is never returned, and the next write deletes it
-    /// ([`Policy::OneValue`]).
+    /// ([`Policy::OneValue`](crate::model::version::Policy::OneValue)).
     pub allow_mult: Option<bool>,
     /// Whether the version with the latest timestamp wins, regardless of `allow_mult`. `true` **loses
     /// acknowledged writes**, and can even lose the later of two writes if it goes through a node whose clock
-    /// is behind ([`Policy::LastWriteWins`]).
+    /// is behind ([`Policy::LastWriteWins`](crate::model::version::Policy::LastWriteWins)).
     pub last_write_wins: Option<bool>,
     /// The data type of all values in a bucket type, fixed when the type is created. Has no effect on a
     /// bucket of the default type.
@@ -101,7 +100,8 @@ pub struct Props {
     /// reduced, but never increased.
     pub hll_precision: Option<u8>,
     /// Whether each key of a bucket type is written only once, so that any one of several concurrent versions
-    /// will do ([`Policy::OneValue`]). Fixed when the type is created.
+    /// will do ([`Policy::OneValue`](crate::model::version::Policy::OneValue)). Fixed when the type is
+    /// created.
     pub write_once: Option<bool>,
     /// The default time to live of a write in seconds, or 0 for no expiry. Changing it affects only later
     /// writes.
@@ -111,26 +111,16 @@ pub struct Props {
 }
 
 pub const HLL_PRECISION_DEFAULT: u8 = 14;
-pub const HLL_PRECISIONS: core::ops::RangeInclusive<u8> = 4..=16;
+pub const HLL_PRECISIONS: RangeInclusive<u8> = 4..=16;
 
 /// Nodes compare digests to detect whether they have the same state, and older releases do not know all
 /// properties. The newer properties are therefore hashed only if at least one of them is set.
 impl Hash for Props {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        let Self {
-            n_val,
-            r,
-            w,
-            pr,
-            pw,
-            dw,
-            node_confirms,
-            notfound_ok,
-            basic_quorum,
-            ..
-        } = self;
-        (n_val, r, w, pr, pw, dw, node_confirms, notfound_ok, basic_quorum).hash(state);
+        (self.n_val, self.r, self.w, self.pr, self.pw, self.dw).hash(state);
+        (self.node_confirms, self.notfound_ok, self.basic_quorum).hash(state);
         (self.allow_mult, self.last_write_wins).hash(state);
+
         let Self {
             datatype,
             hll_precision,
@@ -191,6 +181,7 @@ impl Props {
         let quorum = |asked: Option<Quorum>, before: Option<Quorum>| {
             asked.or(before).filter(|quorum| *quorum != Quorum::Default)
         };
+
         Self {
             n_val: self.n_val.or(before.n_val),
             r: quorum(self.r, before.r),
@@ -217,6 +208,7 @@ impl Props {
             return unfit("datatype", "Write once buckets must not have datatype defined");
         }
         self.check_datatype()?;
+
         match self.datatype {
             Some(Datatype::Hll) => {
                 let precision = self.hll_precision.unwrap_or(HLL_PRECISION_DEFAULT);
@@ -227,6 +219,7 @@ impl Props {
             }
             _ => self.hll_precision = None,
         }
+
         self.allow_mult = self.allow_mult.or(Some(true));
         self.last_write_wins = self.last_write_wins.or(Some(false));
         Ok(self)
@@ -260,52 +253,41 @@ impl Props {
         if self.write_once == Some(true) {
             return unfit("write_once", "Cannot set existing bucket type to `write_once`");
         }
+
         match (self.datatype, before.datatype) {
             (Some(_), None) => return unfit("datatype", "`datatype` must not be defined."),
             (Some(asked), Some(known)) if asked != known => return Err(PropsError::Datatype(asked)),
             _ => {}
         }
+
         if let (Some(asked), Some(known)) = (self.hll_precision, before.hll_precision)
             && (asked > known || !HLL_PRECISIONS.contains(&asked))
         {
             return Err(PropsError::Precision(asked));
         }
-        Self {
+
+        let with_datatype = Self {
             datatype: before.datatype,
             ..self.clone()
-        }
-        .check_datatype()
+        };
+        with_datatype.check_datatype()
     }
 
     /// Checks that requests can meet these properties in a cluster with N = `n`.
     pub fn check(&self, n: u8) -> Result<(), PropsError> {
         self.check_others()?;
+
         let n_val = self.n_val.unwrap_or(n);
         if !(1..=n).contains(&n_val) {
             return Err(PropsError::Replicas { asked: n_val, n });
         }
-        let confirms = self.node_confirms.map(Quorum::Count);
-        let quorums = [
-            ("r", self.r, 1),
-            ("w", self.w, 1),
-            ("pr", self.pr, 0),
-            ("pw", self.pw, 0),
-            ("dw", self.dw, 0),
-            ("node_confirms", confirms, 0),
-        ];
-        for (name, quorum, least) in quorums {
-            if let Some(Quorum::Count(asked)) = quorum
-                && !(least..=n_val).contains(&asked)
-            {
-                return Err(PropsError::Quorum {
-                    name,
-                    asked,
-                    least,
-                    n: n_val,
-                });
-            }
-        }
-        Ok(())
+
+        check_quorum("r", self.r, 1..=n_val)?;
+        check_quorum("w", self.w, 1..=n_val)?;
+        check_quorum("pr", self.pr, 0..=n_val)?;
+        check_quorum("pw", self.pw, 0..=n_val)?;
+        check_quorum("dw", self.dw, 0..=n_val)?;
+        check_quorum("node_confirms", self.node_confirms.map(Quorum::Count), 0..=n_val)
     }
 
     /// Returns the uninterpreted properties as nodes send and store them. They include `ttl`, so that older
@@ -314,84 +296,42 @@ impl Props {
         self.others.clone().with_ttl(self.ttl)
     }
 
+    /// Checks that the uninterpreted properties are within the limits for one bucket or bucket type.
     pub fn check_others(&self) -> Result<(), PropsError> {
         let others = self.encoded_others();
-        let counts = [
-            ("properties", others.len(), OTHERS_MAX),
-            (
-                "bytes of a property's name",
-                others.longest_name(),
-                OTHER_NAME_BYTES_MAX,
-            ),
-            ("bytes of names and values", others.bytes(), OTHERS_BYTES_MAX),
-        ];
-        match counts.into_iter().find(|(_, got, limit)| got > limit) {
-            Some((what, got, limit)) => Err(PropsError::Others { what, got, limit }),
-            None => Ok(()),
-        }
+        check_others_limit("properties", others.len(), OTHERS_MAX)?;
+        check_others_limit(
+            "bytes of a property's name",
+            others.longest_name(),
+            OTHER_NAME_BYTES_MAX,
+        )?;
+        check_others_limit("bytes of names and values", others.bytes(), OTHERS_BYTES_MAX)
     }
 }
 
-/// The properties in effect for a bucket: its own, falling back to its type's and then to the node's
-/// settings.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct EffectiveProps {
-    /// The number of homes that a request contacts.
-    pub n: u8,
-    pub r: Quorum,
-    pub w: Quorum,
-    pub pr: Quorum,
-    pub pw: Quorum,
-    pub dw: Quorum,
-    pub node_confirms: u8,
-    pub notfound_ok: bool,
-    pub basic_quorum: bool,
-    pub policy: Policy,
-    /// `None` if the values are plain data.
-    pub datatype: Option<Datatype>,
-    pub hll_precision: u8,
-    pub write_once: bool,
-    /// The time to live of a write in seconds, or 0 for no expiry.
-    pub ttl: u32,
+fn check_quorum(
+    name: &'static str,
+    quorum: Option<Quorum>,
+    allowed: RangeInclusive<u8>,
+) -> Result<(), PropsError> {
+    if let Some(Quorum::Count(asked)) = quorum
+        && !allowed.contains(&asked)
+    {
+        return Err(PropsError::Quorum {
+            name,
+            asked,
+            least: *allowed.start(),
+            n: *allowed.end(),
+        });
+    }
+    Ok(())
 }
 
-impl EffectiveProps {
-    #[must_use]
-    pub fn with(&self, props: &Props) -> Self {
-        Self {
-            n: props.n_val.unwrap_or(self.n),
-            r: props.r.unwrap_or(self.r),
-            w: props.w.unwrap_or(self.w),
-            pr: props.pr.unwrap_or(self.pr),
-            pw: props.pw.unwrap_or(self.pw),
-            dw: props.dw.unwrap_or(self.dw),
-            node_confirms: props.node_confirms.unwrap_or(self.node_confirms),
-            notfound_ok: props.notfound_ok.unwrap_or(self.notfound_ok),
-            basic_quorum: props.basic_quorum.unwrap_or(self.basic_quorum),
-            policy: self.policy_with(props, None),
-            datatype: props.datatype.or(self.datatype),
-            hll_precision: props.hll_precision.unwrap_or(self.hll_precision),
-            write_once: props.write_once.unwrap_or(self.write_once),
-            ttl: props.ttl.unwrap_or(self.ttl),
-        }
+fn check_others_limit(what: &'static str, got: usize, limit: usize) -> Result<(), PropsError> {
+    if got > limit {
+        return Err(PropsError::Others { what, got, limit });
     }
-
-    /// `inherited` supplies `allow_mult`, which cannot be recovered from a last-write-wins policy.
-    fn policy_with(&self, props: &Props, inherited: Option<&Props>) -> Policy {
-        let last_write_wins = props
-            .last_write_wins
-            .unwrap_or(self.policy == Policy::LastWriteWins);
-        let allow_mult = props
-            .allow_mult
-            .or(inherited.and_then(|inherited| inherited.allow_mult));
-        let allow_mult = allow_mult.unwrap_or(self.policy != Policy::OneValue);
-        let write_once = props.write_once.unwrap_or(self.write_once);
-        match (last_write_wins, allow_mult && !write_once) {
-            (true, _) => Policy::LastWriteWins,
-            (false, true) => Policy::KeepSiblings,
-            (false, false) => Policy::OneValue,
-        }
-    }
+    Ok(())
 }
 
 impl Cluster {
@@ -400,118 +340,6 @@ impl Cluster {
             .get(bucket)
             .map(|register| register.value.clone())
             .unwrap_or_default()
-    }
-
-    /// Overlays the properties of `key`'s bucket type and bucket on `defaults`, the node's settings.
-    pub fn effective_props(&self, key: &Key, defaults: &EffectiveProps) -> EffectiveProps {
-        self.combine_props(key.bucket_type(), self.bucket_props(key), defaults)
-    }
-
-    fn combine_props(
-        &self,
-        bucket_type: &[u8],
-        own: Option<&Register<Props>>,
-        defaults: &EffectiveProps,
-    ) -> EffectiveProps {
-        let of_type = self.effective_props_of_type(bucket_type, defaults);
-        let Some(Register { value: own, .. }) = own else {
-            return of_type;
-        };
-        let policy = of_type.policy_with(own, self.props_of_type(bucket_type));
-        // These two come from the bucket type, even if they were set for a bucket of the default type.
-        let EffectiveProps {
-            datatype, write_once, ..
-        } = of_type;
-        EffectiveProps {
-            policy,
-            datatype,
-            write_once,
-            ..self.within_n(of_type.with(own))
-        }
-    }
-
-    /// Returns the `n_val` that an operator has given the bucket of `key`, or else its type.
-    pub(crate) fn n_val_of(&self, key: &Key) -> Option<u8> {
-        let own = self.bucket_props(key).and_then(|register| register.value.n_val);
-        own.or_else(|| self.props_of_type(key.bucket_type())?.n_val)
-    }
-
-    fn bucket_props(&self, key: &Key) -> Option<&Register<Props>> {
-        // A lookup has to copy the names, so with few buckets a linear scan is faster.
-        if self.props.len() > BUCKETS_SCANNED_MAX {
-            return self.props.get(&Bucket::of(key));
-        }
-        self.props
-            .iter()
-            .find(|(bucket, _)| bucket.contains(key))
-            .map(|(_, register)| register)
-    }
-
-    pub fn effective_props_of(&self, bucket: &Bucket, defaults: &EffectiveProps) -> EffectiveProps {
-        self.combine_props(&bucket.bucket_type, self.props.get(bucket), defaults)
-    }
-
-    /// Returns the effective properties of the buckets of a type that have no properties of their own.
-    pub fn effective_props_of_type(&self, name: &[u8], defaults: &EffectiveProps) -> EffectiveProps {
-        let n = if defaults.n == self.n {
-            self.homes_per_key()
-        } else {
-            defaults.n
-        };
-        let defaults = &EffectiveProps { n, ..*defaults };
-        if name == Key::DEFAULT_TYPE {
-            return *defaults;
-        }
-        // The type's creator decides how concurrent versions are handled. Until this node learns of that
-        // decision, it keeps all versions.
-        let defaults = EffectiveProps {
-            policy: Policy::KeepSiblings,
-            ..*defaults
-        };
-        self.props_of_type(name)
-            .map_or(defaults, |of_type| self.within_n(defaults.with(of_type)))
-    }
-
-    /// Caps `n_val`, which can be too high if it was set during an increase of N that was then cancelled.
-    fn within_n(&self, props: EffectiveProps) -> EffectiveProps {
-        EffectiveProps {
-            n: props.n.min(self.homes_per_key()),
-            ..props
-        }
-    }
-
-    /// Returns the range of home counts with which `key` may have been written, given that its bucket
-    /// currently has `n` homes.
-    pub(crate) fn home_counts_of_key(&self, key: &Key, n: u8) -> RangeInclusive<u8> {
-        self.home_counts(key.bucket_type(), key.bucket(), self.bucket_props(key), n)
-    }
-
-    pub(crate) fn home_counts_of_bucket(&self, bucket: &Bucket, n: u8) -> RangeInclusive<u8> {
-        self.home_counts(&bucket.bucket_type, &bucket.name, self.props.get(bucket), n)
-    }
-
-    /// Properties do not record what they replaced, so any count is possible once they have been set twice,
-    /// or if two initial settings conflicted. Before its first setting, a bucket had the home count of its
-    /// type or of the cluster.
-    fn home_counts(
-        &self,
-        bucket_type: &[u8],
-        name: &[u8],
-        own: Option<&Register<Props>>,
-        n: u8,
-    ) -> RangeInclusive<u8> {
-        let of_type = self.types.get(bucket_type).map(|bucket_type| &bucket_type.props);
-        let was_replaced = |register: Option<&Register<Props>>, name| {
-            register.is_some_and(|register| register.count > 1 || self.had_competing_homes(bucket_type, name))
-        };
-        if was_replaced(of_type, &b""[..]) || was_replaced(own, name) {
-            return 1..=self.homes_per_get();
-        }
-        let inherited = of_type
-            .and_then(|register| register.value.n_val)
-            .unwrap_or(u8::MAX)
-            .min(self.homes_per_get());
-        n.min(inherited)..=n.max(inherited)
     }
 
     /// Changes only the properties that are set in `props`. The others keep their value.
@@ -523,7 +351,7 @@ impl Cluster {
                 limit: PROPS_NAME_BYTES_MAX,
             });
         }
-        let before = self.props_of(&bucket);
+
         if bucket.bucket_type == Key::DEFAULT_TYPE {
             if props.write_once == Some(true) {
                 return unfit("write_once", "cannot update write_once property");
@@ -533,36 +361,39 @@ impl Cluster {
         } else {
             return Err(PropsError::NoType);
         }
+
+        let before = self.props_of(&bucket);
         let after = props.over(&before);
-        after.check(
-            self.props_of_type(&bucket.bucket_type)
-                .and_then(|of_type| of_type.n_val)
-                .unwrap_or(self.homes_per_key()),
-        )?;
+        let n_of_type = self
+            .props_of_type(&bucket.bucket_type)
+            .and_then(|of_type| of_type.n_val);
+        after.check(n_of_type.unwrap_or(self.homes_per_key()))?;
         after.check(self.homes_per_key())?;
         if after == before {
             return Ok(());
         }
+
+        self.check_bucket_count(&bucket, &before)?;
+        self.check_room(&before, &after)?;
+        self.props.entry(bucket).or_default().set(by, after);
+        Ok(())
+    }
+
+    /// Checks that `bucket`, whose properties are `before`, does not become one bucket too many.
+    fn check_bucket_count(&self, bucket: &Bucket, before: &Props) -> Result<(), PropsError> {
         let none = Props::default();
-        if before == none
-            && self
-                .props
-                .values()
-                .filter(|register| register.value != none)
-                .count()
-                >= PROPS_BUCKETS_MAX
-        {
+        let with_props = self.props.values().filter(|register| register.value != none);
+        if *before == none && with_props.count() >= PROPS_BUCKETS_MAX {
             return Err(PropsError::TooMany {
                 limit: PROPS_BUCKETS_MAX,
             });
         }
-        if self.props.len() >= PROPS_NAMES_MAX && !self.props.contains_key(&bucket) {
+
+        if self.props.len() >= PROPS_NAMES_MAX && !self.props.contains_key(bucket) {
             return Err(PropsError::TooMany {
                 limit: PROPS_NAMES_MAX,
             });
         }
-        self.check_room(&before, &after)?;
-        self.props.entry(bucket).or_default().set(by, after);
         Ok(())
     }
 
@@ -577,20 +408,30 @@ impl Cluster {
     /// Returns the buckets for which last-write-wins has been turned on since `before`. An empty bucket name
     /// stands for all buckets of the type.
     pub(crate) fn newly_last_write_wins<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = Bucket> {
-        let is_last_write_wins =
-            |props: Option<&Props>| props.is_some_and(|props| props.last_write_wins == Some(true));
-        let own = |cluster: &'a Self, bucket| cluster.props.get(bucket).map(|register| &register.value);
-        let buckets = self.props.keys().filter(move |bucket| {
-            is_last_write_wins(own(self, bucket)) && !is_last_write_wins(own(before, bucket))
+        let buckets = self.props.keys().filter(|bucket| {
+            self.bucket_sets_last_write_wins(bucket) && !before.bucket_sets_last_write_wins(bucket)
         });
-        let types = self.types.keys().filter(move |name| {
-            is_last_write_wins(self.props_of_type(name)) && !is_last_write_wins(before.props_of_type(name))
-        });
-        let all_buckets_of = |name: &Vec<u8>| Bucket {
-            bucket_type: name.clone(),
-            name: Vec::new(),
-        };
-        buckets.cloned().chain(types.map(all_buckets_of))
+        let types = self
+            .types
+            .keys()
+            .filter(|name| self.type_sets_last_write_wins(name) && !before.type_sets_last_write_wins(name))
+            .map(|name| Bucket {
+                bucket_type: name.clone(),
+                name: Vec::new(),
+            });
+
+        buckets.cloned().chain(types)
+    }
+
+    fn bucket_sets_last_write_wins(&self, bucket: &Bucket) -> bool {
+        self.props
+            .get(bucket)
+            .is_some_and(|register| register.value.last_write_wins == Some(true))
+    }
+
+    fn type_sets_last_write_wins(&self, name: &[u8]) -> bool {
+        self.props_of_type(name)
+            .is_some_and(|props| props.last_write_wins == Some(true))
     }
 }
 

@@ -44,12 +44,14 @@ impl Quorum {
     /// Returns the number of nodes that this quorum requires of `n` homes. `default` replaces
     /// [`Quorum::Default`].
     pub fn resolve(self, default: Self, n: u8) -> Result<u8, InvalidRequest> {
-        let count = match if self == Self::Default { default } else { self } {
+        let quorum = if self == Self::Default { default } else { self };
+        let count = match quorum {
             Self::One => 1,
             Self::Default | Self::Majority => n / 2 + 1,
             Self::All => n,
             Self::Count(count) => count,
         };
+
         if (1..=n).contains(&count) {
             Ok(count)
         } else {

@@ -87,6 +87,7 @@ pub enum TypeError {
 }
 
 impl Cluster {
+    /// Returns whether clients can use the type `name`: it is active, or the default type.
     pub fn has_type(&self, name: &[u8]) -> bool {
         name == Key::DEFAULT_TYPE
             || self
@@ -123,14 +124,17 @@ impl Cluster {
         if self.has_type(&name) {
             return Err(TypeError::AlreadyActive);
         }
+
         let props = props.for_new_type()?;
         self.check_room(&Props::default(), &props)?;
         props.check(self.homes_per_key())?;
         if self.types.len() >= TYPES_MAX && !self.types.contains_key(&name) {
             return Err(TypeError::TooMany { limit: TYPES_MAX });
         }
+
         let created = self.types.entry(name).or_default();
-        if created.props.count == 0 || created.props.value != props {
+        let is_new = created.props.count == 0;
+        if is_new || created.props.value != props {
             created.props.set(by, props);
         }
         Ok(())
@@ -155,6 +159,7 @@ impl Cluster {
             .get(name)
             .filter(|bucket_type| bucket_type.is_active)
             .ok_or(TypeError::NotActive)?;
+
         let before = active.props.value.clone();
         props.check_change(&before)?;
         let after = props.over(&before);
@@ -162,6 +167,7 @@ impl Cluster {
         if after == before {
             return Ok(());
         }
+
         self.check_room(&before, &after)?;
         if let Some(active) = self.types.get_mut(name) {
             active.props.set(by, after);
@@ -174,15 +180,12 @@ impl Cluster {
         let grows = after.others.bytes().saturating_sub(before.others.bytes());
         let of_buckets = self.props.values().map(|register| &register.value);
         let of_types = self.types.values().map(|bucket_type| &bucket_type.props.value);
-        let got = grows
-            + of_buckets
-                .chain(of_types)
-                .map(|props| props.others.bytes())
-                .sum::<usize>();
+        let used: usize = of_buckets.chain(of_types).map(|props| props.others.bytes()).sum();
+        let got = used + grows;
+
         if grows > 0 && got > OTHERS_BYTES_OF_ALL_MAX {
-            let what = "bytes in all buckets and types";
             return Err(PropsError::Others {
-                what,
+                what: "bytes in all buckets and types",
                 got,
                 limit: OTHERS_BYTES_OF_ALL_MAX,
             });

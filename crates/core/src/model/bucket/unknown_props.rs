@@ -50,14 +50,16 @@ impl UnknownProps {
     }
 
     pub(super) fn with_ttl(mut self, ttl: Option<u32>) -> Self {
-        self.0
-            .extend(ttl.map(|ttl| (TTL_NAME.to_vec(), ttl.to_string().into_bytes())));
+        if let Some(ttl) = ttl {
+            self.0.insert(TTL_NAME.to_vec(), ttl.to_string().into_bytes());
+        }
         self
     }
 
     /// Removes and returns the time to live added by [`Props::encoded_others`](super::Props::encoded_others).
     pub fn take_ttl(&mut self) -> Option<u32> {
-        str::from_utf8(&self.0.remove(TTL_NAME)?).ok()?.parse().ok()
+        let value = self.0.remove(TTL_NAME)?;
+        str::from_utf8(&value).ok()?.parse().ok()
     }
 
     pub(super) fn longest_name(&self) -> usize {

@@ -5,7 +5,9 @@ use quickcheck::{Arbitrary, Gen};
 
 use super::*;
 use crate::io::config::Config;
+use crate::model::bucket::EffectiveProps;
 use crate::model::ring::Ring;
+use crate::model::version::Policy;
 
 impl Arbitrary for Props {
     fn arbitrary(g: &mut Gen) -> Self {
