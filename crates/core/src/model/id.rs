@@ -1,3 +1,5 @@
+//! The IDs of nodes, stores, clusters and requests.
+
 use core::fmt;
 
 /// The ID of a node in the ring. It survives restarts and even the loss of the disk, whose data is identified
@@ -62,13 +64,14 @@ pub struct CallId(pub u64);
 pub struct RequestId(pub u128);
 
 impl RequestId {
-    /// The first 40 bits of anonymous IDs. A reserved range, unlike a flag, survives the messages and recordings
-    /// of all releases.
+    /// The first 40 bits of anonymous IDs. A reserved range, unlike a flag, survives the messages and
+    /// recordings of all releases.
     const ANONYMOUS: u128 = 0xa7_0a70_a70a;
 
-    /// Returns the ID of a request whose client sent none, and so cannot retry it. Uses the low 88 bits of `unique`.
+    /// Returns the ID of a request whose client sent none, and so cannot retry it. Uses the low 88 bits of
+    /// `unique`.
     pub fn anonymous(unique: u128) -> Self {
-        Self(Self::ANONYMOUS << 88 | unique & ((1 << 88) - 1))
+        Self((Self::ANONYMOUS << 88) | (unique & ((1 << 88) - 1)))
     }
 
     /// Returns whether this ID was made by [`anonymous`](Self::anonymous).

@@ -36,11 +36,13 @@ impl Parts {
     fn new(bucket_type: &[u8], bucket: &[u8], key: &[u8]) -> Arc<Self> {
         let bucket_type_end = LENGTH_BYTES + bucket_type.len();
         let bucket_end = bucket_type_end + LENGTH_BYTES + bucket.len();
+
         let mut bytes = Vec::with_capacity(bucket_end + LENGTH_BYTES + key.len());
         for name in [bucket_type, bucket, key] {
             bytes.extend_from_slice(&(name.len() as u64).to_le_bytes());
             bytes.extend_from_slice(name);
         }
+
         Arc::new(Self {
             bytes: bytes.into(),
             bucket_type_end,

@@ -101,12 +101,14 @@ pub struct MerkleTree {
 }
 
 impl MerkleTree {
+    /// Updates the tree after the state of `key` has changed from `before` to `after`.
     pub fn replace(&mut self, key: &Key, before: &Siblings, after: &Siblings, partitions: u32) {
         let mut key_hash = KeyHash::new(key);
         let change = key_hash.of(before) ^ key_hash.of(after);
         if change == 0 {
             return;
         }
+
         let Leaf(leaf) = Leaf::of(key.token(), partitions);
         let hash = self.leaves.entry(leaf).or_default();
         *hash ^= change;

@@ -47,6 +47,8 @@ impl<V> NodeMap<V> {
             .0
             .first()
             .map_or(0, |(first, _)| node.0.wrapping_sub(first.0)) as usize;
+
+        // If an earlier ID is missing, the node is one place closer to the first.
         let guess = distance.wrapping_sub(usize::from(!is_at(distance)));
         if is_at(guess) {
             Ok(guess)

@@ -84,11 +84,10 @@ impl Ring {
     /// Creates a ring with `partitions` partitions, each with `n` of the `members` as its homes. The order of
     /// `members` does not matter.
     pub fn new(members: &[NodeId], partitions: u32, n: u8) -> Result<Self, RingError> {
-        if !partitions.is_power_of_two()
-            || !(Self::PARTITIONS_MIN..=Self::PARTITIONS_MAX).contains(&partitions)
-        {
+        if !Self::is_valid_partition_count(partitions) {
             return Err(RingError::Partitions { asked: partitions });
         }
+
         let mut members = members.to_vec();
         members.sort_unstable();
         if let Some(pair) = members.windows(2).find(|pair| pair[0] == pair[1]) {
@@ -97,6 +96,7 @@ impl Ring {
         if members.is_empty() {
             return Err(RingError::NoMembers);
         }
+
         let claimants: Vec<Claimant> = members
             .iter()
             .map(|&node| Claimant {
@@ -106,6 +106,10 @@ impl Ring {
             })
             .collect();
         Ok(Self::founded(&claimants, partitions, n))
+    }
+
+    fn is_valid_partition_count(partitions: u32) -> bool {
+        partitions.is_power_of_two() && (Self::PARTITIONS_MIN..=Self::PARTITIONS_MAX).contains(&partitions)
     }
 
     /// Creates the first ring of a cluster. Panics where [`Ring::new`] would return an error.
@@ -260,21 +264,12 @@ impl Ring {
         if self.0.founding_n == Some(n) {
             return self.clone();
         }
-        let Table {
-            version,
-            members,
-            now,
-            next,
-            ..
-        } = &*self.0;
-        let members = members.clone();
-        let now = Arc::clone(now);
-        let next = next.clone();
+
         Self(Arc::new(Table {
-            version: *version,
-            members,
-            now,
-            next,
+            version: self.0.version,
+            members: self.0.members.clone(),
+            now: Arc::clone(&self.0.now),
+            next: self.0.next.clone(),
             founding_n: Some(n),
         }))
     }

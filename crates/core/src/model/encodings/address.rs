@@ -53,15 +53,23 @@ fn bit(feature: Feature) -> u32 {
 impl Contact {
     /// Returns this contact with `capabilities` appended. It must not contain any yet.
     pub(crate) fn announcing(&self, capabilities: Capabilities) -> Self {
-        let mut fields = Vec::from_iter(Some(self.address.as_str()).filter(|address| !address.is_empty()));
-        fields.extend(
-            FEATURE_FIELDS
-                .iter()
-                .filter(|(feature, _)| capabilities.has(*feature))
-                .map(|(_, field)| *field),
-        );
-        fields.extend(capabilities.accepts_offers.then_some(OFFERS_FIELD));
-        fields.extend(capabilities.reads_homes.then_some(RING_FIELD));
+        let mut fields = Vec::new();
+        if !self.address.is_empty() {
+            fields.push(self.address.as_str());
+        }
+
+        for (feature, field) in FEATURE_FIELDS {
+            if capabilities.has(feature) {
+                fields.push(field);
+            }
+        }
+        if capabilities.accepts_offers {
+            fields.push(OFFERS_FIELD);
+        }
+        if capabilities.reads_homes {
+            fields.push(RING_FIELD);
+        }
+
         Self {
             name: self.name.clone(),
             address: fields.join(","),
@@ -74,11 +82,13 @@ impl Contact {
             accepts_offers: false,
             reads_homes: false,
         };
+
         for field in self.address.split(',') {
             if let Some((feature, _)) = FEATURE_FIELDS.iter().find(|(_, known)| *known == field) {
                 capabilities.features |= bit(*feature);
             }
             capabilities.accepts_offers |= field == OFFERS_FIELD;
+            // This field counts only if it is the last one.
             capabilities.reads_homes = field == RING_FIELD;
         }
         capabilities

@@ -64,8 +64,10 @@ impl VersionVector {
     /// Returns the entries that represent retried requests instead of actors, oldest first.
     #[inline]
     pub fn attempt_entries(&self) -> &[Dot] {
+        // Their node and store are 0, so they sort before all real actors.
         let is_attempt = |dot: &&Dot| dot.actor.node == NodeId(0) && dot.actor.store == StoreId(0);
-        &self.entries()[..self.entries().iter().take_while(is_attempt).count()]
+        let count = self.entries().iter().take_while(is_attempt).count();
+        &self.entries()[..count]
     }
 
     /// Returns the entries that are real dots.
@@ -83,13 +85,13 @@ impl VersionVector {
 
     /// Returns this vector without the attempt of `request` that has no serial yet.
     pub(crate) fn without_new_attempt(&self, request: RequestHash) -> Self {
-        let actor = Attempt {
+        let attempt = Attempt {
             request,
             number: 0,
             serial: 0,
-        }
-        .to_dot()
-        .actor;
+        };
+        let actor = attempt.to_dot().actor;
+
         let others: Self = self
             .entries()
             .iter()

@@ -47,7 +47,8 @@ impl Write {
         decode(&self.context) == Some(self.written_at)
     }
 
-    /// Only for data type operations, which do not otherwise use the time in their context.
+    /// Returns this write with `cutoff` in its context. It must be a data type operation, because only those
+    /// do not otherwise use the time in their context.
     pub(crate) fn with_expiry_cutoff(&self, cutoff: ExpiryCutoff) -> Self {
         Self {
             context: encode(&self.context, cutoff.0.max(TIME_MIN)),

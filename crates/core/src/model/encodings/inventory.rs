@@ -1,5 +1,5 @@
-//! Encodes an [`Inventory`] as a metadata entry: its number of stores, its epoch, and then, except for a first
-//! disk, a bitmap of partitions that has at least one byte.
+//! Encodes an [`Inventory`] as a metadata entry: its number of stores, its epoch, and then, except for a
+//! first disk, a bitmap of partitions that has at least one byte.
 
 use alloc::collections::BTreeSet;
 use alloc::vec;
@@ -20,8 +20,8 @@ pub(crate) enum Author {
 }
 
 impl Author {
-    /// Returns the name of the entry about `node`. Earlier releases exempt its prefix from the limits on users
-    /// and grants, and its length sets it apart from a boot log.
+    /// Returns the name of the entry about `node`. Earlier releases exempt its prefix from the limits on
+    /// users and grants, and its length sets it apart from a boot log.
     pub fn entry_name(self, node: NodeId) -> Vec<u8> {
         let kind: &[u8] = match self {
             Self::Member => b"copies",
@@ -52,10 +52,8 @@ impl Inventory {
 
         let mut listed = BTreeSet::new();
         for number in 0..partitions {
-            if bitmap
-                .get(number as usize / 8)
-                .is_some_and(|byte| byte & (1 << (number % 8)) != 0)
-            {
+            let byte = bitmap.get(number as usize / 8).copied().unwrap_or(0);
+            if byte & (1 << (number % 8)) != 0 {
                 listed.insert(Partition(number));
             }
         }

@@ -1,6 +1,6 @@
-//! Encodes cluster-wide protocol state as entries of the drivers' [`Metadata`](crate::model::membership::Metadata),
-//! which every release stores, merges and gossips without understanding it. No name here can be that of a
-//! user or a grant, because those are JSON lists.
+//! Encodes cluster-wide protocol state as entries of the drivers'
+//! [`Metadata`](crate::model::membership::Metadata), which every release stores, merges and gossips without
+//! understanding it. No name here can be that of a user or a grant, because those are JSON lists.
 
 use alloc::sync::Arc;
 use alloc::vec;
@@ -82,17 +82,17 @@ impl RequestedN {
 
 /// Returns whether the entry `name` is protocol state that does not count towards the limits of the metadata.
 pub fn is_exempt_from_limits(name: &[u8]) -> bool {
+    let names = [
+        UNREPLICATED_BOOTS_ENTRY,
+        IMPORTS_ENTRY,
+        RequestedN::Staged.name(),
+        RequestedN::Committed.name(),
+    ];
+    let prefixes = [COMPETING_HOMES_PREFIX, BOOT_LOG_PREFIX, STAYS_PREFIX];
+
     Watermark::ALL.iter().any(|watermark| watermark.name() == name)
-        || [
-            UNREPLICATED_BOOTS_ENTRY,
-            IMPORTS_ENTRY,
-            RequestedN::Staged.name(),
-            RequestedN::Committed.name(),
-        ]
-        .contains(&name)
-        || [COMPETING_HOMES_PREFIX, BOOT_LOG_PREFIX, STAYS_PREFIX]
-            .iter()
-            .any(|prefix| name.starts_with(prefix))
+        || names.contains(&name)
+        || prefixes.iter().any(|prefix| name.starts_with(prefix))
 }
 
 fn numbered_name(prefix: [u8; 8], number: u64) -> [u8; 16] {
@@ -219,12 +219,14 @@ impl Cluster {
         let Some(entry) = self.metadata.get(&numbered_name(BOOT_LOG_PREFIX, store.0)[..]) else {
             return BootLog::default();
         };
+
         let bytes = entry.value.as_ref().map_or(&[][..], |value| &value.0);
         let (boots, _) = bytes.as_chunks::<8>().0.as_chunks::<3>();
         let decode = |words: &[[u8; 8]; 3]| {
             let [number, life, fence] = words.map(u64::from_be_bytes);
             LoggedBoot { number, life, fence }
         };
+
         BootLog(Register {
             count: entry.count,
             by: entry.by,
@@ -238,6 +240,7 @@ impl Cluster {
             .iter()
             .flat_map(|boot| [boot.number, boot.life, boot.fence]);
         let value = Some(MetadataValue(words.flat_map(u64::to_be_bytes).collect()));
+
         self.metadata.insert(
             numbered_name(BOOT_LOG_PREFIX, store.0).into(),
             Register {
@@ -258,6 +261,7 @@ impl Cluster {
                 were_heard: entry.value.is_some(),
                 are_shared: entry.by == SHARED,
             });
+
         let imports = self.take_entry(IMPORTS_ENTRY).and_then(|entry| {
             let buckets = u128::from_be_bytes(entry.value?.0.try_into().ok()?);
             Some(Imports {
@@ -265,6 +269,7 @@ impl Cluster {
                 buckets,
             })
         });
+
         RescueNotes {
             boots,
             imports: imports.unwrap_or_default(),
@@ -273,14 +278,17 @@ impl Cluster {
 
     fn take_entry(self: &mut Arc<Self>, name: &[u8]) -> Option<Register<Option<MetadataValue>>> {
         // A shared state is copied only if it has the entry.
-        self.metadata.get(name)?;
+        if !self.metadata.contains_key(name) {
+            return None;
+        }
         Arc::make_mut(self).metadata.remove(name)
     }
 
-    /// Returns the state to save.
+    /// Returns the state to save, which has `notes` in place of any earlier ones.
     pub(crate) fn with_rescue_notes(mut self: Arc<Self>, notes: RescueNotes) -> Arc<Self> {
         // An earlier release that is started on such a disk gossips the entries.
         self.take_rescue_notes();
+
         if notes.imports != Imports::default() {
             let value = Some(MetadataValue(notes.imports.buckets.to_be_bytes().into()));
             let entry = Register {
@@ -292,22 +300,16 @@ impl Cluster {
                 .metadata
                 .insert(IMPORTS_ENTRY.into(), entry);
         }
-        if let Some(UnreplicatedBoots {
-            first,
-            were_heard,
-            are_shared,
-        }) = notes.boots
-        {
-            let value = were_heard.then(|| MetadataValue(Vec::new()));
-            let by = if are_shared { SHARED } else { ANY_NODE };
-            Arc::make_mut(&mut self).metadata.insert(
-                UNREPLICATED_BOOTS_ENTRY.into(),
-                Register {
-                    count: first,
-                    value,
-                    by,
-                },
-            );
+
+        if let Some(boots) = notes.boots {
+            let entry = Register {
+                count: boots.first,
+                by: if boots.are_shared { SHARED } else { ANY_NODE },
+                value: boots.were_heard.then(|| MetadataValue(Vec::new())),
+            };
+            Arc::make_mut(&mut self)
+                .metadata
+                .insert(UNREPLICATED_BOOTS_ENTRY.into(), entry);
         }
         self
     }

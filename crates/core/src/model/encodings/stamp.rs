@@ -23,8 +23,10 @@ pub fn join_dot_and_stamp(dot: Option<Dot>, stamp: Option<Stamp>) -> Option<Dot>
 /// Reverses [`join_dot_and_stamp`].
 #[inline]
 pub fn split_dot_and_stamp(joined: Option<Dot>) -> (Option<Dot>, Option<Stamp>) {
-    let stamp = joined.and_then(from_dot);
-    (joined.filter(|_| stamp.is_none()), stamp)
+    match joined.and_then(from_dot) {
+        Some(stamp) => (None, Some(stamp)),
+        None => (joined, None),
+    }
 }
 
 /// Encodes both the last dot and the stamp of `record` in the single dot that the released record has.
@@ -35,6 +37,7 @@ pub fn join_in_record(record: &Record) -> Option<Dot> {
     let Some(mut stamp) = record.current_stamp() else {
         return record.last_dot;
     };
+
     if stamp.since.is_some() {
         let context = record.siblings.context();
         let position = context
@@ -53,13 +56,8 @@ pub fn split_in_record(joined: Option<Dot>, siblings: &Siblings) -> (Option<Dot>
         (_, Some(stamp)) if stamp.since.is_some() => {
             let position = usize::try_from(stamp.state).unwrap_or(usize::MAX);
             let last_dot = siblings.context().0.entries().get(position).copied();
-            (
-                last_dot,
-                Some(Stamp {
-                    state: siblings.digest().0 as u64,
-                    ..stamp
-                }),
-            )
+            let state = siblings.digest().0 as u64;
+            (last_dot, Some(Stamp { state, ..stamp }))
         }
         other => other,
     }
@@ -67,9 +65,11 @@ pub fn split_in_record(joined: Option<Dot>, siblings: &Siblings) -> (Option<Dot>
 
 #[inline]
 fn from_dot(Dot { actor, counter }: Dot) -> Option<Stamp> {
-    let offset = COUNTER
-        .checked_sub(counter)
-        .filter(|offset| actor.node == NO_NODE && *offset <= SINCE_MAX)?;
+    let offset = COUNTER.checked_sub(counter)?;
+    if actor.node != NO_NODE || offset > SINCE_MAX {
+        return None;
+    }
+
     let since = offset.checked_sub(1).map(WallTime);
     let due = (actor.sequence > 0).then_some(WallTime(actor.sequence));
     Some(Stamp {
@@ -122,6 +122,7 @@ pub fn from_merge(update: &Update) -> Option<Update> {
     else {
         return None;
     };
+
     let carrier = siblings.versions().first()?;
     Some(Update::Stamp {
         stamp: from_dot(carrier.dot)?,

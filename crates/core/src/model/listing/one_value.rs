@@ -1,3 +1,5 @@
+//! The buckets in which a listing considers only the latest version of each key.
+
 use alloc::vec::Vec;
 
 use super::Query;
@@ -11,7 +13,7 @@ use crate::model::version::Policy;
 pub struct OneValueBuckets {
     /// Whether the set is all buckets except `names`, rather than `names` itself.
     pub are_all_others: bool,
-    /// Sorted.
+    /// The names of buckets, sorted.
     pub names: Vec<Vec<u8>>,
 }
 
@@ -29,12 +31,15 @@ impl OneValueBuckets {
     pub(crate) fn of(query: &Query, cluster: &Cluster, defaults: &EffectiveProps) -> Self {
         let is_one =
             |bucket: &Bucket| cluster.effective_props_of(bucket, defaults).policy != Policy::KeepSiblings;
+
         match query {
             Query::Keys { bucket, .. } | Query::Index { bucket, .. } if is_one(bucket) => Self::ALL,
             Query::Keys { .. } | Query::Index { .. } => Self::NONE,
             Query::Buckets { bucket_type } => {
                 let are_all_others =
                     cluster.effective_props_of_type(bucket_type, defaults).policy != Policy::KeepSiblings;
+
+                // Only a bucket with properties of its own can differ from its type.
                 let differs = |bucket: &&Bucket| {
                     bucket.bucket_type == bucket_type[..] && is_one(bucket) != are_all_others
                 };
@@ -44,6 +49,7 @@ impl OneValueBuckets {
                     .filter(differs)
                     .map(|bucket| bucket.name.clone())
                     .collect();
+
                 Self {
                     are_all_others,
                     names,

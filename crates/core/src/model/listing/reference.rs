@@ -4,6 +4,7 @@
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
+use core::cmp::Ordering;
 
 use bytes::Bytes;
 
@@ -24,22 +25,29 @@ impl Scan {
         partitions: u32,
         indexer: Indexer,
     ) -> EntryPage {
-        let order = |a: (&[u8], &[u8]), b: (&[u8], &[u8])| compare_bytes(a.0, b.0).then_with(|| a.1.cmp(b.1));
         let mut all = Vec::new();
         for (key, siblings) in records.filter(|(key, _)| self.covers(key.token().partition(partitions))) {
             self.entries(key, siblings, indexer, |term, name| {
-                if self
-                    .after
-                    .as_ref()
-                    .is_none_or(|after| order((&after.term, &after.key), (&term, name)).is_lt())
-                {
+                if self.is_after_start(&term, name) {
                     all.push((term, name));
                 }
             });
         }
-        all.sort_unstable_by(|a, b| order((&a.0, a.1), (&b.0, b.1)));
-        all.dedup_by(|a, b| order((&a.0, a.1), (&b.0, b.1)).is_eq());
-        let mut rest = all.into_iter();
+
+        all.sort_unstable_by(|a, b| compare_entries((&a.0, a.1), (&b.0, b.1)));
+        all.dedup_by(|a, b| compare_entries((&a.0, a.1), (&b.0, b.1)).is_eq());
+        self.first_page(all)
+    }
+
+    fn is_after_start(&self, term: &[u8], name: &[u8]) -> bool {
+        self.after
+            .as_ref()
+            .is_none_or(|after| compare_entries((&after.term, &after.key), (term, name)).is_lt())
+    }
+
+    /// Returns as many of the sorted `(term, name)` pairs as fit into a page.
+    fn first_page(&self, sorted: Vec<(Bytes, &[u8])>) -> EntryPage {
+        let mut rest = sorted.into_iter();
         let mut entries: Vec<Entry> = Vec::new();
         let mut bytes: usize = 0;
         while entries.len() < self.most() && bytes < PAGE_BYTES_MAX {
@@ -51,10 +59,13 @@ impl Scan {
             bytes += entry.bytes();
             entries.push(entry);
         }
-        let next = rest.next().and_then(|_| entries.last().cloned());
+
+        let has_more = rest.next().is_some();
+        let next = if has_more { entries.last().cloned() } else { None };
         EntryPage { entries, next }
     }
 
+    /// Returns the maximum number of entries in the page.
     pub fn most(&self) -> usize {
         (self.limit as usize).clamp(1, ENTRIES_PER_PAGE_MAX)
     }
@@ -67,14 +78,7 @@ impl Scan {
         indexer: Indexer,
         mut add: impl FnMut(Bytes, &'a [u8]),
     ) {
-        let shown = || {
-            let is_one_value = self.one_value.contains(key.bucket());
-            siblings.expired(self.now).visible(if is_one_value {
-                Policy::OneValue
-            } else {
-                Policy::KeepSiblings
-            })
-        };
+        let shown = || self.visible_versions(key, siblings);
         match &self.query {
             Query::Buckets { bucket_type } if key.bucket_type() == &bucket_type[..] && shown().is_found() => {
                 add(Bytes::new(), key.bucket());
@@ -85,13 +89,30 @@ impl Scan {
                 add(Bytes::new(), key.key());
             }
             Query::Index { bucket, field, span } if bucket.contains(key) => {
-                let terms = index_entries(&shown(), indexer).into_iter();
-                let terms = terms.filter(|(of, term)| of == field && span.contains(term));
-                terms.for_each(|(_, term)| add(term, key.key()));
+                for (indexed_field, term) in index_entries(&shown(), indexer) {
+                    if indexed_field == field && span.contains(&term) {
+                        add(term, key.key());
+                    }
+                }
             }
             _ => {}
         }
     }
+
+    /// Returns the versions that a get of `key` would see at the time of the scan.
+    fn visible_versions(&self, key: &Key, siblings: &Siblings) -> Siblings {
+        let policy = if self.one_value.contains(key.bucket()) {
+            Policy::OneValue
+        } else {
+            Policy::KeepSiblings
+        };
+        siblings.expired(self.now).visible(policy)
+    }
+}
+
+/// Compares two `(term, name)` pairs in the order of [`Entry`].
+fn compare_entries(a: (&[u8], &[u8]), b: (&[u8], &[u8])) -> Ordering {
+    compare_bytes(a.0, b.0).then_with(|| a.1.cmp(b.1))
 }
 
 /// Returns the index entries of all concurrent values of a key, without duplicates.

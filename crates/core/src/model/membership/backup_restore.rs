@@ -52,27 +52,32 @@ impl Cluster {
     /// Forgets the address of `node`. Until the node publishes a new one, the driver uses the address in its
     /// configuration.
     pub fn forget_address(&mut self, node: NodeId) {
-        if self.members.contains_key(&node) {
-            self.members.update(node, |member| {
-                let name = core::mem::take(&mut member.contact.value.name);
-                let value = Contact {
-                    name,
-                    address: String::new(),
-                };
-                member.contact = Register {
-                    value,
-                    ..Register::default()
-                };
-            });
+        if !self.members.contains_key(&node) {
+            return;
         }
+
+        self.members.update(node, |member| {
+            let name = core::mem::take(&mut member.contact.value.name);
+            let value = Contact {
+                name,
+                address: String::new(),
+            };
+            member.contact = Register {
+                value,
+                ..Register::default()
+            };
+        });
     }
 
     /// Turns this state into that of a different cluster, called `name`, with a new ID and without the old
     /// addresses. Nodes that do this independently get the same ID.
     pub fn rename(&mut self, name: &str) {
         self.change_id(name);
+
         let members: Vec<NodeId> = self.members.keys().copied().collect();
-        members.into_iter().for_each(|node| self.forget_address(node));
+        for node in members {
+            self.forget_address(node);
+        }
     }
 }
 

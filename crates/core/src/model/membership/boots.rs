@@ -29,6 +29,7 @@ impl Imports {
     }
 }
 
+/// Returns the bits of the Bloom filter that stand for the bucket of `key`.
 fn bucket_bits(key: &Key) -> u128 {
     let hash = xxh3_64_with_seed(key.bucket(), xxh3_64(key.bucket_type()));
     hash.to_le_bytes()[..4]

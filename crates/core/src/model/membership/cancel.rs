@@ -25,12 +25,14 @@ impl Cluster {
         if self.ring.phase() != Some(Phase::Copying) {
             return Err(PlanError::NotCopying);
         }
+
         let departing = self.departing_homes();
         // An earlier release would not know that a member stays, and would move its partitions away again.
         let can_stay = |node: NodeId| self.is_active(node) && self.has_feature(Feature::CancelledLeaves);
         if let Some(node) = departing.iter().find(|node| !can_stay(**node)) {
             return Err(PlanError::Departs(*node));
         }
+
         let newcomers = self.newcomers();
         if let Some(node) = dead.iter().copied().find(|node| !newcomers.contains(node)) {
             let status = self.status(node).ok_or(PlanError::UnknownNode(node))?;
@@ -40,19 +42,19 @@ impl Cluster {
                 needed: "a node that this change adds",
             });
         }
+
         for node in newcomers {
-            self.set_status(
-                node,
-                if dead.contains(&node) {
-                    MemberStatus::Removed
-                } else {
-                    MemberStatus::Leaving
-                },
-            );
+            let status = if dead.contains(&node) {
+                MemberStatus::Removed
+            } else {
+                MemberStatus::Leaving
+            };
+            self.set_status(node, status);
         }
         for node in departing {
             self.set_stays(node, true);
         }
+
         self.ring = self.ring.reversed();
         self.want_n(None);
         Ok(())

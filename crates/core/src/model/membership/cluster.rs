@@ -3,8 +3,8 @@
 //!
 //! [`Cluster`] is a semilattice: [`Cluster::merge`] joins two copies, and the order of merges does not
 //! matter. So nodes that have received the same information have the same state. Nothing here reads a clock.
-//! The [steps](crate::model::ring::Phase) of an ownership change are a function of the state, so any node can take
-//! them, and all take the same ones.
+//! The [steps](crate::model::ring::Phase) of an ownership change are a function of the state, so any node can
+//! take them, and all take the same ones.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -62,6 +62,7 @@ impl Hash for Cluster {
             metadata,
         } = self;
         (members, ring, staged, fence, n, founding, props).hash(state);
+
         if !types.is_empty() {
             (u64::MAX, types).hash(state);
         }
@@ -78,38 +79,23 @@ pub struct ClusterDigest(pub u128);
 impl Cluster {
     /// Returns the first state of a cluster, whose members are the `founders`.
     pub fn founded(founders: &[NodeId], ring: Ring, n: u8, shares: &BTreeMap<NodeId, Share>) -> Self {
-        let member = |node: &NodeId| {
-            let share = shares.get(node).cloned().unwrap_or_default();
-            let share = Register {
-                count: 0,
-                by: NodeId(0),
-                value: share,
-            };
-            (
-                *node,
-                Member {
-                    status: MemberStatus::Member,
-                    share,
-                    ..Member::default()
-                },
-            )
-        };
-        let members = founders.iter().map(member).collect();
+        let members = founders
+            .iter()
+            .map(|node| (*node, founding_member(shares.get(node))))
+            .collect();
         let founding = Some(ring.version().fingerprint);
         let is_raised = ring.homes().len() > usize::from(n) * ring.owners().len();
         let ring = if is_raised { ring } else { ring.with_founding_n(n) };
-        let staged = Register::default();
-        let props = BTreeMap::new();
-        let types = BTreeMap::new();
+
         Self {
             members,
             ring,
-            staged,
+            staged: Register::default(),
             fence: 0,
             n,
             founding,
-            props,
-            types,
+            props: BTreeMap::new(),
+            types: BTreeMap::new(),
             metadata: Metadata::new(),
         }
     }
@@ -128,11 +114,17 @@ impl Cluster {
     /// Releases up to 3bf0cfc save such a state. If one of them cannot read the ring of its cluster, it keeps
     /// waiting with this state, although the cluster has a different one.
     pub(crate) fn is_only_assumed(&self) -> bool {
-        // After a restore, the boots of the other members are unknown, but not their names.
-        let has_announced_itself =
-            |member: &&Member| !member.boots.is_empty() || member.contact.value != Contact::default();
-        let members = || self.members.values().filter(|member| member.status.is_active());
-        members().next().is_some() && 2 * members().filter(has_announced_itself).count() <= members().count()
+        let mut active = 0;
+        let mut announced = 0;
+        for member in self.members.values().filter(|member| member.status.is_active()) {
+            active += 1;
+            // After a restore, the boots of the other members are unknown, but not their names.
+            if !member.boots.is_empty() || member.contact.value != Contact::default() {
+                announced += 1;
+            }
+        }
+
+        active > 0 && 2 * announced <= active
     }
 
     /// Returns whether both states belong to the same cluster. Only then can they be merged.
@@ -154,6 +146,7 @@ impl Cluster {
     /// Merges the state of another node, and takes the steps of an ownership change that this allows.
     pub fn merge(&mut self, other: &Self) {
         self.record_competing_homes(other);
+
         self.members.merge(&other.members);
         self.staged.merge(&other.staged);
         merge_entries(&mut self.props, &other.props, Register::merge);
@@ -164,6 +157,7 @@ impl Cluster {
         if other.ring.version() > self.ring.version() {
             self.ring = other.ring.clone();
         }
+
         self.take_steps();
     }
 
@@ -190,6 +184,11 @@ impl Cluster {
         self.members.has_gone() && self.status(node).is_some_and(MemberStatus::is_gone)
     }
 
+    /// Returns whether `node` is known, and has neither left nor been removed.
+    fn is_remaining(&self, node: NodeId) -> bool {
+        self.status(node).is_some_and(|status| !status.is_gone())
+    }
+
     /// Returns whether `node` has reported that it lost its disk, and still lacks data.
     pub(crate) fn is_lost(&self, node: NodeId) -> bool {
         self.members.get(&node).is_some_and(|member| member.lost.value)
@@ -198,8 +197,8 @@ impl Cluster {
     /// Returns whether `home` is gone, but is still a home after the current ring change. Some partitions
     /// then have fewer live homes until the next change replaces it.
     pub fn awaits_replacement(&self, home: NodeId) -> bool {
-        let homes = || self.ring.next_homes().unwrap_or(self.ring.homes());
-        self.is_gone(home) && homes().contains(&home)
+        let homes = self.ring.next_homes().unwrap_or(self.ring.homes());
+        self.is_gone(home) && homes.contains(&home)
     }
 
     /// Returns whether other nodes send requests to `node`.
@@ -244,14 +243,15 @@ impl Cluster {
         if self.ring.phase() != Some(Phase::Copying) {
             return Vec::new();
         }
+
         let counts = self.replica_counts();
         let mut missing = Vec::new();
         for partition in (0..self.ring.partitions()).map(Partition) {
             let mut gaining = counts.clone().flat_map(|n| self.ring.gaining_homes(partition, n));
             if gaining.any(|home| home == node) && !self.has_received(node, partition) {
                 let (_, old) = self.ring.transfer(partition, self.homes_per_key());
-                let is_available = |home: &NodeId| self.status(*home).is_some_and(|status| !status.is_gone());
-                missing.push((partition, old.into_iter().filter(is_available).collect()));
+                let sources = old.into_iter().filter(|home| self.is_remaining(*home)).collect();
+                missing.push((partition, sources));
             }
         }
         missing
@@ -266,11 +266,8 @@ impl Cluster {
     }
 
     fn counts_up_to(&self, n: u8) -> RangeInclusive<u8> {
-        (if self.props.is_empty() && self.types.is_empty() {
-            n
-        } else {
-            1
-        })..=n
+        let never_had_props = self.props.is_empty() && self.types.is_empty();
+        if never_had_props { n..=n } else { 1..=n }
     }
 
     /// Returns the nodes that must fetch each partition before `ring` can take effect.
@@ -309,9 +306,11 @@ impl Cluster {
             let Some(next) = self.next_ring() else { break };
             self.ring = next;
         }
+
         self.settle_id();
     }
 
+    /// Returns the ring after the next step, or `None` if this state allows no step.
     fn next_ring(&self) -> Option<Ring> {
         let all_have_seen = || self.all_have_seen(self.ring.version());
         match self.ring.phase() {
@@ -341,12 +340,15 @@ impl Cluster {
         if self.claimants().eq(self.ring.members().iter().copied()) {
             return n > self.homes_per_key() && self.claimants().count() >= usize::from(n);
         }
-        let has_gone_home =
-            || self.members.has_gone() && self.ring.members().iter().any(|home| self.is_gone(*home));
+
         let claimants = self.claimants().count();
-        claimants > 0
-            && (claimants >= usize::from(self.homes_per_key()) || has_gone_home())
-            && self.member_with_old_release().is_none()
+        let may_move =
+            claimants > 0 && (claimants >= usize::from(self.homes_per_key()) || self.has_gone_home());
+        may_move && self.member_with_old_release().is_none()
+    }
+
+    fn has_gone_home(&self) -> bool {
+        self.members.has_gone() && self.ring.members().iter().any(|home| self.is_gone(*home))
     }
 
     /// Returns whether every node has fetched what it needs before gets can depend on it.
@@ -358,14 +360,14 @@ impl Cluster {
     fn all_have_received(&self) -> bool {
         let counts = self.replica_counts();
         // Nodes fetch their partitions in order, so a missing one is found sooner from the end.
-        (0..self.ring.partitions()).rev().map(Partition).all(|partition| {
-            counts
-                .clone()
-                .flat_map(|n| self.ring.gaining_homes(partition, n))
-                .all(|node| {
-                    self.has_received(node, partition) || self.status(node).is_none_or(MemberStatus::is_gone)
-                })
-        })
+        for partition in (0..self.ring.partitions()).rev().map(Partition) {
+            for node in counts.clone().flat_map(|n| self.ring.gaining_homes(partition, n)) {
+                if !self.has_received(node, partition) && self.is_remaining(node) {
+                    return false;
+                }
+            }
+        }
+        true
     }
 
     /// Returns a member that cannot read rings that list all homes of each partition. Until it is upgraded,
@@ -397,8 +399,19 @@ impl Cluster {
 
     pub fn set_contact(&mut self, node: NodeId, contact: &Contact) {
         self.members.update(node, |member| {
-            member.contact.set_if_different(node, contact.clone())
+            member.contact.set_if_different(node, contact.clone());
         });
+    }
+}
+
+fn founding_member(share: Option<&Share>) -> Member {
+    Member {
+        status: MemberStatus::Member,
+        share: Register {
+            value: share.cloned().unwrap_or_default(),
+            ..Register::default()
+        },
+        ..Member::default()
     }
 }
 

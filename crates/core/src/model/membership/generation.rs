@@ -12,17 +12,21 @@ use crate::model::id::NodeId;
 
 /// Returns `name` without its generation number.
 pub fn base_name(name: &str) -> &str {
-    let is_generation = |(_, number): &(&str, &str)| number.parse::<u32>().is_ok_and(|number| number > 1);
-    name.rsplit_once('~')
-        .filter(is_generation)
-        .map_or(name, |(base, _)| base)
+    match name.rsplit_once('~') {
+        Some((base, number)) if number.parse::<u32>().is_ok_and(|number| number > 1) => base,
+        _ => name,
+    }
 }
 
 /// Returns the member that an operator means by `name`: its latest known generation, unless `name` has a
 /// number itself.
 pub fn member_name(name: &str, is_known: impl Fn(&str) -> bool) -> String {
+    if name != base_name(name) {
+        return name.into();
+    }
+
     let latest = generations(name)
-        .take_while(|candidate| name == base_name(name) && is_known(candidate))
+        .take_while(|candidate| is_known(candidate))
         .last();
     latest.unwrap_or_else(|| name.into())
 }
@@ -67,12 +71,13 @@ pub enum Callee {
 impl Callee {
     /// Returns `None` if the node named `own` must reject the call.
     pub fn of(called: &str, own: &str) -> Option<Self> {
-        let callee = if called == own {
-            Self::Intended
+        if called == own {
+            Some(Self::Intended)
+        } else if base_name(called) == base_name(own) {
+            Some(Self::OtherGeneration)
         } else {
-            Self::OtherGeneration
-        };
-        (base_name(called) == base_name(own)).then_some(callee)
+            None
+        }
     }
 }
 

@@ -1,7 +1,5 @@
 //! Facts about the cluster's history that must survive a restart of all nodes.
 
-use alloc::vec::Vec;
-
 use super::cluster::Cluster;
 use super::register::Register;
 use crate::model::bucket::Props;
@@ -66,11 +64,14 @@ impl Cluster {
         if self.ring.epoch() > RingEpoch::FIRST {
             self.raise_watermark(Watermark::RestoredEpoch, self.ring.epoch().0);
         }
+
         if let Some(fence) = self.take_watermark(Watermark::Reaping) {
             self.raise_watermark(Watermark::UnsharedReaping, fence);
         }
+
         // A sole member does not record its retention timestamps, but it raises the fence for them.
-        if self.take_watermark(Watermark::Stamping).is_some() || self.fence > 0 {
+        let stamping = self.take_watermark(Watermark::Stamping);
+        if stamping.is_some() || self.fence > 0 {
             self.void_stamps();
         }
     }
@@ -90,23 +91,25 @@ impl Cluster {
     /// this before the two states are merged: the properties that win do not show that keys were written
     /// under those that lose.
     pub(super) fn record_competing_homes(&mut self, other: &Self) {
-        let competes = |one: &Register<Props>, other: Option<&Register<Props>>| {
-            one.count == 1
-                && other.is_some_and(|other| other.count == 1 && other.value.n_val != one.value.n_val)
-        };
-        let buckets = other
-            .props
-            .iter()
-            .filter(|(bucket, theirs)| competes(theirs, self.props.get(bucket)));
-        let buckets = buckets.map(|(bucket, _)| (&bucket.bucket_type[..], &bucket.name[..]));
-        let own_type = |name: &[u8]| self.types.get(name).map(|own| &own.props);
-        let types = other
-            .types
-            .iter()
-            .filter(|(name, theirs)| competes(&theirs.props, own_type(name)));
-        let types = types.map(|(name, _)| (&name[..], &[][..]));
-        for (bucket_type, bucket) in buckets.chain(types).collect::<Vec<_>>() {
-            self.set_competing_homes(bucket_type, bucket);
+        for (bucket, theirs) in &other.props {
+            if let Some(ours) = self.props.get(bucket)
+                && have_competing_homes(ours, theirs)
+            {
+                self.set_competing_homes(&bucket.bucket_type, &bucket.name);
+            }
+        }
+
+        for (name, theirs) in &other.types {
+            if let Some(ours) = self.types.get(name)
+                && have_competing_homes(&ours.props, &theirs.props)
+            {
+                self.set_competing_homes(name, &[]);
+            }
         }
     }
+}
+
+/// Returns whether both registers were written only once, with different values of `n_val`.
+fn have_competing_homes(ours: &Register<Props>, theirs: &Register<Props>) -> bool {
+    ours.count == 1 && theirs.count == 1 && ours.value.n_val != theirs.value.n_val
 }

@@ -67,7 +67,9 @@ impl Cluster {
 
     /// Returns the ID, or the one that would be settled if no more proposals arrived.
     fn proposed_id(&self) -> ClusterId {
-        let from_first_ring = || ClusterId(xxh3_64(&self.founding.unwrap_or_default().to_le_bytes()));
-        self.id_register().map_or_else(from_first_ring, |id| id.value)
+        match self.id_register() {
+            Some(id) => id.value,
+            None => ClusterId(xxh3_64(&self.founding.unwrap_or_default().to_le_bytes())),
+        }
     }
 }

@@ -1,8 +1,8 @@
 //! Which members have a complete copy of which partition. This module has no side effects.
 //!
-//! A copy is *complete* if it dates from the founding of the cluster, or was fetched from a complete copy. Each
-//! member publishes an [`Inventory`] of its own, and a partition is lost while none of its homes lists it. The
-//! loss itself is never stored, so an outdated view of the cluster cannot leave a false alarm behind.
+//! A copy is *complete* if it dates from the founding of the cluster, or was fetched from a complete copy.
+//! Each member publishes an [`Inventory`] of its own, and a partition is lost while none of its homes lists
+//! it. The loss itself is never stored, so an outdated view of the cluster cannot leave a false alarm behind.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -120,7 +120,8 @@ impl Cluster {
         presumed
     }
 
-    /// Returns the copies on the latest store of `node` that an operator has accepted, and `node` has yet to list.
+    /// Returns the copies on the latest store of `node` that an operator has accepted, and `node` has yet to
+    /// list.
     pub(crate) fn accepted_copies(&self, node: NodeId) -> BTreeSet<Partition> {
         match self.inventory(Author::Operator, node) {
             Some(Inventory {

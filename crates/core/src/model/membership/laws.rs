@@ -429,7 +429,7 @@ fn members_do_not_change_until_all_are_upgraded() {
     let cluster = &mut world.0[0];
     assert!(cluster.commit(node_id(0), None, None).is_ok() && !cluster.ring.lists_only_owners());
     cluster.members.update(node_id(4), |node| {
-        node.contact.set(node_id(4), Contact::default())
+        node.contact.set(node_id(4), Contact::default());
     });
     let old = cluster.stage(node_id(0), node_id(4), Change::Join(Share::default()));
     assert_eq!(old, Err(PlanError::OldRelease(node_id(4))));

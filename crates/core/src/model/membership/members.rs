@@ -63,17 +63,20 @@ impl Members {
         self.entries.is_empty()
     }
 
+    /// Returns whether any node has left or was removed.
     pub fn has_gone(&self) -> bool {
         self.roster.remaining.len() < self.len()
     }
 
     #[inline]
     pub fn get(&self, node: &NodeId) -> Option<&Member> {
-        self.roster
-            .statuses
-            .position(*node)
-            .ok()
-            .map(|index| self.entries[index].member.as_ref())
+        self.entry(*node).map(|entry| entry.member.as_ref())
+    }
+
+    #[inline]
+    fn entry(&self, node: NodeId) -> Option<&Entry> {
+        let index = self.roster.statuses.position(node).ok()?;
+        Some(&self.entries[index])
     }
 
     pub fn contains_key(&self, node: &NodeId) -> bool {
@@ -115,6 +118,7 @@ impl Members {
         let mut has_new_status = false;
         for (node, entry) in changes {
             self.digest_sum = self.digest_sum.wrapping_add(entry.digest);
+            // The roster is rebuilt only at the end, so its positions do not count the added entries.
             match self.roster.statuses.position(node) {
                 Ok(known) => {
                     has_new_status |= self.roster.statuses.entries()[known].1 != entry.member.status;
@@ -127,6 +131,7 @@ impl Members {
                 }
             }
         }
+
         if has_new_status || !added.is_empty() {
             added.extend(self.roster.statuses.nodes());
             added.sort();
@@ -157,17 +162,19 @@ impl Members {
                 }
             }
         }
+
         if changes.is_empty() {
             return;
         }
-        if self_has_more || self.len() + added > other.len() {
-            self.put(
-                changes
-                    .into_iter()
-                    .map(|(node, entry)| (node, entry.into_owned())),
-            );
-        } else {
+
+        let equals_other = !self_has_more && self.len() + added <= other.len();
+        if equals_other {
             *self = other.clone();
+        } else {
+            let changes = changes
+                .into_iter()
+                .map(|(node, entry)| (node, entry.into_owned()));
+            self.put(changes);
         }
     }
 
@@ -196,18 +203,15 @@ impl Members {
         } else {
             &self.entries[..]
         };
+
+        // An equal entry at the same index saves the lookup by node.
         entries
             .iter()
             .enumerate()
             .filter(|(index, own)| other.entries.get(*index) != Some(own))
             .filter_map(|(index, own)| {
                 let (node, _) = self.roster.statuses.entries()[index];
-                let theirs = other
-                    .roster
-                    .statuses
-                    .position(node)
-                    .ok()
-                    .map(|index| &other.entries[index]);
+                let theirs = other.entry(node);
                 (theirs != Some(own)).then_some((node, theirs, own))
             })
     }

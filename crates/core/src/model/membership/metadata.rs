@@ -70,12 +70,14 @@ impl Cluster {
                     limit: METADATA_NAME_BYTES_MAX,
                 });
             }
+
             // Removing an entry that does not exist changes nothing, so the cluster does not have to remember
             // it.
             if value.is_some() || after.contains_key(&name) {
                 after.entry(name).or_default().set_if_different(by, value);
             }
         }
+
         // After a network partition, the limits may be exceeded. Accept changes that do not make that worse.
         let count = after.keys().filter(|name| !is_exempt_from_limits(name)).count();
         if count > METADATA_ENTRIES_MAX && after.len() > self.metadata.len() {
@@ -90,6 +92,7 @@ impl Cluster {
                 limit: METADATA_BYTES_MAX,
             });
         }
+
         self.metadata = after;
         Ok(())
     }

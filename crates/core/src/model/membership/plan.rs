@@ -58,11 +58,14 @@ pub enum Departure {
     Dead,
 }
 
+/// The effect that committing the staged changes would have.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Plan {
     /// The changes that the commit applies, by node.
     pub changes: BTreeMap<NodeId, Change>,
+    /// The owner of each partition before the commit.
     pub before: Vec<NodeId>,
+    /// The owner of each partition after the commit.
     pub after: Vec<NodeId>,
     /// The ring change from the homes before the commit to those after it. Its epoch has no meaning.
     pub ring: Ring,
@@ -123,13 +126,15 @@ impl Cluster {
         Ok(())
     }
 
+    /// Discards all staged changes.
     pub fn clear(&mut self, by: NodeId) {
         self.staged.set_if_different(by, BTreeMap::new());
         self.unstage_n(by);
     }
 
     pub fn plan(&self) -> Result<Plan, PlanError> {
-        Ok(self.apply_staged(None)?.1)
+        let (_, plan) = self.apply_staged(None)?;
+        Ok(plan)
     }
 
     /// Commits the staged changes, which starts an ownership change in a new epoch of the ring. Changes that
@@ -147,12 +152,14 @@ impl Cluster {
         if shown.is_some_and(|shown| *shown != plan) {
             return Err(PlanError::Changed);
         }
+
         let mut left = self.staged.value.clone();
         left.retain(|node, _| !plan.changes.contains_key(node));
         changed.staged.set(by, left);
         if changed.staged_n().is_none() {
             changed.unstage_n(by);
         }
+
         *self = changed;
         Ok(plan)
     }
@@ -178,6 +185,7 @@ impl Cluster {
 
     fn check_new_node(&self, node: NodeId) -> Result<(), PlanError> {
         self.check_status(node, |status| status == MemberStatus::Joining, "joining")?;
+
         let contact = &self.members[&node].contact.value;
         let reads_homes = self.n == 1 || contact.capabilities().reads_homes;
         let knows_members =
@@ -225,8 +233,9 @@ impl Cluster {
             }
             changes.retain(|_, change| change.is_forced() || matches!(change, Change::Join(_)));
         }
+
         let mut changed = self.with_changes(&changes)?;
-        let raised = self.staged_n().filter(|_| obstacle.is_none());
+        let raised = if obstacle.is_none() { self.staged_n() } else { None };
         let is_forced = changes.values().any(Change::is_forced);
         let left = changed.claimants().count();
         let n = raised.unwrap_or_else(|| self.n_to_keep(is_forced));
@@ -236,34 +245,30 @@ impl Cluster {
         if raised.is_some() {
             changed.want_n(raised);
         }
+
         if is_restart {
             changed.ring = self.ring.reversed();
             let ring = changed.next_ring_change();
             return Ok((changed, Plan::new(changes, ring)));
         }
+
         let base = self.ring.base();
         let mut homes = base.homes_of_all(self.homes_per_key());
-        for (node, change) in &changes {
-            if let Change::Replace { with, .. } = change {
-                homes
-                    .iter_mut()
-                    .filter(|home| *home == node)
-                    .for_each(|home| *home = *with);
-            }
-        }
+        replace_homes(&mut homes, &changes);
+
         // A node that replaces another one takes over exactly its partitions.
-        if changes.is_empty()
-            || raised.is_some()
-            || !changes
+        let only_replaces = !changes.is_empty()
+            && changes
                 .values()
-                .all(|change| matches!(change, Change::Replace { .. }))
-        {
+                .all(|change| matches!(change, Change::Replace { .. }));
+        if !only_replaces || raised.is_some() {
             homes = changed.claim_homes(&homes, flaw);
         }
         let ring = base.moving_to(homes.clone());
         if ring.phase().is_none() && changes.is_empty() {
             return Err(PlanError::NothingToDo);
         }
+
         if obstacle.is_none() {
             changed.ring = self.ring.moving_to(homes);
         }
@@ -348,6 +353,18 @@ impl Cluster {
     }
 }
 
+/// Substitutes the new node for each of the `homes` that `changes` replace.
+fn replace_homes(homes: &mut [NodeId], changes: &BTreeMap<NodeId, Change>) {
+    for (node, change) in changes {
+        let Change::Replace { with, .. } = change else {
+            continue;
+        };
+        for home in homes.iter_mut().filter(|home| *home == node) {
+            *home = *with;
+        }
+    }
+}
+
 fn check_share(share: &Share) -> Result<(), PlanError> {
     if share.weight == 0 {
         Err(PlanError::Weight)
@@ -368,7 +385,8 @@ impl Plan {
 
     /// Returns the N before and after the commit, if it changes.
     pub fn raised_n(&self) -> Option<[u8; 2]> {
-        Some(self.ring.n_of_sets()).filter(|[before, after]| before < after)
+        let [before, after] = self.ring.n_of_sets();
+        (before < after).then_some([before, after])
     }
 
     /// Returns the partitions that move, and the number of partitions of each node before and after.

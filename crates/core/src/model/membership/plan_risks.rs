@@ -21,17 +21,21 @@ impl Cluster {
     /// more removals may have to follow.
     pub fn risks_of_commit(&self, plan: &Plan, unreachable: &[NodeId]) -> PlanRisks {
         let is_raising = self.homes_per_get() < self.homes_per_key();
+        let last_copies = if is_raising {
+            self.abandoned_partitions(plan)
+        } else {
+            0
+        };
+
         let is_removal = plan.changes.values().any(Change::is_forced);
-        let mut awaited = self.participants(plan);
-        awaited.retain(|node| unreachable.contains(node) && !is_removal);
-        PlanRisks {
-            last_copies: if is_raising {
-                self.abandoned_partitions(plan)
-            } else {
-                0
-            },
-            awaited,
-        }
+        let mut awaited = if is_removal {
+            Vec::new()
+        } else {
+            self.participants(plan)
+        };
+        awaited.retain(|node| unreachable.contains(node));
+
+        PlanRisks { last_copies, awaited }
     }
 
     /// Returns the risks of a cancellation. A joining node may have copies of acknowledged writes, so only an
@@ -61,15 +65,18 @@ impl Cluster {
     /// Counts the partitions whose homes `plan` all declares dead. New homes that are still fetching their
     /// data do not count as homes.
     pub fn abandoned_partitions(&self, plan: &Plan) -> usize {
-        let is_dead = |node: &NodeId| plan.declares_dead(*node);
-        let homes = |partition| self.ring.read_homes(Partition(partition), self.homes_per_get());
-        let is_abandoned = |homes: &&[NodeId]| {
-            homes.iter().any(is_dead) && homes.iter().all(|node| is_dead(node) || self.is_gone(*node))
-        };
         (0..self.ring.partitions())
-            .map(homes)
-            .filter(is_abandoned)
+            .filter(|&number| self.is_abandoned(Partition(number), plan))
             .count()
+    }
+
+    /// Returns whether `plan` declares the last living homes of `partition` dead.
+    fn is_abandoned(&self, partition: Partition, plan: &Plan) -> bool {
+        let homes = self.ring.read_homes(partition, self.homes_per_get());
+        homes.iter().any(|&home| plan.declares_dead(home))
+            && homes
+                .iter()
+                .all(|&home| plan.declares_dead(home) || self.is_gone(home))
     }
 }
 
@@ -100,7 +107,7 @@ mod tests {
         (1..3).for_each(|node| {
             cluster
                 .stage(FOUNDER, NodeId(node), Change::Join(Share::default()))
-                .unwrap()
+                .unwrap();
         });
         cluster.stage_n(FOUNDER, 3).unwrap();
         cluster

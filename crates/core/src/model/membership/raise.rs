@@ -19,7 +19,8 @@ impl Cluster {
     /// Returns the number of homes that a get reads from. While new homes are fetching their data, this is
     /// the old number.
     pub fn homes_per_get(&self) -> u8 {
-        self.homes_per_key().min(self.ring.n_of_read_and_joint()[0])
+        let [read, _] = self.ring.n_of_read_and_joint();
+        self.homes_per_key().min(read)
     }
 
     /// Returns the N that the next commit sets, if it is higher than the current one.
@@ -30,7 +31,8 @@ impl Cluster {
 
     /// Returns the N that the cluster will have when all committed changes have finished.
     pub fn wanted_n(&self) -> u8 {
-        let next = self.homes_per_key().min(self.ring.n_of_sets()[1]);
+        let [_, next] = self.ring.n_of_sets();
+        let next = self.homes_per_key().min(next);
         self.requested_n(RequestedN::Committed).unwrap_or(0).max(next)
     }
 
@@ -43,6 +45,7 @@ impl Cluster {
                 n_max,
             });
         }
+
         self.set_requested_n(RequestedN::Staged, by, Some(n));
         Ok(())
     }

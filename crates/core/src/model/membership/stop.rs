@@ -60,27 +60,28 @@ impl StopCheck {
         if !self.members.contains_key(stopping) {
             return Vec::new();
         }
-        let mut found = Vec::from_iter(self.is_ring_changing.then_some(StopObstacle::RingChange));
+
+        let mut found = Vec::new();
+        if self.is_ring_changing {
+            found.push(StopObstacle::RingChange);
+        }
+
         for (member, condition) in &self.members {
-            found.extend(match condition {
-                _ if member == stopping => None,
-                Err(why) => Some(StopObstacle::Silent { member, why }),
-                Ok(MemberCondition {
-                    held_back: Some(why), ..
-                }) => Some(StopObstacle::HeldBack { member, why }),
-                Ok(condition) => condition.is_fetching.then_some(StopObstacle::Fetching { member }),
-            });
+            if member != stopping
+                && let Some(obstacle) = unavailability(member, condition)
+            {
+                found.push(obstacle);
+            }
+
             let Ok(condition) = condition else { continue };
-            let hints = condition
-                .hints
-                .iter()
-                .filter(|(home, keys)| *home != stopping && **keys > 0);
-            found.extend(hints.map(|(home, &keys)| StopObstacle::Hints { member, home, keys }));
-            found.extend(
-                condition
-                    .has_open_handoff
-                    .then_some(StopObstacle::Handoff { member }),
-            );
+            for (home, &keys) in &condition.hints {
+                if home != stopping && keys > 0 {
+                    found.push(StopObstacle::Hints { member, home, keys });
+                }
+            }
+            if condition.has_open_handoff {
+                found.push(StopObstacle::Handoff { member });
+            }
         }
         found
     }
@@ -88,6 +89,21 @@ impl StopCheck {
     /// Returns whether some keys would lose the majority of their homes. Waiting does not change that.
     pub fn has_too_few_homes(&self, stopping: &str) -> bool {
         self.homes_min < 3 && self.members.contains_key(stopping)
+    }
+}
+
+/// Returns why `member` cannot serve all its keys, or `None` if it can.
+fn unavailability<'a>(
+    member: &'a str,
+    condition: &'a Result<MemberCondition, String>,
+) -> Option<StopObstacle<'a>> {
+    match condition {
+        Err(why) => Some(StopObstacle::Silent { member, why }),
+        Ok(MemberCondition {
+            held_back: Some(why), ..
+        }) => Some(StopObstacle::HeldBack { member, why }),
+        Ok(condition) if condition.is_fetching => Some(StopObstacle::Fetching { member }),
+        Ok(_) => None,
     }
 }
 

@@ -72,28 +72,26 @@ impl StoreMarks {
             highest: Vec::new(),
         });
         known.last = mark;
-        match known
+
+        let of_store = known
             .highest
             .iter_mut()
-            .rfind(|highest| highest.store == mark.store)
-        {
+            .rfind(|highest| highest.store == mark.store);
+        match of_store {
             Some(highest) if mark.commits <= highest.commits => {}
             Some(highest) if mark.boot == highest.boot => *highest = mark,
             _ => {
                 known.highest.push(mark);
-                known
-                    .highest
-                    .drain(..known.highest.len().saturating_sub(Self::KEPT_MAX));
+                let excess = known.highest.len().saturating_sub(Self::KEPT_MAX);
+                known.highest.drain(..excess);
             }
         }
     }
 
     /// Records which boot a known store is in, so that [`of`](Self::of) chooses among all earlier ones.
     pub fn note_boot(&mut self, node: NodeId, mark: StoreMark) {
-        if let Some(known) = self
-            .0
-            .get_mut(&node)
-            .filter(|known| known.last.store == mark.store)
+        if let Some(known) = self.0.get_mut(&node)
+            && known.last.store == mark.store
         {
             known.last = mark;
         }
@@ -176,30 +174,32 @@ impl PeerAdmission {
 
     /// Decides whether the driver may accept `boot`, which claims to be a boot of `node`.
     ///
-    /// After a rejection, the driver should send a [`Ping`](crate::io::message::LivenessMessage) to the accepted
-    /// boot. If that one does not answer, a later attempt is admitted.
+    /// After a rejection, the driver should send a [`Ping`](crate::io::message::LivenessMessage) to the
+    /// accepted boot. If that one does not answer, a later attempt is admitted.
     pub fn admit(&mut self, now: Instant, node: NodeId, boot: BootId) -> Result<(), BootConflict> {
-        let Some(accepted) = self.0.get_mut(&node).filter(|accepted| accepted.boot != boot) else {
-            self.0.entry(node).or_insert(AcceptedBoot {
-                boot,
-                last_heard_at: now,
-                rival: None,
-            });
-            return Ok(());
+        let candidate = AcceptedBoot {
+            boot,
+            last_heard_at: now,
+            rival: None,
         };
-        let rival = accepted.rival.get_or_insert(CompetingBoot::new(now));
-        if now.since(rival.waiting_since) >= Self::PAUSE_MAX && accepted.last_heard_at > rival.waiting_since {
-            *rival = CompetingBoot::new(now);
-        } else if accepted.last_heard_at > rival.waiting_since {
-            rival.waiting_since = now;
-        } else if now.since(rival.waiting_since) >= Self::SILENCE_MAX {
-            *accepted = AcceptedBoot {
-                boot,
-                last_heard_at: now,
-                rival: None,
-            };
+        let accepted = self.0.entry(node).or_insert(candidate);
+        if accepted.boot == boot {
             return Ok(());
         }
+
+        let rival = accepted.rival.get_or_insert(CompetingBoot::new(now));
+        let waited = now.since(rival.waiting_since);
+        if accepted.last_heard_at > rival.waiting_since {
+            // The accepted boot may still be running, so the wait for its silence starts again.
+            rival.waiting_since = now;
+            if waited >= Self::PAUSE_MAX {
+                rival.first_attempt_at = now;
+            }
+        } else if waited >= Self::SILENCE_MAX {
+            *accepted = candidate;
+            return Ok(());
+        }
+
         let is_proven = accepted.last_heard_at.since(rival.first_attempt_at) >= Self::SILENCE_MAX;
         Err(BootConflict {
             by: accepted.boot,
@@ -207,8 +207,11 @@ impl PeerAdmission {
         })
     }
 
+    /// Records that a message from `boot` has arrived.
     pub fn heard(&mut self, now: Instant, node: NodeId, boot: BootId) {
-        if let Some(accepted) = self.0.get_mut(&node).filter(|accepted| accepted.boot == boot) {
+        if let Some(accepted) = self.0.get_mut(&node)
+            && accepted.boot == boot
+        {
             accepted.last_heard_at = accepted.last_heard_at.max(now);
         }
     }

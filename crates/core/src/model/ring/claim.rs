@@ -67,12 +67,15 @@ pub(crate) fn claim_with(
         before.len().is_multiple_of(partitions),
         "the table of homes does not fit the ring"
     );
+
     let mut claimants = claimants.to_vec();
     claimants.sort_unstable_by_key(|claimant| claimant.node);
     assert!(
         claimants.windows(2).all(|pair| pair[0].node != pair[1].node),
         "a claimant is listed twice"
     );
+
+    // From here on, a node is its index in `claimants`. A former home that is not a claimant is `None`.
     let index = |node: &NodeId| {
         claimants
             .binary_search_by_key(node, |claimant| claimant.node)
@@ -84,6 +87,7 @@ pub(crate) fn claim_with(
     let before: Vec<&[Option<usize>]> = (0..partitions)
         .map(|_| present.next().unwrap_or_default())
         .collect();
+
     let n = usize::from(n.max(1))
         .min(PREFERENCE_LIST_MAX)
         .min(claimants.len())
@@ -99,12 +103,22 @@ pub(crate) fn claim_with(
         assignment.level();
     }
     assignment.order_homes(&before);
+
     assignment
         .homes
         .into_iter()
         .flatten()
         .map(|home| claimants[home].node)
         .collect()
+}
+
+/// The nodes between which a slot may move.
+#[derive(Clone, Copy)]
+enum Leveling {
+    /// From a node with too many partitions to one with too few.
+    Direct,
+    /// From any node to one whose deficit is at least two larger.
+    Indirect,
 }
 
 /// The homes of all partitions while they are being chosen. Nodes are represented by their index in `nodes`.
@@ -128,6 +142,7 @@ impl<'a> Assignment<'a> {
         zones.sort_unstable();
         zones.dedup();
         let zones_min = zones.len().min(n);
+
         let shares = shares(nodes, &zones, partitions, n);
         let missing = shares.clone();
         Self {
@@ -148,6 +163,8 @@ impl<'a> Assignment<'a> {
         if self.flaw == Some(Flaw::ClaimIgnoresWrap) && partition + self.n > self.homes.len() {
             return true;
         }
+
+        // Count the distinct zones of `node` and the homes that stay.
         let zone = |home: usize| self.nodes[home].zone;
         let staying = || homes.iter().copied().filter(|&home| Some(home) != leaving);
         let mut zones = 1;
@@ -156,6 +173,7 @@ impl<'a> Assignment<'a> {
                 zone(home) != zone(node) && staying().take(slot).all(|other| zone(other) != zone(home));
             zones += usize::from(is_new);
         }
+
         let empty = self.n - (staying().count() + 1);
         !homes.contains(&node) && zones + empty >= self.zones_min
     }
@@ -166,29 +184,22 @@ impl<'a> Assignment<'a> {
         let mut empty = Vec::new();
         for (partition, before) in before.iter().enumerate() {
             for slot in 0..self.n {
-                let home = before.get(slot).copied().flatten();
-                match home.filter(|&home| self.can_join(partition, None, home)) {
-                    Some(home) => {
-                        self.homes[partition].push(home);
-                        self.missing[home] -= 1;
-                    }
-                    None => empty.push((partition, slot)),
+                if let Some(&Some(home)) = before.get(slot)
+                    && self.can_join(partition, None, home)
+                {
+                    self.homes[partition].push(home);
+                    self.missing[home] -= 1;
+                } else {
+                    empty.push((partition, slot));
                 }
             }
         }
+
         let is_complete = empty.is_empty();
         for (partition, slot) in empty {
             let candidates = (0..self.nodes.len()).filter(|&node| self.can_join(partition, None, node));
-            let need = |&node: &usize| {
-                let missing = self.missing[node];
-                (
-                    missing.signum(),
-                    missing * 1024 / self.shares[node].max(1),
-                    Reverse(node),
-                )
-            };
             let node = candidates
-                .max_by_key(need)
+                .max_by_key(|&node| self.need(node))
                 .expect("there are at least n nodes, and enough zones");
             self.homes[partition].insert(slot, node);
             self.missing[node] -= 1;
@@ -196,18 +207,26 @@ impl<'a> Assignment<'a> {
         is_complete
     }
 
+    /// Returns the priority of `node` for an empty slot: the fraction of its share that it lacks. Ties go to
+    /// the lower node.
+    fn need(&self, node: usize) -> impl Ord {
+        let missing = self.missing[node];
+        let fraction = missing * 1024 / self.shares[node].max(1);
+        // The sign comes first, because a small fraction rounds to zero.
+        (missing.signum(), fraction, Reverse(node))
+    }
+
     /// Moves slots from nodes with too many partitions to nodes with too few.
     ///
     /// Zone constraints can block that, so a second round also lets a node take a slot from any node whose
     /// deficit is at least two smaller. That node can then take a slot elsewhere.
     fn level(&mut self) {
-        for is_direct in [true, false] {
-            while self.level_once(is_direct) {}
-        }
+        while self.level_once(Leveling::Direct) {}
+        while self.level_once(Leveling::Indirect) {}
     }
 
     /// Makes one pass over all partitions. Returns `true` if a home changed.
-    fn level_once(&mut self, is_direct: bool) -> bool {
+    fn level_once(&mut self, leveling: Leveling) -> bool {
         let mut has_changed = false;
         let partitions = self.homes.len();
         for step in 0..partitions {
@@ -218,10 +237,12 @@ impl<'a> Assignment<'a> {
             for turn in partition..partition + self.n {
                 let slot = turn % self.n;
                 let from = self.homes[partition][slot];
-                if is_direct && self.missing[from] >= 0 {
-                    continue;
-                }
-                let missing_min = if is_direct { 1 } else { self.missing[from] + 2 };
+                let missing_min = match leveling {
+                    Leveling::Direct if self.missing[from] >= 0 => continue,
+                    Leveling::Direct => 1,
+                    Leveling::Indirect => self.missing[from] + 2,
+                };
+
                 let candidates = (0..self.nodes.len())
                     .filter(|&to| self.missing[to] >= missing_min)
                     .filter(|&to| self.can_join(partition, Some(from), to));
@@ -239,6 +260,7 @@ impl<'a> Assignment<'a> {
     /// Orders the homes of the partitions that gained a new one.
     fn order_homes(&mut self, before: &[&[Option<usize>]]) {
         self.balance_first_homes(before);
+
         // The first homes must be in different zones, because buckets with a smaller N use only those.
         for homes in &mut self.homes {
             for slot in 1..self.zones_min {
@@ -263,13 +285,19 @@ impl<'a> Assignment<'a> {
             .zip(&self.missing)
             .map(|(share, missing)| share - missing)
             .collect();
-        self.homes.iter().for_each(|homes| wanted[homes[0]] -= n);
+        for homes in &self.homes {
+            wanted[homes[0]] -= n;
+        }
+
         let mut has_changed = true;
-        while core::mem::take(&mut has_changed) {
+        while has_changed {
+            has_changed = false;
             for (homes, before) in self.homes.iter_mut().zip(before) {
-                if homes.iter().all(|&home| before.contains(&Some(home))) {
+                let has_new_home = homes.iter().any(|&home| !before.contains(&Some(home)));
+                if !has_new_home {
                     continue;
                 }
+
                 let best = (0..homes.len()).max_by_key(|&slot| (wanted[homes[slot]], Reverse(slot)));
                 let best = best.expect("a partition has a home");
                 if wanted[homes[best]] - wanted[homes[0]] > n {
@@ -296,19 +324,27 @@ fn shares(nodes: &[Claimant], zones: &[u64], partitions: usize, n: usize) -> Vec
         .collect();
     let zone_max = partitions * (n - zones.len().min(n) + 1);
     let zone_min = if zones.len() <= n { partitions } else { 0 };
+
     let mut shares = alloc::vec![0; nodes.len()];
     let mut zone_shares = alloc::vec![0; zones.len()];
-    let load =
-        |node: usize, share: usize| ((2 * share as u64 + 1) << 32) / u64::from(nodes[node].weight.max(1));
-    let mut loads: Vec<u64> = (0..nodes.len()).map(|node| load(node, 0)).collect();
+    let mut loads: Vec<u64> = nodes.iter().map(|node| load(node, 0)).collect();
+
     for _ in 0..partitions * n {
         let candidates = (0..nodes.len())
             .filter(|&node| shares[node] < partitions && zone_shares[zone_of[node]] < zone_max);
+        // Zones below their minimum go first, because `false` sorts before `true`.
         let least = candidates.min_by_key(|&node| (zone_shares[zone_of[node]] >= zone_min, loads[node]));
         let Some(node) = least else { break };
+
         shares[node] += 1;
         zone_shares[zone_of[node]] += 1;
-        loads[node] = load(node, shares[node]);
+        loads[node] = load(&nodes[node], shares[node]);
     }
+
     shares.into_iter().map(|share| share as i64).collect()
+}
+
+/// Returns the inverse of the Sainte-Laguë quotient of a node with `share` slots, in fixed point.
+fn load(node: &Claimant, share: usize) -> u64 {
+    ((2 * share as u64 + 1) << 32) / u64::from(node.weight.max(1))
 }

@@ -29,6 +29,7 @@ impl Layout {
             !homes.is_empty() && homes.len().is_multiple_of(partitions),
             "the table of homes does not fit the ring"
         );
+
         let homes_each = homes.len() / partitions;
         let owners = homes.iter().step_by(homes_each).copied().collect();
         let preference_lists = preference::distinct_homes(&homes, homes_each);

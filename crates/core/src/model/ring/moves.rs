@@ -41,13 +41,17 @@ impl Moves {
     /// Panics if the lists differ in length. The number of partitions of a cluster never changes.
     pub fn between(before: &[NodeId], after: &[NodeId]) -> Self {
         assert_eq!(before.len(), after.len(), "the tables of homes differ in size");
+
         let mut counts: BTreeMap<NodeId, (u32, u32)> = BTreeMap::new();
         let mut moves = Vec::new();
         for (partition, (&from, &to)) in (0..).map(Partition).zip(before.iter().zip(after)) {
             counts.entry(from).or_default().0 += 1;
             counts.entry(to).or_default().1 += 1;
-            moves.extend((from != to).then_some(Move { partition, from, to }));
+            if from != to {
+                moves.push(Move { partition, from, to });
+            }
         }
+
         let shares = counts
             .into_iter()
             .map(|(node, (before, after))| Shares { node, before, after })

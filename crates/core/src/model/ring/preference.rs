@@ -1,3 +1,5 @@
+//! Preference lists, and how they follow from the homes of the partitions.
+
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -70,6 +72,7 @@ impl PreferenceList {
 pub(super) fn distinct_homes(homes: &[NodeId], homes_each: usize) -> Vec<Arc<[NodeId]>> {
     let mut following: Vec<NodeId> = Vec::new();
     let mut lists = Vec::with_capacity(homes.len() / homes_each);
+
     // The first lap only collects the homes that the last partitions wrap around to.
     for lap in 0..2 {
         for (index, home) in homes.iter().enumerate().rev() {
@@ -81,6 +84,7 @@ pub(super) fn distinct_homes(homes: &[NodeId], homes_each: usize) -> Vec<Arc<[No
             }
         }
     }
+
     lists.reverse();
     lists
 }

@@ -1,3 +1,5 @@
+//! Positions on the ring, and the partitions that contain them.
+
 use core::fmt;
 
 /// A point on the 64-bit ring.

@@ -17,6 +17,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
 
+use xxhash_rust::xxh3::Xxh3;
+
 use super::layout::Layout;
 use super::{HOMES_MAX, Partition, PreferenceList, Ring, RingError, Table, Token};
 use crate::model::id::NodeId;
@@ -87,7 +89,7 @@ impl Ring {
     }
 
     /// Returns another state of the same cluster's ring.
-    fn then(&self, epoch: RingEpoch, now: &Arc<Layout>, next: Option<(Phase, Arc<Layout>)>) -> Self {
+    fn with_layouts(&self, epoch: RingEpoch, now: &Arc<Layout>, next: Option<(Phase, Arc<Layout>)>) -> Self {
         Self::of(epoch, Arc::clone(now), next, self.0.founding_n)
     }
 
@@ -101,6 +103,7 @@ impl Ring {
         members.extend(next.iter().flat_map(|(_, layout)| layout.homes()));
         members.sort_unstable();
         members.dedup();
+
         let version = RingVersion {
             epoch,
             fingerprint: fingerprint(&now, next.as_ref()),
@@ -145,8 +148,7 @@ impl Ring {
         homes: Vec<NodeId>,
         next: Option<(Phase, Vec<NodeId>)>,
     ) -> Result<Self, RingError> {
-        let is_valid = partitions.is_power_of_two()
-            && (Self::PARTITIONS_MIN..=Self::PARTITIONS_MAX).contains(&partitions);
+        let is_valid = Self::is_valid_partition_count(partitions);
         let len = partitions as usize;
         let fits = |homes: &[NodeId]| {
             !homes.is_empty() && homes.len() <= HOMES_MAX && homes.len().is_multiple_of(len)
@@ -154,6 +156,7 @@ impl Ring {
         if !is_valid || !fits(&homes) || next.as_ref().is_some_and(|(_, next)| !fits(next)) {
             return Err(RingError::Partitions { asked: partitions });
         }
+
         let next = next.map(|(phase, homes)| (phase, Arc::new(Layout::new(homes, len))));
         Ok(Self::of(epoch, Arc::new(Layout::new(homes, len)), next, None))
     }
@@ -191,7 +194,7 @@ impl Ring {
     /// plans start from it.
     pub(crate) fn base(&self) -> Self {
         let base = self.0.next.as_ref().map_or(&self.0.now, |(_, next)| next);
-        self.then(RingEpoch(0), base, None)
+        self.with_layouts(RingEpoch(0), base, None)
     }
 
     /// Returns the `n` homes of each partition in the form of [`Ring::homes`], even if this ring lists only
@@ -200,12 +203,8 @@ impl Ring {
         let homes_max = HOMES_MAX / self.owners().len();
         let mut all = Vec::new();
         for partition in (0..self.partitions()).map(Partition) {
-            all.extend(
-                self.list_in(&self.0.now, partition, n.max(1))
-                    .homes()
-                    .iter()
-                    .take(homes_max),
-            );
+            let list = self.list_in(&self.0.now, partition, n.max(1));
+            all.extend(list.homes().iter().take(homes_max));
         }
         all
     }
@@ -221,9 +220,13 @@ impl Ring {
     #[must_use]
     pub fn moving_to(&self, homes: Vec<NodeId>) -> Self {
         debug_assert!(self.phase().is_none(), "a ring change is already in progress");
-        let next = (homes != self.homes())
-            .then(|| (Phase::Copying, Arc::new(Layout::new(homes, self.owners().len()))));
-        self.then(self.epoch().next(), &self.0.now, next)
+
+        let next = if homes == self.homes() {
+            None
+        } else {
+            Some((Phase::Copying, Arc::new(Layout::new(homes, self.owners().len()))))
+        };
+        self.with_layouts(self.epoch().next(), &self.0.now, next)
     }
 
     /// Returns the next state of the current ring change, or the same state if there is none.
@@ -233,9 +236,9 @@ impl Ring {
         match &self.0.next {
             None => self.clone(),
             Some((Phase::Copying, next)) => {
-                self.then(epoch, &self.0.now, Some((Phase::Switching, Arc::clone(next))))
+                self.with_layouts(epoch, &self.0.now, Some((Phase::Switching, Arc::clone(next))))
             }
-            Some((Phase::Switching, next)) => self.then(epoch, next, None),
+            Some((Phase::Switching, next)) => self.with_layouts(epoch, next, None),
         }
     }
 
@@ -249,7 +252,7 @@ impl Ring {
         let Some((Phase::Copying, next)) = &self.0.next else {
             return self.clone();
         };
-        self.then(
+        self.with_layouts(
             self.epoch().next().next(),
             next,
             Some((Phase::Switching, Arc::clone(&self.0.now))),
@@ -268,11 +271,13 @@ impl Ring {
                 joint: None,
             };
         };
+
         let next = self.list_in(next, partition, n);
         let (list, joint) = match phase {
             Phase::Copying => (now, next),
             Phase::Switching => (next, now),
         };
+
         let moves = list.homes() != joint.homes();
         Placement {
             list: list.with_fallbacks_of(&joint),
@@ -294,29 +299,36 @@ impl Ring {
 
     /// Returns the new homes that must fetch `partition`.
     pub(crate) fn gaining_homes(&self, partition: Partition, n: u8) -> impl Iterator<Item = NodeId> + '_ {
-        let next = self.0.next.as_ref().filter(|(phase, _)| *phase == Phase::Copying);
         let old = self.homes_in(&self.0.now, partition, n);
-        let new = next.map_or(&[][..], |(_, next)| self.homes_in(next, partition, n));
+        let new = match &self.0.next {
+            Some((Phase::Copying, next)) => self.homes_in(next, partition, n),
+            Some((Phase::Switching, _)) | None => &[],
+        };
         new.iter().copied().filter(move |home| !old.contains(home))
     }
 }
 
 /// Returns the xxh3-64 hash of the homes, the phase and the next homes. This must never change.
 fn fingerprint(now: &Layout, next: Option<&(Phase, Arc<Layout>)>) -> u64 {
-    let mut hasher = xxhash_rust::xxh3::Xxh3::new();
-    let mut add = |homes: &[NodeId]| {
-        hasher.update(&(homes.len() as u64).to_le_bytes());
-        homes.iter().for_each(|home| hasher.update(&home.0.to_le_bytes()));
-    };
-    add(now.homes());
+    let mut hasher = Xxh3::new();
+    hash_nodes(&mut hasher, now.homes());
+
     if let Some((phase, next)) = next {
-        add(&[NodeId(match phase {
+        let phase_tag = match phase {
             Phase::Copying => 1,
             Phase::Switching => 2,
-        })]);
-        add(next.homes());
+        };
+        hash_nodes(&mut hasher, &[NodeId(phase_tag)]);
+        hash_nodes(&mut hasher, next.homes());
     }
     hasher.digest()
+}
+
+fn hash_nodes(hasher: &mut Xxh3, nodes: &[NodeId]) {
+    hasher.update(&(nodes.len() as u64).to_le_bytes());
+    for node in nodes {
+        hasher.update(&node.0.to_le_bytes());
+    }
 }
 
 #[cfg(test)]
