@@ -62,31 +62,34 @@ impl CopyChecks {
         let key = &put.key;
         let list = cx.preference_list(key, cx.n());
         let cluster = &cx.env.cluster;
+
         // The drivers of earlier releases announce every feature, but drop the messages that they do not know.
         let are_peers_able = cluster.has_feature(Feature::LagReports) && cx.env.reports.has_reports();
         let has_usual_homes = put.needs.n == cx.n() && cluster.homes_per_get() == cx.n();
         if !(are_peers_able && has_usual_homes && list.homes().contains(&me) && can_read(cx, key)) {
             return false;
         }
+
         let mut pending: Vec<NodeId> = list.homes().iter().copied().filter(|home| *home != me).collect();
-        if !Reports::majority_suffices(cx) {
-            pending.extend(
-                list.fallbacks()
-                    .iter()
-                    .find(|node| !cx.env.is_unavailable(**node)),
-            );
+        if !Reports::majority_suffices(cx)
+            && let Some(&fallback) = list
+                .fallbacks()
+                .iter()
+                .find(|node| !cx.env.is_unavailable(**node))
+        {
+            pending.push(fallback);
         }
+
         let op = cx.next_op();
         for &node in &pending {
             cx.send(node, Message::Dots(DotsMessage::Ask { op, key: key.clone() }));
         }
         cx.storage(StorageOp::Read { key: key.clone() }, Waiter::CopyCheck(op));
-        let timer_at = cx.time()
-            + cx.env
-                .config
-                .replica_timeout
-                .min(put.expires_at.since(cx.time()) / 8);
+
+        let time_left = put.expires_at.since(cx.time());
+        let timer_at = cx.time() + cx.env.config.replica_timeout.min(time_left / 8);
         cx.arm(timer_at, Timer::CopyCheck(op));
+
         let check = Check {
             caller,
             put: put.clone(),
@@ -124,16 +127,19 @@ impl CopyChecks {
         dots: Option<VersionVector>,
     ) -> Option<CheckedCopy> {
         let check = self.0.get_mut(&op)?;
-        check
-            .pending
-            .swap_remove(check.pending.iter().position(|node| *node == from)?);
+        let index = check.pending.iter().position(|node| *node == from)?;
+        check.pending.swap_remove(index);
+
         // Later replies of a busy key would always be ahead of the second read.
-        if let Some(dots) = dots.filter(|_| !check.has_read_again) {
+        if let Some(dots) = dots
+            && !check.has_read_again
+        {
             check.dots.join(&dots);
-            check.homes_missing = check
-                .homes_missing
-                .saturating_sub(check.homes.contains(&from).into());
+            if check.homes.contains(&from) {
+                check.homes_missing = check.homes_missing.saturating_sub(1);
+            }
         }
+
         self.advance(cx, op)
     }
 
@@ -154,15 +160,18 @@ impl CopyChecks {
 
     fn advance(&mut self, cx: &mut Cx, op: OpId) -> Option<CheckedCopy> {
         let check = self.0.get_mut(&op).filter(|check| check.copy.is_some())?;
+
         // In doubt, any homes can have missed a delete under a sloppy quorum.
         let has_enough = check.has_read_again || (check.homes_missing == 0 && Reports::majority_suffices(cx));
         if !has_enough && check.pending.iter().any(|node| cx.replies_in_time(*node)) {
             return None;
         }
+
         let is_current = check.is_current();
         if is_current || check.has_read_again || check.homes_missing > 0 {
             return self.end(cx, op, is_current);
         }
+
         // Unlike a read, this update sees the writes that are still queued for the store.
         cx.apply(check.put.key.clone(), Update::Confirm, Waiter::CopyCheck(op));
         check.copy = None;
@@ -199,13 +208,16 @@ impl CopyChecks {
 }
 
 impl Check {
+    /// Returns whether a majority of the homes has replied, and the local copy contains all dots received.
     fn is_current(&self) -> bool {
-        let Some(copy) = self.copy.as_ref().filter(|_| self.homes_missing == 0) else {
+        let Some(copy) = &self.copy else {
             return false;
         };
-        self.dots
-            .entries()
-            .iter()
-            .all(|dot| copy.counter(dot.actor) >= dot.counter)
+        self.homes_missing == 0
+            && self
+                .dots
+                .entries()
+                .iter()
+                .all(|dot| copy.counter(dot.actor) >= dot.counter)
     }
 }

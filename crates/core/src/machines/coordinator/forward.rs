@@ -120,8 +120,10 @@ impl ForwardedPuts {
         let mut candidates = candidates(cx, &put);
         candidates.retain(|node| *node != cx.me());
         if candidates.is_empty() {
-            return put.refuse(cx, caller, ClientError::StorageFailed);
+            put.refuse(cx, caller, ClientError::StorageFailed);
+            return;
         }
+
         let _never_returned = self.forward_to(cx, candidates, caller, put);
     }
 
@@ -131,15 +133,12 @@ impl ForwardedPuts {
         let mut candidates = candidates(cx, &put);
         candidates.retain(|node| *node != cx.me() && !cx.env.is_unavailable(*node));
         candidates.insert(0, cx.me());
-        self.forward_to(
-            cx,
-            candidates,
-            caller,
-            PutRequest {
-                is_last_resort: true,
-                ..put
-            },
-        )
+
+        let put = PutRequest {
+            is_last_resort: true,
+            ..put
+        };
+        self.forward_to(cx, candidates, caller, put)
     }
 
     fn forward_to(
@@ -152,6 +151,7 @@ impl ForwardedPuts {
         let op = cx.next_request(Requester::Forwards);
         let timer_at = put.expires_at;
         cx.arm(timer_at, Timer::Forward(op));
+
         let forward = ForwardedPut {
             caller,
             put,
@@ -165,6 +165,7 @@ impl ForwardedPuts {
             timer_at,
         };
         self.running.insert(op, Box::new(forward));
+
         self.try_next(cx, op)
     }
 
@@ -173,8 +174,9 @@ impl ForwardedPuts {
         match self.running.get_mut(&op).map(Box::as_mut) {
             Some(forward) if forward.coordinator.is_none() && forward.undecided.contains(&from) => {
                 forward.choose(cx, op, from, Some(ticket));
-                forward.question_coordinator(cx, op);
+                forward.poll_coordinator(cx, op);
             }
+            // A duplicate of the message that made `from` the coordinator.
             Some(ForwardedPut {
                 coordinator: Some(chosen),
                 ..
@@ -201,6 +203,7 @@ impl ForwardedPuts {
         let Some(forward) = self.running.get_mut(&op) else {
             return;
         };
+
         // Searches are repeated, so their replies would keep a put alive that nobody is working on.
         if forward
             .coordinator
@@ -209,9 +212,11 @@ impl ForwardedPuts {
         {
             return;
         }
+
         if let Some(at) = cx.grant_time_for_transit(forward.caller, forward.started_at) {
             forward.put.expires_at = forward.put.expires_at.max(at);
         }
+
         match &mut forward.coordinator {
             // The state that a home sends for a search keeps the put alive too.
             Some(coordinator) => coordinator.working_at = cx.time(),
@@ -230,32 +235,35 @@ impl ForwardedPuts {
         let index = forward.undecided.iter().position(|node| *node == from)?;
         forward.undecided.remove(index);
         let was_asked_last = index == forward.undecided.len();
+
         forward.put.may_be_applied |= matches!(
             error,
             ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. }
         );
+
         let may_lag = error == ClientError::NotAMember;
         if may_lag {
             forward.put.adopt_lower_n(cx);
+            if !forward.lagging.contains(&from) {
+                forward.lagging.push(from);
+                forward.candidates.insert(0, from);
+            }
         }
-        if may_lag && !forward.lagging.contains(&from) {
-            forward.lagging.push(from);
-            forward.candidates.insert(0, from);
-        }
-        if !is_about_node(&error) || (forward.candidates.is_empty() && forward.undecided.is_empty()) {
+
+        let is_nobody_left = forward.candidates.is_empty() && forward.undecided.is_empty();
+        if !is_about_node(&error) || is_nobody_left {
             // The client would take `NotAMember` to mean this node. Candidates run out only if this node is
             // not among them, because its disk has failed.
-            self.fail(
-                cx,
-                op,
-                if may_lag {
-                    ClientError::StorageFailed
-                } else {
-                    error
-                },
-            );
+            let error = if may_lag {
+                ClientError::StorageFailed
+            } else {
+                error
+            };
+            self.fail(cx, op, error);
             return None;
         }
+
+        // If an earlier offer was declined, the latest one still has time.
         if was_asked_last {
             self.try_next(cx, op)
         } else {
@@ -277,6 +285,7 @@ impl ForwardedPuts {
             .coordinator
             .as_ref()
             .is_some_and(|chosen| chosen.node == from);
+
         match result {
             Ok(answer) => {
                 let ForwardedPut {
@@ -317,48 +326,51 @@ impl ForwardedPuts {
     pub fn on_read_reply(&mut self, cx: &mut Cx, from: NodeId, op: OpId, state: Siblings) -> OrphanedPut {
         let forward = self.running.get_mut(&op)?;
         let coordinator = forward.coordinator.as_mut()?;
+
         let write = &forward.put.write;
         let is_complete =
             coordinator.dot.is_some() || !write.has_unknown_attempts(&state, cx.policy(&forward.put.key));
-        let Some(dot) = write.dot_in(&state, coordinator.dot).filter(|_| is_complete) else {
-            let may_work = from == coordinator.node && !coordinator.has_ended;
-            if !may_work && !coordinator.searched.contains(&from) {
-                coordinator.searched.push(from);
-            }
-            return None;
-        };
-        let ForwardedPut { caller, put, .. } = self.end(cx, op)?;
-        Some((caller, put, state, dot))
+        if let Some(dot) = write.dot_in(&state, coordinator.dot)
+            && is_complete
+        {
+            let ForwardedPut { caller, put, .. } = self.end(cx, op)?;
+            return Some((caller, put, state, dot));
+        }
+
+        let may_be_working = from == coordinator.node && !coordinator.has_ended;
+        if !may_be_working && !coordinator.searched.contains(&from) {
+            coordinator.searched.push(from);
+        }
+        None
     }
 
+    /// Fails a put that has timed out. Otherwise polls its coordinator, or offers it to the next candidate.
     pub fn on_timer(&mut self, cx: &mut Cx, op: OpId) -> ReturnedPut {
         let forward = self.running.get_mut(&op)?;
-        let silence = forward
-            .coordinator
-            .as_ref()
-            .map(|chosen| cx.time().since(chosen.working_at));
-        let may_act_unasked = |node: &NodeId| {
-            let member = cx.env.cluster.members.get(node);
-            !member.is_some_and(|member| member.contact.value.capabilities().accepts_offers)
-                || planted_bugs::skips_handshake(cx)
-        };
-        forward.put.may_be_applied |= forward.undecided.iter().any(may_act_unasked);
-        if cx.time() >= forward.put.expires_at || silence.is_some_and(|silence| silence >= patience(cx)) {
+        forward.put.may_be_applied |= forward
+            .undecided
+            .iter()
+            .any(|node| may_apply_offer_at_once(cx, *node));
+
+        if forward.has_timed_out(cx) {
             forward.put.may_be_applied |= forward.coordinator.is_some();
             let timeout = forward.put.timeout();
             self.fail(cx, op, timeout);
             return None;
         }
+
         if forward.coordinator.is_some() {
             forward.watch_coordinator(cx, op);
             return None;
         }
+
         if let Some(&silent) = forward.undecided.last() {
             cx.record_missed_reply(silent, forward.sent_at);
         }
         if cx.has(Flaw::RetryNewCoordinator) {
             planted_bugs::change_request_id(cx, &mut forward.put);
         }
+
         if forward.candidates.is_empty() {
             // The offers may have been lost.
             forward.candidates = forward.undecided.iter().rev().copied().collect();
@@ -377,6 +389,7 @@ impl ForwardedPuts {
 
     fn try_next(&mut self, cx: &mut Cx, op: OpId) -> ReturnedPut {
         let forward = self.running.get_mut(&op)?;
+
         // This node would reject the put, so the remaining candidates come first.
         if let [.., next, last] = &mut forward.candidates[..]
             && *last == cx.me()
@@ -385,55 +398,49 @@ impl ForwardedPuts {
         {
             core::mem::swap(next, last);
         }
+
         match forward.candidates.pop() {
-            Some(next) if next == cx.me() => {
-                assert!(
-                    forward.coordinator.is_none(),
-                    "a forwarder takes a put back from its coordinator"
-                );
-                let ForwardedPut {
-                    caller,
-                    mut put,
-                    undecided,
-                    ..
-                } = self.end(cx, op)?;
-                if put.may_be_applied || !undecided.is_empty() {
-                    // The put has waited, and later ones may have overtaken it, so the write keeps its
-                    // timestamp.
-                    let write = Arc::make_mut(&mut put.write);
-                    write.context = write.context.with_forwarded_time(ForwardedTime(write.written_at));
-                }
-                return Some((caller, put));
-            }
+            Some(next) if next == cx.me() => return self.take_back(cx, op),
             Some(next) if forward.lagging[forward.informed..].contains(&next) => {
                 // The offer waits for the timer, because it could overtake the state.
-                forward.lagging[forward.informed..]
-                    .iter()
-                    .for_each(|node| send_state(cx, *node));
+                for &node in &forward.lagging[forward.informed..] {
+                    send_state(cx, node);
+                }
                 forward.informed = forward.lagging.len();
                 forward.candidates.push(next);
             }
             Some(next) => forward.offer(cx, op, next),
             None => {}
         }
+
         forward.wait(cx, op);
         None
     }
 
-    fn fail(&mut self, cx: &mut Cx, op: OpId, error: ClientError) {
-        if let Some(ForwardedPut {
-            caller,
-            put,
-            coordinator,
-            ..
-        }) = self.end(cx, op)
-        {
-            assert!(
-                coordinator.is_none() || put.may_be_applied,
-                "a running put is reported as not applied"
-            );
-            put.refuse(cx, caller, error);
+    /// Ends the forward, so that this node coordinates the put itself.
+    fn take_back(&mut self, cx: &mut Cx, op: OpId) -> ReturnedPut {
+        let forward = self.end(cx, op)?;
+        assert!(
+            forward.coordinator.is_none(),
+            "a forwarder takes a put back from its coordinator"
+        );
+
+        let mut put = forward.put;
+        if put.may_be_applied || !forward.undecided.is_empty() {
+            // The put has waited, and later ones may have overtaken it, so the write keeps its timestamp.
+            let write = Arc::make_mut(&mut put.write);
+            write.context = write.context.with_forwarded_time(ForwardedTime(write.written_at));
         }
+        Some((forward.caller, put))
+    }
+
+    fn fail(&mut self, cx: &mut Cx, op: OpId, error: ClientError) {
+        let Some(forward) = self.end(cx, op) else { return };
+        assert!(
+            forward.coordinator.is_none() || forward.put.may_be_applied,
+            "a running put is reported as not applied"
+        );
+        forward.put.refuse(cx, forward.caller, error);
     }
 
     fn end(&mut self, cx: &mut Cx, op: OpId) -> Option<ForwardedPut> {
@@ -461,6 +468,7 @@ impl ForwardedPuts {
                 node.routes_replies(op, Requester::Forwards),
                 "replies do not reach a forward"
             );
+
             if let Some(chosen) = &forward.coordinator {
                 assert!(
                     !forward.undecided.contains(&chosen.node),
@@ -481,6 +489,12 @@ impl ForwardedPuts {
 }
 
 impl ForwardedPut {
+    /// Returns whether the put's time is up, or its coordinator has been silent for too long.
+    fn has_timed_out(&self, cx: &Cx) -> bool {
+        let is_silent = |chosen: &Coordinator| cx.time().since(chosen.working_at) >= silence_max(cx);
+        cx.time() >= self.put.expires_at || self.coordinator.as_ref().is_some_and(is_silent)
+    }
+
     fn offer(&mut self, cx: &mut Cx, op: OpId, to: NodeId) {
         assert!(
             self.coordinator.is_none(),
@@ -488,30 +502,20 @@ impl ForwardedPut {
         );
         self.undecided.retain(|node| *node != to);
         self.undecided.push(to);
-        let PutRequest {
-            key,
-            write,
-            needs,
-            expires_at,
-            ..
-        } = &self.put;
-        let request = write.request;
-        let key = key.clone();
-        let needs = *needs;
-        let value = write.value.clone();
-        let context = write.context.with_forwarded_time(ForwardedTime(write.written_at));
-        let time_left = expires_at.since(cx.time());
+
+        let PutRequest { key, write, .. } = &self.put;
         cx.event(Event::Forwarded { key: key.clone(), to });
         let offer = ForwardMessage::Offer {
             op,
-            request,
-            key,
-            context,
-            value,
-            needs,
-            time_left,
+            request: write.request,
+            key: key.clone(),
+            context: write.context.with_forwarded_time(ForwardedTime(write.written_at)),
+            value: write.value.clone(),
+            needs: self.put.needs,
+            time_left: self.put.expires_at.since(cx.time()),
             expiry: write.expiry,
         };
+
         let message = if planted_bugs::skips_handshake(cx) {
             planted_bugs::without_handshake(offer)
         } else {
@@ -522,9 +526,11 @@ impl ForwardedPut {
 
     fn choose(&mut self, cx: &mut Cx, op: OpId, node: NodeId, ticket: Option<OpId>) {
         assert!(self.coordinator.is_none(), "a put gets a second coordinator");
+
         // A node is allowed to proceed at most once, so that its replies are unambiguous.
         self.undecided.retain(|other| *other != node);
         self.candidates.retain(|other| *other != node);
+
         let working_at = cx.time();
         self.coordinator = Some(Coordinator {
             node,
@@ -543,6 +549,7 @@ impl ForwardedPut {
         let Some(coordinator) = &mut self.coordinator else {
             return;
         };
+
         if !coordinator.has_ended {
             // A node on an earlier release does not report what it is working on.
             let heard_at = cx.env.liveness.last_heard(coordinator.node);
@@ -551,14 +558,16 @@ impl ForwardedPut {
             }
             cx.record_missed_reply(coordinator.node, self.sent_at);
         }
+
         if coordinator.has_ended || coordinator.working_at < self.sent_at {
             self.search(cx, op);
         }
-        self.question_coordinator(cx, op);
+        self.poll_coordinator(cx, op);
         self.wait(cx, op);
     }
 
-    fn question_coordinator(&self, cx: &mut Cx, op: OpId) {
+    /// Sends the coordinator its permission to proceed, or a ping if it has started without one.
+    fn poll_coordinator(&self, cx: &mut Cx, op: OpId) {
         let Some(Coordinator {
             node,
             ticket,
@@ -568,26 +577,24 @@ impl ForwardedPut {
         else {
             return;
         };
-        let question = ticket.map_or(Message::Liveness(LivenessMessage::Ping), |ticket| {
-            Message::Forward(ForwardMessage::Proceed {
+
+        let message = match ticket {
+            Some(ticket) => Message::Forward(ForwardMessage::Proceed {
                 op,
                 ticket,
                 key: self.put.key.clone(),
-            })
-        });
-        cx.send(node, question);
+            }),
+            None => Message::Liveness(LivenessMessage::Ping),
+        };
+        cx.send(node, message);
     }
 
     /// Reads the key from the homes, to find out whether the coordinator has sent them the write.
     fn search(&self, cx: &mut Cx, op: OpId) {
         let me = cx.me();
         let key = &self.put.key;
-        for home in cx
-            .placement(key, self.put.needs.n)
-            .homes()
-            .into_iter()
-            .filter(|home| *home != me)
-        {
+        let homes = cx.placement(key, self.put.needs.n).homes();
+        for home in homes.into_iter().filter(|home| *home != me) {
             cx.send(
                 home,
                 Message::Replica(ReplicaMessage::Read { op, key: key.clone() }),
@@ -603,6 +610,13 @@ impl ForwardedPut {
     }
 }
 
+/// Returns whether `node` may apply an offered put without waiting for permission, as earlier releases do.
+fn may_apply_offer_at_once(cx: &Cx, node: NodeId) -> bool {
+    let member = cx.env.cluster.members.get(&node);
+    let accepts_offers = member.is_some_and(|member| member.contact.value.capabilities().accepts_offers);
+    !accepts_offers || planted_bugs::skips_handshake(cx)
+}
+
 /// Returns whether `error` means that one node could not start the put, although another might.
 fn is_about_node(error: &ClientError) -> bool {
     matches!(
@@ -613,6 +627,6 @@ fn is_about_node(error: &ClientError) -> bool {
 
 /// Returns how long a coordinator may be silent before the put times out. This is generous, because a busy
 /// coordinator may be about to succeed.
-fn patience(cx: &Cx) -> Duration {
+fn silence_max(cx: &Cx) -> Duration {
     (4 * cx.env.config.forward_timeout).max(cx.env.config.request_timeout / 2)
 }

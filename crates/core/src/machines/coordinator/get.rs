@@ -119,6 +119,7 @@ impl Gets {
     ) {
         let op = cx.next_request(Requester::Gets);
         cx.env.retry_budget.on_request();
+
         let GetNeeds { needs, not_found } = get_needs;
         let list = cx.preference_list(&key, needs.n);
         let other_homes = OtherHomes::of(cx, &key, needs.n);
@@ -132,6 +133,7 @@ impl Gets {
             &key,
             list.homes().iter().copied().filter(|home| !hedging.delays(*home)),
         );
+
         let mut get = Get {
             ring: cx.env.cluster.ring.version(),
             caller: Some(caller),
@@ -151,6 +153,7 @@ impl Gets {
             other_homes,
             key,
         };
+
         for &home in list.homes() {
             if !get.hedging.delays(home) {
                 get.read_from_home(cx, op, home);
@@ -158,9 +161,11 @@ impl Gets {
         }
         get.send_delayed_reads(cx, op);
         get.read_from_former_homes(cx, op);
+        // Under a sloppy quorum, a fallback may have a delete that the homes have missed.
         if get.is_read_before_update() && !get.majority_suffices(cx) {
             get.read_from_fallback(cx, op);
         }
+
         cx.arm(get.timing.timer_at, Timer::Get(op));
         self.running.insert(op, Box::new(get));
     }
@@ -178,6 +183,7 @@ impl Gets {
         if result == Err(ReplicaError::Overloaded) && get.has_asked_as_home(from) {
             self.rejected_at.insert(from, cx.time());
         }
+
         if result.is_err() && cx.has(Flaw::ErrorsAreVotes) {
             get.tally.add_vote(from, Role::Home);
         }
@@ -191,16 +197,12 @@ impl Gets {
         get.follow_policy(cx);
         get.resolve_digests(cx, op);
         get.try_sloppy_read(cx);
+
         let mut checked = None;
         let has_quorum = get.tally.is_met() || get.has_basic_quorum();
         if get.caller.is_some() && has_quorum && !get.awaits_more_replies(cx, op) {
-            let count = u32::try_from(get.merged.versions().len()).unwrap_or(u32::MAX);
-            if count > 1 && !matches!(get.caller, Some(GetCaller::Repair)) {
-                cx.event(Event::SiblingsRead {
-                    key: get.key.clone(),
-                    count,
-                });
-            }
+            get.report_siblings(cx);
+
             // The update will send its state to all homes, so they need no repair.
             let is_over = get.is_read_before_update();
             checked = get.respond(cx, Ok(get.response()));
@@ -210,6 +212,7 @@ impl Gets {
                 return checked;
             }
         }
+
         get.send_delayed_reads(cx, op);
         if get.caller.is_none() {
             if get.reads.iter().all(|read| read.reply.is_some()) {
@@ -217,6 +220,7 @@ impl Gets {
             }
             return checked;
         }
+
         let result = get.continue_without_quorum(cx, op)?;
         let checked = get.respond(cx, result);
         self.finish(cx, op);
@@ -227,15 +231,18 @@ impl Gets {
         let Some(mut get) = self.running.remove(&op) else {
             return;
         };
+
         cx.env.peer_requests.end(op);
         for read in &get.reads {
             cx.env
                 .read_planner
                 .end_read(cx.now.monotonic, op, read.node, ReadOutcome::Unanswered);
         }
+
         cx.disarm(get.timing.timer_at, Timer::Get(op));
         get.digests.disarm(cx, op);
         get.hedging.disarm(cx, op);
+
         get.repair_homes(cx, op);
     }
 }
@@ -254,6 +261,7 @@ impl Get {
         if self.fallbacks.is_empty() {
             return false;
         }
+
         let available = self
             .fallbacks
             .iter()
@@ -269,10 +277,12 @@ impl Get {
         let mut read = ReplicaRead::new(node, role, cx.time(), needs_state);
         if is_local && !cx.admits_read(&self.key) {
             read.reply = Some(Err(ReplicaError::Overloaded));
-            return self.reads.push(read);
+            self.reads.push(read);
+            return;
         }
         self.reads.push(read);
         cx.env.read_planner.on_request(cx.now.monotonic, op, node);
+
         let key = self.key.clone();
         if is_local {
             cx.storage(
@@ -298,6 +308,7 @@ impl Get {
         if read.reply.is_some() {
             return;
         }
+
         if let Ok(state) = &result {
             read.state_received_at = Some(cx.time());
             self.merged = self.merged.merge(state, self.policy);
@@ -317,11 +328,7 @@ impl Get {
         self.awaits_intact_home(cx, op)
             || self.awaits_state_of_digest(cx)
             || (searches_other_homes && self.reads.iter().any(|read| read.may_reply(cx)))
-            || (self.may_miss_delete(cx)
-                && self
-                    .reads
-                    .iter()
-                    .any(|read| read.may_reply(cx) && cx.replies_in_time(read.node)))
+            || self.awaits_missed_delete(cx)
             || self.awaits_former_homes(cx)
     }
 
@@ -336,6 +343,17 @@ impl Get {
         }
     }
 
+    /// Emits an event if the caller is about to receive siblings.
+    fn report_siblings(&self, cx: &mut Cx) {
+        let count = u32::try_from(self.merged.versions().len()).unwrap_or(u32::MAX);
+        if count > 1 && !matches!(self.caller, Some(GetCaller::Repair)) {
+            cx.event(Event::SiblingsRead {
+                key: self.key.clone(),
+                count,
+            });
+        }
+    }
+
     fn response(&self) -> Answer {
         Answer::new(&self.merged, self.policy, None, self.tally.by().to_vec())
     }
@@ -344,11 +362,13 @@ impl Get {
         if result.is_ok() && !cx.has(Flaw::ErrorsAreVotes) {
             self.assert_options_are_met(cx);
         }
+
         // The remaining replies only serve read repair.
         self.timing.expires_at = self
             .timing
             .expires_at
             .min(cx.time() + cx.env.config.request_timeout);
+
         match self.caller.take()? {
             GetCaller::Client(call, _) => {
                 cx.reply(call, result);

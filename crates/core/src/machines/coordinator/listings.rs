@@ -1,5 +1,5 @@
-//! The coordinator's side of listings of keys, buckets and index entries. [`crate::model::listing`] describes their
-//! guarantees.
+//! The coordinator's side of listings of keys, buckets and index entries. [`crate::model::listing`] describes
+//! their guarantees.
 //!
 //! The coordinator merges a few *streams*, each of which reads some partitions from one node, page by page. A
 //! node has more than one stream if it has taken over partitions from another. A stream requests its next
@@ -20,6 +20,7 @@
 
 mod merge;
 mod plan;
+mod scan;
 mod survey;
 
 use alloc::boxed::Box;
@@ -34,20 +35,18 @@ use self::survey::{Progress, Survey, assumed_lag};
 use crate::env::cx::Cx;
 use crate::env::deadlines::Timer;
 use crate::env::invariants::{Inspection, ends};
-use crate::env::pending_storage::{LocalScan, Waiter};
+use crate::env::pending_storage::LocalScan;
 use crate::env::reports::Reports;
 use crate::io::boundary::ReadOptions;
 use crate::io::boundary::output::Output;
 use crate::io::message::envelope::{Lags, Message};
 use crate::io::quorum::Needs;
 use crate::io::storage::StorageError;
-use crate::io::storage::request::StorageOp;
 use crate::model::bucket::Bucket;
-use crate::model::flaw::Flaw;
 use crate::model::id::{CallId, NodeId, OpId};
 use crate::model::listing::{
     ENTRIES_PER_PAGE_MAX, Entry, EntryPage, LISTINGS_MAX, Listing, ListingError, ListingMessage,
-    ListingReply, OneValueBuckets, Part, Query, Refusal, Scan, TIMEOUT,
+    ListingReply, Part, Query, Refusal, Scan, TIMEOUT,
 };
 use crate::model::ring::Partition;
 use crate::model::time::Instant;
@@ -136,8 +135,10 @@ impl Listings {
         } = request;
         let expires_at = cx.time() + timeout.unwrap_or(TIMEOUT);
         if self.running.len() >= LISTINGS_MAX as usize {
-            return reply(cx, call, Err(ListingError::Overloaded { limit: LISTINGS_MAX }));
+            reply(cx, call, Err(ListingError::Overloaded { limit: LISTINGS_MAX }));
+            return;
         }
+
         let survey = Survey {
             op: cx.next_op(),
             began_at: cx.time(),
@@ -158,6 +159,7 @@ impl Listings {
             is_part_requested: true,
             expires_at,
         };
+
         cx.arm(expires_at, Timer::Listing(call));
         self.running.insert(call, listing);
         self.continue_survey(cx, call);
@@ -177,6 +179,7 @@ impl Listings {
         let Some(mut survey) = listing.survey.take() else {
             return;
         };
+
         cx.disarm(survey.timer_at, Timer::ListingPage(survey.op));
         Reports::renew(cx);
         let streams = match survey.poll(cx, &mut listing.lags) {
@@ -185,7 +188,8 @@ impl Listings {
                     survey.timer_at = cx.time() + cx.env.config.replica_timeout.min(survey.patience);
                 }
                 listing.survey = Some(survey);
-                return cx.arm(survey.timer_at, Timer::ListingPage(survey.op));
+                cx.arm(survey.timer_at, Timer::ListingPage(survey.op));
+                return;
             }
             Progress::NoQuorum => Err(ListingError::Uncovered {
                 partition: Partition(0),
@@ -195,11 +199,14 @@ impl Listings {
                 listing.plan_streams(cx, &all, listing.last.as_ref())
             }
         };
+
         match streams {
-            Ok(streams) => listing.streams = streams,
-            Err(error) => return self.end(cx, call, error),
+            Ok(streams) => {
+                listing.streams = streams;
+                self.advance(cx, call);
+            }
+            Err(error) => self.end(cx, call, error),
         }
-        self.advance(cx, call);
     }
 
     pub fn next(&mut self, cx: &mut Cx, call: CallId) {
@@ -213,6 +220,7 @@ impl Listings {
         let Some(listing) = self.running.remove(&call) else {
             return;
         };
+
         cx.disarm(listing.expires_at, Timer::Listing(call));
         if let Some(survey) = listing.survey {
             cx.disarm(survey.timer_at, Timer::ListingPage(survey.op));
@@ -241,7 +249,9 @@ impl Listings {
     /// Retries a request for a page that has timed out. After the second timeout, other homes take over.
     pub fn on_page_timeout(&mut self, cx: &mut Cx, op: OpId) {
         let Some((_, listing, index)) = self.waiting_for(op) else {
-            return self.on_report(cx);
+            // A listing that waits for reports uses the same timer.
+            self.on_report(cx);
+            return;
         };
         let Stream {
             node,
@@ -252,21 +262,12 @@ impl Listings {
         else {
             return;
         };
+
         match pending.attempt {
-            Attempt::First => {}
-            Attempt::Second => return self.reassign(cx, op, &Refusal::Overloaded),
-            Attempt::Paused => return self.replace_stream(cx, op),
+            Attempt::First => pending.retry(cx, *node, *n),
+            Attempt::Second => self.reassign(cx, op, &Refusal::Overloaded),
+            Attempt::Paused => self.replace_stream(cx, op),
         }
-        cx.record_missed_reply(*node, pending.sent_at);
-        pending.attempt = Attempt::Second;
-        pending.timer_at = cx.time() + cx.env.config.replica_timeout * SECOND_TIMEOUT_FACTOR;
-        cx.arm(pending.timer_at, Timer::ListingPage(op));
-        let ask = ListingMessage::Ask {
-            op,
-            n: *n,
-            scan: pending.scan.clone(),
-        };
-        cx.send(*node, Message::Coverage(ask));
     }
 
     pub fn on_in_transit(&mut self, cx: &mut Cx, op: OpId) {
@@ -276,6 +277,7 @@ impl Listings {
         let Some(pending) = &mut listing.streams[index].pending else {
             return;
         };
+
         if pending.attempt != Attempt::Paused {
             cx.disarm(pending.timer_at, Timer::ListingPage(op));
             pending.timer_at = pending.timer_at.max(cx.time() + cx.env.config.replica_timeout);
@@ -301,9 +303,15 @@ impl Listings {
             return;
         };
         let stream = &mut listing.streams[index];
+        if stream.node != from {
+            return;
+        }
+        if cx.time() >= listing.expires_at {
+            self.end(cx, call, ListingError::Timeout);
+            return;
+        }
+
         match result {
-            _ if stream.node != from => {}
-            _ if cx.time() >= listing.expires_at => self.end(cx, call, ListingError::Timeout),
             // The cursor must advance, or the coordinator would request the same page forever.
             Ok(found) if found.next.is_none() || found.next > stream.after => {
                 stream.add_page(cx, found);
@@ -332,13 +340,15 @@ impl Listings {
             // The network has duplicated the refusal.
             return;
         }
-        let is_requested = |one: &&Partition| partitions.binary_search(one).is_ok();
+
+        let is_requested = |partition: &&Partition| partitions.binary_search(partition).is_ok();
         let failed: &[Partition] = match why {
             // A refusal must list one of the requested partitions. Otherwise treat all as failed, or the
             // request would be retried forever.
-            Refusal::NotHere(some) if some.iter().any(|one| is_requested(&one)) => some,
+            Refusal::NotHere(missing) if missing.iter().any(|partition| is_requested(&partition)) => missing,
             _ => partitions,
         };
+
         let may_answer_later = *why != Refusal::StorageFailed;
         for partition in failed.iter().filter(is_requested) {
             listing.failed_homes.insert((*partition, *node), may_answer_later);
@@ -357,21 +367,26 @@ impl Listings {
             return;
         };
         cx.disarm(pending.timer_at, Timer::ListingPage(op));
+
         let partitions = &stream.partitions;
         let after = stream.after.as_ref();
         if let Ok(streams) = listing.plan_streams(cx, partitions, after) {
-            streams.into_iter().for_each(|stream| listing.add_stream(stream));
-            return self.advance(cx, call);
+            for stream in streams {
+                listing.add_stream(stream);
+            }
+            self.advance(cx, call);
+            return;
         }
-        let is_final = |one: &Partition, may_answer_later: bool| {
-            !may_answer_later || partitions.binary_search(one).is_err()
-        };
-        listing
-            .failed_homes
-            .retain(|(one, _), may_answer_later| is_final(one, *may_answer_later));
+
+        // Some partition has no home left. Give those that may answer later another chance.
+        listing.failed_homes.retain(|(partition, _), may_answer_later| {
+            !*may_answer_later || partitions.binary_search(partition).is_err()
+        });
         if let Err(error) = listing.plan_streams(cx, partitions, after) {
-            return self.end(cx, call, error);
+            self.end(cx, call, error);
+            return;
         }
+
         pending.attempt = Attempt::Paused;
         pending.timer_at = cx.time() + cx.env.config.replica_timeout;
         cx.arm(pending.timer_at, Timer::ListingPage(op));
@@ -386,24 +401,28 @@ impl Listings {
         if !listing.is_part_requested || listing.survey.is_some() {
             return;
         }
+
         let most = listing.entries_left.map_or(usize::MAX, |left| left as usize);
         let ActiveListing {
             part, streams, last, ..
         } = listing;
         let mut sources: Vec<&mut Source> = streams.iter_mut().map(|stream| &mut stream.source).collect();
         part.take(&mut sources, last, most);
+
         let is_last = part.len() >= most || sources.iter().all(|source| source.is_done());
         if is_last || part.is_full(most) {
             let entries = part.finish();
-            listing.entries_left = listing
-                .entries_left
-                .map(|left| left.saturating_sub(entries.len() as u32));
+            if let Some(left) = &mut listing.entries_left {
+                *left = left.saturating_sub(entries.len() as u32);
+            }
             listing.is_part_requested = false;
             if is_last {
                 self.cancel(cx, call);
             }
-            return reply(cx, call, Ok(Part { entries, is_last }));
+            reply(cx, call, Ok(Part { entries, is_last }));
+            return;
         }
+
         let limit = (most - part.len()).min(ENTRIES_PER_PAGE_MAX) as u32;
         for stream in &mut listing.streams {
             stream.request_page(cx, &listing.query, limit);
@@ -441,17 +460,17 @@ impl ActiveListing {
     /// Adds `stream`, without the partitions that its node already delivers. A partition can be read from two
     /// homes, so the streams would otherwise double each time that they are replaced.
     fn add_stream(&mut self, mut stream: Stream) {
-        for other in self
-            .streams
-            .iter()
-            .filter(|other| other.node == stream.node && other.start <= stream.start)
-        {
+        for other in &self.streams {
+            if other.node != stream.node || other.start > stream.start {
+                continue;
+            }
             let rest = stream
                 .partitions
                 .iter()
                 .filter(|partition| other.partitions.binary_search(partition).is_err());
             stream.partitions = rest.copied().collect();
         }
+
         if !stream.partitions.is_empty() {
             self.streams.push(stream);
         }
@@ -483,6 +502,7 @@ impl ActiveListing {
                 of_any_home.push(partition);
             }
         }
+
         let mut streams = Vec::new();
         for (n, partitions) in [(least, of_first_homes), (now, of_any_home)] {
             let plan = plan(&partitions, cx.me(), |partition| {
@@ -491,9 +511,9 @@ impl ActiveListing {
                     .filter(move |home| Some(self.lag(*home)) == least_lag)
             });
             let plan = plan.map_err(|UncoveredPartition(partition)| ListingError::Uncovered { partition })?;
-            streams.extend(plan.into_iter().map(|one| Stream {
-                node: one.node,
-                partitions: one.partitions.into(),
+            streams.extend(plan.into_iter().map(|assignment| Stream {
+                node: assignment.node,
+                partitions: assignment.partitions.into(),
                 n,
                 source: Source {
                     entries: VecDeque::new(),
@@ -508,20 +528,15 @@ impl ActiveListing {
     }
 
     fn available_homes(&self, cx: &Cx, partition: Partition, n: u8) -> impl Iterator<Item = NodeId> {
-        cx.env
-            .cluster
-            .ring
-            .read_homes(partition, n)
-            .iter()
-            .copied()
-            .filter(move |&home| {
-                let is_unavailable = if home == cx.me() {
-                    cx.env.recovering.contains(&partition)
-                } else {
-                    cx.env.is_unavailable(home)
-                };
-                !is_unavailable && !self.failed_homes.contains_key(&(partition, home))
-            })
+        let homes = cx.env.cluster.ring.read_homes(partition, n);
+        homes.iter().copied().filter(move |&home| {
+            let is_unavailable = if home == cx.me() {
+                cx.env.recovering.contains(&partition)
+            } else {
+                cx.env.is_unavailable(home)
+            };
+            !is_unavailable && !self.failed_homes.contains_key(&(partition, home))
+        })
     }
 
     fn least_lag(&self, cx: &Cx, partition: Partition, n: u8) -> Option<Duration> {
@@ -561,6 +576,7 @@ impl HomeCounts {
                 now,
             }
         };
+
         match query {
             Query::Keys { bucket, .. } | Query::Index { bucket, .. } => of_bucket(bucket),
             Query::Buckets { bucket_type } => {
@@ -577,7 +593,7 @@ impl HomeCounts {
                 let with_props = cluster
                     .props
                     .keys()
-                    .filter(|one| one.bucket_type == bucket_type[..]);
+                    .filter(|bucket| bucket.bucket_type == bucket_type[..]);
                 let least = with_props
                     .chain([&without_props])
                     .map(|bucket| of_bucket(bucket).least)
@@ -608,6 +624,7 @@ impl Stream {
         if self.pending.is_some() || !self.source.needs_page() {
             return;
         }
+
         let query = query.clone();
         let partitions = Arc::clone(&self.partitions);
         let n = self.n;
@@ -615,6 +632,7 @@ impl Stream {
         let op = cx.next_op();
         let sent_at = cx.time();
         let timer_at = sent_at + cx.env.config.replica_timeout;
+
         let awaits_clocks = self.node == cx.me() && cx.env.awaits_clocks(cx.now);
         let attempt = if awaits_clocks {
             Attempt::Paused
@@ -628,6 +646,7 @@ impl Stream {
             timer_at,
             attempt,
         });
+
         if awaits_clocks {
             cx.arm(timer_at, Timer::ListingPage(op));
         } else if self.node == cx.me() {
@@ -646,62 +665,20 @@ impl Stream {
     }
 }
 
-impl LocalScan {
-    /// Starts a scan for the coordinator `from`. `is_serving` is `false` if this node is not ready yet.
-    pub fn on_ask(cx: &mut Cx, from: NodeId, op: OpId, n: u8, scan: Box<Scan>, is_serving: bool) {
-        let local = Self {
-            from,
-            op,
+impl PendingScan {
+    /// Asks `node` for the page again, with a longer timeout.
+    fn retry(&mut self, cx: &mut Cx, node: NodeId, n: u8) {
+        cx.record_missed_reply(node, self.sent_at);
+        self.attempt = Attempt::Second;
+        self.timer_at = cx.time() + cx.env.config.replica_timeout * SECOND_TIMEOUT_FACTOR;
+        cx.arm(self.timer_at, Timer::ListingPage(self.op));
+
+        let ask = ListingMessage::Ask {
+            op: self.op,
             n,
-            partitions: Arc::clone(&scan.partitions),
+            scan: self.scan.clone(),
         };
-        if !is_serving || !cx.storage_has_room() {
-            return local.reply(cx, Err(Refusal::Overloaded));
-        }
-        match local.check_partitions(cx) {
-            Ok(()) => local.start(cx, scan),
-            Err(refusal) => local.reply(cx, Err(refusal)),
-        }
-    }
-
-    fn start(self, cx: &mut Cx, mut scan: Box<Scan>) {
-        if !cx.has(Flaw::ListingsFindHiddenVersions) {
-            scan.one_value =
-                OneValueBuckets::of(&scan.query, &cx.env.cluster, &cx.env.config.effective_props());
-        }
-        if !cx.has(Flaw::ListingsIgnoreExpiry) {
-            scan.now = cx.cluster_time().for_reads;
-        }
-        cx.storage(StorageOp::Scan { scan }, Waiter::Listing(self));
-    }
-
-    fn reply(&self, cx: &mut Cx, result: Result<EntryPage, Refusal>) {
-        cx.send(
-            self.from,
-            Message::Coverage(ListingMessage::Answer { op: self.op, result }),
-        );
-    }
-
-    fn check_partitions(&self, cx: &Cx) -> Result<(), Refusal> {
-        let ring = &cx.env.cluster.ring;
-        let me = cx.me();
-        let n = self.n;
-        let is_here = |partition: &Partition| {
-            partition.0 < ring.partitions()
-                && ring.is_home_of(me, *partition, n)
-                && !cx.env.recovering.contains(partition)
-        };
-        let missing: Vec<Partition> = self
-            .partitions
-            .iter()
-            .copied()
-            .filter(|partition| !is_here(partition))
-            .collect();
-        if missing.is_empty() {
-            Ok(())
-        } else {
-            Err(Refusal::NotHere(missing))
-        }
+        cx.send(node, Message::Coverage(ask));
     }
 }
 

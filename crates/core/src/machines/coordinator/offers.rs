@@ -17,12 +17,27 @@ use crate::model::time::Instant;
 
 #[derive(Debug, Default)]
 pub(crate) struct Offers {
-    /// The waiting puts, each with the time at which it is dropped.
-    by_ticket: BTreeMap<OpId, (Caller, PutRequest, Instant)>,
+    by_ticket: BTreeMap<OpId, Offer>,
     value_bytes: u64,
     /// The identities of the latest puts that were allowed to proceed. They depend on the values, so no
     /// message may contain them, or a recording with redacted values could not be replayed.
-    executed: BTreeMap<OpId, (Caller, RequestId, Needs)>,
+    executed: BTreeMap<OpId, ExecutedOffer>,
+}
+
+/// A put that waits for permission to proceed.
+#[derive(Debug)]
+struct Offer {
+    caller: Caller,
+    put: PutRequest,
+    /// When the offer is dropped.
+    until: Instant,
+}
+
+#[derive(Debug)]
+struct ExecutedOffer {
+    caller: Caller,
+    identity: RequestId,
+    needs: Needs,
 }
 
 impl Offers {
@@ -40,26 +55,33 @@ impl Offers {
         let ticket = cx.next_op();
         let until = put.expires_at.min(cx.time() + cx.env.config.request_timeout);
         cx.arm(until, Timer::Offer(ticket));
+
         self.value_bytes += put.write.value.value_bytes();
-        self.by_ticket
-            .insert(ticket, (Caller::Peer { node: from, op }, put, until));
+        let caller = Caller::Peer { node: from, op };
+        self.by_ticket.insert(ticket, Offer { caller, put, until });
         cx.send(from, Message::Forward(ForwardMessage::Ready { op, ticket }));
     }
 
     /// Consumes a ticket of `caller`, and returns its put.
     pub fn take(&mut self, cx: &mut Cx, caller: Caller, ticket: OpId) -> Option<PutRequest> {
-        self.by_ticket
-            .get(&ticket)
-            .filter(|(owner, ..)| *owner == caller)?;
+        if self.by_ticket.get(&ticket)?.caller != caller {
+            return None;
+        }
         self.remove(cx, ticket)
     }
 
     /// Like [`Self::take`], but remembers that the put was allowed to proceed.
     pub fn redeem(&mut self, cx: &mut Cx, caller: Caller, ticket: OpId) -> Option<PutRequest> {
         let put = self.take(cx, caller, ticket)?;
-        self.executed
-            .insert(ticket, (caller, put.write.identity(), put.needs));
-        if self.executed.len() > super::recent_puts::PUTS_MIN.min(cx.env.config.request_memory_max as usize) {
+        let executed = ExecutedOffer {
+            caller,
+            identity: put.write.identity(),
+            needs: put.needs,
+        };
+        self.executed.insert(ticket, executed);
+
+        let executed_max = super::recent_puts::PUTS_MIN.min(cx.env.config.request_memory_max as usize);
+        if self.executed.len() > executed_max {
             self.executed.pop_first();
         }
         Some(put)
@@ -67,12 +89,12 @@ impl Offers {
 
     /// Returns the identity and the quorums of the put for which `caller` has redeemed `ticket`.
     pub fn executed(&self, caller: Caller, ticket: OpId) -> Option<(RequestId, Needs)> {
-        let &(owner, identity, needs) = self.executed.get(&ticket)?;
-        (owner == caller).then_some((identity, needs))
+        let offer = self.executed.get(&ticket)?;
+        (offer.caller == caller).then_some((offer.identity, offer.needs))
     }
 
     pub fn remove(&mut self, cx: &mut Cx, ticket: OpId) -> Option<PutRequest> {
-        let (_, put, until) = self.by_ticket.remove(&ticket)?;
+        let Offer { put, until, .. } = self.by_ticket.remove(&ticket)?;
         cx.disarm(until, Timer::Offer(ticket));
         self.value_bytes -= put.write.value.value_bytes();
         Some(put)
@@ -83,7 +105,7 @@ impl Offers {
     }
 
     pub fn check_invariants(&self, node: &Inspection) {
-        for (ticket, (.., until)) in ends(&self.by_ticket) {
+        for (ticket, Offer { until, .. }) in ends(&self.by_ticket) {
             assert!(
                 node.has_timer(*until, Timer::Offer(*ticket)),
                 "an offer has no timer"
@@ -93,11 +115,12 @@ impl Offers {
                 "an executed offer can be executed again"
             );
         }
+
         if self.by_ticket.len() <= SCAN_ENTRIES_MAX {
             let bytes: u64 = self
                 .by_ticket
                 .values()
-                .map(|(_, put, _)| put.write.value.value_bytes())
+                .map(|offer| offer.put.write.value.value_bytes())
                 .sum();
             assert_eq!(self.value_bytes, bytes, "the total size of the offers is wrong");
         }

@@ -42,6 +42,7 @@ use alloc::vec;
 pub(crate) use self::request::PutRequest;
 use self::retries::Retry;
 use self::running::{NewState, Put, WaitingCaller};
+use self::slots::PendingWrite;
 #[cfg(doc)]
 use self::slots::Slots;
 use super::recent_puts::Retention;
@@ -82,19 +83,24 @@ impl Puts {
             Retry::Handled => return,
         };
         request.may_be_applied |= earlier_dot.is_some();
+
         if cx.time() > request.offered_until.unwrap_or(request.expires_at) {
             // This node was paused, or its read was slow. Meanwhile the client may have retried the write
             // elsewhere, and overwritten it.
-            return request.refuse(cx, caller, request.timeout());
+            request.refuse(cx, caller, request.timeout());
+            return;
         }
         if let Some(error) = request.unreachable_quorum(cx) {
-            return request.refuse(cx, caller, error);
+            request.refuse(cx, caller, error);
+            return;
         }
+
         cx.env.retry_budget.on_request();
         // With W = 1, this disk may get the only copy. Note that, because if the disk proves to be an old
         // snapshot, the node must send such writes to its peers before it discards the disk.
         cx.startup
             .record_write_quorum(cx.env.boot.number, request.needs.total);
+
         let op = cx.next_request(Requester::Puts);
         let (mut put, hint_home) = Put::new(cx, request, identity, vec![waiting], earlier_dot, &[]);
         let update = put.request.update(cx, earlier_dot, hint_home, put.policy);
@@ -115,15 +121,18 @@ impl Puts {
         let Some(put) = self.running.get_mut(&op).filter(|put| put.new_state.is_none()) else {
             return;
         };
+
         let state = NewState {
             siblings: change.siblings.clone(),
             dot: change.dot,
         };
         put.new_state = Some(state.clone());
         put.report_large_siblings(cx);
-        if !self.restart_if_outdated(cx, op)
-            && let Some(put) = self.running.get_mut(&op)
-        {
+
+        if self.restart_if_outdated(cx, op) {
+            return;
+        }
+        if let Some(put) = self.running.get_mut(&op) {
             put.send_state(cx, op, state);
         }
     }
@@ -135,8 +144,10 @@ impl Puts {
             return;
         };
         assert!(put.new_state.is_some(), "a write is durable before it is applied");
+
         // The latency of client requests sets the throttle on background work.
         cx.foreground_access(me, put.started_at);
+
         if put.slots.was_asked(me) {
             put.count_copy(me, me);
         }
@@ -150,10 +161,12 @@ impl Puts {
         let Some(put) = self.running.get_mut(&op).filter(|put| put.slots.was_asked(from)) else {
             return;
         };
+
         match result {
             Err(ReplicaError::Overloaded) => cx.foreground_failure(put.sent_at),
             _ => cx.foreground_access(from, put.sent_at),
         }
+
         match result {
             Ok(()) => {
                 put.count_copy(me, from);
@@ -163,10 +176,8 @@ impl Puts {
             // writes with a lower one, which could restore a deleted value. Resend with the new number,
             // unless this node has refused it because its own disk may be a stale copy (an old snapshot).
             Err(ReplicaError::Fenced(fence)) => {
-                if let Some(hint_home) = put
-                    .slots
-                    .pending_write(from)
-                    .filter(|_| cx.env.cluster.fence >= fence)
+                if let Some(PendingWrite { hint_home }) = put.slots.pending_write(from)
+                    && cx.env.cluster.fence >= fence
                 {
                     put.send(cx, op, from, hint_home);
                 }
@@ -179,6 +190,7 @@ impl Puts {
                 put.replace_node(cx, op, from);
             }
         }
+
         self.advance(cx, op);
     }
 
@@ -193,16 +205,22 @@ impl Puts {
         let Some(put) = self.running.get_mut(&op) else {
             return;
         };
+
         if put.is_met() && !put.callers.is_empty() {
             if put.adopt_higher_n(cx) {
                 self.restart(cx, op, &[]);
                 return;
             }
+
             // A write that only this node has waits until the note made in `start` is on disk.
             let is_only_copy = put.tally.by() == [cx.me()];
-            if (is_only_copy && cx.startup.holds_back_unreplicated_writes()) || put.awaits_homes(cx, op) {
+            if is_only_copy && cx.startup.holds_back_unreplicated_writes() {
                 return;
             }
+            if put.awaits_homes(cx, op) {
+                return;
+            }
+
             let NewState { siblings, dot } = put.new_state.clone().unwrap_or_default();
             // The response has the state that this write produced, because its client has not seen later
             // writes.
@@ -213,6 +231,7 @@ impl Puts {
                     key: put.request.key.clone(),
                 });
             }
+
             put.acknowledge(cx, &answer);
             if !put.callers.is_empty() {
                 // A retry is waiting for a stronger quorum.
@@ -225,6 +244,7 @@ impl Puts {
                     .record_success(put.identity, &put.request.key, dot, answer, Retention::of(cx));
             }
         }
+
         if put.new_state.is_none() {
             return;
         }
@@ -234,6 +254,7 @@ impl Puts {
         if !put.slots.are_settled() {
             return;
         }
+
         if !put.callers.is_empty() && put.slots.have_all_replied() && !put.awaits_vote(cx) {
             put.report_unmet_quorum(cx);
         }
@@ -253,6 +274,7 @@ impl Puts {
             return;
         };
         assert!(put.callers.is_empty(), "a put ends without a response");
+
         cx.env.peer_requests.end(op);
         cx.disarm(put.timer_at, Timer::Put(op));
         self.memory

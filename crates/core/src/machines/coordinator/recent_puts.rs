@@ -126,9 +126,14 @@ impl<T> RecentPuts<T> {
             .index
             .range(wanted..)
             .take_while(|entry| *entry >> 32 == wanted >> 32);
-        candidates.map(|entry| (*entry as u32).wrapping_sub(self.first) as usize).find(
-            |position| matches!(&self.slots[*position], Some((id, hash, _)) if *id == request && *hash == key),
-        )
+
+        // Fingerprints can collide, so only the slot itself identifies the put.
+        candidates
+            .map(|entry| (*entry as u32).wrapping_sub(self.first) as usize)
+            .find(|position| {
+                let slot = self.slots[*position].as_ref();
+                slot.is_some_and(|(id, hash, _)| *id == request && *hash == key)
+            })
     }
 
     fn index_entry(&self, request: RequestId, key: u128, position: usize) -> u64 {

@@ -16,17 +16,17 @@ pub(crate) struct RemotePuts(RecentPuts<Dot>);
 impl RemotePuts {
     /// Records the requests that created the `siblings` of `key`, which another node has sent.
     pub fn record(&mut self, key: &Key, siblings: &Siblings, retention: Retention) {
-        for version in siblings
-            .versions()
-            .iter()
-            .filter(|version| !version.has_expired())
-        {
+        for version in siblings.versions() {
+            if version.has_expired() {
+                continue;
+            }
             let identity = identity(version.request, Some(&version.value));
             match self.0.get_mut(identity, key) {
                 Some(dot) => *dot = version.dot,
                 None => self.0.push(retention.now, identity, key, version.dot),
             }
         }
+
         while self.0.exceeds(retention) {
             self.0.pop();
         }

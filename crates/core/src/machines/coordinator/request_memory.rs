@@ -9,7 +9,7 @@ use crate::io::boundary::Answer;
 use crate::io::quorum::Needs;
 use crate::model::id::{OpId, RequestId};
 use crate::model::key::Key;
-use crate::model::version::{Dot, Value, Version};
+use crate::model::version::{Dot, Value};
 
 /// The maximum total size of the remembered responses. Beyond it, older puts keep only their dots, so a retry
 /// has to wait for W nodes again.
@@ -25,12 +25,19 @@ pub(crate) enum RequestStatus {
     Running(OpId),
     /// Too few nodes stored the write in time. A retry sends the version again, under the same dot.
     Tried(Dot),
-    /// The put succeeded. `answer` is its response, and the quorum that it met. If that has been dropped, or
-    /// a retry needs a stronger quorum, the version is sent again.
+    /// The put succeeded. If its `answer` has been dropped, or a retry needs a stronger quorum, the version
+    /// is sent again.
     Done {
         dot: Dot,
-        answer: Option<Box<(Answer, Needs)>>,
+        answer: Option<Box<KeptAnswer>>,
     },
+}
+
+/// The response to a put, and the quorum that it met.
+#[derive(Clone, Debug)]
+pub(crate) struct KeptAnswer {
+    pub answer: Answer,
+    pub met: Needs,
 }
 
 /// All running puts, and the recently finished ones that created a version.
@@ -67,8 +74,9 @@ impl RequestMemory {
         let is_kept = bytes_of(&answer).is_some_and(|bytes| bytes <= ANSWERS_BYTES_MAX);
         let status = RequestStatus::Done {
             dot,
-            answer: is_kept.then(|| Box::new((answer, met))),
+            answer: is_kept.then(|| Box::new(KeptAnswer { answer, met })),
         };
+
         if self.running.remove(&(request, key.clone())).is_none() {
             self.forget_ended(request, key);
         }
@@ -95,26 +103,33 @@ impl RequestMemory {
     }
 
     fn forget_ended(&mut self, request: RequestId, key: &Key) {
-        self.answers_bytes -= self
-            .ended
-            .take(request, key)
-            .map_or(0, |status| status.answer_bytes());
+        if let Some(status) = self.ended.take(request, key) {
+            self.answers_bytes -= status.answer_bytes();
+        }
     }
 
     fn insert_ended(&mut self, request: RequestId, key: &Key, status: RequestStatus, retention: Retention) {
         self.answers_bytes += status.answer_bytes();
         self.ended.push(retention.now, request, key, status);
+
         while self.ended.exceeds(retention) {
-            self.answers_bytes -= self.ended.pop().map_or(0, |status| status.answer_bytes());
+            if let Some(evicted) = self.ended.pop() {
+                self.answers_bytes -= evicted.answer_bytes();
+            }
             self.without_answer = self.without_answer.saturating_sub(1);
         }
+        self.drop_old_answers();
+    }
+
+    /// Drops the oldest responses, until at most [`PUTS_MIN`] remain and they fit into [`ANSWERS_BYTES_MAX`].
+    fn drop_old_answers(&mut self) {
         while self.without_answer + PUTS_MIN < self.ended.len()
             || (self.answers_bytes > ANSWERS_BYTES_MAX && self.without_answer < self.ended.len())
         {
             if let Some(RequestStatus::Done { answer, .. }) = self.ended.at_mut(self.without_answer)
-                && let Some(answer) = answer.take()
+                && let Some(kept) = answer.take()
             {
-                self.answers_bytes -= bytes_of(&answer.0).unwrap_or(0);
+                self.answers_bytes -= bytes_of(&kept.answer).unwrap_or(0);
             }
             self.without_answer += 1;
         }
@@ -138,11 +153,10 @@ impl RequestMemory {
 impl RequestStatus {
     fn answer_bytes(&self) -> u64 {
         match self {
-            Self::Running(_) | Self::Tried(_) => 0,
-            Self::Done { answer, .. } => answer
-                .as_deref()
-                .and_then(|(answer, _)| bytes_of(answer))
-                .unwrap_or(0),
+            Self::Done {
+                answer: Some(kept), ..
+            } => bytes_of(&kept.answer).unwrap_or(0),
+            Self::Done { answer: None, .. } | Self::Running(_) | Self::Tried(_) => 0,
         }
     }
 }
@@ -150,23 +164,21 @@ impl RequestStatus {
 /// Returns the approximate size of `answer` in memory, or `None` if it contains a data type. The content of a
 /// data type says little about its size in memory, and every operation creates another copy.
 fn bytes_of(answer: &Answer) -> Option<u64> {
-    let dots = |version: &Version| version.past.entries().len() as u64;
-    let bytes = |version: &Version| match &version.value {
-        Value::Data(data) => Some(data.len() as u64),
-        Value::Tombstone => Some(0),
-        Value::DataType(_) => None,
-    };
     let seen = answer
         .seen
         .as_ref()
         .map_or(0, |seen| seen.0.entries().len() as u64);
-    answer
-        .siblings
-        .versions()
-        .iter()
-        .try_fold(DOT_BYTES * seen, |sum, version| {
-            Some(sum + bytes(version)? + VERSION_BYTES + DOT_BYTES * dots(version))
-        })
+
+    let mut bytes = DOT_BYTES * seen;
+    for version in answer.siblings.versions() {
+        let value_bytes = match &version.value {
+            Value::Data(data) => data.len() as u64,
+            Value::Tombstone => 0,
+            Value::DataType(_) => return None,
+        };
+        bytes += value_bytes + VERSION_BYTES + DOT_BYTES * version.past.entries().len() as u64;
+    }
+    Some(bytes)
 }
 
 #[cfg(test)]
@@ -175,7 +187,7 @@ mod tests {
     use crate::model::datatype::{DataType, Kind};
     use crate::model::id::{NodeId, StoreId};
     use crate::model::time::{Instant, WallTime};
-    use crate::model::version::{Actor, Expiry, Policy, Siblings, VersionVector};
+    use crate::model::version::{Actor, Expiry, Policy, Siblings, Version, VersionVector};
     use alloc::sync::Arc;
     use alloc::vec;
 

@@ -21,6 +21,7 @@ pub(super) fn candidates(cx: &mut Cx, put: &PutRequest) -> Vec<NodeId> {
         cx.watch(*home, Duration::ZERO);
     }
     cx.sort_by_speed(homes);
+
     // If the homes and as many fallbacks do not accept the put, this node may be cut off from most others.
     let own_turn =
         turn_of_stand_in(cx, put, homes).unwrap_or(list.nodes().len().min(2 * usize::from(put.needs.n)));
@@ -31,6 +32,7 @@ pub(super) fn candidates(cx: &mut Cx, put: &PutRequest) -> Vec<NodeId> {
     if !candidates.contains(&me) && !cx.has(Flaw::FallbacksEndWithList) {
         candidates.push(me);
     }
+
     candidates.reverse();
     candidates.sort_by_key(|&node| node == me || !cx.env.is_unavailable(node));
     candidates

@@ -73,11 +73,13 @@ impl Gets {
             self.on_late_reply(cx, from);
         }
         let get = self.running.get_mut(&op)?;
+
         let now = cx.time();
         if let Some(sent_at) = get.pending_since(from) {
             cx.foreground_access(from, sent_at);
             cx.env.read_planner.add_latency(from, Some(now.since(sent_at)));
         }
+
         let read = get
             .reads
             .iter_mut()
@@ -86,6 +88,7 @@ impl Gets {
             // A duplicate reply to the earlier request for a digest.
             return None;
         }
+
         cx.env.read_planner.end_read(now, op, from, ReadOutcome::Answered);
         read.digest = Some(digest);
         get.digests.state_wait = get.digests.state_wait.max(2 * cx.time().since(read.sent_at));
@@ -109,15 +112,24 @@ impl Get {
         {
             return;
         }
+
         for index in 0..self.reads.len() {
             let node = self.reads[index].node;
             let digest = self.reads[index].digest;
             if self.reads[index].reply.is_none()
-                && let Some(state) = digest.and_then(|digest| self.state_with(digest))
+                && let Some(digest) = digest
+                && let Some(state) = self.state_with(digest)
             {
                 self.add_reply(cx, node, Ok(state));
             }
         }
+
+        self.request_missing_states(cx, op);
+    }
+
+    /// Requests the state of each digest for which none is expected, and arms the timer for the first state
+    /// that would be late.
+    fn request_missing_states(&mut self, cx: &mut Cx, op: OpId) {
         let now = cx.time();
         let state_wait = self.digests.state_wait;
         let expected: Vec<ExpectedReply> = self
@@ -131,6 +143,7 @@ impl Get {
         {
             return;
         }
+
         for index in states_to_request(&expected) {
             let read = &mut self.reads[index];
             read.sent_at = now;
@@ -145,15 +158,11 @@ impl Get {
                 }),
             );
         }
+
         let is_expected =
             |read: &&ReplicaRead| matches!(read.expected(now, state_wait), ExpectedReply::State(_));
-        if let Some(first) = self
-            .reads
-            .iter()
-            .filter(is_expected)
-            .map(|read| read.sent_at)
-            .min()
-        {
+        let awaited = self.reads.iter().filter(is_expected);
+        if let Some(first) = awaited.map(|read| read.sent_at).min() {
             cx.rearm(
                 &mut self.digests.timer_at,
                 first + state_wait,
@@ -195,8 +204,10 @@ enum ExpectedReply {
 impl ReplicaRead {
     /// Returns what the get can expect from this node, if a state counts as late after `state_wait`.
     fn expected(&self, now: Instant, state_wait: Duration) -> ExpectedReply {
+        if self.reply.is_some() {
+            return ExpectedReply::Other;
+        }
         match self.digest {
-            _ if self.reply.is_some() => ExpectedReply::Other,
             digest if self.needs_state && now.since(self.sent_at) < state_wait => {
                 ExpectedReply::State(digest)
             }

@@ -25,6 +25,7 @@ impl Hedging {
         if cx.env.config.read_policy == ReadPolicy::AllAtOnce {
             return Self::default();
         }
+
         let mut delayed = read_plans::plan(cx, op, homes, needs);
         delayed.retain(|read| !read.after.is_zero());
         Self {
@@ -60,26 +61,33 @@ impl Get {
     /// Sends the delayed reads that are due, and as many others as the quorum needs. Sends none after the
     /// response.
     pub(super) fn send_delayed_reads(&mut self, cx: &mut Cx, op: OpId) {
-        let Needs { total, homes, .. } = self.tally.needs();
         while self.caller.is_some()
             && let Some(&PlannedRead { home, after }) = self.hedging.delayed.first()
         {
-            let may_vote = |read: &&ReplicaRead| {
-                read.role == Role::Home && (self.tally.by().contains(&read.node) || read.may_reply(cx))
-            };
             let due_at = self.timing.started_at + after;
-            if cx.time() < due_at && self.reads.iter().filter(may_vote).count() >= total.max(homes).into() {
+            if cx.time() < due_at && self.has_asked_enough_homes(cx) {
                 if self.hedging.timer_at != Some(due_at) {
                     cx.rearm(&mut self.hedging.timer_at, due_at, Timer::Hedge(op));
                 }
                 return;
             }
+
             self.hedging.delayed.remove(0);
             // The node that was asked for the full state may be the slow one.
             self.digests.source = Some(home);
             self.read_from_home(cx, op, home);
         }
+
         self.hedging.disarm(cx, op);
+    }
+
+    /// Returns whether the homes that have voted, or may still reply, would meet the quorum.
+    fn has_asked_enough_homes(&self, cx: &Cx) -> bool {
+        let Needs { total, homes, .. } = self.tally.needs();
+        let may_vote = |read: &&ReplicaRead| {
+            read.role == Role::Home && (self.tally.by().contains(&read.node) || read.may_reply(cx))
+        };
+        self.reads.iter().filter(may_vote).count() >= total.max(homes).into()
     }
 
     pub(super) fn send_all_delayed_reads(&mut self, cx: &mut Cx, op: OpId) {

@@ -66,6 +66,7 @@ impl Get {
                 .iter()
                 .filter(|read| read.state().is_some() && self.tally.by().contains(&read.node))
         };
+
         if !self.not_found.notfound_ok {
             assert!(
                 voters().all(|read| !read.is_not_found()),
@@ -80,6 +81,7 @@ impl Get {
                 return;
             }
         }
+
         let homes = voters().filter(|read| read.role == Role::Home).count();
         assert!(
             voters().count() >= needs.total.into(),
@@ -89,6 +91,7 @@ impl Get {
             homes >= needs.homes_min().into(),
             "a get succeeds with too few homes"
         );
+
         if voters().any(|read| read.role == Role::Fallback && read.is_not_found()) {
             assert!(
                 cx.env.config.fallbacks_fill_reads,
@@ -110,6 +113,7 @@ impl Get {
             node.routes_replies(op, Requester::Gets),
             "replies do not reach a get"
         );
+
         if let Some(at) = self.hedging.timer_at {
             assert!(
                 node.has_timer(at, Timer::Hedge(op)),
@@ -122,6 +126,7 @@ impl Get {
                 "a request for a state has no timer"
             );
         }
+
         if self.caller.is_none() {
             assert!(
                 self.reads.iter().any(|read| read.reply.is_none()),
@@ -134,6 +139,7 @@ impl Get {
                 "a get reads from one node twice"
             );
         }
+
         if !node.has(Flaw::ErrorsAreVotes) {
             for voter in self.tally.by() {
                 let reply = self

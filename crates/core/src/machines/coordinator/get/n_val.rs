@@ -63,11 +63,15 @@ fn home_counts(cx: &Cx, key: &Key, n: u8) -> Option<RangeInclusive<u8>> {
     if cluster.props.is_empty() && cluster.types.is_empty() {
         return None;
     }
+
     let of_bucket = cx.props_of_get(key).n;
     let (least, most) = cluster.home_counts_of_key(key, of_bucket).into_inner();
-    let counts = least..=if n < of_bucket { n } else { most };
-    let is_ignored = cx.has(Flaw::FirstHomesTakenForOnly);
-    (least < most && !is_ignored).then_some(counts)
+    if least >= most || cx.has(Flaw::FirstHomesTakenForOnly) {
+        return None;
+    }
+
+    let end = if n < of_bucket { n } else { most };
+    Some(least..=end)
 }
 
 impl Get {
@@ -93,6 +97,7 @@ impl Get {
         let Some(counts) = self.other_homes.counts.clone() else {
             return false;
         };
+
         // The quorum covers the current `n_val`, unless replies from the other homes helped to meet it.
         let n = self.tally.needs().n;
         let has_other_homes = usize::from(n) < self.other_homes.of_partition.len();

@@ -15,26 +15,30 @@ impl Gets {
         if !cx.has_backlog() || cx.storage_is_stalled() {
             return Ok(());
         }
-        let hold_time = cx.env.config.storage_wait_max.unwrap_or_default() / 8;
-        let rejects = |home: NodeId| {
-            if home == cx.me() {
-                !cx.admits_read(key)
-            } else {
-                self.rejected_at
-                    .get(&home)
-                    .is_some_and(|at| cx.time().since(*at) < hold_time)
-            }
-        };
+
         let rejections = cx
             .read_homes(key, needs.n)
             .iter()
-            .filter(|home| rejects(**home))
+            .filter(|home| self.is_rejecting(cx, key, **home))
             .count();
         if are_too_many(rejections, needs) {
             Err(cx.overloaded_error())
         } else {
             Ok(())
         }
+    }
+
+    /// Returns whether `home` is expected to reject a read of `key`. A peer is, for a short time after it has
+    /// rejected any read.
+    fn is_rejecting(&self, cx: &Cx, key: &Key, home: NodeId) -> bool {
+        if home == cx.me() {
+            return !cx.admits_read(key);
+        }
+
+        let hold_time = cx.env.config.storage_wait_max.unwrap_or_default() / 8;
+        self.rejected_at
+            .get(&home)
+            .is_some_and(|at| cx.time().since(*at) < hold_time)
     }
 }
 
@@ -49,6 +53,7 @@ impl Get {
         if self.tally.is_met() || !are_too_many(rejections, self.tally.needs()) || !cx.has_backlog() {
             return false;
         }
+
         // A single home may only be starting up. And if the local disk hangs, its backlog is no sign of load.
         let may_use_fallback = if cx.storage_is_stalled() {
             rejecting.filter(|read| read.node != cx.me()).count() <= 1

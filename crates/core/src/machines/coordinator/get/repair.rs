@@ -37,6 +37,7 @@ impl Get {
     pub(super) fn repair_homes(&mut self, cx: &mut Cx, op: OpId) {
         let versions = self.merged.versions().len();
         self.merged = core::mem::take(&mut self.merged).without_values_behind_tombstone(self.policy);
+
         let may_repair = cx.env.config.healing.read_repair && cx.storage_has_room_for_values();
         if self.merged.is_empty() || !may_repair {
             return;
@@ -44,6 +45,7 @@ impl Get {
         if cx.has(Flaw::RepairFromOwnCopyOnly) && !self.is_own_copy_current(cx) {
             return;
         }
+
         // If the repair itself changes the state, the partition's other homes need the change too.
         let has_changed = self.merged.versions().len() < versions;
         let is_outdated = |read: &&ReplicaRead| {
@@ -56,11 +58,16 @@ impl Get {
             .filter(is_outdated)
             .map(|read| read.node)
             .collect();
-        let Needs { total, n, .. } = self.tally.needs();
-        if outdated.is_empty() || (total < n && !cx.env.read_planner.repairs(cx.now.monotonic, op, &outdated))
-        {
+        if outdated.is_empty() {
             return;
         }
+
+        // The read policy may skip the repair, unless R is N.
+        let Needs { total, n, .. } = self.tally.needs();
+        if total < n && !cx.env.read_planner.repairs(cx.now.monotonic, op, &outdated) {
+            return;
+        }
+
         for node in outdated {
             // Repairs are optional, so a busy cluster rations them along with retries.
             if cx.try_spend_retry_budget() {
@@ -80,12 +87,14 @@ impl Get {
         if node == cx.me() && !cx.is_home(&self.key) {
             return;
         }
+
         let key = self.key.clone();
         let siblings = self.merged.clone();
         cx.event(Event::ReadRepair {
             key: key.clone(),
             node,
         });
+
         if node == cx.me() {
             let siblings = cx.received(siblings);
             let update = Update::Merge {

@@ -95,12 +95,14 @@ impl Get {
                 .read_planner
                 .add_latency(from, result.is_ok().then(|| now.since(sent_at)));
         }
+
         let outcome = if result.is_ok() {
             ReadOutcome::Answered
         } else {
             ReadOutcome::Failed
         };
         cx.env.read_planner.end_read(now, op, from, outcome);
+
         match (sent_at, result) {
             (Some(sent_at), Err(ReplicaError::Overloaded)) => cx.foreground_failure(sent_at),
             (Some(sent_at), _) => cx.foreground_access(from, sent_at),

@@ -35,13 +35,14 @@ impl ReplicaRead {
     /// Returns whether the node has ignored a ping: the failure detector's, or the one that this get sent
     /// after the replica timeout.
     pub(super) fn is_unreachable(&self, cx: &Cx) -> bool {
+        if self.node == cx.me() || cx.is_rejoining() {
+            return false;
+        }
+
         let age = cx.time().since(self.sent_at);
-        self.node != cx.me()
-            && !cx.is_rejoining()
-            && ((age >= 2 * cx.env.config.replica_timeout + cx.patience_with(self.node)
-                && cx.silence_of(self.node) >= age)
-                || cx.env.liveness.ignores_pings(self.node)
-                || cx.env.cluster.is_gone(self.node))
+        let ping_timeout = 2 * cx.env.config.replica_timeout + cx.patience_with(self.node);
+        let has_ignored_own_ping = age >= ping_timeout && cx.silence_of(self.node) >= age;
+        has_ignored_own_ping || cx.env.liveness.ignores_pings(self.node) || cx.env.cluster.is_gone(self.node)
     }
 
     fn is_empty_fallback(&self) -> bool {
@@ -56,6 +57,7 @@ impl Get {
         if !self.can_read_sloppily(cx) {
             return;
         }
+
         let is_slow = self.has_late_reply();
         let is_expected = |read: &ReplicaRead| match read.role {
             Role::Home => read.reply.is_none() && (is_slow || !read.is_unreachable(cx)),
@@ -91,13 +93,18 @@ impl Get {
     fn can_read_sloppily(&self, cx: &Cx) -> bool {
         let empty = self.reads.iter().filter(|read| read.is_empty_fallback()).count();
         empty > 0
-            && cx.env.config.fallbacks_fill_reads
-            && matches!(self.caller, Some(GetCaller::Client(_, SloppyReads::Allowed)))
-            && self.tally.needs().sloppy
-            && self.not_found.notfound_ok
+            && self.allows_sloppy_read(cx)
             && !self.tally.by().is_empty()
             && self.tally.is_met_with(u8::try_from(empty).unwrap_or(u8::MAX), 0)
             && !(self.merged.is_empty() && self.has_digest())
+    }
+
+    /// Returns whether the configuration, the caller and its options all allow a sloppy read.
+    fn allows_sloppy_read(&self, cx: &Cx) -> bool {
+        cx.env.config.fallbacks_fill_reads
+            && matches!(self.caller, Some(GetCaller::Client(_, SloppyReads::Allowed)))
+            && self.tally.needs().sloppy
+            && self.not_found.notfound_ok
     }
 
     fn count_empty_fallbacks(&mut self) {
@@ -120,25 +127,37 @@ impl Get {
         if self.reads.iter().any(|read| read.may_reply(cx)) {
             return None;
         }
-        let is_slow_home =
-            |read: &&ReplicaRead| read.role == Role::Home && read.reply.is_none() && !read.is_unreachable(cx);
-        let are_only_slow = self
-            .tally
-            .is_met_with(self.reads.iter().filter(is_slow_home).count() as u8, 0);
-        if are_only_slow && !self.fallbacks.is_empty() && !self.is_urgent(cx) && !cx.try_spend_retry_budget()
-        {
+
+        // Replacing homes that are merely slow is extra work, which a busy cluster rations.
+        let needs_budget =
+            self.slow_homes_would_suffice(cx) && !self.fallbacks.is_empty() && !self.is_urgent(cx);
+        if needs_budget && !cx.try_spend_retry_budget() {
             return None;
         }
+
         self.fallbacks.retain(|node| !cx.is_unreachable(*node));
-        if self.can_read_sloppily(cx) || self.read_from_fallback(cx, op) {
-            None
-        } else {
-            self.final_result(cx)
+        if self.can_read_sloppily(cx) {
+            return None;
         }
+        let has_asked_fallback = self.read_from_fallback(cx, op);
+        if has_asked_fallback {
+            return None;
+        }
+
+        self.final_result(cx)
+    }
+
+    /// Returns whether the quorum would be met if all reachable homes replied.
+    fn slow_homes_would_suffice(&self, cx: &Cx) -> bool {
+        let is_slow_home =
+            |read: &&ReplicaRead| read.role == Role::Home && read.reply.is_none() && !read.is_unreachable(cx);
+        let slow_homes = self.reads.iter().filter(is_slow_home).count();
+        self.tally.is_met_with(slow_homes as u8, 0)
     }
 
     pub(super) fn result_at_timeout(&mut self, cx: &Cx) -> Result<Answer, ClientError> {
         self.try_sloppy_read(cx);
+
         if self.lacks_intact_homes(cx) && !self.must_settle(cx) {
             let got = self.intact_homes(cx) as u8;
             Err(ClientError::Timeout {
@@ -180,6 +199,7 @@ impl Get {
         if !self.not_found.notfound_ok && !has_key && self.homes_without_key() >= homes_needed {
             return Some(Ok(self.response()));
         }
+
         // An update can do without its read, so it does not wait for nodes that ignore pings.
         let is_impatient = self.is_read_before_update() && !cx.is_rejoining();
         let is_awaited = |read: &ReplicaRead| {

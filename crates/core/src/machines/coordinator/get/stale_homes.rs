@@ -14,16 +14,27 @@ impl Get {
         matches!(&self.caller, Some(GetCaller::Put(put)) if matches!(put.purpose, ReadPurpose::CatchUp { .. }))
     }
 
+    /// Returns whether the get may have missed a delete, and another reply can be expected in time.
+    pub(super) fn awaits_missed_delete(&self, cx: &Cx) -> bool {
+        let is_expected = |read: &ReplicaRead| read.may_reply(cx) && cx.replies_in_time(read.node);
+        self.may_miss_delete(cx) && self.reads.iter().any(is_expected)
+    }
+
     /// Returns whether the read before an update may have missed an acknowledged delete. In doubt, any
     /// homes can have missed one under a sloppy quorum, so it needs all of them and the first fallback.
-    pub(super) fn may_miss_delete(&self, cx: &Cx) -> bool {
-        self.is_read_before_update()
-            && !(self.majority_suffices(cx)
-                && self
-                    .reads
-                    .iter()
-                    .any(|read| read.node == cx.me() && read.state().is_some())
-                && 2 * self.intact_homes(cx) >= usize::from(cx.props_of_get(&self.key).n))
+    fn may_miss_delete(&self, cx: &Cx) -> bool {
+        if !self.is_read_before_update() {
+            return false;
+        }
+        if !self.majority_suffices(cx) {
+            return true;
+        }
+
+        let has_own_copy = self
+            .reads
+            .iter()
+            .any(|read| read.node == cx.me() && read.state().is_some());
+        !has_own_copy || 2 * self.intact_homes(cx) < usize::from(cx.props_of_get(&self.key).n)
     }
 
     pub(super) fn majority_suffices(&self, cx: &Cx) -> bool {
@@ -37,6 +48,7 @@ impl Get {
             return false;
         }
         self.send_all_delayed_reads(cx, op);
+
         let is_slow = |read: &ReplicaRead| {
             read.may_reply_late(cx) && (self.has_late_reply() || !read.is_unreachable(cx))
         };

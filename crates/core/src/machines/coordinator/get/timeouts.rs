@@ -45,6 +45,7 @@ impl Gets {
         let get = self.running.get_mut(&op)?;
         get.follow_policy(cx);
         let timeouts = get.record_timeouts(cx, op);
+
         if get.caller.is_none() {
             self.wait_for_repair(cx, op);
             return None;
@@ -55,20 +56,14 @@ impl Gets {
             self.finish(cx, op);
             return checked;
         }
+
         // A get with a long timeout must not hold up a ring change, so it restarts on the new ring.
         let is_overdue = cx.time().since(get.timing.started_at) >= cx.env.config.request_timeout;
         if is_overdue && get.ring != cx.env.cluster.ring.version() {
-            let caller = get.caller.take()?;
-            let key = get.key.clone();
-            let expires_at = get.timing.expires_at;
-            let needs = GetNeeds {
-                needs: get.tally.needs(),
-                not_found: get.not_found,
-            };
-            self.finish(cx, op);
-            self.start(cx, caller, key, needs, expires_at);
+            self.restart(cx, op);
             return None;
         }
+
         get.send_delayed_reads(cx, op);
         get.resend_reads(cx, op);
         get.try_sloppy_read(cx);
@@ -77,9 +72,27 @@ impl Gets {
                 get.read_from_fallback(cx, op);
             }
         }
+
         get.timing.arm(cx, op);
         // The get may have been waiting only for the nodes that have just timed out.
         self.advance(cx, op)
+    }
+
+    /// Replaces the get with a new one for the same caller, which keeps its deadline.
+    fn restart(&mut self, cx: &mut Cx, op: OpId) {
+        let Some(get) = self.running.get_mut(&op) else {
+            return;
+        };
+        let Some(caller) = get.caller.take() else { return };
+        let key = get.key.clone();
+        let expires_at = get.timing.expires_at;
+        let needs = GetNeeds {
+            needs: get.tally.needs(),
+            not_found: get.not_found,
+        };
+
+        self.finish(cx, op);
+        self.start(cx, caller, key, needs, expires_at);
     }
 
     /// Keeps a get that has responded alive while more replies are likely. Otherwise a distant home, which
@@ -89,6 +102,7 @@ impl Gets {
         let Some(get) = self.running.get_mut(&op) else {
             return;
         };
+
         let expects_reply = get.reads.iter().any(|read| {
             let late_at = self.late_at.get(&read.node);
             let is_distant = late_at
@@ -137,10 +151,9 @@ impl Get {
     fn record_timeouts(&mut self, cx: &mut Cx, op: OpId) -> Vec<NodeId> {
         let now = cx.time();
         let me = cx.me();
-        let sent_before = cx
-            .time()
-            .0
-            .saturating_sub(cx.env.config.replica_timeout.as_nanos() as u64);
+        let timeout_ns = cx.env.config.replica_timeout.as_nanos() as u64;
+        let sent_before = now.0.saturating_sub(timeout_ns);
+
         let mut timeouts = Vec::new();
         for read in &mut self.reads {
             if read.is_pending() && !read.is_overdue && read.sent_at.0 <= sent_before && read.node != me {
@@ -172,23 +185,22 @@ impl Get {
             .since(connected_at)
             .min(cx.env.config.request_timeout);
         let is_due = now.since(self.timing.resent_at) >= pause;
+
         for read in &self.reads {
-            if !read.is_pending() || read.node == cx.me() || now.since(read.sent_at) < interval {
+            let is_overdue = read.is_pending() && now.since(read.sent_at) >= interval;
+            if !is_overdue || read.node == cx.me() || read.is_suspected(cx) {
                 continue;
             }
+
             let is_long_overdue = now.since(read.sent_at) >= 2 * interval;
             let heard_at = cx.env.liveness.last_heard(read.node);
-            if (heard_at <= read.sent_at || now.since(heard_at) > interval) && !read.is_suspected(cx) {
+            let is_silent = heard_at <= read.sent_at || now.since(heard_at) > interval;
+            if is_silent {
                 if is_long_overdue {
                     cx.record_missed_reply(read.node, now);
                 }
                 cx.send(read.node, Message::Liveness(LivenessMessage::Ping));
-            } else if is_long_overdue
-                && is_due
-                && heard_at > read.sent_at
-                && !read.is_suspected(cx)
-                && (self.is_urgent(cx) || cx.try_spend_retry_budget())
-            {
+            } else if is_long_overdue && is_due && (self.is_urgent(cx) || cx.try_spend_retry_budget()) {
                 cx.send(
                     read.node,
                     Message::Replica(ReplicaMessage::Read {
@@ -202,8 +214,8 @@ impl Get {
     }
 }
 
-/// Lets a get wait for a state that is [in transit](crate::env::transit).
 impl Gets {
+    /// Lets a get wait for a state that is [in transit](crate::env::transit).
     pub fn on_in_transit(&mut self, cx: &mut Cx, node: NodeId, op: OpId) {
         let Some(get) = self.running.get_mut(&op) else {
             return;
@@ -215,10 +227,12 @@ impl Gets {
         else {
             return;
         };
+
         read.sent_at = cx.time();
         read.is_overdue = false;
         // Another node would send the same state no faster.
         get.digests.state_wait = get.digests.state_wait.max(cx.env.config.replica_timeout);
+
         let caller = match &get.caller {
             Some(GetCaller::Client(call, _)) => Caller::Client(*call),
             Some(GetCaller::Put(waiting)) => waiting.caller,
@@ -227,6 +241,7 @@ impl Gets {
         let Some(mut at) = cx.grant_time_for_transit(caller, get.timing.started_at) else {
             return;
         };
+
         if let Some(GetCaller::Put(waiting)) = &mut get.caller {
             waiting.put.expires_at = waiting.put.expires_at.max(at);
             // Leave half of the time for the put.

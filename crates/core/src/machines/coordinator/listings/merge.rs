@@ -45,11 +45,12 @@ impl PartBuilder {
     /// entry of the listing so far. Entries up to `last` are duplicates, and are left out.
     pub fn take(&mut self, sources: &mut [&mut Source], last: &mut Option<Entry>, most: usize) {
         while !self.is_full(most) && !sources.iter().any(|source| source.needs_page()) {
-            let some = sources.iter_mut().filter(|source| !source.entries.is_empty());
-            let least = some.min_by(|a, b| a.entries.front().cmp(&b.entries.front()));
+            let non_empty = sources.iter_mut().filter(|source| !source.entries.is_empty());
+            let least = non_empty.min_by(|a, b| a.entries.front().cmp(&b.entries.front()));
             let Some(entry) = least.and_then(|source| source.entries.pop_front()) else {
                 return;
             };
+
             if last.as_ref().is_none_or(|last| *last < entry) {
                 self.bytes += entry.bytes();
                 *last = Some(entry.clone());

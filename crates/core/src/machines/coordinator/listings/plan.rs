@@ -30,6 +30,7 @@ pub(super) fn plan<Homes: IntoIterator<Item = NodeId>>(
     me: NodeId,
     homes: impl Fn(Partition) -> Homes,
 ) -> Result<Vec<Assignment>, UncoveredPartition> {
+    // The partitions of each node, as indexes into `wanted`.
     let mut held: BTreeMap<NodeId, Vec<usize>> = BTreeMap::new();
     for (index, partition) in wanted.iter().enumerate() {
         let mut homes = homes(*partition).into_iter().peekable();
@@ -40,10 +41,15 @@ pub(super) fn plan<Homes: IntoIterator<Item = NodeId>>(
             held.entry(home).or_default().push(index);
         }
     }
-    let mut left: BTreeMap<NodeId, usize> = held.iter().map(|(node, index)| (*node, index.len())).collect();
+
+    // How many partitions of each node are not covered yet.
+    let mut left: BTreeMap<NodeId, usize> = held
+        .iter()
+        .map(|(node, indexes)| (*node, indexes.len()))
+        .collect();
     let mut is_covered = alloc::vec![false; wanted.len()];
     let mut plan = Vec::new();
-    while let Some(node) = next(&left, me) {
+    while let Some(node) = best_node(&left, me) {
         let here = held.remove(&node).unwrap_or_default();
         let new: Vec<usize> = here.into_iter().filter(|index| !is_covered[*index]).collect();
         for index in &new {
@@ -52,6 +58,7 @@ pub(super) fn plan<Homes: IntoIterator<Item = NodeId>>(
                 left.entry(home).and_modify(|count| *count -= 1);
             }
         }
+
         left.remove(&node);
         plan.push(Assignment {
             node,
@@ -61,10 +68,11 @@ pub(super) fn plan<Homes: IntoIterator<Item = NodeId>>(
     Ok(plan)
 }
 
-fn next(left: &BTreeMap<NodeId, usize>, me: NodeId) -> Option<NodeId> {
+fn best_node(left: &BTreeMap<NodeId, usize>, me: NodeId) -> Option<NodeId> {
     let turn = |node: NodeId| node.0.wrapping_sub(me.0);
-    let some = left.iter().filter(|(_, count)| **count > 0);
-    some.max_by_key(|(node, count)| (**count, core::cmp::Reverse(turn(**node))))
+    left.iter()
+        .filter(|(_, count)| **count > 0)
+        .max_by_key(|(node, count)| (**count, core::cmp::Reverse(turn(**node))))
         .map(|(node, _)| *node)
 }
 

@@ -28,6 +28,7 @@ impl Put {
             let list = cx.placement(&self.request.key, self.request.needs.n).list;
             self.slots.set_fallbacks(cx.me(), &cx.by_last_message(&list));
         }
+
         for home in self.slots.homes_waiting_for(node) {
             let suspected = |node| cx.env.is_unavailable(node);
             let key = &self.request.key;
@@ -39,11 +40,10 @@ impl Put {
                 None if home != cx.me() && !needs_vote && !cx.may_store_hint(home, key) => {
                     self.slots.record_missing_hint(home);
                 }
-                None => cx.apply(
-                    key.clone(),
-                    self.local_hint(cx, home),
-                    Waiter::PutHint { op, home },
-                ),
+                None => {
+                    let update = self.local_hint(cx, home);
+                    cx.apply(key.clone(), update, Waiter::PutHint { op, home });
+                }
             }
         }
     }
@@ -91,6 +91,7 @@ impl Put {
         if !self.request.needs.sloppy || !self.tally.is_joint() {
             return;
         }
+
         for node in self.slots.pending_nodes(cx.me()) {
             if cx.env.is_unavailable(node) {
                 self.replace_node(cx, op, node);
@@ -134,8 +135,10 @@ impl Puts {
     pub fn on_record_missing(&mut self, cx: &mut Cx, op: OpId, home: NodeId) {
         let Some(put) = self.running.get(&op) else { return };
         let Some(NewState { siblings, .. }) = &put.new_state else {
-            return self.on_hint_failed(cx, op, home);
+            self.on_hint_failed(cx, op, home);
+            return;
         };
+
         let merge = Update::Merge {
             siblings: siblings.clone(),
             owed: Some(home),

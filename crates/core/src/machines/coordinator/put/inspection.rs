@@ -77,6 +77,7 @@ impl Puts {
         for (op, put) in ends(self.running.iter()) {
             put.check_invariants(node, *op);
         }
+
         let memory_max = node.env.config.request_memory_max;
         self.memory.check_invariants(memory_max, |op| self.contains(op));
         self.remote_puts.check_invariants(memory_max);
@@ -93,6 +94,7 @@ impl Put {
             node.routes_replies(op, Requester::Puts),
             "replies do not reach a put"
         );
+
         assert!(self.callers.len() <= CALLERS_MAX, "a put has too many callers");
         for waiting in ends(&self.callers) {
             assert!(
@@ -100,6 +102,7 @@ impl Put {
                 "the timer of a put is later than a caller's time limit"
             );
         }
+
         if self.new_state.is_none() {
             assert!(
                 self.tally.by().is_empty(),

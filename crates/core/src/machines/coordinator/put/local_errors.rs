@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::running::{NewState, Put, WaitingCaller};
+use super::running::{NewState, Put};
 use super::{PutRequest, Puts, answer_caller};
 use crate::env::cx::{Caller, Cx};
 use crate::env::pending_storage::Waiter;
@@ -24,17 +24,20 @@ impl Puts {
         let Some(put) = self.running.get_mut(&op) else {
             return Vec::new();
         };
+
         if put.new_state.is_some() {
             put.slots.record_refusal(me);
             put.replace_node(cx, op, me);
             self.advance(cx, op);
             return Vec::new();
         }
+
         // A retry without a number stays with the node that knows its dot, unless that node's disk hangs.
         if put.earlier_dot.is_some() && !put.local_write.is_stalled && put.request.write.attempt() == 0 {
             self.refuse(cx, op, &ClientError::StorageFailed);
             return Vec::new();
         }
+
         let returned = put.take_callers(|caller| matches!(caller, Caller::Client(_)));
         // A peer that forwarded the put tries the next node itself.
         for waiting in put.callers.drain(..) {
@@ -53,12 +56,14 @@ impl Puts {
         let Some(put) = self.running.get_mut(&op) else {
             return Vec::new();
         };
+
         let is_final =
             put.request.has_read || matches!(refusal, Refusal::TooDeep { .. } | Refusal::TooLarge { .. });
         if is_final {
             self.refuse(cx, op, &ClientError::Refused(refusal));
             return Vec::new();
         }
+
         put.request.has_read = true;
         let returned = put.take_callers(|_| true);
         self.finish(cx, op);
@@ -72,6 +77,7 @@ impl Puts {
             return;
         };
         let key = put.request.key.clone();
+
         if !put.request.has_expired_values && cx.storage_has_room() {
             let expire = Update::Expire {
                 now: cx.cluster_time().for_deletes(),
@@ -79,12 +85,15 @@ impl Puts {
             };
             cx.apply(key, expire, Waiter::Ignored);
             put.request.has_expired_values = true;
+
             let requests = put.take_callers(|_| true);
             self.finish(cx, op);
-            return requests
-                .into_iter()
-                .for_each(|(caller, request)| self.start(cx, caller, request));
+            for (caller, request) in requests {
+                self.start(cx, caller, request);
+            }
+            return;
         }
+
         cx.event(Event::SiblingRefused {
             key: key.clone(),
             bytes,
@@ -110,35 +119,29 @@ impl Put {
             self.new_state.is_none(),
             "a write that has its dot is coordinated again"
         );
+
         self.callers
             .extract_if(.., |waiting| is_selected(waiting.caller))
-            .map(
-                |WaitingCaller {
-                     caller,
-                     expires_at,
-                     offered_until,
-                     needs,
-                 }| {
-                    (
-                        caller,
-                        PutRequest {
-                            needs,
-                            expires_at,
-                            offered_until,
-                            ..self.request.clone()
-                        },
-                    )
-                },
-            )
+            .map(|waiting| {
+                let request = PutRequest {
+                    needs: waiting.needs,
+                    expires_at: waiting.expires_at,
+                    offered_until: waiting.offered_until,
+                    ..self.request.clone()
+                };
+                (waiting.caller, request)
+            })
             .collect()
     }
 
     pub fn report_large_siblings(&self, cx: &mut Cx) {
         /// The event is reported when the siblings exceed one of their limits divided by this number.
         const REPORT_DIVISOR: u8 = 4;
+
         let Some(NewState { siblings, .. }) = &self.new_state else {
             return;
         };
+
         if let Some(max) = cx.env.config.siblings_bytes_max
             && (siblings.outgrows(0, max / u64::from(REPORT_DIVISOR))
                 || siblings.outnumbers(0, SIBLINGS_MAX / usize::from(REPORT_DIVISOR)))

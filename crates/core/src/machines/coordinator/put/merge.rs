@@ -40,11 +40,13 @@ impl Puts {
         if !cx.storage_has_room_for_values() || !cx.env.pending_storage.updates.admits(cx.time(), Work::New) {
             return Err(cx.overloaded_error());
         }
+
         // If this disk may get the only copy, that must be on record in case it proves to be out of date.
         cx.startup
             .record_write_quorum(cx.env.boot.number, request.needs.total);
         cx.startup
             .record_import(cx.env.boot.number, &request.key, &siblings);
+
         let callers = vec![WaitingCaller::new(caller, &request)];
         self.replicate(cx, callers, request, NewState { siblings, dot: None }, &[]);
         Ok(())

@@ -1,6 +1,11 @@
 //! Holds back the response to a write that has met W, while a read of the homes could still miss it.
+//!
+//! Two quorums are certain to overlap only if they consist of homes. Suppose that the homes are A, B and C,
+//! and R = W = 2. A write on A and a fallback has met W, but a read from B and C does not find it. So the put
+//! waits a little for B or C, if one of them may still store the write.
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use super::Puts;
 use super::running::Put;
@@ -14,21 +19,19 @@ use crate::model::version::Policy;
 /// Returns whether `write` can remove counts, or elements of a grow-only type. An operation on a node that
 /// missed it would bring them back.
 pub(super) fn deletes_data_type(cx: &Cx, write: &Write, key: &Key, policy: Policy) -> bool {
+    if policy != Policy::KeepSiblings {
+        return false;
+    }
+
     match &write.value {
-        _ if policy != Policy::KeepSiblings => false,
-        // The counters of Riak 1.4 are in ordinary buckets.
         WriteContent::Value(_) => {
-            write
-                .context
-                .0
-                .actor_entries()
-                .iter()
-                .any(|dot| dot.actor.is_change_lane())
-                || cx
-                    .env
-                    .cluster
-                    .props_of_type(key.bucket_type())
-                    .is_some_and(|props| props.datatype.is_some())
+            // The counters of Riak 1.4 are in ordinary buckets.
+            let seen = write.context.0.actor_entries();
+            if seen.iter().any(|dot| dot.actor.is_change_lane()) {
+                return true;
+            }
+            let props = cx.env.cluster.props_of_type(key.bucket_type());
+            props.is_some_and(|props| props.datatype.is_some())
         }
         WriteContent::Changed(mutation) => mutation.op.removes_fields(),
     }
@@ -38,16 +41,20 @@ impl Put {
     /// Returns whether this put must not respond yet, although W is met. It lets a caller time out only
     /// if a cut has kept this node from meeting W, so that the homes have had no chance to reply.
     pub(super) fn awaits_homes(&mut self, cx: &mut Cx, op: OpId) -> bool {
+        if !self.awaits_majority(cx, op) {
+            return false;
+        }
+
         let latest_response = self.timer_at + cx.env.config.replica_timeout;
-        self.awaits_majority(cx, op)
-            && (self.was_delayed_by_cut(cx)
-                || self
-                    .callers
-                    .iter()
-                    .all(|waiting| latest_response < waiting.expires_at))
+        self.was_delayed_by_cut(cx)
+            || self
+                .callers
+                .iter()
+                .all(|waiting| latest_response < waiting.expires_at)
     }
 
-    /// Returns whether too few homes have the write for every read to find it, although enough may still store it.
+    /// Returns whether too few homes have the write for every read to find it, although enough may still
+    /// store it. If so, sends it to those that are available and have not been asked.
     ///
     /// A fallback may simply be nearer than a home. And if several homes seem to fail at once, the cause is
     /// more likely this node's own network, so they get some time after it has proved to work. The delete of a
@@ -57,27 +64,24 @@ impl Put {
         if missing == 0 {
             return false;
         }
-        let waited = cx.time().since(*self.met_sloppily_at.get_or_insert(cx.time()));
-        let liveness = &cx.env.liveness;
-        let is_unaware = |home: NodeId| {
-            // After a long read, waiting for the failure detector too would use up the caller's time.
-            let is_down = liveness.ignores_pings(home) || self.is_urgent(cx);
-            let has_noticed = is_down && cx.silence_of(home) >= delete_delay(cx);
-            !has_noticed && !liveness.refuses_connections(home) && !cx.env.cluster.is_gone(home)
-        };
+
+        let met_at = *self.met_sloppily_at.get_or_insert(cx.time());
+        let waited = cx.time().since(met_at);
         let must_warn = self.deletes_data_type
             && waited < delete_delay(cx)
-            && self.slots.homes_without_copy().any(is_unaware);
-        let may_store = |home: &NodeId| {
-            let has_time = waited < 2 * cx.env.config.replica_timeout + cx.patience_with(*home)
-                && !liveness.ignores_pings(*home)
-                && !liveness.refuses_connections(*home);
-            (has_time || cx.is_rejoining()) && !self.slots.has_refused(*home) && !cx.is_unreachable(*home)
-        };
-        let homes: Vec<NodeId> = self.slots.homes_without_copy().filter(may_store).collect();
+            && self
+                .slots
+                .homes_without_copy()
+                .any(|home| self.may_be_unaware(cx, home));
+        let homes: Vec<NodeId> = self
+            .slots
+            .homes_without_copy()
+            .filter(|home| self.may_still_store(cx, *home, waited))
+            .collect();
         if homes.len() < missing && !must_warn {
             return false;
         }
+
         for home in homes {
             if !self.slots.was_asked(home) && !cx.env.is_unavailable(home) {
                 self.slots.ask_home(home);
@@ -87,6 +91,25 @@ impl Put {
         true
     }
 
+    /// Returns whether `home` may be running without having noticed that it could be behind.
+    fn may_be_unaware(&self, cx: &Cx, home: NodeId) -> bool {
+        let liveness = &cx.env.liveness;
+        // After a long read, waiting for the failure detector too would use up the caller's time.
+        let is_down = liveness.ignores_pings(home) || self.is_urgent(cx);
+        let has_noticed = is_down && cx.silence_of(home) >= delete_delay(cx);
+        !has_noticed && !liveness.refuses_connections(home) && !cx.env.cluster.is_gone(home)
+    }
+
+    /// Returns whether `home` is still worth waiting for. `waited` is the time since W was met.
+    fn may_still_store(&self, cx: &Cx, home: NodeId, waited: Duration) -> bool {
+        let liveness = &cx.env.liveness;
+        let has_time = waited < 2 * cx.env.config.replica_timeout + cx.patience_with(home)
+            && !liveness.ignores_pings(home)
+            && !liveness.refuses_connections(home);
+        (has_time || cx.is_rejoining()) && !self.slots.has_refused(home) && !cx.is_unreachable(home)
+    }
+
+    /// Returns whether this node was cut off during the put, and has met a W above 1 only since it rejoined.
     fn was_delayed_by_cut(&self, cx: &Cx) -> bool {
         cx.was_cut_off_since(self.started_at)
             && self.met_sloppily_at >= cx.env.liveness.rejoined_at
@@ -103,11 +126,12 @@ impl Put {
 
     /// Returns how many more homes should have the write.
     fn homes_missing(&self) -> usize {
-        let needs = self.request.needs;
-        let majority = needs.n / 2 + 1;
         if self.deletes_data_type {
             return self.slots.homes_missing_for_majority();
         }
+
+        let needs = self.request.needs;
+        let majority = needs.n / 2 + 1;
         usize::from(needs.total.min(majority)).saturating_sub(self.homes_with_copy())
     }
 }

@@ -42,6 +42,7 @@ impl Put {
         let Some(version) = siblings.by_request(write.request) else {
             return;
         };
+
         let request = ForwardMessage::Request {
             op,
             request: write.request,

@@ -97,6 +97,7 @@ impl PutRequest {
         let Some(source) = self.quorum_source.as_mut().filter(is_outdated) else {
             return false;
         };
+
         source.cluster_n = cx.n();
         // The options can only have become invalid if the bucket has fewer homes than before.
         self.needs = Needs::of_write(&source.options, &cx.effective_props(&self.key)).unwrap_or(self.needs);
@@ -127,22 +128,29 @@ impl PutRequest {
         Ok(answer)
     }
 
-    /// Fails a put that this node has not applied. `error` is the reason.
+    /// Fails a put that this node has not applied. `error` is the reason, but the caller is told that the
+    /// outcome is open exactly if the put may have been applied elsewhere, or earlier.
     pub fn refuse(&self, cx: &mut Cx, caller: Caller, error: ClientError) {
         let leaves_outcome_open = matches!(
             error,
             ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. }
         );
-        let error = match (caller, self.may_be_applied, leaves_outcome_open) {
-            (_, true, true) | (_, false, false) => error,
-            (_, true, false) => ClientError::QuorumUnmet {
+
+        let error = if self.may_be_applied && !leaves_outcome_open {
+            ClientError::QuorumUnmet {
                 quorum: QuorumKind::W,
                 needed: self.needs.total,
                 got: 0,
-            },
-            (Caller::Client(call), false, true) => return cx.refuse(call, error),
+            }
+        } else if !self.may_be_applied && leaves_outcome_open {
+            if let Caller::Client(call) = caller {
+                cx.refuse(call, error);
+                return;
+            }
             // This tells a forwarder of any release that it may try another node, which may have a quorum.
-            (Caller::Peer { .. }, false, true) => ClientError::NotAMember,
+            ClientError::NotAMember
+        } else {
+            error
         };
         answer_caller(cx, caller, Err(error));
     }
@@ -153,6 +161,7 @@ impl PutRequest {
         if !cx.env.liveness.is_probing {
             return None;
         }
+
         let is_reachable = |node: &NodeId| !cx.is_unreachable(*node);
         let homes = cx
             .placement(&self.key, self.needs.n)
@@ -165,17 +174,22 @@ impl PutRequest {
         } else {
             homes
         };
-        [
-            (QuorumKind::Pw, self.needs.homes, homes),
-            (QuorumKind::W, self.needs.total, nodes),
-        ]
-        .into_iter()
-        .find(|(_, needed, reachable)| *reachable < usize::from(*needed))
-        .map(|(quorum, needed, reachable)| ClientError::QuorumUnmet {
-            quorum,
-            needed,
-            got: reachable as u8,
-        })
+
+        if homes < usize::from(self.needs.homes) {
+            Some(ClientError::QuorumUnmet {
+                quorum: QuorumKind::Pw,
+                needed: self.needs.homes,
+                got: homes as u8,
+            })
+        } else if nodes < usize::from(self.needs.total) {
+            Some(ClientError::QuorumUnmet {
+                quorum: QuorumKind::W,
+                needed: self.needs.total,
+                got: nodes as u8,
+            })
+        } else {
+            None
+        }
     }
 
     /// Returns the update that issues the dot, subject to the size limits of a key. `earlier_dot` is the dot
@@ -206,6 +220,7 @@ impl PutRequest {
             policy,
             flaw: cx.env.config.flaw,
         };
+
         let bytes_max = match self.write.value {
             WriteContent::Value(_) => cx.env.config.siblings_bytes_max,
             WriteContent::Changed(_) if cx.has(Flaw::DataTypeWithoutLimit) => None,
@@ -218,14 +233,13 @@ impl PutRequest {
             },
             None => coordinate,
         };
-        let is_change = matches!(self.write.value, WriteContent::Changed(_));
-        match is_change
-            .then(|| request_ids_to_keep(cx, &self.write, hint_home))
-            .flatten()
+
+        if let WriteContent::Changed(_) = self.write.value
+            && let Some(kept) = request_ids_to_keep(cx, &self.write, hint_home)
         {
-            Some(kept) => Update::KeepingNames(Box::new(limited), kept),
-            None => limited,
+            return Update::KeepingNames(Box::new(limited), kept);
         }
+        limited
     }
 }
 
@@ -235,10 +249,12 @@ fn request_ids_to_keep(cx: &Cx, write: &Write, hint_home: Option<NodeId>) -> Opt
     if !cx.env.cluster.has_feature(Feature::Leases) {
         return write.request.is_anonymous().then_some(KeptIds::Anonymous);
     }
+
     // The homes store no hints for a fallback, so their reports prove nothing.
     if hint_home.is_some() {
         return Some(KeptIds::UpTo(KEPT_REQUESTS_MAX));
     }
+
     // A process that has ended counts nothing more. So the IDs just before and after its end are enough, beside
     // the latest ones.
     let needed_for = |peer| {

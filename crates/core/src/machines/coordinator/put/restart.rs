@@ -19,11 +19,15 @@ impl Puts {
     ///
     /// A quorum of former homes need not overlap with the quorum of a get.
     pub(super) fn restart_if_outdated(&mut self, cx: &mut Cx, op: OpId) -> bool {
-        let is_old = |put: &Put| put.ring != cx.env.cluster.ring.version() && !cx.has(Flaw::PutKeepsOldRing);
-        self.running
-            .get(&op)
-            .is_some_and(|put| is_old(put) || put.next_needs().is_some())
-            && self.restart(cx, op, &[])
+        let Some(put) = self.running.get(&op) else {
+            return false;
+        };
+        let has_old_ring = put.ring != cx.env.cluster.ring.version() && !cx.has(Flaw::PutKeepsOldRing);
+        if !has_old_ring && put.next_needs().is_none() {
+            return false;
+        }
+
+        self.restart(cx, op, &[])
     }
 
     /// Chooses the nodes again, if the write has its dot and callers are waiting. Returns `true` if the put
@@ -35,11 +39,13 @@ impl Puts {
         let Some(state) = put.new_state.clone() else {
             return false;
         };
+
         if let Some(needs) = put.next_needs() {
             put.request.needs = needs;
             // The new W may leave the only copy on this disk, which must be on record.
             cx.startup.record_write_quorum(cx.env.boot.number, needs.total);
         }
+
         let callers = core::mem::take(&mut put.callers);
         let request = put.request.clone();
         self.finish(cx, op);
@@ -50,16 +56,11 @@ impl Puts {
     /// Takes over the put of another coordinator, whose write has `dot` in `siblings`.
     pub fn adopt(&mut self, cx: &mut Cx, caller: Caller, request: PutRequest, siblings: Siblings, dot: Dot) {
         let callers = vec![WaitingCaller::new(caller, &request)];
-        self.replicate(
-            cx,
-            callers,
-            request,
-            NewState {
-                siblings,
-                dot: Some(dot),
-            },
-            &[],
-        );
+        let state = NewState {
+            siblings,
+            dot: Some(dot),
+        };
+        self.replicate(cx, callers, request, state, &[]);
     }
 
     /// Sends `state` to the current homes. Never issues a dot, whatever the local store contains.
@@ -74,6 +75,7 @@ impl Puts {
         let op = cx.next_request(Requester::Puts);
         let identity = request.write.identity();
         let (mut put, hint_home) = Put::new(cx, request, identity, callers, state.dot, silent_nodes);
+
         let update = Update::Merge {
             siblings: state.siblings.clone(),
             owed: hint_home,
@@ -93,6 +95,7 @@ impl Put {
         if !self.request.adopt_higher_n(cx) {
             return false;
         }
+
         let new = self.request.needs;
         for waiting in &mut self.callers {
             if waiting.needs == old || new.implies(waiting.needs) {

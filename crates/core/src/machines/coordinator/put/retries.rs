@@ -35,16 +35,11 @@ impl Puts {
         request: &PutRequest,
         waiting: WaitingCaller,
     ) -> Retry {
-        let applied_elsewhere = || {
-            self.remote_dot(cx, identity, &request.key)
-                .map(|dot| RequestStatus::Done { dot, answer: None })
-        };
-        let Some(status) = self
-            .memory
-            .status(identity, &request.key)
-            .cloned()
-            .or_else(applied_elsewhere)
-        else {
+        let status = if let Some(status) = self.memory.status(identity, &request.key) {
+            status.clone()
+        } else if let Some(dot) = self.remote_dot(cx, identity, &request.key) {
+            RequestStatus::Done { dot, answer: None }
+        } else {
             return Retry::No;
         };
         if matches!(status, RequestStatus::Running(_) | RequestStatus::Done { .. }) {
@@ -52,6 +47,7 @@ impl Puts {
                 request: request.write.request,
             });
         }
+
         // Only the store can supersede the attempts that went to other nodes in between.
         let attempt = request.write.attempt();
         match status {
@@ -63,9 +59,9 @@ impl Puts {
             }
             RequestStatus::Running(op) => self.join(cx, op, waiting),
             RequestStatus::Done {
-                answer: Some(answer), ..
-            } if attempt < 2 && answer.1.implies(request.needs) => {
-                answer_caller(cx, waiting.caller, Ok(answer.0));
+                answer: Some(kept), ..
+            } if attempt < 2 && kept.met.implies(request.needs) => {
+                answer_caller(cx, waiting.caller, Ok(kept.answer));
             }
             RequestStatus::Done { dot, .. } | RequestStatus::Tried(dot) => return Retry::Of(dot),
         }
@@ -76,6 +72,7 @@ impl Puts {
         let Some(put) = self.running.get_mut(&op) else {
             return;
         };
+
         // A put that has failed for all of its callers no longer tries to meet W.
         let has_given_up = put.callers.is_empty() && !cx.has(Flaw::PutKeepsOldRing);
         put.add_caller(cx, op, waiting);
@@ -95,11 +92,11 @@ impl Puts {
     pub fn recall(&self, op: OpId, identity: RequestId, key: &Key, needs: Needs) -> ForwardMessage {
         let dot = match self.memory.status(identity, key) {
             Some(RequestStatus::Done {
-                answer: Some(answer), ..
-            }) if answer.1.implies(needs) => {
+                answer: Some(kept), ..
+            }) if kept.met.implies(needs) => {
                 return ForwardMessage::Reply {
                     op,
-                    result: Ok(answer.0.clone()),
+                    result: Ok(kept.answer.clone()),
                 };
             }
             Some(RequestStatus::Done { dot, .. } | RequestStatus::Tried(dot)) => Some(*dot),
@@ -131,13 +128,8 @@ impl Put {
             self.callers.push(waiting);
             self.rearm(cx, op, self.timer_at);
         } else {
-            answer_caller(
-                cx,
-                waiting.caller,
-                Err(ClientError::Overloaded {
-                    limit: CALLERS_MAX as u32,
-                }),
-            );
+            let limit = CALLERS_MAX as u32;
+            answer_caller(cx, waiting.caller, Err(ClientError::Overloaded { limit }));
         }
     }
 
@@ -153,14 +145,18 @@ impl Put {
     /// trying to meet. Weaker quorums go first, because stronger ones may never be met.
     pub fn next_needs(&self) -> Option<Needs> {
         let current = self.request.needs;
-        let asked = || self.callers.iter().map(|waiting| waiting.needs);
-        let first = asked()
-            .find(|needs| *needs == current)
-            .or_else(|| asked().next())?;
-        let next = asked().fold(
-            first,
-            |next, needs| if needs.is_weaker_than(next) { needs } else { next },
-        );
+        let is_current_needed = self.callers.iter().any(|waiting| waiting.needs == current);
+        let mut next = if is_current_needed {
+            current
+        } else {
+            self.callers.first()?.needs
+        };
+
+        for waiting in &self.callers {
+            if waiting.needs.is_weaker_than(next) {
+                next = waiting.needs;
+            }
+        }
         (next != current).then_some(next)
     }
 }

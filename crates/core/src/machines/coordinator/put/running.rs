@@ -94,6 +94,7 @@ impl Put {
         let now = cx.time();
         let mut placement = cx.placement(&request.key, needs.n);
         let mut n_of_sets = cx.env.cluster.ring.n_of_read_and_joint();
+
         // During a ring change, `placement.joint` is a second set of homes that also needs a quorum. This
         // `if` handles another case: an increase of N was cancelled after the put began, so W exceeds today's
         // N. The first `needs.n` nodes of the preference list then form the second set, provided that at most
@@ -102,6 +103,7 @@ impl Put {
             placement.joint = Some(placement.list.with_homes(needs.n));
             n_of_sets = [cx.n(), needs.n];
         }
+
         let needed = suspects_needed_for_pw(cx, &placement, needs);
         let (slots, hint_home) = Slots::choose(cx.me(), &placement, needs.sloppy, |node| {
             (cx.env.is_unavailable(node) && !needed.contains(&node)) || silent_nodes.contains(&node)
@@ -110,6 +112,7 @@ impl Put {
             hint_home.is_some() || slots.is_home(cx.me()),
             "a fallback coordinates without a hint"
         );
+
         let policy = cx.policy(&request.key);
         let put = Self {
             identity,
@@ -142,12 +145,14 @@ impl Put {
         self.resend = Backoff::after_sending(cx, &state.siblings);
         self.new_state = Some(state);
         self.sent_at = cx.time();
+
         for (node, hint_home) in self.slots.writes_to_send(cx.me()) {
             if cx.has(Flaw::ForwardRawPut) && self.slots.is_in_second_set_only(node) {
                 self.forward_write(cx, op, node);
             }
             self.send(cx, op, node, hint_home);
         }
+
         self.replace_unavailable_homes(cx, op);
         self.rearm(cx, op, cx.time() + cx.env.config.replica_timeout);
     }
@@ -186,6 +191,7 @@ impl Put {
         if !self.request.needs.sloppy {
             return self.tally.is_met();
         }
+
         let [first, second] =
             [HomeSet::First, HomeSet::Second].map(|set| self.slots.votes_from_other_set(set));
         self.tally.is_met_with(first, second)
@@ -209,6 +215,7 @@ impl Put {
         if self.request.needs.total == 1 && self.local_write.ticket.is_some() && answer.by == [cx.me()] {
             cx.startup.assert_can_rescue();
         }
+
         // During a ring change, each set of homes has its own quorum.
         let has_one_quorum = !self.tally.is_joint() && !cx.has(Flaw::WCountsPartitions);
         let homes = self.homes_with_copy();

@@ -3,6 +3,10 @@
 //! A slot records which node must store the write for its home: the home itself, a fallback, or the
 //! coordinator. It gives at most one *vote* towards W, and it is *settled* once the put has nothing left to
 //! do for that home.
+//!
+//! Suppose that the homes are A, B and C, and B is late. Its slot passes to the fallback D, whose copy
+//! becomes the vote. If B then replies after all, its vote replaces that of D. The two must not both count,
+//! because D deletes its copy once it has delivered the hint.
 
 mod planted_bugs;
 mod resending;
@@ -19,9 +23,8 @@ pub(super) struct Slots {
     slots: Vec<Slot>,
     /// The fallbacks that have not been asked yet, in the order of the preference list.
     fallbacks: Vec<NodeId>,
-    /// Every node that was asked to store the write, with the home of its slot. A node's reply counts even
-    /// after it has been replaced.
-    nodes_asked: Vec<(NodeId, NodeId)>,
+    /// Every node that was asked to store the write. A node's reply counts even after it has been replaced.
+    nodes_asked: Vec<Asked>,
     /// The nodes that have rejected the write.
     refusals: Vec<NodeId>,
     /// The fallbacks that rejected the write with a hint, and might accept it without one.
@@ -50,6 +53,19 @@ struct Slot {
     has_replied: bool,
 }
 
+/// A `node` that was asked to store the write, for the slot of `home`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Asked {
+    node: NodeId,
+    home: NodeId,
+}
+
+/// A write that a node has yet to store.
+pub(super) struct PendingWrite {
+    /// The home for which the node must also store a hint.
+    pub hint_home: Option<NodeId>,
+}
+
 impl Slots {
     /// Creates a slot for each home, old or new. If `sloppy` is set, fallbacks replace suspected homes.
     ///
@@ -68,14 +84,14 @@ impl Slots {
             .copied()
             .filter(|node| *node != me && !homes.contains(node))
             .collect();
-        let slots = Vec::with_capacity(homes.len());
-        let nodes_asked = Vec::with_capacity(homes.len());
         let mut chosen = Self {
-            slots,
+            slots: Vec::with_capacity(homes.len()),
             fallbacks,
-            nodes_asked,
+            nodes_asked: Vec::with_capacity(homes.len()),
             ..Self::default()
         };
+
+        // A coordinator that is not a home stores a copy anyway, so it is the first choice as a fallback.
         let mut hint_home = (!homes.contains(&me)).then(|| homes[0]);
         let mut coordinator_has_slot = hint_home.is_none() || !sloppy;
         for home in homes {
@@ -89,13 +105,14 @@ impl Slots {
             } else {
                 home
             };
+
             chosen.slots.push(Slot {
                 home,
                 sets: sets(placement, home),
                 node,
                 ..Slot::default()
             });
-            chosen.nodes_asked.push((node, home));
+            chosen.nodes_asked.push(Asked { node, home });
         }
         (chosen, hint_home)
     }
@@ -125,29 +142,29 @@ impl Slots {
             .map(|slot| slot.home)
     }
 
-    /// Returns `Some` if `node` still has to store the write. The inner value is the home for which it must
-    /// store a hint, if any.
-    pub fn pending_write(&self, node: NodeId) -> Option<Option<NodeId>> {
+    /// Returns the write that `node` still has to store, if any.
+    pub fn pending_write(&self, node: NodeId) -> Option<PendingWrite> {
         let slot = self
             .slots
             .iter()
             .find(|slot| slot.node == node && !slot.is_settled)?;
-        Some((slot.node != slot.home && !slot.omits_hint).then_some(slot.home))
+        let hint_home = (slot.node != slot.home && !slot.omits_hint).then_some(slot.home);
+        Some(PendingWrite { hint_home })
     }
 
     /// Lets the reply of `home` count, although a fallback has stood in for it from the start.
     pub fn ask_home(&mut self, home: NodeId) {
-        self.nodes_asked.push((home, home));
+        self.nodes_asked.push(Asked { node: home, home });
     }
 
     pub fn was_asked(&self, node: NodeId) -> bool {
-        self.nodes_asked.iter().any(|(asked, _)| *asked == node)
+        self.nodes_asked.iter().any(|asked| asked.node == node)
     }
 
     /// Returns the slot of which `node` is the home, or for which it was asked to store the write.
     fn slot_of(&mut self, node: NodeId) -> Option<&mut Slot> {
-        let asked = self.nodes_asked.iter().find(|(asked, _)| *asked == node);
-        let home_of_slot = asked.map_or(node, |(_, home)| *home);
+        let asked = self.nodes_asked.iter().find(|asked| asked.node == node);
+        let home_of_slot = asked.map_or(node, |asked| asked.home);
         self.slots.iter_mut().find(|slot| slot.home == home_of_slot)
     }
 
@@ -170,7 +187,12 @@ impl Slots {
     pub fn assign_vote(&mut self, node: NodeId) -> Option<(Option<NodeId>, HomeSet)> {
         let slot = self.slot_of(node)?;
         let counts = slot.voter.is_none() || (slot.home == node && slot.voter != Some(node));
-        counts.then(|| (slot.voter.replace(node), slot.sets))
+        if !counts {
+            return None;
+        }
+
+        let replaced = slot.voter.replace(node);
+        Some((replaced, slot.sets))
     }
 
     /// Counts the coordinator's copy as the vote of a slot that has none, and for whose home `me` has durably
@@ -180,6 +202,7 @@ impl Slots {
         if !self.has_spare_copy(me) {
             return None;
         }
+
         let slot = self
             .slots
             .iter_mut()
@@ -208,6 +231,7 @@ impl Slots {
         } else {
             HomeSet::First
         };
+
         let mut missing = 0;
         let mut replacements = 0;
         for slot in &self.slots {
@@ -219,14 +243,21 @@ impl Slots {
 
     /// Returns how many more homes must store the write until a majority of each set has it.
     pub fn homes_missing_for_majority(&self) -> usize {
-        let [first, second] = [HomeSet::Second, HomeSet::First].map(|other_set| {
-            let homes = self.slots.iter().filter(|slot| slot.sets != other_set);
+        let [first, second] = [HomeSet::First, HomeSet::Second].map(|set| {
+            let homes = self.slots_in(set);
             let count = homes.clone().count();
-            (count / 2 + 1)
-                .min(count)
-                .saturating_sub(homes.filter(|slot| slot.voter == Some(slot.home)).count())
+            let majority = (count / 2 + 1).min(count);
+            let with_copy = homes.filter(|slot| slot.voter == Some(slot.home)).count();
+            majority.saturating_sub(with_copy)
         });
         first.max(second)
+    }
+
+    /// Returns the slots of the homes in `set`, including those that are in both sets.
+    fn slots_in(&self, set: HomeSet) -> impl Iterator<Item = &Slot> + Clone {
+        self.slots
+            .iter()
+            .filter(move |slot| slot.sets == set || slot.sets == HomeSet::Both)
     }
 
     pub fn is_home(&self, node: NodeId) -> bool {
@@ -289,7 +320,10 @@ impl Slots {
             slot.omits_hint = false;
             slot.has_replied &= fallback.is_none();
         }
-        self.nodes_asked.extend(fallback.map(|fallback| (fallback, home)));
+
+        if let Some(node) = fallback {
+            self.nodes_asked.push(Asked { node, home });
+        }
         fallback
     }
 
@@ -312,6 +346,7 @@ impl Slots {
             are_distinct(counted, |node| *node),
             "a node counts twice towards W"
         );
+
         let voters = || self.slots.iter().filter_map(|slot| slot.voter);
         assert_eq!(
             voters().count(),
@@ -344,9 +379,10 @@ fn sets(placement: &Placement, home: NodeId) -> HomeSet {
 impl Slots {
     /// Records that `node` is overloaded, or has no room for another hint.
     pub fn record_overload(&mut self, node: NodeId) {
-        if self.pending_write(node).flatten().is_some()
-            || !(self.is_home(node) || self.full_fallbacks.contains(&node))
-        {
+        let was_sent_hint = self
+            .pending_write(node)
+            .is_some_and(|write| write.hint_home.is_some());
+        if was_sent_hint || !self.may_omit_hint(node) {
             self.hint_refusals.push(node);
             self.full_fallbacks.push(node);
         }
@@ -355,17 +391,13 @@ impl Slots {
     /// Returns a fallback that rejected the write with a hint, and must store it without one because `total`
     /// votes are otherwise impossible. It gets its slot back.
     pub fn next_without_hint(&mut self, total: u8) -> Option<NodeId> {
-        let may_vote = |slot: &&Slot| {
-            let is_asked = self.nodes_asked.contains(&(slot.node, slot.home));
-            slot.voter.is_some() || (is_asked && !slot.is_settled)
-        };
-        let misses_votes = |other_set: HomeSet| {
-            let mut slots = self.slots.iter().filter(|slot| slot.sets != other_set).peekable();
-            slots.peek().is_some() && slots.filter(may_vote).count() < usize::from(total)
-        };
-        if self.hint_refusals.is_empty() || !(misses_votes(HomeSet::Second) || misses_votes(HomeSet::First)) {
+        if self.hint_refusals.is_empty() {
             return None;
         }
+        if !self.lacks_votes(HomeSet::First, total) && !self.lacks_votes(HomeSet::Second, total) {
+            return None;
+        }
+
         while let Some(node) = self.hint_refusals.pop() {
             if let Some(slot) = self.slot_of(node).filter(|slot| slot.voter.is_none()) {
                 slot.node = node;
@@ -376,6 +408,19 @@ impl Slots {
             }
         }
         None
+    }
+
+    /// Returns whether `set` has homes, but fewer than `total` of their slots have a vote or expect one.
+    fn lacks_votes(&self, set: HomeSet, total: u8) -> bool {
+        let may_vote = |slot: &&Slot| {
+            let is_asked = self.nodes_asked.contains(&Asked {
+                node: slot.node,
+                home: slot.home,
+            });
+            slot.voter.is_some() || (is_asked && !slot.is_settled)
+        };
+        let mut slots = self.slots_in(set).peekable();
+        slots.peek().is_some() && slots.filter(may_vote).count() < usize::from(total)
     }
 
     /// Returns whether `node` is a home, or has had no room for a hint.

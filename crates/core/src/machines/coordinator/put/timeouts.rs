@@ -68,41 +68,25 @@ impl Puts {
         if put.new_state.is_none() {
             return put.wait_for_store(cx, op);
         }
+
         // A put with a long timeout must not hold up a ring change.
-        let is_overdue = cx.time().since(put.started_at) >= cx.env.config.request_timeout;
+        let is_overdue = put.is_overdue(cx);
         let silent_nodes = put.must_move_fallback(cx);
         // No fallback can stand in for a former home in a strict quorum.
         let lacks_homes = put.request.needs.homes_min() > 0 && !put.is_met() && put.is_urgent(cx);
         if (is_overdue || lacks_homes || put.next_needs().is_some()) && self.restart_if_outdated(cx, op) {
             return Vec::new();
         }
-        if silent_nodes.is_some_and(|nodes| self.restart(cx, op, &nodes)) {
+        if let Some(nodes) = silent_nodes
+            && self.restart(cx, op, &nodes)
+        {
             return Vec::new();
         }
+
         let Some(put) = self.running.get_mut(&op) else {
             return Vec::new();
         };
-        // A large state is not resent in time, so this is the only chance to ask a leaving member.
-        if put
-            .callers
-            .iter()
-            .any(|waiting| waiting.expires_at <= put.resend.due_at)
-        {
-            put.add_leaving_fallbacks(cx);
-        }
-        let sent_at = put.sent_at;
-        for node in put.slots.pending_nodes(cx.me()) {
-            if put.is_only_slow(cx, node) {
-                continue;
-            }
-            cx.foreground_silence(node, sent_at);
-            cx.record_missed_reply(node, sent_at);
-            if cx.has(Flaw::HintsForSuspectsOnly) && !cx.env.is_unavailable(node) {
-                put.settle_without_hints(node);
-            } else if is_overdue || put.is_urgent(cx) || cx.may_replace(node) {
-                put.replace_node(cx, op, node);
-            }
-        }
+        put.replace_silent_nodes(cx, op);
         put.resend_state(cx, op);
         put.sent_at = cx.time();
         put.rearm(cx, op, cx.time() + cx.env.config.replica_timeout);
@@ -141,9 +125,42 @@ impl Put {
         } else {
             self.tally.timeout(QuorumKind::W, QuorumKind::Pw)
         };
+
         for waiting in self.callers.extract_if(.., |waiting| waiting.expires_at <= now) {
             answer_caller(cx, waiting.caller, Err(error.clone()));
         }
+    }
+
+    /// Tells the failure detector which nodes have not replied, and replaces them. Until the put is urgent or
+    /// overdue, [`Cx::may_replace`] must allow that.
+    fn replace_silent_nodes(&mut self, cx: &mut Cx, op: OpId) {
+        // A large state is not resent in time, so this is the only chance to ask a leaving member.
+        if self
+            .callers
+            .iter()
+            .any(|waiting| waiting.expires_at <= self.resend.due_at)
+        {
+            self.add_leaving_fallbacks(cx);
+        }
+
+        for node in self.slots.pending_nodes(cx.me()) {
+            if self.is_only_slow(cx, node) {
+                continue;
+            }
+            cx.foreground_silence(node, self.sent_at);
+            cx.record_missed_reply(node, self.sent_at);
+
+            if cx.has(Flaw::HintsForSuspectsOnly) && !cx.env.is_unavailable(node) {
+                self.settle_without_hints(node);
+            } else if self.is_overdue(cx) || self.is_urgent(cx) || cx.may_replace(node) {
+                self.replace_node(cx, op, node);
+            }
+        }
+    }
+
+    /// Returns whether the put has run for the default request timeout, whatever its callers' own deadlines.
+    fn is_overdue(&self, cx: &Cx) -> bool {
+        cx.time().since(self.started_at) >= cx.env.config.request_timeout
     }
 
     /// Returns whether a caller has used half of its time, after which the budget for resends is ignored.
@@ -165,9 +182,14 @@ impl Put {
             self.slots.add_fallbacks(cx.me(), list.fallbacks());
             self.add_leaving_fallbacks(cx);
         }
-        if !self.slots.has_replaced_home() || !(self.is_urgent(cx) || cx.try_spend_retry_budget()) {
+
+        if !self.slots.has_replaced_home() {
             return;
         }
+        if !self.is_urgent(cx) && !cx.try_spend_retry_budget() {
+            return;
+        }
+
         let writes = self
             .slots
             .writes_to_repeat(cx.me(), |node| cx.env.is_unavailable(node));
@@ -188,21 +210,22 @@ impl Put {
         if cx.time() < self.resend.due_at {
             return None;
         }
-        self.slots
-            .nodes_to_do_without(self.request.needs.total)
-            .or_else(|| {
-                let may_help = !self.has_moved_fallback
-                    && self
-                        .slots
-                        .has_misplaced_fallback(|node| cx.env.is_unavailable(node));
-                may_help.then(|| self.slots.silent_nodes())
-            })
+        if let Some(nodes) = self.slots.nodes_to_do_without(self.request.needs.total) {
+            return Some(nodes);
+        }
+
+        let may_help = !self.has_moved_fallback
+            && self
+                .slots
+                .has_misplaced_fallback(|node| cx.env.is_unavailable(node));
+        may_help.then(|| self.slots.silent_nodes())
     }
 
     /// Waits for a store that has not applied the write yet. Asks the driver to cancel the update if no
     /// caller is left, or if the store hangs and another node could coordinate the put.
     fn wait_for_store(&mut self, cx: &mut Cx, op: OpId) -> Vec<(Caller, PutRequest)> {
         self.rearm(cx, op, cx.time() + cx.env.config.forward_timeout);
+
         let is_abandoned =
             self.callers.is_empty() && cx.time().since(self.started_at) >= cx.env.config.forward_timeout;
         let is_available = |node: &NodeId| *node != cx.me() && !cx.env.is_unavailable(*node);
@@ -213,13 +236,13 @@ impl Put {
                 .nodes()
                 .iter()
                 .any(is_available);
-        let Some(ticket) = self
-            .local_write
-            .ticket
-            .filter(|_| !self.local_write.is_stalled && (is_abandoned || must_move))
-        else {
+        if self.local_write.is_stalled || !(is_abandoned || must_move) {
+            return Vec::new();
+        }
+        let Some(ticket) = self.local_write.ticket else {
             return Vec::new();
         };
+
         if cx.has(Flaw::HungDiskPassesPutOn) {
             return self.take_callers(|_| true);
         }
@@ -229,12 +252,13 @@ impl Put {
     }
 }
 
-/// Lets a put wait for a node that is [slow rather than dead](crate::env::transit).
 impl Puts {
+    /// Lets a put wait for a node that is [slow rather than dead](crate::env::transit).
     pub fn on_in_transit(&mut self, cx: &mut Cx, node: NodeId, op: OpId) {
         let Some(put) = self.running.get_mut(&op) else {
             return;
         };
+
         put.in_transit_at.insert(node, cx.time());
         for waiting in &mut put.callers {
             if let Some(at) = cx.grant_time_for_transit(waiting.caller, put.started_at) {

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{Slot, Slots};
+use super::{Asked, Slot, Slots};
 use crate::model::id::NodeId;
 
 impl Slots {
@@ -53,39 +53,48 @@ impl Slots {
             if voter == Some(home) || !is_settled {
                 continue;
             }
+
             if home != me && !suspected(home) {
                 writes.push((home, None));
                 if !self.was_asked(home) {
-                    self.nodes_asked.push((home, home));
+                    self.ask_home(home);
                 }
             }
+
             if voter.is_none() {
-                let another = self.take_fallback(&suspected);
-                self.nodes_asked.extend(another.map(|fallback| (fallback, home)));
-                let fallbacks = self
-                    .nodes_asked
-                    .iter()
-                    .filter(|(node, slot_home)| *slot_home == home && *node != home);
-                let available = fallbacks.filter(|(node, _)| *node != me && !suspected(*node));
-                let hint_home = |node| (!self.full_fallbacks.contains(node)).then_some(home);
-                writes.extend(available.map(|(node, _)| (*node, hint_home(node))));
+                if let Some(node) = self.take_fallback(&suspected) {
+                    self.nodes_asked.push(Asked { node, home });
+                }
+                for node in self.nodes_asked_for(home) {
+                    if node != home && node != me && !suspected(node) {
+                        let hint_home = (!self.full_fallbacks.contains(&node)).then_some(home);
+                        writes.push((node, hint_home));
+                    }
+                }
             }
         }
         writes
     }
 
+    fn nodes_asked_for(&self, home: NodeId) -> impl Iterator<Item = NodeId> {
+        self.nodes_asked
+            .iter()
+            .filter(move |asked| asked.home == home)
+            .map(|asked| asked.node)
+    }
+
     /// Returns whether a home has no vote and no fallback left, while a fallback was spent on a home that
     /// later voted itself.
     pub fn has_misplaced_fallback(&self, suspected: impl Fn(NodeId) -> bool) -> bool {
-        let is_spare = |&(node, home): &(NodeId, NodeId)| {
+        let is_spare = |&Asked { node, home }: &Asked| {
             let is_available = !suspected(node) && !self.has_refused(node);
             node != home && is_available && self.slots.iter().any(|slot| slot.voter == Some(home))
         };
-        self.slots
+        let lacks_vote = self
+            .slots
             .iter()
-            .any(|slot| slot.is_settled && slot.voter.is_none())
-            && self.fallbacks.iter().all(|node| suspected(*node))
-            && self.nodes_asked.iter().any(is_spare)
+            .any(|slot| slot.is_settled && slot.voter.is_none());
+        lacks_vote && !self.has_fallback(&suspected) && self.nodes_asked.iter().any(is_spare)
     }
 
     /// Returns the nodes that have not replied, if those that have would give `total` votes when each had its
@@ -95,14 +104,16 @@ impl Slots {
         let spares = self
             .nodes_asked
             .iter()
-            .filter(|(node, home)| self.is_spare(*node, *home))
+            .filter(|asked| self.is_spare(asked.node, asked.home))
             .count();
-        let involved = self.nodes_asked.iter().flat_map(|(node, home)| [*node, *home]);
-        (self.are_settled() && (voters + 1..=voters + spares).contains(&usize::from(total))).then(|| {
-            involved
-                .filter(|node| !self.is_voter(*node) && !self.has_answered_as_fallback(*node))
-                .collect()
-        })
+        let spares_would_help = (voters + 1..=voters + spares).contains(&usize::from(total));
+        if !self.are_settled() || !spares_would_help {
+            return None;
+        }
+
+        let involved = self.nodes_asked.iter().flat_map(|asked| [asked.node, asked.home]);
+        let silent = involved.filter(|node| !self.is_voter(*node) && !self.has_answered_as_fallback(*node));
+        Some(silent.collect())
     }
 
     /// Returns whether `node` has answered for `home`, whose vote another node has taken.
@@ -125,17 +136,12 @@ impl Slots {
 
     /// Returns the homes that have not voted, and the fallbacks that have not voted for them.
     pub fn silent_nodes(&self) -> Vec<NodeId> {
-        let open = self.slots.iter().filter(|slot| slot.voter != Some(slot.home));
-        let silent_of = |slot: &Slot| {
-            let asked = self
-                .nodes_asked
-                .iter()
-                .filter(|(node, home)| *home == slot.home && slot.voter != Some(*node));
-            asked
-                .map(|(node, _)| *node)
-                .chain([slot.home])
-                .collect::<Vec<_>>()
-        };
-        open.flat_map(silent_of).collect()
+        let mut silent = Vec::new();
+        for slot in self.slots.iter().filter(|slot| slot.voter != Some(slot.home)) {
+            let asked = self.nodes_asked_for(slot.home);
+            silent.extend(asked.filter(|node| slot.voter != Some(*node)));
+            silent.push(slot.home);
+        }
+        silent
     }
 }
