@@ -33,32 +33,38 @@ impl Sweeper {
     }
 
     pub fn on_timer(&self, cx: &mut Cx) {
-        if cx.storage_has_room() {
-            let now = cx.cluster_time().for_deletes();
-            let retention = cx.env.config.tombstone_retention.unwrap_or_default();
-            let stamped_by = WallTime(now.0.saturating_sub(retention.as_micros() as u64));
-            let room = cx.room_for_cleanup(0);
-            // One page is in progress at a time, so with a backlog it must hold more than the writes of one commit.
-            let batches = if self.has_more { PAGE_BATCHES_MAX } else { 1 };
-            let limit = room.clamp(1, (batches * cx.env.config.reap_limits.batch_max) as usize) as u32;
-            cx.storage(
-                StorageOp::ScanExpired {
-                    now,
-                    stamped_by,
-                    limit,
-                },
-                Waiter::ExpiryScan,
-            );
-        } else {
+        if !cx.storage_has_room() {
             Self::schedule(cx);
+            return;
         }
+
+        let now = cx.cluster_time().for_deletes();
+        let retention = cx.env.config.tombstone_retention.unwrap_or_default();
+        let stamped_by = WallTime(now.0.saturating_sub(retention.as_micros() as u64));
+
+        let room = cx.room_for_cleanup(0);
+        // One page is in progress at a time, so with a backlog it must hold more than the writes of one
+        // commit.
+        let batches = if self.has_more { PAGE_BATCHES_MAX } else { 1 };
+        let limit = room.clamp(1, (batches * cx.env.config.reap_limits.batch_max) as usize) as u32;
+
+        cx.storage(
+            StorageOp::ScanExpired {
+                now,
+                stamped_by,
+                limit,
+            },
+            Waiter::ExpiryScan,
+        );
     }
 
     pub fn on_page(&mut self, cx: &mut Cx, result: Result<Page, StorageError>) {
         let Ok(Page { records, next }) = result else {
-            return Self::schedule(cx);
+            Self::schedule(cx);
+            return;
         };
         self.has_more = next.is_some();
+
         let now = if cx.has(Flaw::ExpiryTakesSiblings) {
             WallTime(u64::MAX)
         } else {
@@ -72,6 +78,7 @@ impl Sweeper {
                 self.updates_waiting += 1;
             }
         }
+
         if self.updates_waiting == 0 {
             Self::schedule(cx);
         }
@@ -81,13 +88,15 @@ impl Sweeper {
     pub fn on_applied(&mut self, cx: &mut Cx, has_succeeded: bool) {
         self.updates_waiting -= 1;
         self.has_more &= has_succeeded;
-        match (self.updates_waiting, self.has_more) {
-            (0, true) => {
-                let start = cx.cleanup_start();
-                cx.arm(start, Timer::Expiry);
-            }
-            (0, false) => Self::schedule(cx),
-            _ => {}
+        if self.updates_waiting > 0 {
+            return;
+        }
+
+        if self.has_more {
+            let start = cx.cleanup_start();
+            cx.arm(start, Timer::Expiry);
+        } else {
+            Self::schedule(cx);
         }
     }
 

@@ -1,8 +1,8 @@
 //! Connects the cluster's failure detector ([`Swim`](crate::env::swim)) to the node.
 //!
-//! SWIM complements what this node observes itself ([`Liveness`](crate::env::liveness::Liveness)). If other members have
-//! found that a peer is down, this node need not wait for its own requests to time out. A message directly
-//! from the peer overrides both.
+//! SWIM complements what this node observes itself ([`Liveness`](crate::env::liveness::Liveness)). If other
+//! members have found that a peer is down, this node need not wait for its own requests to time out. A
+//! message directly from the peer overrides both.
 
 use alloc::vec::Vec;
 
@@ -56,6 +56,7 @@ impl FailureDetector {
     fn run(&mut self, cx: &mut Cx, act: impl FnOnce(&mut Swim, Instant, &mut Vec<SwimEffect>)) {
         let mut effects = Vec::new();
         act(&mut self.0, cx.time(), &mut effects);
+
         for effect in effects {
             match effect {
                 SwimEffect::Send { to, payload } => cx.send(to, Message::Swim(payload)),

@@ -70,8 +70,7 @@ pub(crate) struct Gossip {
     saving: Option<SavedState>,
     /// The number of changes to the state since this node started.
     revision: u64,
-    /// Operators' calls that wait until the revision with their change is on disk.
-    unanswered_calls: Vec<(CallId, Option<Plan>, u64)>,
+    unanswered_calls: Vec<UnansweredCall>,
     /// Whether this node leaves as soon as its running requests have finished. It rejects new ones, or it
     /// might never be idle.
     is_closing: bool,
@@ -80,6 +79,14 @@ pub(crate) struct Gossip {
     /// The peers whose states this node has answered with its own since `answered_since`.
     answered: BTreeSet<NodeId>,
     answered_since: Instant,
+}
+
+/// An operator's call that waits until the `revision` with its change is on disk.
+#[derive(Debug)]
+struct UnansweredCall {
+    call: CallId,
+    plan: Option<Plan>,
+    revision: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -94,17 +101,12 @@ struct SavedState {
 
 impl SavedState {
     fn of(cx: &Cx, revision: u64) -> Self {
-        let env = &*cx.env;
-        let ring = env.cluster.ring.version();
-        let fence = env.cluster.fence;
-        let reaping_fence = env.cluster.reaping_fence();
-        let rescue_notes = cx.startup.notes_to_save();
         Self {
-            digest: env.cluster_digest,
-            ring,
-            fence,
-            reaping_fence,
-            rescue_notes,
+            digest: cx.env.cluster_digest,
+            ring: cx.env.cluster.ring.version(),
+            fence: cx.env.cluster.fence,
+            reaping_fence: cx.env.cluster.reaping_fence(),
+            rescue_notes: cx.startup.notes_to_save(),
             revision,
         }
     }
@@ -153,6 +155,7 @@ impl Gossip {
             let is_lost = cx.env.cluster.is_lost(cx.me());
             cx.env.needs_recovery = is_lost && !cx.has(Flaw::RecoveryForgottenByRestart);
         }
+
         for (node, member) in cx.env.cluster.members.iter() {
             if *node != cx.env.config.node && !member.contact.value.address.is_empty() {
                 cx.out.push(Output::Contact {
@@ -161,6 +164,7 @@ impl Gossip {
                 });
             }
         }
+
         // A disk with a cluster state may be a stale copy. Do not announce this boot until that has been
         // ruled out.
         if cx.env.boot.cluster.is_none() {
@@ -170,6 +174,7 @@ impl Gossip {
         if is_alone && cx.env.cluster.is_active(cx.me()) {
             self.serve_if_cleared(cx, None);
         }
+
         self.send_digest_to_many(cx);
         self.rearm(cx);
     }
@@ -187,6 +192,7 @@ impl Gossip {
         if cx.env.cluster.is_gone(me) {
             return;
         }
+
         let store = cx.env.boot.store;
         let boot = cx.startup.boot().clone();
         self.change(cx, |cluster| {
@@ -213,11 +219,25 @@ impl Gossip {
         if changed == *cx.env.cluster {
             return;
         }
-        let me = cx.me();
+
         cx.env.cluster_digest = changed.digest();
         let before = core::mem::replace(&mut cx.env.cluster, Arc::new(changed));
         let now = Arc::clone(&cx.env.cluster);
-        let mut has_status_changed = false;
+        self.on_changed(cx, &before, &now);
+
+        self.revision += 1;
+        self.has_news = true;
+        self.gossip_soon(cx);
+
+        // The tombstones cannot be deleted until the fence of their reaping is on disk.
+        if now.reaping_fence() > before.reaping_fence() && cx.startup.is_serving() {
+            self.save(cx);
+        }
+    }
+
+    /// Tells the driver and the rest of the node what differs between the states `before` and `now`.
+    fn on_changed(&mut self, cx: &mut Cx, before: &Cluster, now: &Cluster) {
+        let me = cx.me();
         for (node, known, member) in now.members.changed_since(&before.members) {
             if node != me && known.is_none_or(|known| known.contact.value != member.contact.value) {
                 cx.out.push(Output::Contact {
@@ -229,24 +249,28 @@ impl Gossip {
                 self.marks.forget_earlier_boots(node);
             }
         }
-        for (node, status) in now.statuses_changed_since(&before) {
+
+        let mut has_status_changed = false;
+        for (node, status) in now.statuses_changed_since(before) {
             cx.event(Event::MemberChanged { node, status });
             has_status_changed = true;
         }
-        for bucket in now.newly_last_write_wins(&before) {
+        for bucket in now.newly_last_write_wins(before) {
             cx.event(Event::LastWriteWins { bucket });
         }
-        if !now.has_same_driver_metadata(&before) {
+        if !now.has_same_driver_metadata(before) {
             cx.event(Event::MetadataChanged);
         }
+
         if has_status_changed {
             cx.env.members_changed = true;
-            cx.startup.on_members_changed(&now);
+            cx.startup.on_members_changed(now);
             cx.env.liveness.set_peers(me, now.remaining_nodes());
         }
         if now.ring.phase() == Some(Phase::Copying) && now.replica_counts() != before.replica_counts() {
             cx.env.replica_counts_changed = true;
         }
+
         if before.ring.version() != now.ring.version() {
             if now.ring.epoch() == before.ring.epoch() {
                 cx.event(Event::RingSuperseded {
@@ -258,12 +282,6 @@ impl Gossip {
                 version: now.ring.version(),
                 phase: now.ring.phase(),
             });
-        }
-        self.revision += 1;
-        self.has_news = true;
-        self.gossip_soon(cx);
-        if now.reaping_fence() > before.reaping_fence() && cx.startup.is_serving() {
-            self.save(cx);
         }
     }
 
@@ -277,11 +295,11 @@ impl Gossip {
     pub fn announce_reaping(&mut self, cx: &mut Cx, fence: u64, homes: BTreeSet<NodeId>) {
         if !cx.env.cluster.has_recorded_reaping(fence) {
             self.change(cx, |cluster| cluster.record_reaping(fence));
-            let me = cx.me();
-            homes
-                .into_iter()
-                .filter(|home| *home != me)
-                .for_each(|home| send_state(cx, home));
+            for home in homes {
+                if home != cx.me() {
+                    send_state(cx, home);
+                }
+            }
         }
     }
 
@@ -318,9 +336,15 @@ impl Gossip {
     /// Answers an operator's call once the changed state is on disk.
     pub fn answer_when_saved(&mut self, cx: &mut Cx, call: CallId, plan: Option<Plan>) {
         if self.saved == SavedState::of(cx, self.revision) {
-            return admin_reply(cx, call, Ok(plan));
+            admin_reply(cx, call, Ok(plan));
+            return;
         }
-        self.unanswered_calls.push((call, plan, self.revision));
+
+        self.unanswered_calls.push(UnansweredCall {
+            call,
+            plan,
+            revision: self.revision,
+        });
         self.save(cx);
     }
 
@@ -348,6 +372,7 @@ impl Gossip {
             }
             return;
         }
+
         match message {
             MembershipMessage::Digest { digest, ready } => {
                 // This message does not say whether the peer has all its data, but the cluster state does.
@@ -367,24 +392,20 @@ impl Gossip {
                     // digests differ, because `on_digest` then sends only the cluster state.
                     self.send_digest(cx, from);
                 }
+
                 self.marks.note(from, mine);
                 if let Some(seen) = cx.startup.boot_that_had_more(cx.env, yours) {
                     self.declare_stale(cx, seen);
                 }
-                self.on_digest(
-                    cx,
-                    from,
-                    digest,
-                    PeerData::reported(ready, whole),
-                    Some(mine.boot),
-                );
+                let data = PeerData::reported(ready, whole);
+                self.on_digest(cx, from, digest, data, Some(mine.boot));
             }
             MembershipMessage::State { cluster, ready } => self.on_state(cx, from, &cluster, ready),
             MembershipMessage::Occupied(conflict) => {
-                if cx
+                let must_yield = cx
                     .startup
-                    .note_rejection(cx.env, cx.now.monotonic, from, conflict)
-                {
+                    .note_rejection(cx.env, cx.now.monotonic, from, conflict);
+                if must_yield {
                     self.declare_stale(cx, cx.env.boot.number);
                 }
             }
@@ -401,6 +422,7 @@ impl Gossip {
     ) {
         cx.startup.note_answer(cx.env, cx.now.monotonic, from, data, boot);
         cx.startup.note_heard(from);
+
         let ready = data != PeerData::Undecided;
         if digest != cx.env.cluster_digest {
             // A node that is starting on an empty disk has only assumptions about the cluster. A serving peer
@@ -419,6 +441,7 @@ impl Gossip {
             }
             cx.startup.note_compared(cx.env, from, &cx.env.cluster);
         }
+
         if digest == cx.env.cluster_digest || cx.env.boot.cluster.is_some() {
             self.serve_if_cleared(cx, Some(data));
         }
@@ -428,20 +451,25 @@ impl Gossip {
         cx.startup.note_if_waiting_to_join(cx.env);
         if !cx.env.cluster.is_same_cluster(theirs) {
             if !cx.startup.has_assumed_wrong_cluster(cx.env, theirs, ready) {
-                return cx.event(Event::Foreign { node: from });
+                cx.event(Event::Foreign { node: from });
+                return;
             }
             cx.env.forget_assumed_founding();
         }
+
         self.check_own_store(cx, theirs);
         let is_complete = theirs.members.get(&from).is_some_and(|member| !member.lost.value);
         let data = PeerData::reported(ready, is_complete);
         if cx.startup.stage() == Stage::Stale {
             cx.startup.note_answer(cx.env, cx.now.monotonic, from, data, None);
-            return Self::note_state_while_stale(cx, from, theirs);
+            Self::note_state_while_stale(cx, from, theirs);
+            return;
         }
+
         let is_lost = cx.startup.lacks_data(cx.env, theirs);
         let is_recovering_stale_disk = cx.startup.keeps_stale_data() && cx.env.cluster.is_lost(cx.me());
         cx.startup.note_compared(cx.env, from, theirs);
+
         let keeps_own_on_tie = cx.has(Flaw::MetadataTiePrefersLocal);
         let differs = *theirs != *cx.env.cluster;
         if differs {
@@ -452,6 +480,7 @@ impl Gossip {
             }
             self.adopt(cx, merged);
         }
+
         if is_recovering_stale_disk {
             self.change(cx, Cluster::void_stamps);
         }
@@ -463,10 +492,13 @@ impl Gossip {
             cx.env.needs_recovery |= is_lost;
             self.set_lost(cx, true);
         }
+
         // A serving node answers one that is still starting. Two starting nodes must not answer each other,
         // because they would never stop.
+        let is_awaited = !ready && cx.startup.is_serving();
         let is_news = (differs || is_lost) && *cx.env.cluster != *theirs && !keeps_own_on_tie;
-        if (is_news && (is_lost || self.may_answer_state(cx, from))) || (!ready && cx.startup.is_serving()) {
+        let shares_news = is_news && (is_lost || self.may_answer_state(cx, from));
+        if shares_news || is_awaited {
             send_state(cx, from);
         }
         self.serve_if_cleared(cx, Some(data));
@@ -491,8 +523,10 @@ impl Gossip {
                 "a node keeps a stale disk without fetching the rest"
             );
             self.send_digest_to_all(cx);
-            return self.rearm(cx);
+            self.rearm(cx);
+            return;
         }
+
         if cx.startup.stage() == Stage::Checking {
             let is_time_up = cx.env.boot.cluster.is_some() && cx.startup.is_time_up(cx.env, cx.time());
             if is_time_up || is_sole_founder(cx.env) {
@@ -506,6 +540,7 @@ impl Gossip {
         } else if let Some(node) = self.random_peers(cx, 1).pop() {
             self.send_digest(cx, node);
         }
+
         for node in core::mem::take(&mut self.peers_to_greet) {
             // A serving peer does not answer a digest that equals its own, so the comparison would never end.
             let is_compared = cx.startup.is_compared_with(cx.env, node);
@@ -516,10 +551,12 @@ impl Gossip {
             };
             self.greet(cx, node, digest);
         }
+
         let has_recovered = cx.env.recovering.is_empty() && !cx.env.needs_recovery;
         if cx.env.cluster.is_lost(cx.me()) && has_recovered && cx.startup.is_serving() {
             self.set_lost(cx, false);
         }
+
         cx.startup.on_gossip_timer(cx.env);
         self.save(cx);
         self.report_progress(cx, work);
@@ -534,6 +571,7 @@ impl Gossip {
         if cx.startup.is_checking_new_disk(cx.env) {
             return;
         }
+
         let state = SavedState::of(cx, self.revision);
         if self.saving.is_none() && state != self.saved && cx.storage_has_room() {
             self.saving = Some(state);
@@ -549,21 +587,20 @@ impl Gossip {
             self.saved = state;
             cx.startup.on_notes_saved(state.rescue_notes);
         }
+
         let saved = self.saved.revision;
         let decided = self
             .unanswered_calls
-            .extract_if(.., |(_, _, revision)| *revision <= saved || !is_saved);
-        for (call, plan, revision) in decided {
-            admin_reply(
-                cx,
-                call,
-                if revision <= saved {
-                    Ok(plan)
-                } else {
-                    Err(PlanError::NotKept)
-                },
-            );
+            .extract_if(.., |waiting| waiting.revision <= saved || !is_saved);
+        for UnansweredCall { call, plan, revision } in decided {
+            let result = if revision <= saved {
+                Ok(plan)
+            } else {
+                Err(PlanError::NotKept)
+            };
+            admin_reply(cx, call, result);
         }
+
         let is_urgent = !self.has_saved_reaping(cx.env) || cx.startup.holds_back_unreplicated_writes();
         if !self.unanswered_calls.is_empty() || (is_saved && is_urgent) {
             self.save(cx);
@@ -579,16 +616,14 @@ impl Gossip {
         let Some(member) = cx.env.cluster.members.get(&me) else {
             return;
         };
-        let is_finished = work.oldest_ring.is_none_or(|oldest| oldest >= version);
-        if cx.startup.is_serving()
-            && member.status.is_active()
-            && member.progress.seen < version
-            && self.saved.ring == version
-            && is_finished
-        {
+
+        let is_unreported = member.status.is_active() && member.progress.seen < version;
+        let is_adopted =
+            self.saved.ring == version && work.oldest_ring.is_none_or(|oldest| oldest >= version);
+        if cx.startup.is_serving() && is_unreported && is_adopted {
             let store = cx.env.boot.store;
             let is_founder = cx.env.config.founders.contains(&me);
-            return self.change(cx, |cluster| {
+            self.change(cx, |cluster| {
                 if is_founder {
                     cluster.propose_id(me, store);
                 }
@@ -598,12 +633,15 @@ impl Gossip {
                 };
                 cluster.members.update(me, |member| member.progress = progress);
             });
+            return;
         }
+
         let is_relieved = cx.env.cluster.status(me) == Some(MemberStatus::Leaving)
             && !cx.env.cluster.ring.members().contains(&me);
         let is_done =
             cx.env.cluster.ring.phase().is_none() && member.progress.seen == version && work.is_drained;
         self.is_closing = is_relieved && (is_done || self.is_closing);
+
         if self.is_closing && is_done && work.oldest_ring.is_none() && !work.has_puts {
             assert!(cx.env.hint_totals.totals().is_empty(), "a node leaves with hints");
             assert!(
@@ -615,6 +653,7 @@ impl Gossip {
     }
 
     fn random_peers(&mut self, cx: &mut Cx, count: usize) -> Vec<NodeId> {
+        // Refreshes the cached list.
         self.all_peers(cx);
         self.peers.choose(count, || cx.random())
     }
@@ -628,16 +667,19 @@ impl Gossip {
     /// the current state.
     fn send_digest_to_many(&mut self, cx: &mut Cx) {
         if self.all_peers(cx).len() <= PEERS_ASKED_MAX {
-            return self.send_digest_to_all(cx);
+            self.send_digest_to_all(cx);
+            return;
         }
-        self.random_peers(cx, PEERS_ASKED_MAX)
-            .into_iter()
-            .for_each(|node| self.send_digest(cx, node));
+        for node in self.random_peers(cx, PEERS_ASKED_MAX) {
+            self.send_digest(cx, node);
+        }
     }
 
     fn send_digest_to_all(&mut self, cx: &mut Cx) {
         let peers = self.all_peers(cx).to_vec();
-        peers.into_iter().for_each(|node| self.send_digest(cx, node));
+        for node in peers {
+            self.send_digest(cx, node);
+        }
     }
 
     /// Sends `node` the digest of the cluster state. Once this node knows how much its own store contains, it
@@ -697,15 +739,16 @@ impl Gossip {
             self.saved.revision <= self.revision,
             "the saved cluster state is newer than the current one"
         );
+
         if self.saving.is_some() {
             assert!(
                 node.may_await_store(|waiter| matches!(waiter, Waiter::ClusterSaved)),
                 "gossip waits for a save that is not running"
             );
         }
-        if let Some((.., revision)) = self.unanswered_calls.first() {
+        if let Some(waiting) = self.unanswered_calls.first() {
             assert!(
-                *revision >= self.saved.revision,
+                waiting.revision >= self.saved.revision,
                 "an operator waits for a change that is saved"
             );
         }

@@ -85,12 +85,20 @@ enum Pass {
 struct Page {
     sent_at: Instant,
     expires_at: Instant,
-    /// The keys that the home has yet to acknowledge, each with the digest and size of the state sent.
-    unacknowledged: BTreeMap<OpId, (Key, Digest, u64)>,
+    /// The hints that the home has yet to acknowledge.
+    unacknowledged: BTreeMap<OpId, SentHint>,
     /// The number of hints that the store is deleting or redirecting.
     updates_in_flight: usize,
     /// The key after which the next page starts. `None` if this is the last page.
     next: Option<Key>,
+}
+
+/// A key, with the digest and size of the state that was sent for it.
+#[derive(Debug)]
+struct SentHint {
+    key: Key,
+    digest: Digest,
+    bytes: u64,
 }
 
 impl HintDelivery {
@@ -99,9 +107,9 @@ impl HintDelivery {
         if !cx.has(Flaw::FallbackAsleepAfterRestart) {
             self.schedule_all(cx);
         }
-        self.homes
-            .values_mut()
-            .for_each(|delivery| delivery.waiting_since = cx.time());
+        for delivery in self.homes.values_mut() {
+            delivery.waiting_since = cx.time();
+        }
     }
 
     /// Schedules a pass for every home with hints, because keys may have new homes, or hints may have been
@@ -159,6 +167,7 @@ impl HintDelivery {
             return;
         };
         delivery.timer = None;
+
         let is_suspected = cx.env.liveness.is_suspected(home);
         match &mut delivery.pass {
             Pass::Scanning { .. } => {}
@@ -168,6 +177,7 @@ impl HintDelivery {
                 let limit = *limit;
                 delivery.scan(cx, after, limit);
             }
+            // Only the local store is late, which must not make the home a suspect.
             Pass::Delivering(page) if page.unacknowledged.is_empty() => delivery.abandon_pass(cx),
             Pass::Delivering(page) if cx.time() < page.expires_at && !is_suspected => {
                 let at = page.expires_at.min(cx.time() + cx.env.config.request_timeout);
@@ -211,25 +221,34 @@ impl HintDelivery {
         let Pass::Scanning { limit, is_first } = delivery.pass else {
             return;
         };
-        let limit = limit as usize;
-        // The home may have left since the pass started.
-        let (Ok(mut hints), false) = (result, cx.env.cluster.awaits_replacement(home)) else {
-            return delivery.abandon_pass(cx);
+        let mut hints = match result {
+            // The home may have left since the pass started.
+            Ok(hints) if !cx.env.cluster.awaits_replacement(home) => hints,
+            _ => {
+                delivery.abandon_pass(cx);
+                return;
+            }
         };
+
         if hints.is_empty() && is_first && !delivery.needs_pass {
             // The store has no hints for `home`. The total can still be above zero if hints were lost with
             // their records. Reset it, because a node cannot leave the cluster while it counts hints.
             cx.env.hint_totals.reset(home);
         }
+
         let page_len = count_fitting(&hints, HINT_PAGE_BYTES_MAX);
-        let may_be_last = hints.len() < limit && page_len == hints.len();
+        let may_be_last = hints.len() < limit as usize && page_len == hints.len();
         hints.truncate(page_len);
         let bytes: u64 = hints.iter().map(|(_, siblings)| siblings.value_bytes()).sum();
-        let has_more = !may_be_last || bytes >= HINT_PAGE_BYTES_MAX;
         cx.background_bytes(bytes);
-        let next = has_more
-            .then(|| hints.last().map(|(key, _)| key.clone()))
-            .flatten();
+
+        // The store ends a page early if its values are large, so a short page need not be the last.
+        let has_more = !may_be_last || bytes >= HINT_PAGE_BYTES_MAX;
+        let next = if has_more {
+            hints.last().map(|(key, _)| key.clone())
+        } else {
+            None
+        };
         let mut page = Page {
             sent_at: cx.time(),
             expires_at: cx.time() + cx.env.config.request_timeout + transfer_time(bytes),
@@ -237,6 +256,7 @@ impl HintDelivery {
             updates_in_flight: 0,
             next,
         };
+
         for (key, siblings) in hints {
             if let Some(to) = Self::new_homes(cx, home, &key) {
                 page.updates_in_flight += 1;
@@ -247,11 +267,17 @@ impl HintDelivery {
                 }
                 continue;
             }
+
             let op = cx.next_request(Requester::Hints(home));
-            page.unacknowledged
-                .insert(op, (key.clone(), siblings.digest(), siblings.value_bytes()));
+            let sent = SentHint {
+                key: key.clone(),
+                digest: siblings.digest(),
+                bytes: siblings.value_bytes(),
+            };
+            page.unacknowledged.insert(op, sent);
             cx.send_repair(home, op, key, siblings);
         }
+
         delivery.set_pass(cx, Pass::Delivering(page));
         delivery.finish_page_if_done(cx);
     }
@@ -266,6 +292,7 @@ impl HintDelivery {
         if homes.contains(&home) && !cluster.is_gone(home) && home != cx.me() {
             return None;
         }
+
         let needs_hint = |node: NodeId| !cluster.is_gone(node) || cluster.awaits_replacement(node);
         Some(
             homes
@@ -299,9 +326,10 @@ impl HintDelivery {
         let Pass::Delivering(page) = &mut delivery.pass else {
             return;
         };
-        let Some((key, delivered, bytes)) = page.unacknowledged.remove(&op) else {
+        let Some(SentHint { key, digest, bytes }) = page.unacknowledged.remove(&op) else {
             return;
         };
+
         if result.is_ok() {
             page.updates_in_flight += 1;
             // If other homes may lack writes in this record, keep it. Ownership handoff checks all homes
@@ -312,7 +340,7 @@ impl HintDelivery {
             } else {
                 LastHintAction::DropRecord
             };
-            Self::request_deletion(cx, home, key, delivered, after_last_hint);
+            Self::request_deletion(cx, home, key, digest, after_last_hint);
         } else {
             if let Err(ReplicaError::Storage(_)) = result {
                 delivery.pause.extend(cx.time(), bytes);
@@ -359,7 +387,8 @@ impl HintDelivery {
             Some(_) if cx.env.renewed_hints.is_unchanged(home, &key, ticket) => {
                 let update = Update::Redirect { home, to: Vec::new() };
                 cx.env.may_lack_hints |= !cx.is_home(&key);
-                return cx.apply(key, update, Waiter::HintRelease { home });
+                cx.apply(key, update, Waiter::HintRelease { home });
+                return;
             }
             // The hint stands for newer writes, or is gone: deleted by an abandoned pass, or lost with its
             // record. The next pass corrects the total if necessary.
@@ -405,6 +434,7 @@ impl HintDelivery {
                 );
             }
         }
+
         if !node.has(Flaw::FallbackAsleepAfterRestart) {
             for home in ends(node.env.hint_totals.homes()) {
                 assert!(
@@ -442,20 +472,17 @@ impl HomeDelivery {
         );
         let at = at.max(self.pause.until);
         if at <= cx.time() {
-            return self.scan(cx, after, limit);
+            self.scan(cx, after, limit);
+        } else {
+            self.pass = Pass::Throttled { after, limit };
+            cx.rearm(&mut self.timer, at, Timer::Hints(self.home));
         }
-        self.pass = Pass::Throttled { after, limit };
-        cx.rearm(&mut self.timer, at, Timer::Hints(self.home));
     }
 
     fn scan(&mut self, cx: &mut Cx, after: Option<Key>, limit: u32) {
-        self.set_pass(
-            cx,
-            Pass::Scanning {
-                limit,
-                is_first: after.is_none(),
-            },
-        );
+        let is_first = after.is_none();
+        self.set_pass(cx, Pass::Scanning { limit, is_first });
+
         let home = self.home;
         cx.env.renewed_hints.on_scan(home, &cx.env.pending_storage);
         cx.storage(
@@ -479,9 +506,12 @@ impl HomeDelivery {
         if !page.unacknowledged.is_empty() || page.updates_in_flight > 0 {
             return;
         }
+
         if let Some(after) = page.next.take() {
-            return self.request_page(cx, Some(after));
+            self.request_page(cx, Some(after));
+            return;
         }
+
         self.set_pass(cx, Pass::Idle);
         // If the total is not zero, hints are still stored or were lost. Another pass finds out which.
         if self.needs_pass || cx.env.hint_totals.has_hints(self.home) {
@@ -517,10 +547,11 @@ impl HomeDelivery {
 /// its values reach `bytes_max`.
 fn count_fitting(hints: &[(Key, Siblings)], bytes_max: u64) -> usize {
     let mut bytes = 0;
-    let fits = hints.iter().take_while(|(_, siblings)| {
-        let has_room = bytes < bytes_max;
+    for (index, (_, siblings)) in hints.iter().enumerate() {
+        if bytes >= bytes_max {
+            return index;
+        }
         bytes += siblings.value_bytes().max(1);
-        has_room
-    });
-    fits.count()
+    }
+    hints.len()
 }

@@ -19,6 +19,7 @@ mod tests;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use crate::env::background::{Admission, LastStep, RejectionPause};
 use crate::env::cx::Cx;
@@ -104,6 +105,7 @@ impl OwnershipHandoff {
                 .into_iter()
                 .filter(|partition| !ring.is_home_of(me, *partition, n)),
         );
+
         if self.partition_list == PartitionList::Requested {
             self.partition_list = PartitionList::Current;
         }
@@ -148,28 +150,38 @@ impl OwnershipHandoff {
             };
             return;
         }
+
         if let Some(pass) = &mut self.pass
             && let Some(limit) = pass.throttled.take()
         {
             let after = pass.next.take();
-            return self.scan(cx, after, limit);
+            self.scan(cx, after, limit);
+            return;
         }
         if let Some(pass) = self.abandon_pass(cx) {
             self.unchecked.insert(pass.partition);
-            return self.schedule_pass(cx);
+            self.schedule_pass(cx);
+            return;
         }
+
         if !cx.storage_has_room() {
-            return self.schedule_pass(cx);
+            self.schedule_pass(cx);
+            return;
         }
         if self.partition_list == PartitionList::Outdated {
             self.partition_list = PartitionList::Requested;
             self.unchecked.extend(Self::foreign_partitions_in_update(cx));
             cx.storage(StorageOp::Occupied, Waiter::HandoffSurvey);
-            return self.schedule_pass(cx);
-        }
-        let Some(partition) = self.unchecked.pop_first() else {
+            self.schedule_pass(cx);
             return;
-        };
+        }
+
+        if let Some(partition) = self.unchecked.pop_first() {
+            self.start_pass(cx, partition);
+        }
+    }
+
+    fn start_pass(&mut self, cx: &mut Cx, partition: Partition) {
         self.pass = Some(Pass {
             partition,
             ring: cx.env.cluster.ring.version(),
@@ -186,7 +198,9 @@ impl OwnershipHandoff {
 
     fn abandon_pass(&mut self, cx: &mut Cx) -> Option<Pass> {
         let pass = self.pass.take()?;
-        pass.requests.keys().for_each(|op| cx.env.peer_requests.end(*op));
+        for &op in pass.requests.keys() {
+            cx.env.peer_requests.end(op);
+        }
         Some(pass)
     }
 
@@ -215,17 +229,19 @@ impl OwnershipHandoff {
         );
         let at = at.max(self.pause.until);
         if at <= cx.time() {
-            return self.scan(cx, after, limit);
+            self.scan(cx, after, limit);
+        } else {
+            pass.throttled = Some(limit);
+            pass.next = after;
+            cx.rearm(&mut self.timer, at, Timer::Handoff);
         }
-        pass.throttled = Some(limit);
-        pass.next = after;
-        cx.rearm(&mut self.timer, at, Timer::Handoff);
     }
 
     fn scan(&mut self, cx: &mut Cx, after: Option<Key>, limit: u32) {
         let Some(pass) = &mut self.pass else { return };
         let partition = pass.partition;
         pass.is_incomplete |= Self::foreign_partitions_in_update(cx).contains(&partition);
+
         cx.storage(
             StorageOp::ScanPartition {
                 partition,
@@ -234,11 +250,7 @@ impl OwnershipHandoff {
             },
             Waiter::HandoffScan { partition },
         );
-        cx.rearm(
-            &mut self.timer,
-            cx.time() + cx.env.config.request_timeout,
-            Timer::Handoff,
-        );
+        self.rearm_after(cx, cx.env.config.request_timeout);
     }
 
     /// Asks every home about each record of the page. These records have no hints.
@@ -246,16 +258,23 @@ impl OwnershipHandoff {
         let Some(pass) = self.pass.as_mut().filter(|pass| pass.partition == partition) else {
             return;
         };
-        let (Ok(page), true) = (result, pass.ring == cx.env.cluster.ring.version()) else {
-            self.abandon_pass(cx);
-            return self.schedule_check(cx, partition);
+        let page = match result {
+            Ok(page) if pass.ring == cx.env.cluster.ring.version() => page,
+            _ => {
+                self.abandon_pass(cx);
+                self.schedule_check(cx, partition);
+                return;
+            }
         };
         pass.next = page.next;
+
         let homes = cx.env.cluster.ring.partition_placement(partition, cx.n()).homes();
         if homes.contains(&cx.me()) {
             self.abandon_pass(cx);
-            return self.schedule_pass(cx);
+            self.schedule_pass(cx);
+            return;
         }
+
         for (key, siblings) in page.records {
             let digest = siblings.digest();
             for home in homes.iter().copied() {
@@ -271,15 +290,15 @@ impl OwnershipHandoff {
                 };
                 cx.send(home, Message::Replica(confirm));
             }
-            let unconfirmed = homes.iter().copied().collect();
-            pass.records.insert(
-                key,
-                RecordTransfer {
-                    siblings,
-                    unconfirmed,
-                },
-            );
+
+            // Unavailable homes are not asked, but the record must stay until they have confirmed it too.
+            let transfer = RecordTransfer {
+                siblings,
+                unconfirmed: homes.iter().copied().collect(),
+            };
+            pass.records.insert(key, transfer);
         }
+
         if cx.has(Flaw::HandoffToSelf) {
             self.drop_unconfirmed_records(cx);
         }
@@ -288,11 +307,7 @@ impl OwnershipHandoff {
 
     pub fn on_in_transit(&mut self, cx: &mut Cx) {
         if self.pass.as_ref().is_some_and(|pass| pass.throttled.is_none()) {
-            cx.rearm(
-                &mut self.timer,
-                cx.time() + cx.env.config.request_timeout,
-                Timer::Handoff,
-            );
+            self.rearm_after(cx, cx.env.config.request_timeout);
         }
     }
 
@@ -305,6 +320,7 @@ impl OwnershipHandoff {
         let Some(transfer) = pass.records.get_mut(&key) else {
             return;
         };
+
         match result {
             _ if home != from => {}
             Ok(()) => {
@@ -341,6 +357,7 @@ impl OwnershipHandoff {
             pass.is_incomplete = true;
             return;
         }
+
         assert!(
             transfer.unconfirmed.is_empty(),
             "handoff deletes a record that a home has not confirmed"
@@ -384,43 +401,39 @@ impl OwnershipHandoff {
         if !pass.requests.is_empty() || pass.deletions_in_flight > 0 {
             return;
         }
+
         // The remaining records wait for a home that is not available.
         pass.is_incomplete |= !pass.records.is_empty();
         pass.records.clear();
         if let Some(after) = pass.next.take() {
-            return self.request_page(cx, Some(after));
+            self.request_page(cx, Some(after));
+            return;
         }
+
         let partition = pass.partition;
         let is_incomplete = pass.is_incomplete;
         self.pass = None;
         if is_incomplete {
             self.unchecked.insert(partition);
-            return cx.rearm(
-                &mut self.timer,
-                cx.time() + cx.env.config.handoff_interval,
-                Timer::Handoff,
-            );
-        }
-        self.start_next_pass(cx);
-    }
-
-    /// Starts the next pass without a pause, because most passes need only one scan.
-    fn start_next_pass(&mut self, cx: &mut Cx) {
-        if self.partition_list == PartitionList::Outdated || !self.unchecked.is_empty() {
+            self.rearm_after(cx, cx.env.config.handoff_interval);
+        } else if self.needs_pass() {
+            // There is no pause, because most passes need only one scan.
             cx.rearm(&mut self.timer, cx.time(), Timer::Handoff);
         }
     }
 
     fn schedule_pass(&mut self, cx: &mut Cx) {
-        if self.timer.is_none()
-            && (self.partition_list == PartitionList::Outdated || !self.unchecked.is_empty())
-        {
-            cx.rearm(
-                &mut self.timer,
-                cx.time() + cx.env.config.handoff_interval,
-                Timer::Handoff,
-            );
+        if self.timer.is_none() && self.needs_pass() {
+            self.rearm_after(cx, cx.env.config.handoff_interval);
         }
+    }
+
+    fn needs_pass(&self) -> bool {
+        self.partition_list == PartitionList::Outdated || !self.unchecked.is_empty()
+    }
+
+    fn rearm_after(&mut self, cx: &mut Cx, delay: Duration) {
+        cx.rearm(&mut self.timer, cx.time() + delay, Timer::Handoff);
     }
 
     pub fn awaits_reply(&self, op: OpId) -> bool {
@@ -430,8 +443,7 @@ impl OwnershipHandoff {
     }
 
     pub fn check_invariants(&self, node: &Inspection) {
-        if self.pass.is_some() || !self.unchecked.is_empty() || self.partition_list == PartitionList::Outdated
-        {
+        if self.pass.is_some() || self.needs_pass() {
             assert!(
                 node.has_timer(self.timer, Timer::Handoff),
                 "handoff has work but no timer"
@@ -443,6 +455,7 @@ impl OwnershipHandoff {
                 "handoff waits for a list of partitions that is not requested"
             );
         }
+
         let Some(pass) = &self.pass else { return };
         for transfer in ends(pass.records.values()) {
             assert!(

@@ -1,5 +1,8 @@
 //! Reaping: permanently deletes a tombstone once no older version of its key can come back.
 //!
+//! Suppose that a cart is deleted while a fallback still has a hint with its old value. If the homes forgot
+//! the tombstone now, delivering that hint would bring the cart back.
+//!
 //! The first home of a key asks **every** member of the cluster, not only the homes, to confirm that:
 //!
 //! - If it is a home, it stores exactly this tombstone, without a hint.
@@ -45,8 +48,7 @@ use crate::io::storage::{Page, StorageError};
 use crate::model::flaw::Flaw;
 use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
-use crate::model::limits::ROUNDS_MAX;
-use crate::model::limits::ReapLimits;
+use crate::model::limits::{ROUNDS_MAX, ReapLimits};
 use crate::model::membership::Feature;
 use crate::model::record::{Stamp, Update};
 use crate::model::ring::RingVersion;
@@ -73,9 +75,8 @@ pub(crate) struct Reaper {
     backlog_until: Instant,
     /// When the timer last started a scan.
     scanned_at: Instant,
-    /// The cursor of the scan for tombstones: the key after which its next page starts. `None` if the last
-    /// scan has finished.
-    scan: Option<Option<Key>>,
+    /// The next page of the scan for tombstones. `None` if the last scan has finished.
+    scan: Option<Cursor>,
     /// Whether the store is reading a page of tombstones.
     is_reading: bool,
     budget: Budget,
@@ -85,7 +86,7 @@ pub(crate) struct Reaper {
     /// reaped.
     drops: BTreeMap<NodeId, Vec<(Key, Digest)>>,
     /// The deletions and retention timestamps that wait until the store has room for them.
-    updates: VecDeque<(Key, Update, Waiter)>,
+    updates: VecDeque<QueuedUpdate>,
     /// The number of such updates that the store is working on.
     updates_running: usize,
     /// The fence of the last agreement to delete tombstones, until the cluster state records it.
@@ -96,6 +97,20 @@ pub(crate) struct Reaper {
     pub reaped: u64,
 }
 
+#[derive(Debug)]
+struct Cursor {
+    /// The key after which the page starts. `None` for the first page.
+    after: Option<Key>,
+}
+
+#[derive(Debug)]
+struct QueuedUpdate {
+    key: Key,
+    update: Update,
+    waiter: Waiter,
+}
+
+/// The state of the reaper's request to the background budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 enum Budget {
     #[default]
@@ -161,6 +176,7 @@ impl Reaper {
     /// a slow disk would exceed it every time.
     pub fn on_timer(&mut self, cx: &mut Cx) {
         Self::schedule_scan(cx);
+
         let is_overdue =
             |_: &OpId, round: &mut Round| cx.time().since(round.asked_at) >= cx.env.config.request_timeout;
         for (_, round) in self.rounds.extract_if(.., is_overdue).collect::<Vec<_>>() {
@@ -171,14 +187,13 @@ impl Reaper {
                 self.abandon(round);
             }
         }
+
         // With a backlog, frequent scans would read each tombstone many times before it is old enough.
-        if cx.time()
-            >= self
-                .backlog_until
-                .min(self.scanned_at + cx.env.config.reap_after.unwrap_or_default() * 2)
-        {
+        let reap_after = cx.env.config.reap_after.unwrap_or_default();
+        let scan_at = self.backlog_until.min(self.scanned_at + reap_after * 2);
+        if cx.time() >= scan_at {
             self.scanned_at = cx.time();
-            self.scan.get_or_insert(None);
+            self.scan.get_or_insert(Cursor { after: None });
         }
         self.proceed(cx);
     }
@@ -199,9 +214,12 @@ impl Reaper {
         if !self.store_keeps_up(cx) {
             return;
         }
+
         while self.has_due_round(cx) && Self::can_ask(cx) && self.take_budget(cx) {
             self.start_round(cx);
         }
+
+        // A hurried candidate cannot wait for the regular timer.
         if let Some(next) = self.candidates.front()
             && Some(next.pause) != cx.env.config.reap_after
             && next.due > cx.time()
@@ -209,34 +227,39 @@ impl Reaper {
         {
             cx.rearm(&mut self.due_timer, next.due, Timer::ReapDue);
         }
-        let limits = cx.env.config.reap_limits;
-        let has_room = self.known.len() < limits.candidates_max as usize;
+
+        let has_room = self.known.len() < cx.env.config.reap_limits.candidates_max as usize;
         if self.scan.is_some() && !self.is_reading && has_room && self.take_budget(cx) {
-            self.is_reading = true;
-            let after = self.scan.take().flatten();
-            let room = if cx.time() < self.backlog_until {
-                limits.candidates_max - self.known.len() as u32
-            } else {
-                0
-            };
-            let limit = room.clamp(limits.batch_max, PAGE_BATCHES_MAX * limits.batch_max);
-            cx.storage(StorageOp::ScanTombstones { after, limit }, Waiter::ReapScan);
+            self.read_page(cx);
         }
+    }
+
+    /// Asks the store for the next page of tombstones, which may be several batches while there is a backlog.
+    fn read_page(&mut self, cx: &mut Cx) {
+        self.is_reading = true;
+        let after = self.scan.take().and_then(|cursor| cursor.after);
+
+        let limits = cx.env.config.reap_limits;
+        let room = if cx.time() < self.backlog_until {
+            limits.candidates_max - self.known.len() as u32
+        } else {
+            0
+        };
+        let limit = room.clamp(limits.batch_max, PAGE_BATCHES_MAX * limits.batch_max);
+        cx.storage(StorageOp::ScanTombstones { after, limit }, Waiter::ReapScan);
     }
 
     /// Returns whether another round should start. Only full ones run beside others.
     fn has_due_round(&self, cx: &Cx) -> bool {
-        let last = if self.rounds.is_empty() {
-            0
-        } else {
-            cx.env.config.reap_limits.batch_max as usize - 1
-        };
+        let is_due = |candidate: &Candidate| candidate.due <= cx.time();
+        if self.rounds.is_empty() {
+            return self.candidates.front().is_some_and(is_due);
+        }
+
+        let batch_max = cx.env.config.reap_limits.batch_max as usize;
+        let is_full = self.candidates.get(batch_max - 1).is_some_and(is_due);
         // Earlier releases keep only one question of each reaper.
-        self.candidates
-            .get(last)
-            .is_some_and(|candidate| candidate.due <= cx.time())
-            && (self.rounds.is_empty()
-                || (self.rounds.len() < ROUNDS_MAX && cx.env.cluster.has_feature(Feature::LagReports)))
+        is_full && self.rounds.len() < ROUNDS_MAX && cx.env.cluster.has_feature(Feature::LagReports)
     }
 
     /// Returns whether the background budget allows a round or a page now. If not, the reaper continues
@@ -251,6 +274,7 @@ impl Reaper {
             }
             Budget::Unasked => {}
         }
+
         let start = cx.cleanup_start();
         let is_granted = start <= cx.time();
         if !is_granted {
@@ -268,14 +292,16 @@ impl Reaper {
         let Some(reap_after) = cx.env.config.reap_after else {
             return;
         };
-        self.scan = page.next.map(Some);
+        self.scan = page.next.map(|key| Cursor { after: Some(key) });
         cx.cleanup_done(page.records.len());
+
         let mut of_others = Vec::new();
         for (key, siblings) in page.records {
             if cx.read_homes(&key, cx.n()).first() != Some(&cx.me()) {
                 of_others.push((key, siblings));
                 continue;
             }
+
             // A queue of bounded length keeps up with any rate only if tombstones leave it quickly.
             if self.known.len() > cx.env.config.reap_limits.candidates_max as usize / 2 {
                 self.backlog_until = cx.time() + 6 * reap_after;
@@ -284,6 +310,7 @@ impl Reaper {
             if has_backlog && !is_old(&siblings, cx.cluster_time().for_reads, reap_after) {
                 continue;
             }
+
             if self.known.insert(key.clone()) {
                 let digest = siblings.digest();
                 let pause = if has_backlog {
@@ -302,6 +329,7 @@ impl Reaper {
                 });
             }
         }
+
         self.leave_to_first_homes(cx, of_others, reap_after);
         self.proceed(cx);
     }
@@ -322,6 +350,8 @@ impl Reaper {
             .collect()
     }
 
+    /// Returns whether a round can succeed: all members are known and available, and use the same, settled
+    /// ring.
     fn can_ask(cx: &Cx) -> bool {
         cx.env.cluster.ring.phase().is_none()
             && cx.env.cluster.all_have_seen(cx.env.cluster.ring.version())
@@ -338,10 +368,12 @@ impl Reaper {
         let due = self.candidates.partition_point(|candidate| candidate.due <= now);
         let count = due.min(cx.env.config.reap_limits.batch_max as usize);
         let candidates: Vec<Candidate> = self.candidates.drain(..count).collect();
+
         let to_exceed = candidates.iter().filter_map(|candidate| candidate.highest_fence);
         let fence = to_exceed
             .map(|fence| fence.saturating_add(1))
             .fold(cx.env.cluster.fence, u64::max);
+
         cx.cleanup_done(count);
         let round = Round {
             op: cx.next_op(),
@@ -357,42 +389,32 @@ impl Reaper {
     }
 
     /// Sends the question of `round` to the members that have not replied.
-    fn ask(&mut self, cx: &mut Cx, round: Round) {
+    fn ask(&mut self, cx: &mut Cx, mut round: Round) {
         let Round { op, fence, .. } = round;
         let keys: Vec<(Key, Digest)> = round
             .candidates
             .iter()
             .map(|candidate| (candidate.key.clone(), candidate.digest))
             .collect();
+
         for &member in &round.unanswered {
+            let keys = keys.clone();
             if member == cx.me() {
-                self.on_ask(cx, member, op, keys.clone(), fence);
+                self.on_ask(cx, member, op, keys, fence);
             } else {
-                cx.send(
-                    member,
-                    Message::Reap(ReapMessage::Ask {
-                        op,
-                        keys: keys.clone(),
-                        fence,
-                    }),
-                );
+                cx.send(member, Message::Reap(ReapMessage::Ask { op, keys, fence }));
             }
         }
-        self.rounds.insert(
-            op,
-            Round {
-                asked_at: cx.time(),
-                ..round
-            },
-        );
+
+        round.asked_at = cx.time();
+        self.rounds.insert(op, round);
     }
 
     /// Ends a round without a result. Its tombstones keep the agreements of earlier rounds.
     fn abandon(&mut self, round: Round) {
-        round
-            .candidates
-            .into_iter()
-            .for_each(|candidate| self.enqueue(candidate));
+        for candidate in round.candidates {
+            self.enqueue(candidate);
+        }
     }
 
     /// Handles the reply of `from`, which has this `fence` and agrees to reap `keys`. The other tombstones of
@@ -404,6 +426,7 @@ impl Reaper {
         if fence < round.fence || !round.unanswered.remove(&from) {
             return;
         }
+
         round.highest_fence = round.highest_fence.max(fence);
         for disputed in round
             .candidates
@@ -414,6 +437,7 @@ impl Reaper {
         if cx.has(Flaw::ReapOnQuorum) {
             planted_bugs::end_on_quorum(cx, round);
         }
+
         if !round.unanswered.is_empty() {
             return;
         }
@@ -439,44 +463,40 @@ impl Reaper {
             cx.env.cluster.ring.phase().is_none(),
             "tombstones are reaped while partitions move"
         );
+
         let retention = retention::in_force(cx);
         let agreements_needed = if retention.is_some() {
             retention::AGREEMENTS
         } else {
             2
         };
-        for candidate in round.candidates {
-            let Candidate {
-                key,
-                digest,
-                pause,
-                agreements,
-                highest_fence,
-                ..
-            } = candidate;
-            let agreements = agreements + 1;
-            let Some(previous_fence) = highest_fence.filter(|_| agreements >= agreements_needed) else {
-                let due = round.started_at + pause;
-                let highest_fence = Some(round.highest_fence);
-                self.enqueue(Candidate {
-                    key,
-                    digest,
-                    due,
-                    pause,
-                    agreements,
-                    highest_fence,
-                });
-                continue;
+
+        for mut candidate in round.candidates {
+            candidate.agreements += 1;
+            let previous_fence = match candidate.highest_fence {
+                Some(fence) if candidate.agreements >= agreements_needed => fence,
+                _ => {
+                    candidate.due = round.started_at + candidate.pause;
+                    candidate.highest_fence = Some(round.highest_fence);
+                    self.enqueue(candidate);
+                    continue;
+                }
             };
+
             assert!(
                 round.fence >= previous_fence.saturating_add(1),
                 "a reaping does not fence out late writes"
             );
+            let Candidate { key, digest, .. } = candidate;
             self.known.remove(&key);
             if let Some(retention) = retention {
                 let stamp = Stamp::new(digest, previous_fence, cx.cluster_time().for_writes, retention);
                 self.stamp(cx, key, stamp, cx.env.cluster.stamps_valid_from());
-                self.stamping_fence = Some(round.fence).filter(|_| !planted_bugs::skips_members(cx));
+                self.stamping_fence = if planted_bugs::skips_members(cx) {
+                    None
+                } else {
+                    Some(round.fence)
+                };
             } else {
                 self.drop_on_all_homes(cx, &key, digest, round.fence);
             }
@@ -521,6 +541,7 @@ impl Reaper {
             self.fence_to_announce.is_none(),
             "the cluster state lacks the fence of a reaping"
         );
+
         if node.env.config.reap_after.is_some() {
             assert!(node.may_have_timer(Timer::Reap), "the reaper has no timer");
         }
@@ -530,6 +551,7 @@ impl Reaper {
                 "the throttled reaper has no timer"
             );
         }
+
         if self.is_reading {
             assert!(
                 node.may_await_store(|waiter| matches!(waiter, Waiter::ReapScan)),

@@ -4,8 +4,8 @@
 //! A node can serve for a while before it learns that its disk is stale. With `w = 1`, or with only former
 //! members as peers, it then has the only copy of writes that it has acknowledged. It finds them by their
 //! dots, and sends them to their homes. The other versions may have been deleted and reaped since the disk
-//! was copied, so it sends them only if their bucket has an `n_val` of 1, or
-//! imported versions whose dots it has forgotten.
+//! was copied, so it sends them only if their bucket has an `n_val` of 1, or if they may be imported versions
+//! whose dots it has forgotten.
 //!
 //! A damaged store has a different ID than the one in its dots, and may have forgotten which of its writes
 //! had `w = 1`. It sends every record with a write from its node that is too recent to have been reaped.
@@ -13,7 +13,6 @@
 //! A rescue changes nothing on the disk. After a crash, the next boot repeats it.
 
 use alloc::collections::BTreeSet;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::env::cx::Cx;
@@ -28,16 +27,13 @@ use crate::io::storage::{Page, StorageError};
 use crate::machines::hinted_handoff::transfer_time;
 use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
-use crate::model::membership::Cluster;
 use crate::model::ring::Partition;
 use crate::model::time::Instant;
 use crate::model::version::{Dot, Siblings, Version};
 
 #[derive(Debug, Default)]
 pub(crate) struct Rescue {
-    /// The number of updates issued to the store when the pass started, and the first boot to rescue. If
-    /// either changes, a new pass is needed.
-    pass: Option<(u64, Option<u64>)>,
+    pass: Option<Pass>,
     /// The parts of the store that remain to be scanned, in reverse order.
     parts: Vec<Part>,
     /// The next page of the current part starts after this key.
@@ -45,6 +41,15 @@ pub(crate) struct Rescue {
     step: Step,
     /// The versions that this boot had imported or inherited when the pass started.
     foreign_dots: BTreeSet<Dot>,
+}
+
+/// What a pass over the store covers. If this changes, a new pass is needed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Pass {
+    /// The number of updates issued to the store when the pass started.
+    updates: u64,
+    /// The first boot to rescue.
+    first_boot: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -76,8 +81,13 @@ impl Rescue {
             Step::Sending { expires_at, .. } if cx.time() < *expires_at => return false,
             Step::Sending { .. } | Step::Idle => cx.env.peer_requests.end_all(Requester::Rescue),
         }
-        let pass = (cx.env.pending_storage.updates_issued(), order.first_boot);
-        if self.pass.replace(pass) != Some(pass) {
+
+        let pass = Pass {
+            updates: cx.env.pending_storage.updates_issued(),
+            first_boot: order.first_boot,
+        };
+        if self.pass != Some(pass) {
+            self.pass = Some(pass);
             let partitions = (0..order.cluster.ring.partitions())
                 .map(Partition)
                 .map(Part::Partition);
@@ -91,6 +101,7 @@ impl Rescue {
             self.foreign_dots = cx.startup.foreign_dots(cx.env);
             self.after = None;
         }
+
         let after = self.after.clone();
         let limit = cx.env.config.handoff_batch_max;
         let scan = match self.parts.last().copied() {
@@ -120,56 +131,34 @@ impl Rescue {
         let Ok(Page { records, next }) = result else {
             return false;
         };
+
         let mut unacknowledged = BTreeSet::new();
         let mut bytes = 0;
         let owed = rescued_write::mark(&order.cluster, cx.me());
-        let first_boot = match self.parts.last() {
-            Some(Part::Hints(_)) => order.first_hinted_boot,
-            _ => order.first_boot,
-        };
         for (key, siblings) in records {
-            // If the bucket has gained homes since the disk was copied, they may not have fetched its keys.
-            let is_single = |cluster: &Arc<Cluster>| cluster.n_val_of(&key) == Some(1);
-            let is_young = |version: &Version| {
-                version.dot.actor.node == cx.me()
-                    && order
-                        .written_since
-                        .is_some_and(|since| version.written_at >= since)
-            };
-            let needs_all_versions = siblings.versions().iter().any(is_young)
-                || (order.has_single_homes && [&order.cluster, &cx.env.cluster].into_iter().any(is_single));
-            let siblings = match first_boot {
-                _ if needs_all_versions => siblings,
-                Some(first) if order.imports.may_include(&key, first) => siblings,
-                Some(first) => new_versions(&siblings, |dot| {
-                    let is_own = dot.actor.store == cx.env.boot.store
-                        && (first..=cx.env.boot.number).contains(&dot.actor.boot);
-                    is_own || self.foreign_dots.contains(dot)
-                }),
-                None => continue,
+            let Some(siblings) = self.versions_to_rescue(cx, order, &key, siblings) else {
+                continue;
             };
             if siblings.is_empty() {
                 continue;
             }
+
             bytes += siblings.value_bytes();
             let op = cx.next_request(Requester::Rescue);
             let fence = order.cluster.fence;
             for to in order.receivers_of(&key) {
-                let key = key.clone();
-                let siblings = siblings.clone();
-                cx.send(
-                    to,
-                    Message::Replica(ReplicaMessage::Write {
-                        op,
-                        key,
-                        siblings,
-                        owed,
-                        fence,
-                    }),
-                );
+                let write = ReplicaMessage::Write {
+                    op,
+                    key: key.clone(),
+                    siblings: siblings.clone(),
+                    owed,
+                    fence,
+                };
+                cx.send(to, Message::Replica(write));
             }
             unacknowledged.insert(op);
         }
+
         let expires_at = cx.time() + cx.env.config.request_timeout + transfer_time(bytes);
         self.step = Step::Sending {
             unacknowledged,
@@ -177,6 +166,34 @@ impl Rescue {
             expires_at,
         };
         self.finish_page_if_done()
+    }
+
+    /// Returns the versions of a record that must be sent, or `None` if no boot has to be rescued from the
+    /// current part of the store.
+    fn versions_to_rescue(
+        &self,
+        cx: &Cx,
+        order: &RescueOrder,
+        key: &Key,
+        siblings: Siblings,
+    ) -> Option<Siblings> {
+        if has_recent_own_write(cx, order, &siblings) || has_single_home(cx, order, key) {
+            return Some(siblings);
+        }
+
+        let first_boot = match self.parts.last() {
+            Some(Part::Hints(_)) => order.first_hinted_boot?,
+            _ => order.first_boot?,
+        };
+        if order.imports.may_include(key, first_boot) {
+            return Some(siblings);
+        }
+
+        let boots = first_boot..=cx.env.boot.number;
+        Some(new_versions(&siblings, |dot| {
+            let is_own = dot.actor.store == cx.env.boot.store && boots.contains(&dot.actor.boot);
+            is_own || self.foreign_dots.contains(dot)
+        }))
     }
 
     /// Returns whether the next step is due.
@@ -205,6 +222,7 @@ impl Rescue {
         if !unacknowledged.is_empty() {
             return false;
         }
+
         self.after = next.take();
         if self.after.is_none() {
             self.parts.pop();
@@ -216,7 +234,7 @@ impl Rescue {
     /// Asserts that the last pass has seen all updates, and has nothing left to send.
     pub fn assert_complete(&self, cx: &Cx) {
         let storage = &cx.env.pending_storage;
-        let (updates, first_boot) = self.pass.expect("a node quarantines its writes without a rescue");
+        let Pass { updates, first_boot } = self.pass.expect("a node quarantines its writes without a rescue");
         assert_eq!(updates, storage.updates_issued(), "a rescue has missed an update");
         assert!(
             storage.busy_since().is_none(),
@@ -251,6 +269,24 @@ impl Rescue {
     }
 }
 
+/// Returns whether `order` selects writes by their time, and this node wrote one of `siblings` late enough.
+fn has_recent_own_write(cx: &Cx, order: &RescueOrder, siblings: &Siblings) -> bool {
+    let Some(since) = order.written_since else {
+        return false;
+    };
+    siblings
+        .versions()
+        .iter()
+        .any(|version| version.dot.actor.node == cx.me() && version.written_at >= since)
+}
+
+/// Returns whether `key` is rescued because its `n_val` is 1, now or on the stale disk. If the bucket has
+/// gained homes since the disk was copied, they may not have fetched its keys.
+fn has_single_home(cx: &Cx, order: &RescueOrder, key: &Key) -> bool {
+    order.has_single_homes
+        && (order.cluster.n_val_of(key) == Some(1) || cx.env.cluster.n_val_of(key) == Some(1))
+}
+
 /// Returns the versions whose dots satisfy `is_new`. If another node has written on top of one,
 /// returns all versions, because a state must stay [closed](Siblings). That node has received the full state
 /// anyway.
@@ -259,11 +295,9 @@ fn new_versions(siblings: &Siblings, is_new: impl Fn(&Dot) -> bool + Copy) -> Si
         .versions()
         .iter()
         .partition(|version| is_new(&version.dot));
-    if !new.is_empty()
-        && others
-            .iter()
-            .any(|version| version.past.entries().iter().any(is_new))
-    {
+
+    let builds_on_new = |version: &&Version| version.past.entries().iter().any(is_new);
+    if !new.is_empty() && others.iter().any(builds_on_new) {
         return siblings.clone();
     }
     Siblings::from_versions(new.into_iter().cloned().collect())

@@ -47,6 +47,7 @@ impl TestNode {
     pub fn with(set: impl FnOnce(&mut Config)) -> Self {
         let mut config = Config::new(ME, ring(5));
         set(&mut config);
+
         let store = StoreId(1);
         let number = 1;
         let mut boot = Boot {
@@ -63,6 +64,7 @@ impl TestNode {
         };
         let startup = Startup::new(&config, &mut boot, start);
         let env = Env::new(config.into(), boot, start);
+
         let now = Instant(1_000_000_000);
         let mut node = Self {
             env,
@@ -89,6 +91,7 @@ impl TestNode {
             out: &mut out,
         });
         self.env.check_invariants();
+
         for output in out.drain() {
             match output {
                 Output::Send { to, message } => self.sent.push((to, message)),

@@ -23,18 +23,12 @@ pub(crate) struct ExchangeServer;
 impl ExchangeServer {
     /// Asks the store for its side of the comparison. A request that this node cannot serve gets no reply.
     pub fn on_question(cx: &mut Cx, from: NodeId, question: AntiEntropyMessage) {
-        let ring = &cx.env.cluster.ring;
-        let can_read = |partition: Partition| {
-            cx.storage_has_room()
-                && partition.0 < ring.partitions()
-                && ring.is_home_of(cx.me(), partition, cx.n())
-        };
         match question {
             AntiEntropyMessage::Compare {
                 op,
                 partition,
                 nodes: theirs,
-            } if can_read(partition) && theirs.len() <= NODES_PER_STEP => {
+            } if can_read(cx, partition) && theirs.len() <= NODES_PER_STEP => {
                 cx.background_done(1);
                 let nodes = theirs.iter().map(|(node, _)| *node).collect();
                 let waiter = Waiter::AnswerHashes { from, op, theirs };
@@ -45,7 +39,7 @@ impl ExchangeServer {
                 partition,
                 leaves,
                 keys: theirs,
-            } if can_read(partition) && leaves.len() <= LEAVES_PER_STEP => {
+            } if can_read(cx, partition) && leaves.len() <= LEAVES_PER_STEP => {
                 cx.background_done(leaves.len());
                 let waiter = Waiter::AnswerKeys { from, op, theirs };
                 cx.storage(StorageOp::LeafKeys { partition, leaves }, waiter);
@@ -63,6 +57,7 @@ impl ExchangeServer {
         result: Result<Vec<TreeHash>, StorageError>,
     ) {
         let Ok(ours) = result else { return };
+
         let differing = theirs
             .iter()
             .zip(ours)
@@ -83,6 +78,7 @@ impl ExchangeServer {
         result: Result<Vec<(Key, Digest)>, StorageError>,
     ) {
         let Ok(ours) = result else { return };
+
         cx.background_done(ours.len());
         let keys = differing_keys(theirs, ours);
         cx.send(
@@ -92,6 +88,13 @@ impl ExchangeServer {
     }
 }
 
+/// Returns whether this node is a home of `partition`, and its store has room for another request.
+fn can_read(cx: &Cx, partition: Partition) -> bool {
+    let ring = &cx.env.cluster.ring;
+    cx.storage_has_room() && partition.0 < ring.partitions() && ring.is_home_of(cx.me(), partition, cx.n())
+}
+
+/// Returns the keys that only one side has, or whose digests differ.
 fn differing_keys(theirs: Vec<(Key, Digest)>, ours: Vec<(Key, Digest)>) -> Vec<Key> {
     let mut only_theirs: BTreeMap<Key, Digest> = theirs.into_iter().collect();
     let mut keys = Vec::new();

@@ -25,7 +25,7 @@ mod tests;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
-use super::schedule::{Purpose, Schedule};
+use super::schedule::{Purpose, Schedule, Task};
 use crate::env::background::{Admission, LastStep, RejectionPause};
 use crate::env::cx::Cx;
 use crate::env::deadlines::Timer;
@@ -75,7 +75,7 @@ pub(crate) struct Exchanges {
     timer: Option<Instant>,
     pause: RejectionPause,
     /// The [`Exchange::last_repair`] of the last exchange.
-    last_repair: (usize, u64),
+    last_repair: RepairSize,
     /// The number of consecutive exchanges, per partition and peer, whose repair step timed out without
     /// progress. The records may be large and the link slow, so each one doubles the timeout of the next.
     slow_repairs: BTreeMap<(Partition, NodeId), u32>,
@@ -91,8 +91,7 @@ pub(crate) struct Exchanges {
 struct Exchange {
     timer: Option<Instant>,
     asked_at: Instant,
-    /// The number of keys in the last repair step, and the total size of their values.
-    last_repair: (usize, u64),
+    last_repair: RepairSize,
     peer: NodeId,
     partition: Partition,
     purpose: Purpose,
@@ -128,6 +127,13 @@ enum Step {
     Repair,
 }
 
+/// The number of keys in a repair step, and the total size of their values.
+#[derive(Clone, Copy, Debug, Default)]
+struct RepairSize {
+    keys: usize,
+    bytes: u64,
+}
+
 /// The keys that differ in the current leaves, and the requests that repair them.
 #[derive(Debug, Default)]
 struct Repairs {
@@ -160,11 +166,39 @@ impl Repairs {
 impl Exchange {
     /// Returns the batch size for the next repair step, assuming values as large as in the last one.
     fn repairs_max(&self) -> usize {
-        let (keys, bytes) = self.last_repair;
+        let RepairSize { keys, bytes } = self.last_repair;
         let keys_that_fit = keys as u64 * REPAIR_BYTES / bytes.max(1);
         usize::try_from(keys_that_fit)
             .unwrap_or(usize::MAX)
             .clamp(1, REPAIRS_PER_STEP)
+    }
+
+    fn is_fetch(&self) -> bool {
+        self.purpose != Purpose::Compare
+    }
+
+    /// Returns whether the last repair step has at least as many requests in flight as it has keys.
+    fn is_repair_stuck(&self) -> bool {
+        let repairs = &self.repairs;
+        let unfinished = repairs.reads.len() + repairs.writes.len() + repairs.merges_in_flight;
+        unfinished >= self.last_repair.keys.max(1)
+    }
+
+    fn assert_all_fetched(&self) {
+        assert!(self.nodes_left.is_empty(), "a fetch skips a part of the tree");
+        assert!(self.leaves_left.is_empty(), "a fetch skips leaves that differ");
+        assert!(
+            self.repairs.keys_left.is_empty(),
+            "a fetch skips keys that differ"
+        );
+        assert!(
+            self.repairs.reads.is_empty(),
+            "a fetch ends before its records have arrived"
+        );
+        assert_eq!(
+            self.repairs.merges_in_flight, 0,
+            "a fetch ends before its records are durable"
+        );
     }
 
     fn check_invariants(&self, op: OpId, node: &Inspection) {
@@ -180,6 +214,7 @@ impl Exchange {
             self.repairs.reads.len() <= REPAIRS_PER_STEP,
             "an exchange repairs too many keys at once"
         );
+
         if !node.has_timer(self.timer, Timer::Exchange(op)) {
             let is_own = |waiter: &Waiter| match waiter {
                 Waiter::ExchangeHashes { op: own } | Waiter::ExchangeKeys { op: own, .. } => *own == op,
@@ -250,17 +285,20 @@ impl Exchanges {
             return;
         };
         exchange.timer = None;
+
         if let Some((step, batch)) = exchange.throttled.take() {
-            return self.run_step(cx, op, step, batch);
+            self.run_step(cx, op, step, batch);
+            return;
         }
+
         if !cx.env.is_unavailable(exchange.peer) {
             if exchange.extensions > 0 {
                 exchange.extensions -= 1;
-                return self.await_peer(cx, op);
+                self.await_peer(cx, op);
+                return;
             }
-            let repairs = &exchange.repairs;
-            let unfinished = repairs.reads.len() + repairs.writes.len() + repairs.merges_in_flight;
-            if unfinished >= exchange.last_repair.0.max(1) {
+
+            if exchange.is_repair_stuck() {
                 let timeouts = self
                     .slow_repairs
                     .entry((exchange.partition, exchange.peer))
@@ -275,8 +313,10 @@ impl Exchanges {
     pub fn on_timer(&mut self, cx: &mut Cx) {
         self.timer = None;
         if !self.running.is_empty() {
-            return self.start_more_fetches(cx);
+            self.start_more_fetches(cx);
+            return;
         }
+
         match self.schedule.next(cx) {
             Some(next) => self.start(cx, next),
             None => self.schedule_next(cx),
@@ -285,17 +325,7 @@ impl Exchanges {
 
     /// Starts fetches until together they keep this node about as busy as one from a nearby peer would.
     fn start_more_fetches(&mut self, cx: &mut Cx) {
-        loop {
-            let nearest = self
-                .running
-                .values()
-                .map(|exchange| cx.distance_to(exchange.peer))
-                .min()
-                .unwrap_or_default();
-            let count = self.running.len();
-            if count >= FETCHES_MAX || nearest < NOTABLE_DELAY / 2 * (count as u32 + 1) {
-                return;
-            }
+        while self.has_room_for_fetch(cx) {
             // Two fetches of one partition would transfer its keys twice.
             let is_free = |partition| {
                 self.running
@@ -309,11 +339,30 @@ impl Exchanges {
         }
     }
 
-    fn start(&mut self, cx: &mut Cx, (partition, peer, purpose): (Partition, NodeId, Purpose)) {
+    /// Returns whether another fetch may start. The longer the running exchanges wait for the nearest of
+    /// their peers, the more can overlap.
+    fn has_room_for_fetch(&self, cx: &Cx) -> bool {
+        let nearest = self
+            .running
+            .values()
+            .map(|exchange| cx.distance_to(exchange.peer))
+            .min()
+            .unwrap_or_default();
+        let count = self.running.len();
+        count < FETCHES_MAX && nearest >= NOTABLE_DELAY / 2 * (count as u32 + 1)
+    }
+
+    fn start(&mut self, cx: &mut Cx, task: Task) {
+        let Task {
+            partition,
+            peer,
+            purpose,
+        } = task;
         assert!(
             purpose != Purpose::Receive || cx.env.cluster.all_have_seen(cx.env.cluster.ring.version()),
             "a new home fetches before all members write to it"
         );
+
         let op = cx.next_op();
         // A record that was handed off before this node became its home would compare equal, then vanish.
         let is_incomplete = cx
@@ -321,6 +370,7 @@ impl Exchanges {
             .pending_storage
             .keys_given_away()
             .any(|key| cx.env.cluster.ring.partition(key.token()) == partition);
+
         let exchange = Exchange {
             timer: None,
             asked_at: cx.time(),
@@ -343,6 +393,7 @@ impl Exchanges {
             last_step: None,
             extensions: 0,
         };
+
         self.running.insert(op, exchange);
         self.start_step(cx, op, Step::Compare);
     }
@@ -353,8 +404,10 @@ impl Exchanges {
             return;
         };
         let Ok(hashes) = result else {
-            return self.abandon(cx, op);
+            self.abandon(cx, op);
+            return;
         };
+
         let partition = exchange.partition;
         let nodes = exchange.nodes_sent.iter().copied().zip(hashes).collect();
         self.send_question(cx, op, |op| AntiEntropyMessage::Compare { op, partition, nodes });
@@ -364,14 +417,16 @@ impl Exchanges {
         let Some((op, exchange)) = self.take_answered(from, question) else {
             return;
         };
-        if exchange.purpose != Purpose::Compare {
+        if exchange.is_fetch() {
             cx.watch(from, cx.time().since(exchange.asked_at));
         }
+
         let compared = core::mem::take(&mut exchange.nodes_sent);
         for node in nodes.iter().filter(|node| compared.contains(node)) {
             exchange.leaves_left.extend(node.leaf());
             exchange.nodes_left.extend(node.children());
         }
+
         let step = if exchange.nodes_left.is_empty() {
             Step::List
         } else {
@@ -393,10 +448,13 @@ impl Exchanges {
             return;
         };
         let Ok(keys) = result else {
-            return self.abandon(cx, op);
+            self.abandon(cx, op);
+            return;
         };
+
         exchange.last_list = (leaves.len(), keys.len());
         cx.background_done(keys.len());
+
         let partition = exchange.partition;
         self.send_question(cx, op, |op| AntiEntropyMessage::Keys {
             op,
@@ -411,10 +469,12 @@ impl Exchanges {
         let Some((op, exchange)) = self.take_answered(from, question) else {
             return;
         };
+
         // Each of the peer's keys in these leaves either differs or is also one of ours.
         let (leaves, own_keys) = exchange.last_list;
         let keys_max = (own_keys + keys.len()).max(1);
         exchange.leaves_per_step = (leaves * KEYS_PER_LIST / keys_max).clamp(1, LEAVES_PER_STEP);
+
         let partition = exchange.partition;
         let in_partition = keys
             .into_iter()
@@ -429,16 +489,23 @@ impl Exchanges {
         let Some(exchange) = self.running.get_mut(&op) else {
             return;
         };
+
         let peer = exchange.peer;
         let batch = batch.min(exchange.repairs.keys_left.len());
-        exchange.last_repair = (batch, 0);
-        exchange.extensions = (1 << self.slow_repairs.get(&(exchange.partition, peer)).unwrap_or(&0)) - 1;
+        exchange.last_repair = RepairSize {
+            keys: batch,
+            bytes: 0,
+        };
+        let doublings = self.slow_repairs.get(&(exchange.partition, peer)).unwrap_or(&0);
+        exchange.extensions = (1 << doublings) - 1;
+
         for key in exchange.repairs.keys_left.drain(..batch) {
             self.keys_repaired += 1;
             cx.event(Event::AntiEntropyRepair {
                 key: key.clone(),
                 peer,
             });
+
             let read = cx.next_request(Requester::Exchange(op));
             exchange.repairs.reads.insert(read, key.clone());
             exchange.repairs.local_reads.insert(key.clone());
@@ -454,6 +521,7 @@ impl Exchanges {
                 Waiter::ExchangeRead { op, key },
             );
         }
+
         self.await_peer(cx, op);
     }
 
@@ -463,6 +531,7 @@ impl Exchanges {
             return;
         };
         exchange.repairs.local_reads.remove(&key);
+
         if let Ok(siblings) = result
             && !siblings.is_empty()
             && !(exchange.repairs.has_peer_failed && siblings.is_found())
@@ -472,8 +541,9 @@ impl Exchanges {
             let write = cx.next_request(Requester::Exchange(op));
             exchange.repairs.writes.insert(write, key.clone());
             cx.send_repair(exchange.peer, write, key, siblings);
-            exchange.last_repair.1 += bytes;
+            exchange.last_repair.bytes += bytes;
         }
+
         self.continue_if_repaired(cx, op);
     }
 
@@ -491,11 +561,12 @@ impl Exchanges {
         let Some(key) = exchange.repairs.reads.remove(&read) else {
             return;
         };
+
         match result {
             Ok(siblings) if siblings.is_empty() => {}
             Ok(siblings) => {
                 exchange.repairs.merges_in_flight += 1;
-                exchange.last_repair.1 += siblings.value_bytes();
+                exchange.last_repair.bytes += siblings.value_bytes();
                 cx.merge(key, siblings, None, Waiter::ExchangeMerge { op });
             }
             // The peer is recovering too. This must not make the exchange incomplete, or two homes that lost
@@ -503,6 +574,7 @@ impl Exchanges {
             Err(ReplicaError::Recovering) => {}
             Err(_) => exchange.is_incomplete = true,
         }
+
         self.await_peer(cx, op);
         self.continue_if_repaired(cx, op);
     }
@@ -512,11 +584,17 @@ impl Exchanges {
         let Some(exchange) = self.running.get_mut(&op) else {
             return;
         };
+
         exchange.repairs.merges_in_flight -= 1;
-        exchange.is_incomplete |= result.is_err();
-        exchange.repairs.is_step_rejected |= result.is_err() && !exchange.has_awaited_sync;
-        let is_fetched_record = exchange.purpose != Purpose::Compare && !exchange.has_awaited_sync;
-        self.records_fetched += u64::from(is_fetched_record && result.is_ok());
+        // The sync that ends a fetch is reported here too, but stores no record.
+        let is_record = !exchange.has_awaited_sync;
+        if result.is_err() {
+            exchange.is_incomplete = true;
+            exchange.repairs.is_step_rejected |= is_record;
+        } else if is_record && exchange.is_fetch() {
+            self.records_fetched += 1;
+        }
+
         self.continue_if_repaired(cx, op);
     }
 
@@ -555,29 +633,34 @@ impl Exchanges {
         let Some(exchange) = self.running.get_mut(&op) else {
             return;
         };
+
         let batch_max = match step {
             Step::Compare => 1,
             Step::List => exchange.leaves_per_step.min(exchange.leaves_left.len()),
             Step::Repair => exchange.repairs_max().min(exchange.repairs.keys_left.len()),
         };
         if batch_max == 0 {
-            return self.finish(cx, op);
+            self.finish(cx, op);
+            return;
         }
+
         let batch_max = u32::try_from(batch_max).unwrap_or(u32::MAX);
         let Admission { records, at } =
             cx.background_step(batch_max, cx.distance_to(exchange.peer), &mut exchange.last_step);
         let at = at.max(self.pause.until);
         if at <= cx.time() {
-            return self.run_step(cx, op, step, records as usize);
+            self.run_step(cx, op, step, records as usize);
+        } else {
+            exchange.throttled = Some((step, records as usize));
+            cx.rearm(&mut exchange.timer, at, Timer::Exchange(op));
         }
-        exchange.throttled = Some((step, records as usize));
-        cx.rearm(&mut exchange.timer, at, Timer::Exchange(op));
     }
 
     fn run_step(&mut self, cx: &mut Cx, op: OpId, step: Step, batch: usize) {
         let Some(exchange) = self.running.get_mut(&op) else {
             return;
         };
+
         let partition = exchange.partition;
         match step {
             Step::Compare => {
@@ -606,27 +689,32 @@ impl Exchanges {
         let Some(exchange) = self.running.get_mut(&op) else {
             return;
         };
-        if exchange.repairs.is_idle() && exchange.throttled.is_none() {
-            if core::mem::take(&mut exchange.repairs.is_step_rejected) {
-                self.pause.extend(cx.time(), exchange.last_repair.1);
-            }
-            let step = if exchange.repairs.keys_left.is_empty() {
-                Step::List
-            } else {
-                Step::Repair
-            };
-            self.start_step(cx, op, step);
+        if !exchange.repairs.is_idle() || exchange.throttled.is_some() {
+            return;
         }
+
+        if core::mem::take(&mut exchange.repairs.is_step_rejected) {
+            self.pause.extend(cx.time(), exchange.last_repair.bytes);
+        }
+
+        let step = if exchange.repairs.keys_left.is_empty() {
+            Step::List
+        } else {
+            Step::Repair
+        };
+        self.start_step(cx, op, step);
     }
 
     fn send_question(&mut self, cx: &mut Cx, op: OpId, question: impl FnOnce(OpId) -> AntiEntropyMessage) {
         let Some(exchange) = self.running.get_mut(&op) else {
             return;
         };
+
         let request = cx.next_op();
         exchange.open_question = Some(request);
         exchange.asked_at = cx.time();
         exchange.extensions = 0;
+
         cx.send(exchange.peer, Message::AntiEntropy(question(request)));
         self.await_peer(cx, op);
     }
@@ -635,37 +723,24 @@ impl Exchanges {
         if let Some(exchange) = self.running.get_mut(&op) {
             // A record that compared equal may come from a put that is not yet synced, and could still be
             // lost in a crash.
-            if exchange.purpose != Purpose::Compare
-                && !core::mem::replace(&mut exchange.has_awaited_sync, true)
-                && !cx.has(Flaw::FetchCountsUnsynced)
-                && let Some(key) = cx.env.pending_storage.last_updated_key().cloned()
-            {
-                exchange.repairs.merges_in_flight += 1;
-                return cx.apply(key, Update::Confirm, Waiter::ExchangeMerge { op });
+            if exchange.is_fetch() && !exchange.has_awaited_sync {
+                exchange.has_awaited_sync = true;
+                if !cx.has(Flaw::FetchCountsUnsynced)
+                    && let Some(key) = cx.env.pending_storage.last_updated_key().cloned()
+                {
+                    exchange.repairs.merges_in_flight += 1;
+                    cx.apply(key, Update::Confirm, Waiter::ExchangeMerge { op });
+                    return;
+                }
             }
             self.slow_repairs.remove(&(exchange.partition, exchange.peer));
         }
+
         if let Some(exchange) = self.stop(cx, op)
-            && exchange.purpose != Purpose::Compare
+            && exchange.is_fetch()
             && !exchange.is_incomplete
         {
-            assert!(exchange.nodes_left.is_empty(), "a fetch skips a part of the tree");
-            assert!(
-                exchange.leaves_left.is_empty(),
-                "a fetch skips leaves that differ"
-            );
-            assert!(
-                exchange.repairs.keys_left.is_empty(),
-                "a fetch skips keys that differ"
-            );
-            assert!(
-                exchange.repairs.reads.is_empty(),
-                "a fetch ends before its records have arrived"
-            );
-            assert_eq!(
-                exchange.repairs.merges_in_flight, 0,
-                "a fetch ends before its records are durable"
-            );
+            exchange.assert_all_fetched();
             self.schedule
                 .finish_fetch(cx, exchange.partition, exchange.peer, exchange.purpose);
 
@@ -674,6 +749,7 @@ impl Exchanges {
                 self.completed.push(exchange.partition);
             }
         }
+
         self.schedule_next(cx);
     }
 

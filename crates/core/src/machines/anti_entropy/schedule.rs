@@ -27,11 +27,12 @@ pub(crate) enum Purpose {
     Prefetch,
 }
 
+/// An exchange that this node is to lead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Fetch {
-    partition: Partition,
-    peer: NodeId,
-    purpose: Purpose,
+pub(crate) struct Task {
+    pub partition: Partition,
+    pub peer: NodeId,
+    pub purpose: Purpose,
 }
 
 #[derive(Debug, Default)]
@@ -39,7 +40,7 @@ pub(crate) struct Schedule {
     /// The comparisons that this node leads, as a partition and the other home. The first pair is next.
     pairs: VecDeque<(Partition, NodeId)>,
     /// The partitions that this node must fetch. The first one whose peer is available is next.
-    fetches: VecDeque<Fetch>,
+    fetches: VecDeque<Task>,
     /// The partitions for which this node is a new home, and which are not fully fetched.
     receiving: BTreeSet<Partition>,
     prefetched: BTreeSet<(Partition, NodeId)>,
@@ -55,12 +56,32 @@ impl Schedule {
     /// homes that move up in the preference list. Gets then reach this node too early, so it must recover the
     /// missing partitions as if it had lost its disk.
     pub fn on_ring_changed(&mut self, cx: &mut Cx) {
-        let me = cx.me();
-        let n = cx.n();
         if cx.env.cluster.ring.phase() == Some(Phase::Switching) {
             cx.env.recovering.append(&mut self.receiving);
         }
+
+        self.schedule_comparisons(cx);
+
+        self.fetches.clear();
+        self.receiving.clear();
+        self.received.clear();
+        self.prefetched.clear();
+        self.fetch_gained(cx);
+        self.fetch_lost(cx);
+
+        // A partition may have no peer left to fetch from.
+        let receiving: Vec<Partition> = self.receiving.iter().copied().collect();
+        for partition in receiving {
+            self.finish_partition_if_fetched(cx, partition);
+        }
+    }
+
+    /// Pairs this node with each home that shares a partition with it, and has a higher ID.
+    fn schedule_comparisons(&mut self, cx: &Cx) {
+        let me = cx.me();
+        let n = cx.n();
         let cluster = &cx.env.cluster;
+
         self.pairs.clear();
         for partition in (0..cluster.ring.partitions()).map(Partition) {
             let homes = cluster.ring.read_homes(partition, n);
@@ -69,12 +90,17 @@ impl Schedule {
                 self.pairs.extend(higher.map(|&home| (partition, home)));
             }
         }
-        self.fetches.clear();
-        self.receiving.clear();
-        self.received.clear();
-        self.prefetched.clear();
+    }
+
+    /// Schedules the fetches of the partitions for which this node is a new home.
+    fn fetch_gained(&mut self, cx: &Cx) {
+        let me = cx.me();
+        let n = cx.n();
+        let cluster = &cx.env.cluster;
+
         for (partition, homes) in cluster.missing_partitions(me) {
             self.receiving.insert(partition);
+
             // Another new home may have stored a write as a fallback. It delivers that to an old home, but
             // perhaps only after this node has fetched from there.
             let new_homes = cluster
@@ -82,27 +108,24 @@ impl Schedule {
                 .gaining_homes(partition, n)
                 .filter(|home| !cluster.is_gone(*home));
             let others = homes.into_iter().chain(new_homes).filter(|home| *home != me);
-            self.fetches.extend(others.map(|peer| Fetch {
+            self.fetches.extend(others.map(|peer| Task {
                 partition,
                 peer,
                 purpose: Purpose::Receive,
             }));
         }
-        self.fetch_lost(cx);
-        let receiving: Vec<Partition> = self.receiving.iter().copied().collect();
-        receiving
-            .into_iter()
-            .for_each(|partition| self.finish_partition_if_fetched(cx, partition));
     }
 
     /// Stops fetching from nodes that have left the cluster. Either the other homes have the same data, or no
     /// node does.
     pub fn on_members_changed(&mut self, cx: &mut Cx) {
-        let is_gone = |fetch: &Fetch| cx.env.cluster.is_gone(fetch.peer);
-        let (gone, left): (Vec<Fetch>, _) = core::mem::take(&mut self.fetches).into_iter().partition(is_gone);
+        let is_gone = |fetch: &Task| cx.env.cluster.is_gone(fetch.peer);
+        let (gone, left): (Vec<Task>, _) = core::mem::take(&mut self.fetches).into_iter().partition(is_gone);
         self.fetches = left.into();
-        gone.into_iter()
-            .for_each(|fetch| self.finish_partition_if_fetched(cx, fetch.partition));
+
+        for fetch in gone {
+            self.finish_partition_if_fetched(cx, fetch.partition);
+        }
     }
 
     /// Schedules exchanges that fetch the `lost` partitions from the other homes, if this node is a home of
@@ -122,18 +145,19 @@ impl Schedule {
         cx.env
             .recovering
             .retain(|partition| ring.is_home_of(me, *partition, n));
+
         let lost: Vec<Partition> = cx.env.recovering.iter().copied().collect();
         for partition in lost {
             let homes = cx.env.cluster.ring.read_homes(partition, n).to_vec();
             let others = homes
                 .into_iter()
                 .filter(|home| *home != me && !cx.env.cluster.is_gone(*home));
-            let fetches = others.map(|peer| Fetch {
+            let fetches = others.map(|peer| Task {
                 partition,
                 peer,
                 purpose: Purpose::Recover,
             });
-            let new: Vec<Fetch> = fetches.filter(|fetch| !self.fetches.contains(fetch)).collect();
+            let new: Vec<Task> = fetches.filter(|fetch| !self.fetches.contains(fetch)).collect();
             self.fetches.extend(new);
             self.finish_partition_if_fetched(cx, partition);
         }
@@ -141,7 +165,7 @@ impl Schedule {
 
     /// Schedules a fetch during which this node keeps counting towards quorums.
     pub fn fetch_again(&mut self, partition: Partition, peer: NodeId) {
-        self.fetches.push_back(Fetch {
+        self.fetches.push_back(Task {
             partition,
             peer,
             purpose: Purpose::Recover,
@@ -157,23 +181,20 @@ impl Schedule {
         self.fetches.len()
     }
 
-    pub fn next(&mut self, cx: &mut Cx) -> Option<(Partition, NodeId, Purpose)> {
+    pub fn next(&mut self, cx: &mut Cx) -> Option<Task> {
         self.next_fetch(cx, |_| true).or_else(|| self.next_pair(cx))
     }
 
-    pub fn next_fetch(
-        &mut self,
-        cx: &Cx,
-        is_free: impl Fn(Partition) -> bool,
-    ) -> Option<(Partition, NodeId, Purpose)> {
+    pub fn next_fetch(&mut self, cx: &Cx, is_free: impl Fn(Partition) -> bool) -> Option<Task> {
         if !cx.storage_has_room_for_values() {
             return None;
         }
+
         let (index, purpose) = self.next_fetch_index(cx, is_free)?;
         let fetch = self.fetches.remove(index)?;
         // The fetch stays queued until it completes, but moves behind the others.
         self.fetches.push_back(fetch);
-        Some((fetch.partition, fetch.peer, purpose))
+        Some(Task { purpose, ..fetch })
     }
 
     /// Returns the index of the next fetch that can start, and its purpose for now. A new home's fetch counts only
@@ -183,36 +204,35 @@ impl Schedule {
         if self.fetches.is_empty() {
             return None;
         }
+
         let cluster = &cx.env.cluster;
         let ring = cluster.ring.version();
         let all_know_the_ring = cluster.all_have_seen(ring);
-        let mut fetches = self.fetches.iter().enumerate();
-        fetches.find_map(
-            |(
-                index,
-                &Fetch {
-                    partition,
-                    peer,
-                    purpose,
-                },
-            )| {
-                if cx.env.is_unavailable(peer) || !is_free(partition) {
-                    None
-                } else if all_know_the_ring || purpose == Purpose::Recover {
-                    Some((index, purpose))
-                } else {
-                    (cluster.has_seen(peer, ring) && !self.prefetched.contains(&(partition, peer)))
-                        .then_some((index, Purpose::Prefetch))
-                }
-            },
-        )
+
+        for (index, fetch) in self.fetches.iter().enumerate() {
+            if cx.env.is_unavailable(fetch.peer) || !is_free(fetch.partition) {
+                continue;
+            }
+            if all_know_the_ring || fetch.purpose == Purpose::Recover {
+                return Some((index, fetch.purpose));
+            }
+            if cluster.has_seen(fetch.peer, ring) && !self.prefetched.contains(&(fetch.partition, fetch.peer))
+            {
+                return Some((index, Purpose::Prefetch));
+            }
+        }
+        None
     }
 
-    fn next_pair(&mut self, cx: &mut Cx) -> Option<(Partition, NodeId, Purpose)> {
+    fn next_pair(&mut self, cx: &mut Cx) -> Option<Task> {
         let (partition, peer) = self.pairs.pop_front()?;
         self.pairs.push_back((partition, peer));
         let can_start = !cx.env.is_unavailable(peer) && cx.storage_has_room_for_values();
-        can_start.then_some((partition, peer, Purpose::Compare))
+        can_start.then_some(Task {
+            partition,
+            peer,
+            purpose: Purpose::Compare,
+        })
     }
 
     /// Removes the fetch of `partition` from `peer`, because all differences are now durable on this node.
@@ -220,8 +240,9 @@ impl Schedule {
         if purpose == Purpose::Prefetch {
             self.prefetched.insert((partition, peer));
         }
+
         // Fetching a partition as a new home also recovers it, but not the other way round.
-        let is_done = |fetch: &Fetch| {
+        let is_done = |fetch: &Task| {
             (fetch.partition, fetch.peer) == (partition, peer)
                 && (purpose == Purpose::Receive || fetch.purpose == purpose)
         };
@@ -239,6 +260,7 @@ impl Schedule {
         };
         let recovers = is_open(Purpose::Recover);
         let receives = is_open(Purpose::Receive);
+
         if !recovers && cx.env.recovering.remove(&partition) {
             cx.event(Event::PartitionRecovered { partition });
         }
@@ -247,6 +269,7 @@ impl Schedule {
         }
     }
 
+    /// Returns the time until the next exchange, or `None` if this node leads none.
     pub fn delay(&self, cx: &Cx) -> Option<Duration> {
         let interval = cx.env.config.anti_entropy_interval;
         if self.pairs.is_empty() && self.fetches.is_empty() {

@@ -34,18 +34,17 @@ impl Peers {
 
     /// Picks up to `count` random peers with a partial Fisher-Yates shuffle, which it then undoes.
     pub fn choose(&mut self, count: usize, mut random: impl FnMut() -> u64) -> Vec<NodeId> {
-        let positions = (0..self.nodes.len()).rev().take(count);
-        let swaps: Vec<_> = positions
-            .map(|last| ((random() % (last as u64 + 1)) as usize, last))
-            .collect();
-        swaps
-            .iter()
-            .for_each(|&(drawn, last)| self.nodes.swap(drawn, last));
+        let mut swaps = Vec::with_capacity(count.min(self.nodes.len()));
+        for last in (0..self.nodes.len()).rev().take(count) {
+            let drawn = (random() % (last as u64 + 1)) as usize;
+            self.nodes.swap(drawn, last);
+            swaps.push((drawn, last));
+        }
         let chosen = swaps.iter().map(|&(_, last)| self.nodes[last]).collect();
-        swaps
-            .iter()
-            .rev()
-            .for_each(|&(drawn, last)| self.nodes.swap(drawn, last));
+
+        for &(drawn, last) in swaps.iter().rev() {
+            self.nodes.swap(drawn, last);
+        }
         chosen
     }
 }

@@ -19,11 +19,13 @@ impl Gossip {
         if cx.startup.verdict_after_start(cx.env, cx.time(), trigger) != Verdict::Serve {
             return;
         }
+
         cx.startup.assert_justified(cx.env, cx.time(), Verdict::Serve);
         cx.startup.start_serving();
         if cx.env.boot.cluster.is_some() {
             self.update_own_entry(cx);
         }
+
         // Others must not rely on the remains of a damaged store, even if no peer has heard of it under its
         // former ID.
         let has_remains = cx.startup.has_remains(cx.env);
@@ -40,6 +42,7 @@ impl Gossip {
         if !matches!(verdict, Verdict::Keep | Verdict::KeepDespiteRisk) {
             return;
         }
+
         cx.startup.assert_justified(cx.env, cx.time(), verdict);
         let latest = cx.startup.keep_data(cx.env, cx.now.monotonic, verdict);
         if verdict == Verdict::KeepDespiteRisk {
@@ -48,6 +51,7 @@ impl Gossip {
         if cx.startup.newer_boot(cx.env, &latest).is_some() {
             self.keep_boot_valid(cx, &latest);
         }
+
         // Under its stale ring, the node would fetch the wrong partitions and wait for the wrong members.
         self.change(cx, |cluster| {
             cluster.merge(&latest);
@@ -66,6 +70,7 @@ impl Gossip {
                 self.declare_stale(cx, seen);
             }
         }
+
         if cx.startup.has_stranded_writes(cx.env, theirs)
             || cx
                 .startup
@@ -73,6 +78,7 @@ impl Gossip {
         {
             self.declare_stale(cx, cx.env.boot.number);
         }
+
         if cx.startup.has_remains_of_known_store(cx.env, theirs) {
             cx.startup.distrust_data(cx.now.monotonic);
             self.declare_stale(cx, cx.env.boot.number);
@@ -96,17 +102,19 @@ impl Gossip {
         if cx.startup.stage() == Stage::Stale {
             return;
         }
+
         let was_on_new_disk = cx.startup.is_checking_new_disk(cx.env);
         cx.startup.declare_stale(cx.now.monotonic, seen);
         // Another boot may have agreed to reap keys that this one does not know about.
         cx.env.write_barrier = WriteBarrier::new(cx.time());
+
         // Other changes must not be saved, because they could hide that the disk is stale.
-        if self.saved.digest == cx.env.cluster_digest
-            && self.saved.rescue_notes != cx.startup.notes_to_save()
-            && !was_on_new_disk
-        {
+        let have_only_notes_changed = self.saved.digest == cx.env.cluster_digest
+            && self.saved.rescue_notes != cx.startup.notes_to_save();
+        if have_only_notes_changed && !was_on_new_disk {
             self.save(cx);
         }
+
         self.send_digest_to_all(cx);
         cx.event(Event::OldCopy {
             seen,
@@ -119,6 +127,7 @@ impl Gossip {
     pub(super) fn note_state_while_stale(cx: &mut Cx, from: NodeId, theirs: &Cluster) {
         let known = Arc::clone(cx.startup.latest_cluster(cx.env));
         cx.startup.note_state(cx.env, from, theirs);
+
         // A former member may run on a copy of the same age. Members do not contact it, and after a quarantine
         // this node would take it for a home, and fetch deleted keys from it.
         let latest = Arc::clone(cx.startup.latest_cluster(cx.env));
@@ -133,6 +142,7 @@ impl Gossip {
                 );
             }
         }
+
         for (node, before, member) in latest.members.changed_since(&known.members) {
             if node != cx.env.config.node
                 && before.is_none_or(|before| before.contact.value != member.contact.value)
@@ -185,11 +195,12 @@ impl Gossip {
             is_lost || cx.env.recovering.is_empty(),
             "a recovering node reports that it has all data"
         );
+
         let me = cx.me();
         self.change(cx, |cluster| {
             cluster
                 .members
-                .update(me, |own| own.lost.set_if_different(me, is_lost))
+                .update(me, |own| own.lost.set_if_different(me, is_lost));
         });
     }
 }

@@ -3,7 +3,7 @@
 
 use alloc::vec::Vec;
 
-use super::{ROUNDS_MAX, Reaper};
+use super::{QueuedUpdate, ROUNDS_MAX, Reaper};
 use crate::env::cx::Cx;
 use crate::env::pending_storage::Waiter;
 use crate::io::boundary::event::Event;
@@ -33,15 +33,24 @@ pub(super) struct Question {
 impl Reaper {
     /// Queues a question, unless it is a retry of one that the store is working on.
     pub fn on_ask(&mut self, cx: &Cx, from: NodeId, op: OpId, keys: Vec<(Key, Digest)>, fence: u64) {
-        let is_same = |waiter: &Waiter| matches!(waiter, Waiter::ReapAnswer { from: asker, op: round, .. } if *asker == from && *round == op);
-        if keys.len() <= REAP_BATCH_MAX && !cx.env.pending_storage.waiters().any(is_same) {
-            let questions = self.questions.entry(from).or_default();
-            questions.retain(|question| question.op != op);
-            if questions.len() == ROUNDS_MAX {
-                questions.remove(0);
-            }
-            questions.push(Question { op, keys, fence });
+        let is_same = |waiter: &Waiter| match waiter {
+            Waiter::ReapAnswer {
+                from: asker,
+                op: round,
+                ..
+            } => *asker == from && *round == op,
+            _ => false,
+        };
+        if keys.len() > REAP_BATCH_MAX || cx.env.pending_storage.waiters().any(is_same) {
+            return;
         }
+
+        let questions = self.questions.entry(from).or_default();
+        questions.retain(|question| question.op != op);
+        if questions.len() == ROUNDS_MAX {
+            questions.remove(0);
+        }
+        questions.push(Question { op, keys, fence });
     }
 
     /// Queues the deletion of tombstones that another node has reaped.
@@ -61,14 +70,17 @@ impl Reaper {
         if let Some(fence) = self.fence_to_announce.take() {
             gossip.announce_reaping(cx, fence, self.drops.keys().copied().collect());
         }
+
         if !self.drops.is_empty() && gossip.has_saved_reaping(cx.env) {
             self.release_drops(cx);
             self.resume(cx);
         }
+
         if !cx.startup.is_serving() {
             return;
         }
         self.start_updates(cx);
+
         if self.questions.is_empty() {
             return;
         }
@@ -99,14 +111,13 @@ impl Reaper {
     /// Asks the store for the keys of each question whose fence `is_saved`.
     pub(super) fn read_for_questions(&mut self, cx: &mut Cx, is_saved: impl Fn(u64) -> bool) {
         let mut ready = Vec::new();
-        self.questions.retain(|from, questions| {
-            ready.extend(
-                questions
-                    .extract_if(.., |question| is_saved(question.fence))
-                    .map(|question| (*from, question)),
-            );
-            !questions.is_empty()
-        });
+        for (&from, questions) in &mut self.questions {
+            for question in questions.extract_if(.., |question| is_saved(question.fence)) {
+                ready.push((from, question));
+            }
+        }
+        self.questions.retain(|_, questions| !questions.is_empty());
+
         for (from, Question { op, keys, fence }) in ready {
             cx.startup.on_fence_agreed(fence);
             let names: Vec<Key> = keys.iter().map(|(key, _)| key.clone()).collect();
@@ -120,19 +131,14 @@ impl Reaper {
         }
     }
 
-    /// Returns the keys that this node agrees to reap. If it is a home of the key, it must store exactly the
-    /// given tombstone. Otherwise, it must store nothing.
-    pub fn agreed(cx: &Cx, asked: &[(Key, Digest)], names: &[RecordSummary]) -> Vec<Key> {
-        let agrees = |key: &Key, digest: Digest, name: &RecordSummary| {
-            let expected = if cx.is_home(key) { Some(digest) } else { None };
-            let is_ignored = cx.has(Flaw::ReapIgnoresFallbacks) && expected.is_none();
-            is_ignored || (name.digest == expected && !name.is_owed)
-        };
-        let agreed = asked
+    /// Returns the keys that this node agrees to reap. `stored` has its record of each key in `asked`.
+    pub fn agreed(cx: &Cx, asked: &[(Key, Digest)], stored: &[RecordSummary]) -> Vec<Key> {
+        asked
             .iter()
-            .zip(names)
-            .filter(|((key, digest), name)| agrees(key, *digest, name));
-        agreed.map(|((key, _), _)| key.clone()).collect()
+            .zip(stored)
+            .filter(|((key, digest), record)| may_reap(cx, key, *digest, record))
+            .map(|((key, _), _)| key.clone())
+            .collect()
     }
 
     /// Tells the reaper `to` that this node agrees to reap `keys`.
@@ -150,8 +156,11 @@ impl Reaper {
         for (home, keys) in core::mem::take(&mut self.drops) {
             if home == cx.me() {
                 for (key, held) in keys {
-                    self.updates
-                        .push_back((key, Update::Drop { held }, Waiter::ReapDrop));
+                    self.updates.push_back(QueuedUpdate {
+                        key,
+                        update: Update::Drop { held },
+                        waiter: Waiter::ReapDrop,
+                    });
                 }
             } else {
                 for batch in keys.chunks(REAP_BATCH_MAX) {
@@ -167,7 +176,7 @@ impl Reaper {
         while !self.updates.is_empty()
             && cx.storage_has_room()
             && cx.room_for_cleanup(self.updates_running) > 0
-            && let Some((key, update, waiter)) = self.updates.pop_front()
+            && let Some(QueuedUpdate { key, update, waiter }) = self.updates.pop_front()
         {
             self.updates_running += 1;
             cx.apply(key, update, waiter);
@@ -185,4 +194,12 @@ impl Reaper {
         self.updates_running -= 1;
         self.resume(cx);
     }
+}
+
+/// Returns whether this node's `record` allows the reaping of `key`. A home must store exactly this
+/// `tombstone`, without a hint. Any other node must store nothing.
+fn may_reap(cx: &Cx, key: &Key, tombstone: Digest, record: &RecordSummary) -> bool {
+    let expected = if cx.is_home(key) { Some(tombstone) } else { None };
+    let is_ignored = cx.has(Flaw::ReapIgnoresFallbacks) && expected.is_none();
+    is_ignored || (record.digest == expected && !record.is_owed)
 }

@@ -8,7 +8,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::{Reaper, is_old};
+use super::{QueuedUpdate, Reaper, is_old};
 use crate::env::cx::Cx;
 use crate::env::pending_storage::Waiter;
 use crate::model::key::Key;
@@ -24,19 +24,19 @@ pub(super) const AGREEMENTS: u8 = 3;
 
 /// Returns the retention period, or `None` if tombstones are not retained.
 pub(super) fn in_force(cx: &Cx) -> Option<Duration> {
-    cx.env
-        .config
-        .tombstone_retention
-        .filter(|_| cx.env.cluster.has_feature(Feature::RetainedTombstones))
+    let retention = cx.env.config.tombstone_retention?;
+    let is_supported = cx.env.cluster.has_feature(Feature::RetainedTombstones);
+    is_supported.then_some(retention)
 }
 
 impl Reaper {
+    /// Queues a retention timestamp for `key`. An existing one stays if its fence is at least `valid_from`.
     pub(super) fn stamp(&mut self, cx: &Cx, key: Key, stamp: Stamp, valid_from: u64) {
         let waiter = Waiter::ReapStamp {
             ring: cx.env.cluster.ring.version(),
         };
-        self.updates
-            .push_back((key, Update::Stamp { stamp, valid_from }, waiter));
+        let update = Update::Stamp { stamp, valid_from };
+        self.updates.push_back(QueuedUpdate { key, update, waiter });
     }
 
     /// Reaps the tombstone if it has a valid timestamp whose retention is over. `ring` is that of its last
@@ -59,22 +59,22 @@ impl Reaper {
         records: Vec<(Key, Siblings)>,
         reap_after: Duration,
     ) {
-        let Some(retention) = records.first().and_then(|_| in_force(cx)) else {
+        if records.is_empty() {
+            return;
+        }
+        let Some(retention) = in_force(cx) else {
             return;
         };
         // A short retention would cost two updates to save one scan.
         if retention <= reap_after && cx.time() < self.backlog_until {
             return;
         }
+
         let time = cx.cluster_time();
         for (key, siblings) in records {
             if is_old(&siblings, time.for_reads, reap_after) {
-                self.stamp(
-                    cx,
-                    key,
-                    Stamp::new(siblings.digest(), 0, time.for_writes, retention),
-                    u64::MAX,
-                );
+                let stamp = Stamp::new(siblings.digest(), 0, time.for_writes, retention);
+                self.stamp(cx, key, stamp, u64::MAX);
             }
         }
     }

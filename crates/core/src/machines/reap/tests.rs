@@ -111,7 +111,7 @@ fn each_scan_for_tombstones_goes_through_all_pages_at_once() {
                     records: vec![],
                     next: Some(last.clone()),
                 }),
-            )
+            );
         });
         assert_eq!(node.take_storage_ops(), [page(Some(&last))]);
         node.run(|cx| {
@@ -121,7 +121,7 @@ fn each_scan_for_tombstones_goes_through_all_pages_at_once() {
                     records: vec![],
                     next: None,
                 }),
-            )
+            );
         });
         assert_eq!(node.take_storage_ops(), []);
     }
@@ -144,7 +144,7 @@ fn a_scan_waits_for_the_background_budget_and_continues_where_it_was() {
                 records: vec![],
                 next: Some(last.clone()),
             }),
-        )
+        );
     });
     assert_eq!(node.take_storage_ops(), []);
     assert_eq!(node.take_timer(), Timer::ReapMore);

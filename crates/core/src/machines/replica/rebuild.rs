@@ -27,18 +27,19 @@ use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
 use crate::model::record::Update;
 use crate::model::ring::RingVersion;
+use crate::model::time::Instant;
 use crate::model::version::Siblings;
 
 /// The maximum number of records that are rebuilt at a time. Others are detected again at the next access.
 const RECORDS_MAX: usize = 1_024;
 /// After this many replies that a home is recovering, this node stops waiting for it.
-const VOTELESS_REPLIES_MAX: u32 = 20;
+const RECOVERING_REPLIES_MAX: u32 = 20;
 
 #[derive(Debug, Default)]
 pub(crate) struct RecordRebuilder {
     records: BTreeMap<Key, Rebuild>,
     reads: BTreeMap<OpId, (Key, NodeId)>,
-    timer: Option<crate::model::time::Instant>,
+    timer: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -51,7 +52,8 @@ struct Rebuild {
     /// The homes in `missing` that this node does not wait for, because their own record is damaged, or they
     /// have been recovering for a long time.
     excused: BTreeSet<NodeId>,
-    voteless_replies: BTreeMap<NodeId, u32>,
+    /// How often each home has replied that it is recovering.
+    recovering_replies: BTreeMap<NodeId, u32>,
     /// Whether at least one home has sent its state, even an empty one.
     has_state: bool,
 }
@@ -63,14 +65,49 @@ impl Rebuild {
         let is_home = homes.contains(&cx.me());
         let is_asked = |home: &NodeId| is_home && *home != cx.me() && !cx.env.cluster.is_gone(*home);
         let missing: BTreeSet<NodeId> = homes.into_iter().filter(is_asked).collect();
-        (!missing.is_empty() || !is_home).then(|| Self {
+        if is_home && missing.is_empty() {
+            return None;
+        }
+
+        Some(Self {
             ring: cx.env.cluster.ring.version(),
             merged: Siblings::default(),
             missing,
             excused: BTreeSet::new(),
-            voteless_replies: BTreeMap::new(),
+            recovering_replies: BTreeMap::new(),
             has_state: false,
         })
+    }
+
+    /// Records the reply of `home`, and returns whether it has newly sent its state or been excused. A home
+    /// that could not send its state is asked again at the next timer.
+    fn add_reply(
+        &mut self,
+        cx: &mut Cx,
+        key: &Key,
+        home: NodeId,
+        result: Result<Siblings, ReplicaError>,
+    ) -> bool {
+        match result {
+            Ok(siblings) => {
+                let was_missing = self.missing.remove(&home);
+                if was_missing {
+                    self.merged = self.merged.merge(&cx.received(siblings), cx.policy(key));
+                    self.has_state = true;
+                }
+                was_missing
+            }
+            Err(ReplicaError::Storage(StorageError::Corrupt)) => self.excused.insert(home),
+            Err(ReplicaError::Recovering) => {
+                let replies = self.recovering_replies.entry(home).or_default();
+                *replies += 1;
+                if *replies < RECOVERING_REPLIES_MAX {
+                    return false;
+                }
+                self.excused.insert(home)
+            }
+            Err(_) => false,
+        }
     }
 
     /// Returns whether all homes that can reply have done so, and at least one has sent its state.
@@ -85,8 +122,10 @@ impl RecordRebuilder {
         if self.records.contains_key(key) || self.records.len() >= RECORDS_MAX {
             return;
         }
+
         cx.event(Event::RecordDamaged { key: key.clone() });
         self.end_finished_reads(cx);
+
         let Some(rebuild) = Rebuild::new(cx, key) else {
             return;
         };
@@ -112,21 +151,27 @@ impl RecordRebuilder {
                 siblings: rebuild.merged.clone(),
                 policy: cx.policy(key),
             };
-            return cx.apply(key.clone(), update, Waiter::Rebuild);
+            cx.apply(key.clone(), update, Waiter::Rebuild);
+            return;
         }
+
         for home in rebuild.missing.iter().copied() {
             // A retried read keeps its ID, so that the reply counts however long a large record takes.
             let open = self
                 .reads
                 .iter()
-                .find(|(_, read)| (&read.0, read.1) == (key, home));
-            let op = open.map_or_else(|| cx.next_request(Requester::Rebuilder), |(op, _)| *op);
+                .find(|(_, (read_key, node))| read_key == key && *node == home);
+            let op = match open {
+                Some((&op, _)) => op,
+                None => cx.next_request(Requester::Rebuilder),
+            };
             self.reads.insert(op, (key.clone(), home));
             cx.send(
                 home,
                 Message::Replica(ReplicaMessage::Read { op, key: key.clone() }),
             );
         }
+
         if self.timer.is_none() {
             cx.rearm(
                 &mut self.timer,
@@ -140,6 +185,7 @@ impl RecordRebuilder {
     pub fn on_timer(&mut self, cx: &mut Cx) {
         self.timer = None;
         self.end_finished_reads(cx);
+
         let keys: Vec<Key> = self.records.keys().cloned().collect();
         for key in keys {
             self.update_homes(cx, &key);
@@ -181,24 +227,14 @@ impl RecordRebuilder {
         let Some((key, home)) = self.reads.remove(&op) else {
             return;
         };
-        let (Some(rebuild), true) = (self.records.get_mut(&key), home == from) else {
+        if home != from {
+            return;
+        }
+        let Some(rebuild) = self.records.get_mut(&key) else {
             return;
         };
-        // A home that could not send its state is asked again at the next timer.
-        let has_progress = match result {
-            Ok(siblings) if rebuild.missing.remove(&home) => {
-                rebuild.merged = rebuild.merged.merge(&cx.received(siblings), cx.policy(&key));
-                rebuild.has_state = true;
-                true
-            }
-            Err(ReplicaError::Storage(StorageError::Corrupt)) => rebuild.excused.insert(home),
-            Err(ReplicaError::Recovering) => {
-                let replies = rebuild.voteless_replies.entry(home).or_default();
-                *replies += 1;
-                *replies >= VOTELESS_REPLIES_MAX && rebuild.excused.insert(home)
-            }
-            _ => false,
-        };
+
+        let has_progress = rebuild.add_reply(cx, &key, home, result);
         if has_progress && rebuild.is_complete() {
             rebuild.missing.clear();
             self.update_homes(cx, &key);

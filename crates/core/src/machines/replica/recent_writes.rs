@@ -14,10 +14,10 @@ use crate::model::membership::Cluster;
 use crate::model::time::Instant;
 
 #[derive(Debug, Default)]
-pub(crate) struct RecentWrites(BTreeMap<NodeId, OfPeer>);
+pub(crate) struct RecentWrites(BTreeMap<NodeId, PeerWrites>);
 
 #[derive(Debug)]
-struct OfPeer {
+struct PeerWrites {
     /// Oldest first.
     keys: VecDeque<(Instant, Key)>,
     /// A cluster state from before these writes, which shows whether the peer has restarted since.
@@ -31,11 +31,12 @@ fn keys_max(cx: &Cx) -> usize {
 
 impl RecentWrites {
     pub fn record(&mut self, cx: &Cx, from: NodeId, key: &Key) {
-        let new = || OfPeer {
+        let new = || PeerWrites {
             keys: VecDeque::new(),
             cluster: Arc::clone(&cx.env.cluster),
         };
         let keys = &mut self.0.entry(from).or_insert_with(new).keys;
+
         keys.push_back((cx.time(), key.clone()));
         if keys.len() > keys_max(cx) {
             keys.pop_front();
@@ -46,18 +47,19 @@ impl RecentWrites {
     /// other peers have had time to finish.
     pub fn take_orphans(&mut self, cx: &Cx) -> BTreeSet<Key> {
         let mut orphans = BTreeSet::new();
-        self.0.retain(|peer, OfPeer { keys, cluster }| {
-            let [before, now] =
-                [cluster, &cx.env.cluster].map(|state| state.members.get(peer).map(|member| &member.boots));
-            if cx.env.is_unavailable(*peer) || before != now {
+        for (peer, PeerWrites { keys, cluster }) in &mut self.0 {
+            let boots_before = cluster.members.get(peer).map(|member| &member.boots);
+            let boots_now = cx.env.cluster.members.get(peer).map(|member| &member.boots);
+            if cx.env.is_unavailable(*peer) || boots_before != boots_now {
                 let count = keys.len().min(keys_max(cx) - orphans.len());
                 orphans.extend(keys.drain(..count).map(|(_, key)| key));
             } else {
                 let heard_at = cx.env.liveness.last_heard(*peer);
                 keys.retain(|(at, _)| heard_at.since(*at) < 4 * cx.env.config.replica_timeout);
             }
-            !keys.is_empty()
-        });
+        }
+
+        self.0.retain(|_, writes| !writes.keys.is_empty());
         orphans
     }
 }

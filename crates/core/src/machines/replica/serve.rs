@@ -21,22 +21,21 @@ pub(crate) struct ReplicaServer;
 impl ReplicaServer {
     /// Starts reading the local copy of `key` for the coordinator `from`.
     pub fn on_read(cx: &mut Cx, from: NodeId, op: OpId, key: Key, digest_reply_bytes_min: Option<u64>) {
-        if cx.storage_has_room() && cx.admits_read(&key) {
-            let read = StorageOp::Read { key: key.clone() };
-            let began = cx.copy_status(&key);
-            cx.storage(
-                read,
-                Waiter::Read {
-                    from,
-                    op,
-                    key,
-                    digest_reply_bytes_min,
-                    began,
-                },
-            );
-        } else {
+        if !cx.storage_has_room() || !cx.admits_read(&key) {
             Self::read_reply(cx, from, op, Err(ReplicaError::Overloaded));
+            return;
         }
+
+        let read = StorageOp::Read { key: key.clone() };
+        let began = cx.copy_status(&key);
+        let waiter = Waiter::Read {
+            from,
+            op,
+            key,
+            digest_reply_bytes_min,
+            began,
+        };
+        cx.storage(read, waiter);
     }
 
     /// Replies with the state that the store has read, or only with its digest if it is large and the request
@@ -111,12 +110,17 @@ impl ReplicaServer {
         hint_home: Option<NodeId>,
     ) {
         if !cx.storage_has_room_for_values() || !cx.admits_update(&key, Work::Replica) {
-            return Self::write_reply(cx, from, op, Err(ReplicaError::Overloaded));
+            Self::write_reply(cx, from, op, Err(ReplicaError::Overloaded));
+            return;
         }
+
         let hint_home = hint_home.filter(|&home| home != cx.me());
         if hint_home.is_some_and(|home| !cx.may_store_hint(home, &key)) {
-            return Self::write_reply(cx, from, op, Err(ReplicaError::Overloaded));
+            Self::write_reply(cx, from, op, Err(ReplicaError::Overloaded));
+            return;
         }
+
+        // A sender that is not a home will drop its copy, so a rescue may have to include this write.
         if !cx.env.cluster.ring.is_home(from, key.token(), cx.n()) {
             cx.startup.record_inherited(cx.env, &key, &siblings);
         }
