@@ -24,8 +24,8 @@
 //! peer it sends data to. Client response times would hide the peer's disk, because a quorum does not wait
 //! for the slowest home. Requests served for peers are not measured: a replica cannot distinguish a peer's
 //! hint from a client's write, and background work must not throttle itself when there are no client
-//! requests. The round trip to a peer is subtracted, because distance is not load. And the rate is only lowered
-//! while there is background work that could be the cause.
+//! requests. The round trip to a peer is subtracted, because distance is not load. And the rate is only
+//! lowered while there is background work that could be the cause.
 //!
 //! Expiry and reaping must keep up with the writes that cause them, however busy the node is. So each such
 //! write earns *credit*, and the limit applies only to the cleanup beyond that.
@@ -54,7 +54,8 @@ const DECISIONS_PER_WINDOW: u32 = 60;
 /// A record counts once more for every full multiple of this size.
 const RECORD_BYTES: u64 = 4_096;
 
-/// The records of cleanup that a delete or an expiring write earns. A tombstone takes several scans and rounds.
+/// The records of cleanup that a delete or an expiring write earns. A tombstone takes several scans and
+/// rounds.
 const CLEANUP_PER_WRITE: usize = 32;
 
 /// Limits the burst of cleanup that follows a long retention.
@@ -88,6 +89,7 @@ struct Control {
     cleanup_credit: usize,
 }
 
+/// The permission to work on a number of `records`, starting at the time `at`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Admission {
     pub records: u32,
@@ -114,21 +116,18 @@ pub struct BackgroundStatus {
 
 impl Background {
     pub fn new(config: &Config) -> Self {
-        Self(config.background_latency_target.map(|target| {
-            let floor = config.background_rate_min;
-            let ceiling = config.background_rate_max;
-            let control = Control::new(
-                Limits {
-                    target,
-                    floor,
-                    ceiling,
-                },
-                config.background_window,
-            );
-            Control {
-                pause_factor: config.background_pause_factor,
-                ..control
-            }
+        let Some(target) = config.background_latency_target else {
+            return Self(None);
+        };
+
+        let limits = Limits {
+            target,
+            floor: config.background_rate_min,
+            ceiling: config.background_rate_max,
+        };
+        Self(Some(Control {
+            pause_factor: config.background_pause_factor,
+            ..Control::new(limits, config.background_window)
         }))
     }
 
@@ -155,14 +154,16 @@ impl Background {
                 at: now,
             };
         };
+
         control.advance(now);
         let admission = control.bucket.take(now, control.rate, least, most);
         control.work += u64::from(admission.records);
         admission
     }
 
-    /// Admits the next step with a peer at `distance`, of at most `most` records, and stores it in `last`. The step
-    /// is preceded by a pause if foreground requests arrived during the previous step or the wait before it.
+    /// Admits the next step with a peer at `distance`, of at most `most` records, and stores it in `last`.
+    /// The step is preceded by a pause if foreground requests arrived during the previous step or the wait
+    /// before it.
     pub fn admit_step(
         &mut self,
         now: Instant,
@@ -180,6 +181,7 @@ impl Background {
         else {
             return self.admit(now, 1, most);
         };
+
         // Each step waits for a round trip, so smaller ones could not reach the rate.
         let least = distance
             .saturating_mul(rate)
@@ -187,15 +189,14 @@ impl Background {
             .as_secs()
             .min(most.into()) as u32;
         let mut admission = self.admit(now, least, most);
+
         if let Some(last) = *last {
             // Pauses never slow the work below the minimum rate.
             let period_max = Duration::from_secs(admission.records.into()) / limits.floor;
-            admission.at = admission.at.max(
-                now + last
-                    .pause(now, pause_factor, period_max)
-                    .min(last.demand(requests)),
-            );
+            let pause = last.pause(now, pause_factor, period_max);
+            admission.at = admission.at.max(now + pause.min(last.demand(requests)));
         }
+
         *last = Some(LastStep {
             requests,
             began: admission.at,
@@ -242,11 +243,10 @@ impl Background {
     /// Returns whether throttling has started or stopped since the last call.
     pub fn take_throttle_change(&mut self) -> Option<ThrottleChange> {
         let control = self.0.as_mut()?;
-        let throttled = control.rate < control.limits.ceiling;
-        match (
-            core::mem::replace(&mut control.was_throttled, throttled),
-            throttled,
-        ) {
+        let is_throttled = control.rate < control.limits.ceiling;
+        let was_throttled = core::mem::replace(&mut control.was_throttled, is_throttled);
+
+        match (was_throttled, is_throttled) {
             (false, true) => Some(ThrottleChange::Throttled {
                 rate: control.rate,
                 p99: control.summary.p99,
@@ -295,6 +295,7 @@ impl Control {
             self.rate = self.limits.ceiling;
             self.next_decision = now + self.interval;
         }
+
         while self.next_decision <= now {
             let at = self.next_decision;
             self.bucket.refill(at, self.rate);
@@ -310,11 +311,14 @@ impl Control {
             p99: self.latencies.quantile(99, 100),
             count: self.latencies.count(),
         };
+
         let next = next_rate(self.rate, self.summary, self.limits);
         // Less work than the floor allows would continue at any rate.
-        let has_work =
-            core::mem::take(&mut self.work) > self.interval.saturating_mul(self.limits.floor).as_secs();
+        let work = core::mem::take(&mut self.work);
+        let has_work = work > self.interval.saturating_mul(self.limits.floor).as_secs();
         self.rate = if has_work { next } else { next.max(self.rate) };
+
+        // Latencies that were measured at the old rate must not count against the new one.
         if self.summary.is_too_slow(self.limits.target) {
             self.latencies.clear();
         }

@@ -68,6 +68,8 @@ impl Clocks {
 
     /// `peers` must be all members other than this node.
     fn time(&self, now: Now, peers: impl Iterator<Item = NodeId>) -> ClusterTime {
+        // Each known clock gives an earlier and a later time. The later one assumes that this machine was
+        // suspended for as long as its wall clock has gained on the monotonic one.
         let mut members = 1;
         let mut times = Vec::with_capacity(self.readings.len() + 1);
         times.push((now.wall, now.wall));
@@ -84,22 +86,23 @@ impl Clocks {
                 ));
             }
         }
+
         let known = times.len();
         let has_majority = known > members / 2;
         let half = if has_majority { members / 2 } else { known / 2 };
+        let (_, &mut (for_reads, _), _) =
+            times.select_nth_unstable_by_key(known - 1 - half, |(earlier, _)| *earlier);
+        let (_, &mut (_, for_writes), _) = times.select_nth_unstable_by_key(half, |(_, later)| *later);
         ClusterTime {
-            for_reads: times
-                .select_nth_unstable_by_key(known - 1 - half, |(earlier, _)| *earlier)
-                .1
-                .0,
-            for_writes: times.select_nth_unstable_by_key(half, |(_, later)| *later).1.1,
+            for_reads,
+            for_writes,
             has_majority,
         }
     }
 }
 
 impl Env {
-    /// Takes time linear in the number of members.
+    /// Returns the time according to the members' clocks. The cost is linear in the number of members.
     pub fn cluster_time(&self, now: Now) -> ClusterTime {
         if !self.config.compares_clocks {
             return ClusterTime {
@@ -108,6 +111,7 @@ impl Env {
                 has_majority: true,
             };
         }
+
         self.clocks.time(
             now,
             self.cluster.active().filter(|node| *node != self.config.node),
@@ -125,12 +129,12 @@ impl Env {
 
     /// Detects a jump of the wall clock relative to the monotonic clock. Must be called before each input.
     pub fn watch_own_clock(&mut self, now: Now) {
-        let expected = self
-            .clocks
-            .last_input
-            .replace(now)
-            .map(|last| steady_wall(last, now.monotonic));
-        if expected.is_some_and(|expected| expected.abs_diff(now.wall.0) > TOLERANCE_US) {
+        let Some(last) = self.clocks.last_input.replace(now) else {
+            return;
+        };
+
+        let expected = steady_wall(last, now.monotonic);
+        if expected.abs_diff(now.wall.0) > TOLERANCE_US {
             self.clocks.jumps += 1;
             self.expect_clock_readings(now.monotonic);
         }
@@ -161,11 +165,8 @@ impl ClockReading {
     /// clocks disagree, or else the stale reading of a since corrected clock could form a majority with the
     /// next clock that goes wrong.
     pub fn repeat_after(&self) -> Duration {
-        Duration::from_secs(if self.shown.0.abs_diff(self.asked.wall.0) > TOLERANCE_US {
-            1
-        } else {
-            30
-        })
+        let clocks_disagree = self.shown.0.abs_diff(self.asked.wall.0) > TOLERANCE_US;
+        Duration::from_secs(if clocks_disagree { 1 } else { 30 })
     }
 
     /// Returns the peer's time at `now`, assuming that this machine was suspended for `slept_us`. Of the

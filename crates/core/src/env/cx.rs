@@ -2,6 +2,7 @@
 
 mod planted_bugs;
 mod storage_rules;
+mod throttle;
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -12,7 +13,7 @@ use core::time::Duration;
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
 
-use crate::env::background::{Admission, Background, LastStep, ThrottleChange, surcharge};
+use crate::env::background::Background;
 use crate::env::clocks::{Clocks, ClusterTime};
 use crate::env::deadlines::{Deadlines, Timer};
 use crate::env::hint_totals::HintTotals;
@@ -103,6 +104,7 @@ impl Env {
         // operation of this one.
         let mut rng = ChaCha8Rng::from_seed(boot.seed);
         let next_op = rng.next_u64() >> 1;
+
         let cluster = boot
             .cluster
             .clone()
@@ -113,6 +115,7 @@ impl Env {
         let background = Background::new(&config);
         let pending_storage = PendingStorage::new(config.storage_wait_max);
         let last_mint = first_mint(boot.seed);
+
         Self {
             read_planner: ReadPlanner::new(&config),
             config,
@@ -159,6 +162,7 @@ impl Env {
             member.boots = own.boots;
             member.lost = own.lost;
         });
+
         self.cluster_digest = cluster.digest();
         self.cluster = Arc::new(cluster);
     }
@@ -274,6 +278,7 @@ impl Cx<'_> {
         if self.has(Flaw::ActorFromClock) {
             return planted_bugs::actor_from_clock(self.env.started_at);
         }
+
         self.env.last_mint += 1;
         Actor {
             node,
@@ -290,28 +295,15 @@ impl Cx<'_> {
     /// Adds available members to `list` if it has too few fallbacks to replace all homes. The ring's list has
     /// a maximum length, and only contains nodes that are a home of some partition.
     fn with_spare_fallbacks(&self, list: PreferenceList, key: &Key) -> PreferenceList {
-        let members = &self.env.cluster.members;
-        let homes = list.homes().len();
-        let is_available = |node: &NodeId| !self.env.is_unavailable(*node);
-        if members.len() <= list.nodes().len()
-            || list
-                .fallbacks()
-                .iter()
-                .copied()
-                .filter(is_available)
-                .nth(homes)
-                .is_some()
-        {
+        if self.env.cluster.members.len() <= list.nodes().len() || self.has_enough_fallbacks(&list) {
             return list;
         }
-        let others = self
-            .env
-            .cluster
-            .active()
-            .filter(|node| !list.nodes().contains(node));
-        let mut spares: Vec<NodeId> = others
-            .filter(|node| is_available(node) && self.may_be_fallback(*node))
+
+        let mut spares: Vec<NodeId> = self
+            .spare_fallbacks(&list)
+            .filter(|node| !self.env.is_unavailable(*node))
             .collect();
+
         // All requests for one key try the same nodes first, while different keys spread the load.
         let first = key.token().0.checked_rem(spares.len() as u64).unwrap_or(0);
         spares.rotate_left(first as usize);
@@ -319,11 +311,27 @@ impl Cx<'_> {
         list.with_fallbacks(&spares)
     }
 
+    /// Returns whether `list` has more available fallbacks than it has homes.
+    fn has_enough_fallbacks(&self, list: &PreferenceList) -> bool {
+        let mut available = list
+            .fallbacks()
+            .iter()
+            .filter(|node| !self.env.is_unavailable(**node));
+        available.nth(list.homes().len()).is_some()
+    }
+
+    /// Returns the possible fallbacks that are not in `list`.
+    fn spare_fallbacks(&self, list: &PreferenceList) -> impl Iterator<Item = NodeId> {
+        self.env
+            .cluster
+            .active()
+            .filter(|node| !list.nodes().contains(node) && self.may_be_fallback(*node))
+    }
+
     /// Returns the nodes of `list` and all other possible fallbacks, most recently heard from first.
     pub fn by_last_message(&self, list: &PreferenceList) -> Vec<NodeId> {
-        let is_spare = |node: &NodeId| !list.nodes().contains(node) && self.may_be_fallback(*node);
         let mut nodes = list.nodes().to_vec();
-        nodes.extend(self.env.cluster.active().filter(is_spare));
+        nodes.extend(self.spare_fallbacks(list));
         nodes.sort_by_key(|node| Reverse(self.env.liveness.last_heard(*node)));
         nodes
     }
@@ -405,6 +413,7 @@ impl Cx<'_> {
     #[inline(always)]
     pub fn send(&mut self, to: NodeId, message: Message) {
         debug_assert_ne!(to, self.me(), "a node sends a message to itself: {message:?}");
+
         // A former member gets no data, but must learn that its rescued writes have arrived.
         let is_for_members = match &message {
             Message::Replica(message) => message.acknowledges().is_none(),
@@ -413,6 +422,7 @@ impl Cx<'_> {
         if is_for_members && self.env.cluster.is_gone(to) {
             return;
         }
+
         self.out.push(Output::Send { to, message });
     }
 
@@ -425,25 +435,22 @@ impl Cx<'_> {
         siblings: Siblings,
         hint_home: Option<NodeId>,
     ) {
-        let owed = hint_home;
-        let fence = self.env.cluster.fence;
-        self.send(
-            to,
-            Message::Replica(ReplicaMessage::Write {
-                op,
-                key,
-                siblings,
-                owed,
-                fence,
-            }),
-        );
+        let write = ReplicaMessage::Write {
+            op,
+            key,
+            siblings,
+            owed: hint_home,
+            fence: self.env.cluster.fence,
+        };
+        self.send(to, Message::Replica(write));
     }
 
     pub fn send_repair(&mut self, to: NodeId, op: OpId, key: Key, siblings: Siblings) {
         if self.has(Flaw::RepairTreatsMissingAsStale) {
-            return self.send(to, planted_bugs::unfenced_write(op, key, siblings));
+            self.send(to, planted_bugs::unfenced_write(op, key, siblings));
+        } else {
+            self.send_write(to, op, key, siblings, None);
         }
-        self.send_write(to, op, key, siblings, None);
     }
 
     pub fn cluster_time(&self) -> ClusterTime {
@@ -475,9 +482,12 @@ impl Cx<'_> {
         self.out.push(Output::Event(event));
     }
 
+    /// Sends a request to the store. Its completion is routed to `waiter`.
     #[inline(always)]
     pub fn storage(&mut self, op: StorageOp, waiter: Waiter) {
         self.assert_allowed(&op, &waiter);
+
+        // The time in which the store had no updates to work on must not count as a stall.
         if self.env.pending_storage.busy_since().is_none() {
             self.env.pending_storage.record_progress(self.now.monotonic);
         }
@@ -492,6 +502,7 @@ impl Cx<'_> {
             }
             _ => None,
         };
+
         let ticket = self.env.pending_storage.issue(waiter, update);
         if let Some((key, update)) = update {
             self.env.renewed_hints.on_update(key, update);
@@ -499,6 +510,7 @@ impl Cx<'_> {
                 self.env.background.earn_cleanup();
             }
         }
+
         self.out.push(Output::Storage(StorageRequest { ticket, op }));
     }
 
@@ -514,17 +526,12 @@ impl Cx<'_> {
     /// Merges a state that another node has sent into the store. The record gets a hint for `hint_home`, if
     /// there is one.
     pub fn merge(&mut self, key: Key, siblings: Siblings, hint_home: Option<NodeId>, waiter: Waiter) {
-        let siblings = self.received(siblings);
-        let policy = self.policy(&key);
-        self.apply(
-            key,
-            Update::Merge {
-                siblings,
-                owed: hint_home,
-                policy,
-            },
-            waiter,
-        );
+        let update = Update::Merge {
+            siblings: self.received(siblings),
+            owed: hint_home,
+            policy: self.policy(&key),
+        };
+        self.apply(key, update, waiter);
     }
 
     pub fn storage_has_room(&self) -> bool {
@@ -560,127 +567,16 @@ impl Cx<'_> {
 
     /// Returns whether this node may store a hint for `home`. If not, `home` has to wait for anti-entropy.
     pub fn may_store_hint(&mut self, home: NodeId, key: &Key) -> bool {
-        let Config {
-            hint_bytes_max,
-            healing,
-            ..
-        } = &self.env.config.base;
-        let may = healing.hints && self.env.hint_totals.has_room(home, *hint_bytes_max);
-        if !may {
-            self.event(Event::HintRefused {
-                home,
-                key: key.clone(),
-            });
+        let config = &self.env.config;
+        if config.healing.hints && self.env.hint_totals.has_room(home, config.hint_bytes_max) {
+            return true;
         }
-        may
-    }
 
-    /// Records the arrival of a request that a client is probably waiting for.
-    pub fn foreground_request(&mut self) {
-        self.env.background.note_request();
-    }
-
-    /// Records that `node` has replied to a foreground request that was sent at `sent_at`.
-    pub fn foreground_access(&mut self, node: NodeId, sent_at: Instant) {
-        let now = self.time();
-        let took = now.since(sent_at);
-        self.watch(node, took);
-        // The first replies of a distant node arrive before its distance is known.
-        if self.is_being_measured(node) {
-            return;
-        }
-        let load = took.saturating_sub(self.distance_to(node));
-        self.env.background.observe(now, load);
-        self.report_throttle_change();
-    }
-
-    /// Records that a replica was too busy to serve a foreground request that was sent at `sent_at`.
-    pub fn foreground_failure(&mut self, sent_at: Instant) {
-        let now = self.time();
-        self.env.background.observe_failure(now, now.since(sent_at));
-        self.report_throttle_change();
-    }
-
-    /// Records that `node` has not replied to a foreground request that was sent at `sent_at`. A node that is
-    /// down or distant is no reason to throttle background work.
-    pub fn foreground_silence(&mut self, node: NodeId, sent_at: Instant) {
-        if self.replies_in_time(node) {
-            self.foreground_failure(sent_at);
-        }
-    }
-
-    /// Reserves the budget for indivisible background work worth `cost` records. Returns when the work may
-    /// start, which can be now.
-    pub fn background(&mut self, cost: u32) -> Instant {
-        let admission = self.env.background.admit(self.now.monotonic, cost, cost);
-        self.report_throttle_change();
-        admission.at
-    }
-
-    /// Reserves the budget for the step after `last`, of at least one and at most `most` records. The step
-    /// may start now or later.
-    pub fn background_step(
-        &mut self,
-        most: u32,
-        distance: Duration,
-        last: &mut Option<LastStep>,
-    ) -> Admission {
-        let admission = self
-            .env
-            .background
-            .admit_step(self.now.monotonic, most, distance, last);
-        self.report_throttle_change();
-        admission
-    }
-
-    /// Charges the budget for `records` that were processed without a reservation.
-    pub fn background_done(&mut self, records: usize) {
-        self.env
-            .background
-            .charge(self.now.monotonic, u32::try_from(records).unwrap_or(u32::MAX));
-        self.report_throttle_change();
-    }
-
-    /// Returns when the next step of expiry or reaping may start.
-    pub fn cleanup_start(&mut self) -> Instant {
-        if self.env.background.has_cleanup_credit() {
-            self.time()
-        } else {
-            self.background(1)
-        }
-    }
-
-    /// Charges for `records` of expiry or reaping.
-    pub fn cleanup_done(&mut self, records: usize) {
-        let unpaid = self.env.background.spend_cleanup_credit(records);
-        self.background_done(unpaid);
-    }
-
-    /// Returns how many more updates expiry or reaping may give to the store, beside those that are `running`.
-    pub fn room_for_cleanup(&self, running: usize) -> usize {
-        let updates = &self.env.pending_storage.updates;
-        // A busy store has no room, but must not take deletes faster than it reaps them.
-        let share = if self.env.background.has_cleanup_credit() {
-            updates.capacity_for_background().max(1)
-        } else {
-            1
-        };
-        updates.room_for_background().max(share.saturating_sub(running))
-    }
-
-    /// Charges the budget for the size of a record, which was not known at its reservation.
-    pub fn background_bytes(&mut self, bytes: u64) {
-        self.background_done(surcharge(bytes) as usize);
-    }
-
-    fn report_throttle_change(&mut self) {
-        match self.env.background.take_throttle_change() {
-            Some(ThrottleChange::Throttled { rate, p99 }) => {
-                self.event(Event::BackgroundThrottled { rate, p99 });
-            }
-            Some(ThrottleChange::Recovered) => self.event(Event::BackgroundRecovered),
-            None => {}
-        }
+        self.event(Event::HintRefused {
+            home,
+            key: key.clone(),
+        });
+        false
     }
 
     pub fn arm(&mut self, at: Instant, timer: Timer) {
@@ -702,13 +598,11 @@ impl Cx<'_> {
     /// Records that `node` has not replied to a request. After too many of these, `node` is suspected.
     pub fn record_missed_reply(&mut self, node: NodeId, sent_at: Instant) {
         self.watch(node, self.time().since(sent_at));
+
         let suspect_after = self.env.config.suspect_after;
         let patience = self.patience_with(node);
-        if self
-            .env
-            .liveness
-            .missed(node, sent_at..self.time(), suspect_after, patience)
-        {
+        let wait = sent_at..self.time();
+        if self.env.liveness.missed(node, wait, suspect_after, patience) {
             self.suspect(node);
         }
     }
@@ -733,7 +627,8 @@ impl Cx<'_> {
     }
 
     pub fn begin_probing(&mut self) {
-        if !core::mem::replace(&mut self.env.liveness.is_probing, true) {
+        if !self.env.liveness.is_probing {
+            self.env.liveness.is_probing = true;
             self.arm(self.time() + self.env.config.probe_interval, Timer::Probe);
         }
     }

@@ -43,10 +43,10 @@ pub(crate) enum Timer {
 }
 
 impl Timer {
-    /// Returns a non-zero index for the timers that invariant checks look up without knowing their time, and
-    /// 0 for all others.
+    /// Returns this timer's index in [`Deadlines::routines`]. Invariant checks look up some routine timers
+    /// without knowing their time, so those have their own counters. All others share counter 0.
     #[inline]
-    fn routine(self) -> usize {
+    fn counter(self) -> usize {
         match self {
             Self::Reap => 1,
             Self::ReapMore => 2,
@@ -58,6 +58,7 @@ impl Timer {
     }
 }
 
+/// The maximum length of [`Deadlines::few`].
 const FEW_MAX: usize = 16;
 
 /// Each timer is in one of two collections. A lightly loaded node has few timers, for which a sorted `Vec` is
@@ -66,12 +67,13 @@ const FEW_MAX: usize = 16;
 pub(crate) struct Deadlines {
     /// Sorted with the earliest timer last.
     few: Vec<(Instant, Timer)>,
-    /// The number of timers in `few` for each [routine](Timer::routine).
+    /// The number of timers in `few`, by [`Timer::counter`].
     routines: [u8; 6],
     others: BTreeSet<(Instant, Timer)>,
 }
 
 impl Deadlines {
+    /// Adds a timer, unless it is already armed for the same time.
     pub fn arm(&mut self, at: Instant, timer: Timer) {
         let index = self
             .few
@@ -80,22 +82,25 @@ impl Deadlines {
         if index.is_some_and(|index| self.few[index].0 == at && self.few[index].1 == timer) {
             return;
         }
+
         if self.few.len() < FEW_MAX && self.others.is_empty() {
             self.few.insert(index.map_or(0, |index| index + 1), (at, timer));
-            self.routines[timer.routine()] += 1;
+            self.routines[timer.counter()] += 1;
         } else {
             self.others.insert((at, timer));
         }
     }
 
     pub fn disarm(&mut self, at: Instant, timer: Timer) {
-        match self
+        let index = self
             .few
             .iter()
-            .rposition(|(time, other)| *time == at && *other == timer)
-        {
-            Some(index) => self.routines[self.few.remove(index).1.routine()] -= 1,
-            None => _ = self.others.remove(&(at, timer)),
+            .rposition(|(time, other)| *time == at && *other == timer);
+        if let Some(index) = index {
+            self.few.remove(index);
+            self.routines[timer.counter()] -= 1;
+        } else {
+            self.others.remove(&(at, timer));
         }
     }
 
@@ -126,12 +131,12 @@ impl Deadlines {
             || (!self.others.is_empty() && self.others.contains(&(at, *timer)))
     }
 
-    /// Returns whether a [routine](Timer::routine) timer may be armed. Only `few` is indexed, so this is
-    /// always `true` on a busy node.
+    /// Returns whether a timer with its own [counter](Timer::counter) may be armed. Only `few` is counted, so
+    /// this is always `true` on a busy node.
     #[inline]
     pub fn may_contain(&self, timer: Timer) -> bool {
-        debug_assert_ne!(timer.routine(), 0, "{timer:?} is not counted");
-        !self.others.is_empty() || self.routines[timer.routine()] > 0
+        debug_assert_ne!(timer.counter(), 0, "{timer:?} is not counted");
+        !self.others.is_empty() || self.routines[timer.counter()] > 0
     }
 
     pub fn check_invariants(&self) {

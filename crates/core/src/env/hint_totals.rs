@@ -31,6 +31,7 @@ impl HintTotals {
         let Some(total) = self.0.get_mut(&home) else {
             return;
         };
+
         total.keys = total.keys.saturating_sub(1);
         total.bytes = total.bytes.saturating_sub(bytes);
         if total.keys == 0 {

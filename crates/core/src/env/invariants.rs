@@ -33,13 +33,13 @@ impl Inspection<'_> {
             .is_some_and(|at| self.env.deadlines.contains(at, &timer) || self.postponed.contains(&timer))
     }
 
-    /// Also returns `true` if there are too many timers to search.
+    /// Returns whether `timer` is pending, or there are too many timers to search.
     #[inline]
     pub fn may_have_timer(&self, timer: Timer) -> bool {
         self.env.deadlines.may_contain(timer) || self.postponed.contains(&timer)
     }
 
-    /// Also returns `true` if there are too many storage requests to search.
+    /// Returns whether a matching storage request is in flight, or there are too many requests to search.
     pub fn may_await_store(&self, is_wanted: impl Fn(&Waiter) -> bool) -> bool {
         let pending = &self.env.pending_storage;
         pending.in_flight() > SCAN_ENTRIES_MAX || pending.waiters().any(is_wanted)
@@ -65,7 +65,8 @@ pub(crate) fn ends<T>(
     })
 }
 
-/// Compares only the first [`SCAN_ENTRIES_MAX`] items, because the work is quadratic.
+/// Returns whether the keys of `items` differ. Compares only the first [`SCAN_ENTRIES_MAX`], because the work
+/// is quadratic.
 pub(crate) fn are_distinct<T, K: PartialEq>(items: &[T], key: impl Fn(&T) -> K) -> bool {
     (1..items.len().min(SCAN_ENTRIES_MAX)).all(|index| {
         items[..index]

@@ -111,6 +111,7 @@ impl Liveness {
         let Some(peer) = self.peers.get_mut(node) else {
             return false;
         };
+
         peer.last_heard = now;
         peer.missed_requests = 0;
         peer.pings = 0;
@@ -119,13 +120,20 @@ impl Liveness {
 
     /// Records a message from any peer, and notes if it ends a time in which this node was cut off or paused.
     pub fn on_contact(&mut self, from: NodeId, now: Instant, config: &Config) {
-        let silence = now.since(self.last_contact.replace(now).unwrap_or(now));
-        let suspects_many =
-            || self.is_suspected(from) && self.suspected().count() >= self.peers.entries().len().min(3);
+        let silence = now.since(self.last_contact.unwrap_or(now));
+        self.last_contact = Some(now);
+
         // The failure detector gets an answer from some peer in almost every interval.
-        if silence >= 2 * config.swim_interval || (silence >= config.replica_timeout && suspects_many()) {
+        let was_cut_off = silence >= 2 * config.swim_interval
+            || (silence >= config.replica_timeout && self.is_suspected(from) && self.suspects_many());
+        if was_cut_off {
             self.rejoined_at = Some(now);
         }
+    }
+
+    /// Returns whether this node suspects all its peers, or at least three.
+    fn suspects_many(&self) -> bool {
+        self.suspected().count() >= self.peers.entries().len().min(3)
     }
 
     pub fn round_trip(&self, node: NodeId) -> Duration {
@@ -150,14 +158,17 @@ impl Liveness {
     }
 
     pub fn on_connection_attempt(&mut self, node: NodeId, now: Instant, outcome: &LinkMessage) {
-        if let Some(peer) = self.peers.get_mut(node) {
-            let has_failed = *outcome != LinkMessage::Connected(true);
-            peer.unconnected_since = has_failed.then(|| peer.unconnected_since.unwrap_or(now));
-            peer.refuses_connections = *outcome == LinkMessage::Refused;
-            if !has_failed {
-                // The earlier pings had no connection, so the peer has not ignored them.
-                peer.pings = 0;
-            }
+        let Some(peer) = self.peers.get_mut(node) else {
+            return;
+        };
+
+        peer.refuses_connections = *outcome == LinkMessage::Refused;
+        if *outcome == LinkMessage::Connected(true) {
+            peer.unconnected_since = None;
+            // The earlier pings had no connection, so the peer has not ignored them.
+            peer.pings = 0;
+        } else if peer.unconnected_since.is_none() {
+            peer.unconnected_since = Some(now);
         }
     }
 
@@ -176,9 +187,11 @@ impl Liveness {
         let Some(peer) = self.peers.get_mut(node) else {
             return false;
         };
-        if peer.is_suspected || (peer.last_heard >= wait.start && peer.last_heard > Instant(0)) {
+        let was_heard_since = peer.last_heard >= wait.start && peer.last_heard > Instant(0);
+        if peer.is_suspected || was_heard_since {
             return false;
         }
+
         if peer.missed_requests == 0 {
             peer.first_missed_at = wait.start;
         }
@@ -200,19 +213,19 @@ impl Liveness {
 /// Pings every peer that is suspected or has no connection, and repeats this as long as there are any.
 pub(crate) fn on_probe_timer(cx: &mut Cx) {
     let peers = cx.env.liveness.peers.entries().iter();
-    let doubtful = peers.filter(|(_, peer)| peer.is_suspected || peer.unconnected_since.is_some());
-    let doubtful: Vec<NodeId> = doubtful.map(|(node, _)| *node).collect();
+    let doubtful: Vec<NodeId> = peers
+        .filter(|(_, peer)| peer.is_suspected || peer.unconnected_since.is_some())
+        .map(|(node, _)| *node)
+        .collect();
+
     cx.env.liveness.is_probing = !doubtful.is_empty();
     if cx.env.liveness.is_probing {
         cx.arm(cx.time() + cx.env.config.probe_interval, Timer::Probe);
     }
+
     for node in doubtful {
-        if let Some(peer) = cx
-            .env
-            .liveness
-            .peers
-            .get_mut(node)
-            .filter(|peer| peer.is_suspected)
+        if let Some(peer) = cx.env.liveness.peers.get_mut(node)
+            && peer.is_suspected
         {
             peer.pings = peer.pings.saturating_add(1);
         }

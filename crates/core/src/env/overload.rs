@@ -70,7 +70,9 @@ impl RetryBudget {
 
     fn spend(&mut self) -> bool {
         let has_enough = self.debt <= (RETRIES_MAX - 1) * REQUESTS_PER_RETRY;
-        self.debt += u32::from(has_enough) * REQUESTS_PER_RETRY;
+        if has_enough {
+            self.debt += REQUESTS_PER_RETRY;
+        }
         has_enough
     }
 }
@@ -100,7 +102,10 @@ impl Cx<'_> {
     /// Returns whether this node may cause one piece of [extra work](Work::Extra), and charges the budget for
     /// it.
     pub fn try_spend_retry_budget(&mut self) -> bool {
-        !self.is_busy() || self.env.retry_budget.spend()
+        if !self.is_busy() {
+            return true;
+        }
+        self.env.retry_budget.spend()
     }
 
     /// Returns whether this node has a backlog, or a peer has just rejected work.
@@ -111,7 +116,10 @@ impl Cx<'_> {
     /// Returns whether a request may try another node because `node` is late. If `node` is completely silent,
     /// that is not extra work: the other node merely takes over its load.
     pub fn may_replace(&mut self, node: NodeId) -> bool {
-        self.silence_of(node) >= self.env.config.replica_timeout || self.try_spend_retry_budget()
+        if self.silence_of(node) >= self.env.config.replica_timeout {
+            return true;
+        }
+        self.try_spend_retry_budget()
     }
 
     /// Returns the time since the last message from `node`.
@@ -122,7 +130,8 @@ impl Cx<'_> {
     /// Returns whether a request has used up half of its own timeout, or of the default one. From then on it
     /// tries every means to succeed.
     pub fn is_urgent(&self, started_at: Instant, expires_at: Instant) -> bool {
-        self.time().since(started_at) >= expires_at.since(started_at).min(self.env.config.request_timeout) / 2
+        let timeout = expires_at.since(started_at).min(self.env.config.request_timeout);
+        self.time().since(started_at) >= timeout / 2
     }
 }
 

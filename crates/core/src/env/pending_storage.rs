@@ -3,6 +3,7 @@
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use crate::env::invariants::SCAN_ENTRIES_MAX;
 use crate::env::overload::StoreQueue;
@@ -13,7 +14,7 @@ use crate::model::id::{NodeId, OpId};
 use crate::model::key::Key;
 use crate::model::merkle_tree::{Leaf, TreeHash, TreeNode};
 use crate::model::record::{LastHintAction, Update};
-use crate::model::ring::Partition;
+use crate::model::ring::{Partition, RingVersion};
 use crate::model::time::Instant;
 use crate::model::version::Digest;
 
@@ -90,7 +91,7 @@ pub(crate) enum Waiter {
     ReapDrop,
     /// The reaper gives a tombstone its retention timestamp, and may reap it only while the ring is still
     /// `ring`.
-    ReapStamp { ring: crate::model::ring::RingVersion },
+    ReapStamp { ring: RingVersion },
     /// Membership saves the cluster state.
     ClusterSaved,
     /// A damaged record is replaced with the state of the other homes.
@@ -156,7 +157,7 @@ pub(crate) struct UnsyncedUpdate {
 }
 
 impl PendingStorage {
-    pub fn new(wait_max: Option<core::time::Duration>) -> Self {
+    pub fn new(wait_max: Option<Duration>) -> Self {
         Self {
             reads: StoreQueue::new(wait_max),
             updates: StoreQueue::new(wait_max),
@@ -168,30 +169,38 @@ impl PendingStorage {
     pub fn issue(&mut self, waiter: Waiter, update: Option<(&Key, &Update)>) -> Ticket {
         self.last_ticket += 1;
         let ticket = Ticket(self.last_ticket);
-        let update = update.map(|(key, update)| {
-            let charge = match update {
-                Update::Merge { siblings, .. } => self.values.add_state(siblings),
-                _ => self.values.add_bytes(update.value_bytes()),
-            };
-            let gives_record_away = matches!(waiter, Waiter::HandoffDrop)
-                || matches!(
-                    update,
-                    Update::Settle {
-                        settled: LastHintAction::DropRecord,
-                        ..
-                    }
-                );
-            WaitingUpdate {
-                key: key.clone(),
-                charge,
-                gives_record_away,
-                hinted_homes: update.hinted_homes().to_vec(),
-            }
-        });
-        self.updates_waiting += usize::from(update.is_some());
-        self.updates_issued += u64::from(update.is_some());
-        self.waiting.insert(ticket, (waiter, update));
+
+        let mut waiting_update = None;
+        if let Some((key, update)) = update {
+            waiting_update = Some(self.add_update(&waiter, key, update));
+        }
+        self.waiting.insert(ticket, (waiter, waiting_update));
         ticket
+    }
+
+    /// Adds an update to the totals, and returns its entry for `waiting`.
+    fn add_update(&mut self, waiter: &Waiter, key: &Key, update: &Update) -> WaitingUpdate {
+        self.updates_waiting += 1;
+        self.updates_issued += 1;
+        let charge = match update {
+            Update::Merge { siblings, .. } => self.values.add_state(siblings),
+            _ => self.values.add_bytes(update.value_bytes()),
+        };
+
+        let gives_record_away = matches!(waiter, Waiter::HandoffDrop)
+            || matches!(
+                update,
+                Update::Settle {
+                    settled: LastHintAction::DropRecord,
+                    ..
+                }
+            );
+        WaitingUpdate {
+            key: key.clone(),
+            charge,
+            gives_record_away,
+            hinted_homes: update.hinted_homes().to_vec(),
+        }
     }
 
     /// Ends a request and returns its waiter, or `None` if the ticket is unknown or already completed.
@@ -208,8 +217,8 @@ impl PendingStorage {
         let (waiter, update) = self.waiting.remove(&ticket)?;
         if let Some(update) = &update {
             self.values.remove(&update.charge);
+            self.updates_waiting -= 1;
         }
-        self.updates_waiting -= usize::from(update.is_some());
         Some((waiter, update.map(|update| update.key)))
     }
 
@@ -251,26 +260,25 @@ impl PendingStorage {
             .or_else(|| self.unsynced.back().map(|(_, update)| &update.key))
     }
 
+    fn waiting_updates(&self) -> impl Iterator<Item = &WaitingUpdate> {
+        self.waiting.values().filter_map(|(_, update)| update.as_ref())
+    }
+
     /// Returns the keys of all updates that reads may not see yet.
     pub fn keys_waiting(&self) -> impl Iterator<Item = &Key> {
-        self.waiting
-            .values()
-            .filter_map(|(_, update)| update.as_ref().map(|update| &update.key))
+        self.waiting_updates().map(|update| &update.key)
     }
 
     /// Returns the keys of the waiting updates that store a hint for `home`.
     pub fn keys_gaining_hints(&self, home: NodeId) -> impl Iterator<Item = &Key> {
-        self.waiting
-            .values()
-            .filter_map(|(_, update)| update.as_ref())
+        self.waiting_updates()
             .filter(move |update| update.hinted_homes.contains(&home))
             .map(|update| &update.key)
     }
 
     /// Returns the keys whose records the store is about to delete, because this node was not their home.
     pub fn keys_given_away(&self) -> impl Iterator<Item = &Key> {
-        let updates = self.waiting.values().filter_map(|(_, update)| update.as_ref());
-        updates
+        self.waiting_updates()
             .filter(|update| update.gives_record_away)
             .map(|update| &update.key)
     }
@@ -317,22 +325,19 @@ impl PendingStorage {
         if self.in_flight() > SCAN_ENTRIES_MAX {
             return;
         }
+
         assert!(
             self.waiting.iter().is_sorted_by(|one, next| one.0 < next.0),
             "the storage requests are out of order"
         );
-        let charges = || {
-            self.waiting
-                .values()
-                .filter_map(|(_, update)| Some(&update.as_ref()?.charge))
-        };
         assert_eq!(
             self.updates_waiting,
-            charges().count(),
+            self.waiting_updates().count(),
             "the count of waiting updates is wrong"
         );
         assert!(
-            self.values.is_sum_of(charges()),
+            self.values
+                .is_sum_of(self.waiting_updates().map(|update| &update.charge)),
             "the total size of waiting updates is wrong"
         );
         assert!(

@@ -1,5 +1,5 @@
-//! Connects gets to their [read policy](crate::io::read_policy): reports the outcome of each read, and asks for
-//! its decisions.
+//! Connects gets to their [read policy](crate::io::read_policy): reports the outcome of each read, and asks
+//! for its decisions.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -48,19 +48,7 @@ impl fmt::Debug for Instance {
 
 /// Returns when the get `op` should read from each of its `homes`.
 pub(crate) fn plan(cx: &mut Cx, op: OpId, homes: &[NodeId], needs: Needs) -> Vec<PlannedRead> {
-    let home = |&node: &NodeId| Home {
-        node,
-        is_local: node == cx.me(),
-        is_suspected: node != cx.me() && cx.env.is_unavailable(node),
-        latency: cx
-            .env
-            .read_planner
-            .latencies
-            .get(&node)
-            .copied()
-            .unwrap_or_default(),
-    };
-    let homes: Vec<Home> = homes.iter().map(home).collect();
+    let homes: Vec<Home> = homes.iter().map(|node| describe_home(cx, *node)).collect();
     let choice = ReadChoice {
         homes: &homes,
         needed: needs.total.max(needs.homes).into(),
@@ -68,12 +56,24 @@ pub(crate) fn plan(cx: &mut Cx, op: OpId, homes: &[NodeId], needs: Needs) -> Vec
         now: clock(cx.time()),
         members: cx.env.cluster.ring.members().len(),
     };
+
     let planner = &mut cx.env.read_planner;
-    let wishes = match &mut planner.instance {
+    let requested = match &mut planner.instance {
         Some(instance) => instance.policy.plan(&choice),
-        None => planner.policy.wishes(&choice),
+        None => planner.policy.requested_reads(&choice),
     };
-    choice.complete(wishes, planner.replica_timeout)
+    choice.complete(requested, planner.replica_timeout)
+}
+
+/// Returns what a policy gets to know about `node`.
+fn describe_home(cx: &Cx, node: NodeId) -> Home {
+    let latencies = &cx.env.read_planner.latencies;
+    Home {
+        node,
+        is_local: node == cx.me(),
+        is_suspected: node != cx.me() && cx.env.is_unavailable(node),
+        latency: latencies.get(&node).copied().unwrap_or_default(),
+    }
 }
 
 impl ReadPlanner {
@@ -86,6 +86,7 @@ impl ReadPlanner {
             })),
             _ => None,
         };
+
         Self {
             policy: config.read_policy,
             replica_timeout: config.replica_timeout,
@@ -96,9 +97,12 @@ impl ReadPlanner {
     }
 
     pub(crate) fn on_request(&mut self, now: Instant, op: OpId, node: NodeId) {
-        if let Some(instance) = &mut self.instance
-            && instance.outstanding.insert((op, node), now).is_none()
-        {
+        let Some(instance) = &mut self.instance else {
+            return;
+        };
+
+        let is_new = instance.outstanding.insert((op, node), now).is_none();
+        if is_new {
             instance.policy.on_request(node, clock(now));
         }
     }
@@ -129,10 +133,12 @@ impl ReadPlanner {
         let Some(sent_at) = instance.outstanding.remove(&(op, replica)) else {
             return;
         };
-        let load = instance
-            .loads
-            .remove(&replica)
-            .filter(|_| outcome != ReadOutcome::Unanswered);
+
+        let last_load = instance.loads.remove(&replica);
+        let load = match outcome {
+            ReadOutcome::Answered | ReadOutcome::Failed => last_load,
+            ReadOutcome::Unanswered => None,
+        };
         let latency = now.since(sent_at);
         instance.policy.on_reply(&ReplicaReply {
             replica,
@@ -147,17 +153,19 @@ impl ReadPlanner {
     pub(crate) fn repairs(&mut self, now: Instant, op: OpId, outdated: &[NodeId]) -> bool {
         // The plan, the policy's choice and the sampling each need an independent random number.
         let hash = xxh3_64(&op.0.to_le_bytes());
-        let choice = RepairChoice {
+        let draw = xxh3_64(&hash.to_le_bytes()) % 1_000_000;
+        if draw >= self.repairs_per_million.into() {
+            return false;
+        }
+
+        let Some(instance) = &mut self.instance else {
+            return true;
+        };
+        instance.policy.repairs(&RepairChoice {
             outdated,
             random: (hash >> 32) as u32,
             now: clock(now),
-        };
-        let draw = xxh3_64(&hash.to_le_bytes()) % 1_000_000;
-        draw < self.repairs_per_million.into()
-            && self
-                .instance
-                .as_mut()
-                .is_none_or(|instance| instance.policy.repairs(&choice))
+        })
     }
 }
 

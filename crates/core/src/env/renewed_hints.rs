@@ -1,7 +1,7 @@
 //! Tracks which hints have come to stand for newer writes while they were being delivered.
 //!
-//! A record has one hint for each home, however many writes that home has missed. The state of a busy key always
-//! changes during a delivery, so it does not show whether the hint is still needed.
+//! A record has one hint for each home, however many writes that home has missed. The state of a busy key
+//! always changes during a delivery, so it does not show whether the hint is still needed.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -30,13 +30,8 @@ impl RenewedHints {
     /// Call this before scanning the store for a page of the hints for `home`.
     pub fn on_scan(&mut self, home: NodeId, storage: &PendingStorage) {
         let renewed = storage.keys_gaining_hints(home).map(Key::token).collect();
-        self.0.insert(
-            home,
-            Page {
-                after: storage.last_ticket(),
-                renewed,
-            },
-        );
+        let after = storage.last_ticket();
+        self.0.insert(home, Page { after, renewed });
     }
 
     pub fn on_pass_ended(&mut self, home: NodeId) {
@@ -53,8 +48,8 @@ impl RenewedHints {
         }
     }
 
-    /// Returns whether the hint, which the request `ticket` has tried to delete, stands only for writes that its
-    /// page contained.
+    /// Returns whether the hint, which the request `ticket` has tried to delete, stands only for writes that
+    /// its page contained.
     pub fn is_unchanged(&self, home: NodeId, key: &Key, ticket: Ticket) -> bool {
         self.0.get(&home).is_some_and(|page| {
             ticket > page.after && page.renewed.len() < KEYS_MAX && !page.renewed.contains(&key.token())

@@ -4,11 +4,11 @@
 //! keys or changes data types asks all members. Each reports its *lags*: for how long it has had writes that
 //! another node lacks. A listing then reads from the homes with the least lag.
 //!
-//! A data type must not be changed on a copy that has missed a delete. A read of a majority of the homes finds
-//! every delete that a majority has stored. Any other delete is acknowledged only after a [delay](delete_delay),
-//! during which its coordinator reports it, or cannot report at all. Either raises a *doubt* on this node, which
-//! lasts until no member has writes for it. Reports age by whichever clock is faster, because the monotonic one
-//! stops while a machine is suspended.
+//! A data type must not be changed on a copy that has missed a delete. A read of a majority of the homes
+//! finds every delete that a majority has stored. Any other delete is acknowledged only after a
+//! [delay](delete_delay), during which its coordinator reports it, or cannot report at all. Either raises a
+//! *doubt* on this node, which lasts until no member has writes for it. Reports age by whichever clock is
+//! faster, because the monotonic one stops while a machine is suspended.
 //!
 //! Reports also measure [how slow a peer is](speed).
 
@@ -64,7 +64,8 @@ pub(crate) fn delete_delay(cx: &Cx) -> Duration {
     cx.env.config.request_timeout / 2
 }
 
-/// Returns the age at which a report no longer rules out a delete. The margin allows for different clock rates.
+/// Returns the age at which a report no longer rules out a delete. The margin allows for different clock
+/// rates.
 fn age_max(cx: &Cx) -> Duration {
     delete_delay(cx) * 4 / 5
 }
@@ -74,9 +75,9 @@ fn interval(cx: &Cx) -> Duration {
 }
 
 fn age(cx: &Cx, time: Now) -> Duration {
-    cx.time()
-        .since(time.monotonic)
-        .max(Duration::from_micros(cx.now.wall.0.saturating_sub(time.wall.0)))
+    let monotonic_age = cx.time().since(time.monotonic);
+    let wall_age = Duration::from_micros(cx.now.wall.0.saturating_sub(time.wall.0));
+    monotonic_age.max(wall_age)
 }
 
 pub(crate) fn raise_lag(lags: &mut Lags, node: NodeId, lag: Duration) {
@@ -88,26 +89,30 @@ impl Reports {
     /// Asks all members for a new report, unless this node has just done so.
     pub fn renew(cx: &mut Cx) {
         // Without hints, no member knows what another one has missed.
-        if cx.env.config.healing.hints && cx.env.cluster.has_feature(Feature::Leases) {
-            cx.env
-                .reports
-                .peers
-                .retain(|peer, _| cx.env.cluster.is_active(*peer));
-            for peer in cx.active_peers().collect::<Vec<_>>() {
-                Self::ask(cx, peer, cx.env.config.replica_timeout);
-            }
+        if !cx.env.config.healing.hints || !cx.env.cluster.has_feature(Feature::Leases) {
+            return;
+        }
+
+        cx.env
+            .reports
+            .peers
+            .retain(|peer, _| cx.env.cluster.is_active(*peer));
+        for peer in cx.active_peers().collect::<Vec<_>>() {
+            Self::ask(cx, peer, cx.env.config.replica_timeout);
         }
     }
 
     /// Renews the reports now and for some minutes, so that occasional changes find them current too.
     pub fn keep_current(cx: &mut Cx) {
         Self::renew(cx);
-        let until = cx.time() + cx.env.config.request_timeout * POLLING_TIMEOUTS;
-        if cx.env.cluster.has_feature(Feature::LagReports)
-            && cx.env.reports.polls_until.replace(until).is_none()
-        {
+        if !cx.env.cluster.has_feature(Feature::LagReports) {
+            return;
+        }
+
+        if cx.env.reports.polls_until.is_none() {
             cx.arm(cx.time() + interval(cx), Timer::Reports);
         }
+        cx.env.reports.polls_until = Some(cx.time() + cx.env.config.request_timeout * POLLING_TIMEOUTS);
     }
 
     pub fn on_timer(cx: &mut Cx) {
@@ -125,38 +130,31 @@ impl Reports {
         if asked_at.is_some_and(|asked_at| age(cx, asked_at) < pause) {
             return;
         }
+
         let op = cx.next_op();
         cx.send(node, Message::Report(ReportMessage::Ask { op }));
-        let now = cx.now;
-        let Peer {
-            questions,
-            late_answers,
-            ..
-        } = cx.env.reports.peers.entry(node).or_default();
-        if questions
-            .back()
-            .is_some_and(|(_, asked_at)| cx.env.liveness.last_heard(node) > asked_at.monotonic)
+
+        let peer = cx.env.reports.peers.entry(node).or_default();
+        if let Some((_, asked_at)) = peer.questions.back()
+            && cx.env.liveness.last_heard(node) > asked_at.monotonic
         {
-            *late_answers = late_answers.saturating_add(1);
+            peer.late_answers = peer.late_answers.saturating_add(1);
         }
-        if questions.len() == QUESTIONS_MAX {
-            questions.pop_front();
+        if peer.questions.len() == QUESTIONS_MAX {
+            peer.questions.pop_front();
         }
-        questions.push_back((op, now));
+        peer.questions.push_back((op, cx.now));
     }
 
     pub fn on_ask(cx: &mut Cx, from: NodeId, op: OpId, has_open_delete: bool, lags: Lags) {
         if cx.env.cluster.has_feature(Feature::LagReports) {
-            let put_time = cx.put_time_at(cx.me());
-            cx.send(
-                from,
-                Message::Report(ReportMessage::Report {
-                    op,
-                    has_open_delete,
-                    lags,
-                    put_time,
-                }),
-            );
+            let report = ReportMessage::Report {
+                op,
+                has_open_delete,
+                lags,
+                put_time: cx.put_time_at(cx.me()),
+            };
+            cx.send(from, Message::Report(report));
         }
     }
 
@@ -177,6 +175,7 @@ impl Reports {
         let Some(index) = peer.questions.iter().position(|(asked, _)| *asked == op) else {
             return;
         };
+
         let (_, asked_at) = peer.questions[index];
         peer.questions.drain(..=index);
         if peer.questions.is_empty() {
@@ -188,11 +187,15 @@ impl Reports {
             lags,
             put_time,
         });
+
+        // Only questions that are asked later can end the doubt about an open delete. A gap between two
+        // reports may have hidden a delete too.
         if has_open_delete {
             reports.doubted_at = Some(now + Duration::from_nanos(1));
         } else if had_gap {
             reports.doubted_at = reports.doubted_at.max(Some(asked_at.monotonic));
         }
+
         if let Some(since) = reports.doubted_at
             && Self::all(cx, |report| {
                 report.asked_at.monotonic >= since && !report.lags.contains_key(&cx.me())
@@ -210,6 +213,7 @@ impl Reports {
             && Self::all(cx, |report| age(cx, report.asked_at) <= age_max(cx))
     }
 
+    /// Returns whether every active peer has sent a report, and its last one satisfies `holds`.
     fn all(cx: &Cx, holds: impl Fn(&Report) -> bool) -> bool {
         cx.active_peers()
             .all(|peer| cx.env.reports.report_of(peer).is_some_and(&holds))
@@ -231,21 +235,24 @@ impl Reports {
 
     /// Returns the peers that may have writes which the node `me` will not get soon.
     pub fn out_of_touch(&self, me: NodeId) -> impl Iterator<Item = NodeId> {
-        let is_out = move |peer: &Peer| {
-            peer.questions.len() > 1
-                || peer
-                    .report
-                    .as_ref()
-                    .is_none_or(|report| report.lags.contains_key(&me))
-        };
         self.peers
             .iter()
-            .filter(move |(_, peer)| is_out(peer))
+            .filter(move |(_, peer)| peer.is_out_of_touch_with(me))
             .map(|(node, _)| *node)
     }
 }
 
 impl Peer {
+    /// Returns whether this peer has left several questions unanswered, has never reported, or has writes
+    /// that `node` lacks.
+    fn is_out_of_touch_with(&self, node: NodeId) -> bool {
+        self.questions.len() > 1
+            || self
+                .report
+                .as_ref()
+                .is_none_or(|report| report.lags.contains_key(&node))
+    }
+
     fn last_asked_at(&self) -> Option<Now> {
         self.questions
             .back()

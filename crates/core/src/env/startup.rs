@@ -48,6 +48,7 @@ use crate::io::config::{Boot, Config};
 use crate::io::message::ReplicaError;
 use crate::model::flaw::Flaw;
 use crate::model::id::NodeId;
+use crate::model::membership::boots::RescueNotes;
 use crate::model::membership::{Cluster, LastBoot, NotReadyReason, StoreMark};
 use crate::model::time::{Instant, Now};
 
@@ -120,18 +121,20 @@ impl Startup {
     pub fn new(config: &Config, boot: &mut Boot, now: Now) -> Self {
         // Without a saved state, the store counts as one that has lost data, and the node recovers from its
         // peers.
-        boot.cluster.take_if(|saved| saved.is_only_assumed());
-        let unreplicated = UnreplicatedWrites::new(
-            boot.cluster
-                .as_mut()
-                .map(Cluster::take_rescue_notes)
-                .unwrap_or_default(),
-        );
+        if boot.cluster.as_ref().is_some_and(|saved| saved.is_only_assumed()) {
+            boot.cluster = None;
+        }
+        let notes = match &mut boot.cluster {
+            Some(saved) => Cluster::take_rescue_notes(saved),
+            None => RescueNotes::default(),
+        };
+
         let number = if config.flaw == Some(Flaw::IncarnationFromClock) {
             now.wall.0
         } else {
             number_among_members(config.node, boot)
         };
+
         Self {
             stage: Stage::Checking,
             data: LocalData::NoConclusion,
@@ -140,7 +143,7 @@ impl Startup {
             rejected_by: None,
             kept_fork: None,
             kept_after_hearing: BTreeSet::new(),
-            unreplicated,
+            unreplicated: UnreplicatedWrites::new(notes),
             boot: LastBoot::new(number, boot.life()),
             confirmed_by: BTreeSet::new(),
             is_known_to_majority: false,
@@ -232,14 +235,13 @@ impl Startup {
     pub fn keep_data(&mut self, env: &Env, now: Instant, verdict: Verdict) -> Arc<Cluster> {
         let latest = Arc::clone(self.latest_cluster(env));
         self.kept_fork = self.fork(env);
-        self.data = if verdict == Verdict::Keep {
-            LocalData::Kept
-        } else {
-            LocalData::KeptDespiteRisk
-        };
         if verdict == Verdict::Keep {
+            self.data = LocalData::Kept;
             self.kept_after_hearing = self.stale.peers_fences.keys().copied().collect();
+        } else {
+            self.data = LocalData::KeptDespiteRisk;
         }
+
         self.stage = Stage::Checking;
         self.survey = Survey::new(now);
         self.stale = StaleDisk::default();
@@ -277,6 +279,11 @@ impl Startup {
     pub fn on_fence_agreed(&mut self, fence: u64) {
         self.agreed_fence = self.agreed_fence.max(fence);
     }
+}
+
+/// Returns the last boot of this node's current store that `cluster` knows.
+fn last_known_boot<'a>(env: &Env, cluster: &'a Cluster) -> Option<&'a LastBoot> {
+    cluster.members.get(&env.config.node)?.boots.get(&env.boot.store)
 }
 
 /// Returns the number by which the other members know this boot. It is higher than that of every boot that

@@ -189,12 +189,14 @@ impl Swim {
             .nodes()
             .filter(|node| !self.members.contains(*node))
             .collect();
-        let first = self.members.entries().is_empty();
+
+        let had_no_members = self.members.entries().is_empty();
         self.members = members;
         let config = foca_config(self.interval, self.members.entries().len() + 1);
         self.foca
             .set_config(config)
             .expect("the probe intervals are unchanged");
+
         for node in left {
             self.forget(now, node, out);
         }
@@ -203,7 +205,8 @@ impl Swim {
             .map(|node| Member::alive(Identity::placeholder(node)));
         self.run(now, out, |foca, effects| foca.apply_many(joined, false, effects))
             .expect("the call encodes nothing, so it cannot fail");
-        if first {
+
+        if had_no_members {
             self.announce_boot(now, out);
         }
     }
@@ -217,25 +220,29 @@ impl Swim {
         };
         if !self.concerns_only_members(from, &packet) {
             self.ignored.strangers += 1;
-            return self.answer_unknown_node(from, &packet, out);
+            self.answer_unknown_node(from, &packet, out);
+            return;
         }
+
         self.outgrow_known_identities(now, &packet, out);
         self.redirect_to_current_identity(&mut packet);
         self.filter_news(&mut packet.news);
+
         let bytes = packet
             .encode()
             .expect("a decoded packet fits when it is encoded again");
-        if self
-            .run(now, out, |foca, effects| foca.handle_data(&bytes, effects))
-            .is_err()
-        {
+        let result = self.run(now, out, |foca, effects| foca.handle_data(&bytes, effects));
+        if result.is_err() {
             self.ignored.malformed += 1;
         }
     }
 
     pub fn on_timer(&mut self, now: Instant, timer: SwimTimer, out: &mut Vec<SwimEffect>) {
         let timer = match timer {
-            SwimTimer::AnnounceToDown => return self.announce_to_down(now, out),
+            SwimTimer::AnnounceToDown => {
+                self.announce_to_down(now, out);
+                return;
+            }
             SwimTimer::PingSuspect { suspect, incarnation } => {
                 let suspicion = Member::new(suspect, incarnation, State::Suspect);
                 if self.foca.iter_members().any(|member| *member == suspicion) {
@@ -258,6 +265,7 @@ impl Swim {
                 token,
             },
         };
+
         // An error only means that a timer was late or out of order. The next probe starts over.
         let _late = self.run(now, out, |foca, effects| foca.handle_timer(timer, effects));
     }
@@ -286,6 +294,7 @@ impl Swim {
             out,
         };
         let result = act(&mut self.foca, &mut effects);
+
         if !self.down.is_empty() && !self.is_announcing {
             self.is_announcing = true;
             let at = now + self.interval;
@@ -309,6 +318,7 @@ impl Swim {
 
     fn announce_to_down(&mut self, now: Instant, out: &mut Vec<SwimEffect>) {
         self.is_announcing = false;
+
         let later = (Bound::Excluded(self.last_announced_to), Bound::Unbounded);
         let Some(&node) = self.down.range(later).next().or(self.down.first()) else {
             return;
@@ -329,6 +339,7 @@ impl Swim {
         let Some(identity) = self.known_identity(node) else {
             return;
         };
+
         // `foca` removes only members that are down.
         let down = core::iter::once(Member::down(identity));
         self.run(now, out, |foca, effects| {
@@ -345,22 +356,20 @@ impl Swim {
             .find(|identity| identity.node == node)
     }
 
-    /// Returns `None` if `node` is not a member. `foca` shuffles its list once per round of probes, and all
-    /// indexes are then refreshed.
+    /// Returns the entry of `node` in the list of `foca`, or `None` if it is not a member. `foca` shuffles
+    /// its list once per round of probes, and all cached indexes are then refreshed.
     fn known_member(&mut self, node: NodeId) -> Option<&Member<Identity>> {
-        let list = || self.foca.iter_membership_state();
-        if list()
-            .nth(*self.members.get(node)?)
-            .is_none_or(|known| known.id().node != node)
-        {
-            for (index, known) in list().enumerate() {
-                self.members
-                    .get_mut(known.id().node)
-                    .into_iter()
-                    .for_each(|cached| *cached = index);
+        let cached = self.foca.iter_membership_state().nth(*self.members.get(node)?);
+        if cached.is_some_and(|known| known.id().node == node) {
+            return cached;
+        }
+
+        for (index, known) in self.foca.iter_membership_state().enumerate() {
+            if let Some(cached_index) = self.members.get_mut(known.id().node) {
+                *cached_index = index;
             }
         }
-        list().nth(*self.members.get(node)?)
+        self.foca.iter_membership_state().nth(*self.members.get(node)?)
     }
 
     /// Returns whether a packet comes from a member, is addressed to this node, and does not concern an
@@ -373,6 +382,7 @@ impl Swim {
             | Message::ForwardedAck { origin: about, .. } => about.node,
             _ => from,
         };
+
         packet.header.src.node == from
             && packet.header.dst.node == self.me
             && self.members.contains(from)
@@ -394,6 +404,7 @@ impl Swim {
         if src.node != from || dst.node != self.me || from == self.me {
             return;
         }
+
         // The prober accepts an answer with any incarnation. Incarnation 0 never overrides another one.
         let header = foca::Header {
             src: *self.foca.identity(),
@@ -424,6 +435,7 @@ impl Swim {
         if greatest <= *self.foca.identity() {
             return;
         }
+
         if let Some(greater) = greatest.successor() {
             self.run(now, out, |foca, effects| foca.change_identity(greater, effects))
                 .expect("a packet holds an identity");
@@ -479,6 +491,7 @@ impl fmt::Debug for Swim {
     }
 }
 
+/// Turns the callbacks of `foca` into [`SwimEffect`]s.
 struct Effects<'a> {
     now: Instant,
     interval: Duration,
@@ -507,6 +520,7 @@ impl Effects<'_> {
             to: suspect.node,
             payload: Bytes::from(ping),
         });
+
         let timer = SwimTimer::PingSuspect { suspect, incarnation };
         self.out.push(SwimEffect::Arm {
             at: self.now + self.interval,
@@ -537,6 +551,7 @@ impl foca::Runtime<Identity> for Effects<'_> {
     }
 
     fn send_to(&mut self, to: Identity, data: &[u8]) {
+        // `foca` sends a down notice even when a refuted suspicion times out.
         let is_groundless = Packet::is_down_notice(data) && !self.down.contains(&to.node);
         if self.members.contains(to.node) && !is_groundless {
             self.out.push(SwimEffect::Send {
@@ -570,6 +585,7 @@ impl foca::Runtime<Identity> for Effects<'_> {
             | foca::Timer::PeriodicGossip(_)
             | foca::Timer::RemoveDown(_) => unreachable!("{event:?} is switched off"),
         };
+
         self.out.push(SwimEffect::Arm {
             at: self.now + after,
             timer,

@@ -26,6 +26,7 @@ impl Cx<'_> {
                 self.send(node, Message::Link(LinkMessage::InTransit { ops: vec![op] }));
             }
         }
+
         let limit = started_at + self.longest_timeout();
         Some(limit.min(self.time() + self.env.config.request_timeout / 2))
     }
@@ -64,8 +65,8 @@ impl Cx<'_> {
         self.env.liveness.rejoined_at > Some(started_at)
     }
 
-    /// Records the outcome of an attempt to connect to `node`. A link reconnects only when it has a message to
-    /// send, so the node is pinged while it is disconnected.
+    /// Records the outcome of an attempt to connect to `node`. A link reconnects only when it has a message
+    /// to send, so the node is pinged while it is disconnected.
     pub fn on_connection_attempt(&mut self, node: NodeId, outcome: &LinkMessage) {
         self.env
             .liveness

@@ -53,10 +53,10 @@ impl WriteBarrier {
             tokens: keys.iter().map(Key::token).collect(),
             asked_at: now,
         });
-        let excess = self
-            .rounds
-            .len()
-            .saturating_sub(ROUNDS_PER_MEMBER * cluster.active().count());
+
+        // Once the keys of a round are forgotten, its fence has to apply to all keys.
+        let rounds_max = ROUNDS_PER_MEMBER * cluster.active().count();
+        let excess = self.rounds.len().saturating_sub(rounds_max);
         for round in self.rounds.drain(..excess) {
             *floor = round.fence.max(*floor);
             self.complete_since = round.asked_at;
@@ -75,6 +75,7 @@ impl WriteBarrier {
         if fence >= cluster.fence {
             return false;
         }
+
         let token = key.token();
         self.floor.is_none_or(|floor| fence < floor)
             || self

@@ -112,24 +112,24 @@ pub struct PlannedRead {
 
 impl ObservedLatency {
     pub(crate) fn add(&mut self, took: Duration) {
-        *self = if *self == Self::default() {
-            Self {
-                mean: took,
-                deviation: took / 2,
-            }
+        if *self == Self::default() {
+            self.mean = took;
+            self.deviation = took / 2;
         } else {
-            let deviation = (3 * self.deviation + self.mean.abs_diff(took)) / 4;
-            Self {
-                mean: (7 * self.mean + took) / 8,
-                deviation,
-            }
-        };
+            self.deviation = (3 * self.deviation + self.mean.abs_diff(took)) / 4;
+            self.mean = (7 * self.mean + took) / 8;
+        }
+    }
+
+    /// Returns the time after which a reply counts as late, computed like TCP's retransmission timeout.
+    fn late_after(self) -> Duration {
+        self.mean + 4 * self.deviation
     }
 }
 
 impl ReadPolicy {
     /// Returns the reads that a stateless policy requests.
-    pub(crate) fn wishes(self, choice: &ReadChoice<'_>) -> Vec<PlannedRead> {
+    pub(crate) fn requested_reads(self, choice: &ReadChoice<'_>) -> Vec<PlannedRead> {
         match self {
             Self::AllAtOnce | Self::Stateful(_) => choice.all_homes(Duration::ZERO).collect(),
             Self::Hedged { after } => hedged(choice, after),
@@ -144,14 +144,15 @@ impl ReadChoice<'_> {
     pub(crate) fn complete(&self, requested: Vec<PlannedRead>, delay_max: Duration) -> Vec<PlannedRead> {
         let mut plan: Vec<PlannedRead> = Vec::with_capacity(self.homes.len());
         for PlannedRead { home, after } in requested.into_iter().chain(self.all_homes(delay_max)) {
-            if self.homes.iter().any(|known| known.node == home) && plan.iter().all(|read| read.home != home)
-            {
+            let is_home = self.homes.iter().any(|known| known.node == home);
+            if is_home && plan.iter().all(|read| read.home != home) {
                 plan.push(PlannedRead {
                     home,
                     after: after.min(delay_max),
                 });
             }
         }
+
         plan.sort_by_key(|read| read.after);
         plan
     }
@@ -164,27 +165,36 @@ impl ReadChoice<'_> {
     }
 }
 
+/// Returns the reads of [`ReadPolicy::Hedged`].
 fn hedged(choice: &ReadChoice<'_>, after: Option<Duration>) -> Vec<PlannedRead> {
     let mut homes: Vec<&Home> = choice.homes.iter().collect();
     homes.sort_by_key(|home| (home.is_suspected, home.latency.mean, !home.is_local));
-    let first = if choice.random.is_multiple_of(ALL_HOMES_ONE_IN) {
+
+    let asked_at_once = if choice.random.is_multiple_of(ALL_HOMES_ONE_IN) {
         homes.len()
     } else {
         choice.needed
     };
-    let late_after = |home: &&Home| home.latency.mean + 4 * home.latency.deviation;
     let delay = after.unwrap_or_else(|| {
         homes
             .iter()
-            .take(first)
-            .map(late_after)
+            .take(asked_at_once)
+            .map(|home| home.latency.late_after())
             .fold(HEDGE_DELAY_MIN, Duration::max)
     });
-    let read = |(rank, home): (usize, &&Home)| PlannedRead {
-        home: home.node,
-        after: if rank < first { Duration::ZERO } else { delay },
-    };
-    homes.iter().enumerate().map(read).collect()
+
+    homes
+        .iter()
+        .enumerate()
+        .map(|(rank, home)| PlannedRead {
+            home: home.node,
+            after: if rank < asked_at_once {
+                Duration::ZERO
+            } else {
+                delay
+            },
+        })
+        .collect()
 }
 
 #[cfg(test)]
@@ -215,7 +225,7 @@ mod tests {
             now: Duration::ZERO,
             members: homes.len(),
         };
-        let plan = choice.complete(policy.wishes(&choice), 100 * MS);
+        let plan = choice.complete(policy.requested_reads(&choice), 100 * MS);
         plan.iter()
             .map(|read| (read.home.0, read.after.as_millis()))
             .collect()

@@ -39,6 +39,7 @@ pub(super) fn next_rate(rate: u32, summary: LatencySummary, limits: Limits) -> u
         ceiling,
     } = limits;
     let step = (ceiling.saturating_sub(floor)).div_ceil(STEPS);
+
     let next = if summary.is_too_slow(target) {
         rate / 2
     } else if summary.count == 0 || summary.p99 <= target / 4 * 3 {

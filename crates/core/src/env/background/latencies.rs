@@ -42,10 +42,12 @@ impl Latencies {
 
     pub fn record(&mut self, now: Instant, latency: Duration) {
         self.remove_expired(now);
+
         let current = now.0 / self.sub_window_ns;
         if self.recent.back().is_none_or(|(number, _)| *number < current) {
             self.recent.push_back((current, Box::new([0; BUCKETS])));
         }
+
         let bucket = bucket(u64::try_from(latency.as_micros()).unwrap_or(u64::MAX));
         if let Some((_, counts)) = self.recent.back_mut() {
             counts[bucket] += 1;
@@ -83,19 +85,14 @@ impl Latencies {
         if self.count == 0 {
             return Duration::ZERO;
         }
+
         // Callers usually want high quantiles, so search from the longest latencies down.
         let above_max = self
             .count
             .saturating_sub((self.count * part).div_ceil(whole).max(1));
         let mut above = 0;
-        for (power, counts) in self
-            .total
-            .as_chunks::<{ LINEAR as usize }>()
-            .0
-            .iter()
-            .enumerate()
-            .rev()
-        {
+        let (powers, _) = self.total.as_chunks::<{ LINEAR as usize }>();
+        for (power, counts) in powers.iter().enumerate().rev() {
             if counts.iter().fold(0, |all, count| all | count) == 0 {
                 continue;
             }
@@ -116,6 +113,7 @@ fn bucket(us: u64) -> usize {
     if us < LINEAR {
         return us as usize;
     }
+
     let exponent = us.ilog2();
     if exponent > EXPONENT_MAX {
         return BUCKETS - 1;

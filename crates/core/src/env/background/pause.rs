@@ -30,6 +30,7 @@ impl LastStep {
     pub(super) fn demand(self, requests: u64) -> Duration {
         PAUSE_PER_REQUEST * u32::try_from(requests - self.requests).unwrap_or(u32::MAX)
     }
+
     /// Returns the pause after this step, which ends at `now`. Step and pause together take no longer than
     /// `period_max`, unless the step alone does.
     pub(super) fn pause(self, now: Instant, factor: u32, period_max: Duration) -> Duration {

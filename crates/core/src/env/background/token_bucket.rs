@@ -44,6 +44,7 @@ impl TokenBucket {
         let records = most.min(batch(rate)).max(least).max(1);
         let needed = tokens(records.min(batch(rate)));
         let missing = u64::try_from(needed.saturating_sub(self.balance)).unwrap_or(0);
+
         self.balance = self.balance.saturating_sub(tokens(records));
         Admission {
             records,

@@ -41,6 +41,7 @@ impl Cx<'_> {
             }
             _ => {}
         }
+
         if let StorageOp::Apply { key, update } = op {
             self.assert_keeps_copies(key, update, waiter);
         }

@@ -46,20 +46,25 @@ impl StoreQueue {
 
     /// Failed and cancelled requests are not measured, because they say nothing about the store's speed.
     pub fn on_completion<T, E>(&mut self, now: Instant, result: &Result<T, E>) {
-        // A store that fails is as bad a choice as a slow one.
+        let arrival = self.arrivals.pop_front();
         if result.is_err() {
+            // A store that fails is as bad a choice as a slow one.
             self.mean_wait = self.wait_max.unwrap_or_default();
+            return;
         }
-        let (Some(arrival), Some(wait_max), Ok(_)) = (self.arrivals.pop_front(), self.wait_max, result)
-        else {
+        let (Some(arrival), Some(wait_max)) = (arrival, self.wait_max) else {
             return;
         };
+
         self.mean_wait = (self.mean_wait * 7 + now.since(arrival).min(wait_max)) / 8;
+
         // Cap a single step below the wait allowed for new work. That way a stall is soon forgotten, and a
         // store with a high fixed cost per batch is allowed larger batches.
         self.busy_time += now.since(arrival.max(self.last_completion)).min(wait_max / 8 * 3);
         self.last_completion = now;
         self.completions += 1;
+
+        // Halving both keeps the time per request, and gives later measurements more weight.
         if self.busy_time / 4 > wait_max {
             self.busy_time /= 2;
             self.completions = self.completions.div_ceil(2);
@@ -85,25 +90,36 @@ impl StoreQueue {
         let Some(wait_max) = self.wait_max else {
             return usize::MAX;
         };
+
         let limit = wait_max / 16 * Work::Extra.sixteenths();
         let length_max = limit.as_nanos() * u128::from(self.completions) / self.busy_time.as_nanos().max(1);
         usize::try_from(length_max).unwrap_or(usize::MAX)
     }
 
-    /// Always admits a few requests, however slow the store is, and also a burst that a single batch might
-    /// absorb.
+    /// Returns whether the expected wait is short enough for `work`. Always admits a few requests, however
+    /// slow the store is, and also a burst that a single batch might absorb.
     #[inline]
     pub fn admits(&self, now: Instant, work: Work) -> bool {
-        let length = self.arrivals.len();
-        let Some(wait_max) = self.wait_max.filter(|_| length > work.sixteenths() as usize) else {
+        let Some(wait_max) = self.wait_max else {
             return true;
         };
+        let length = self.arrivals.len();
+        if length <= work.sixteenths() as usize {
+            return true;
+        }
+
         // A queue that was empty a moment ago may hold just one batch of background work, which must not get
         // a client's request rejected.
         let is_fresh = work == Work::New && now.since(self.empty_at) < wait_max;
         let limit = wait_max / 16 * if is_fresh { 12 } else { work.sixteenths() };
-        now.since(self.arrivals[0]) < limit / 2
-            || self.busy_time.as_nanos() * (length as u128) < limit.as_nanos() * u128::from(self.completions)
+
+        let is_burst = now.since(self.arrivals[0]) < limit / 2;
+        if is_burst {
+            return true;
+        }
+
+        // The expected wait is `length * busy_time / completions`.
+        self.busy_time.as_nanos() * (length as u128) < limit.as_nanos() * u128::from(self.completions)
     }
 }
 

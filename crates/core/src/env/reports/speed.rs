@@ -1,7 +1,7 @@
 //! How slow each peer is, so that requests can avoid it, and the throttle can tell distance from load.
 //!
-//! A peer counts as instant until one of its replies is slow. From then on it is asked for reports, as long as
-//! it stays slow and this node deals with it. So a healthy cluster in one site measures nothing.
+//! A peer counts as instant until one of its replies is slow. From then on it is asked for reports, as long
+//! as it stays slow and this node deals with it. So a healthy cluster in one site measures nothing.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -56,12 +56,10 @@ impl Cx<'_> {
 
     /// Returns whether `node` can be expected to reply within the replica timeout.
     pub fn replies_in_time(&self, node: NodeId) -> bool {
+        let peer = self.env.reports.peers.get(&node);
         // One or two late answers can come from the start and the end of a partition.
-        self.env
-            .reports
-            .peers
-            .get(&node)
-            .is_none_or(|peer| peer.late_answers <= 2)
+        let is_often_late = peer.is_some_and(|peer| peer.late_answers > 2);
+        !is_often_late
             && !self.env.is_unavailable(node)
             && self.distance_to(node) < self.env.config.replica_timeout
     }
@@ -71,6 +69,7 @@ impl Cx<'_> {
         let Some(peer) = self.env.reports.peers.get(&node) else {
             return Duration::ZERO;
         };
+
         let open = peer
             .questions
             .front()
@@ -81,11 +80,13 @@ impl Cx<'_> {
     /// Returns how long a put of this node should take if `node` coordinates it.
     pub fn put_time_at(&self, node: NodeId) -> Duration {
         if node != self.me() {
+            // Forwarding a put takes two round trips.
             let reported = self.env.reports.report_of(node).map(|report| report.put_time);
             return reported
                 .unwrap_or_default()
                 .saturating_add(2 * self.round_trip_to(node));
         }
+
         let mut round_trips: Vec<Duration> =
             self.active_peers().map(|peer| self.round_trip_to(peer)).collect();
         round_trips.sort_unstable();
@@ -96,12 +97,13 @@ impl Cx<'_> {
         median + self.env.pending_storage.updates.usual_wait(self.time())
     }
 
-    /// Moves the nodes that are clearly slower than the fastest available one to the end. The others keep their
-    /// order, so that all requests for a key prefer the same node.
+    /// Moves the nodes that are clearly slower than the fastest available one to the end. The others keep
+    /// their order, so that all requests for a key prefer the same node.
     pub fn sort_by_speed(&self, nodes: &mut [NodeId]) {
         if self.env.reports.peers.is_empty() {
             return;
         }
+
         let available = nodes.iter().filter(|node| !self.env.is_unavailable(**node));
         let fastest = available
             .map(|node| self.put_time_at(*node))

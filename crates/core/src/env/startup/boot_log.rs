@@ -60,14 +60,17 @@ impl BootLog {
         let known = original.boots();
         let shared = boots.iter().rposition(|boot| known.contains(boot));
         let next = boots.get(shared.map_or(0, |index| index + 1));
+
         // The logs can be ambiguous: a boot may have crashed before it saved its entry, or the last shared
         // boot may be in only one of them.
         let first_in_doubt = match (peers, shared) {
             (PeersOfCopy::SomeRemain, None) => return None,
             (PeersOfCopy::SomeRemain, Some(_)) => None,
             (PeersOfCopy::NoneRemain, Some(index)) => Some(boots[index].number.saturating_add(1)),
-            (PeersOfCopy::NoneRemain, None) => (boots.len() >= BOOTS_MAX).then_some(0),
+            (PeersOfCopy::NoneRemain, None) if boots.len() >= BOOTS_MAX => Some(0),
+            (PeersOfCopy::NoneRemain, None) => None,
         };
+
         let first_boot = first_in_doubt
             .into_iter()
             .chain(next.map(|boot| boot.number))
@@ -90,39 +93,41 @@ impl Cluster {
         if !self.is_active(node) || (boots.is_empty() && self.active().count() > MEMBERS_MAX) {
             return;
         }
+
+        // A boot that is already logged only needs a higher count after a ring change.
         let count_min = self.ring.epoch().0.saturating_mul(COUNTS_PER_EPOCH);
-        if !boots
+        let is_logged = boots
             .iter()
-            .any(|logged| (logged.number, logged.life) == (boot.number, boot.life()))
-        {
+            .any(|logged| (logged.number, logged.life) == (boot.number, boot.life()));
+        if is_logged && count >= count_min {
+            return;
+        }
+
+        if !is_logged {
             boots.push(LoggedBoot {
                 number: boot.number,
                 life: boot.life(),
                 fence: self.fence,
             });
-        } else if count >= count_min {
-            return;
         }
         boots.drain(..boots.len().saturating_sub(BOOTS_MAX));
-        let count = count.saturating_add(1).max(count_min);
-        self.set_boot_log(
-            boot.store,
-            &BootLog(Register {
-                count,
-                by: node,
-                value: boots,
-            }),
-        );
+
+        let log = BootLog(Register {
+            count: count.saturating_add(1).max(count_min),
+            by: node,
+            value: boots,
+        });
+        self.set_boot_log(boot.store, &log);
     }
 }
 
 /// Compares the boots of this disk with those that the members of `latest` know.
 pub(super) fn find_fork(env: &Env, latest: &Cluster, original: &BootLog) -> Option<Fork> {
-    let peers = if env
+    let has_remaining_peer = env
         .cluster
         .active()
-        .any(|node| node != env.config.node && !latest.is_gone(node))
-    {
+        .any(|node| node != env.config.node && !latest.is_gone(node));
+    let peers = if has_remaining_peer {
         PeersOfCopy::SomeRemain
     } else {
         PeersOfCopy::NoneRemain

@@ -5,7 +5,7 @@
 //! records a fence that every member has saved.
 
 use super::boot_log::find_fork;
-use super::{LocalData, Stage, Startup};
+use super::{LocalData, Stage, Startup, last_known_boot};
 use crate::env::cx::Env;
 use crate::model::flaw::Flaw;
 use crate::model::membership::{Cluster, LastBoot, MemberStatus, StoreMark};
@@ -17,14 +17,17 @@ impl Startup {
     pub fn boot_that_had_more(&self, env: &Env, remembered: Option<StoreMark>) -> Option<u64> {
         let remembered = remembered?;
         let own = self.mark_at_start?;
-        let is_noticed = env.config.flaw != Some(Flaw::CopyTakenForLatest) && !self.keeps_stale_data();
-        (is_noticed && remembered.lacks(&own)).then_some(remembered.boot)
+        if env.config.flaw == Some(Flaw::CopyTakenForLatest) || self.keeps_stale_data() {
+            return None;
+        }
+
+        remembered.lacks(&own).then_some(remembered.boot)
     }
 
     /// Returns the boot of this store that peers know, if it supersedes this one: it is later, it has the
     /// same number, or this node has since run on another store.
     pub fn newer_boot(&self, env: &Env, theirs: &Cluster) -> Option<u64> {
-        let seen = theirs.members.get(&env.config.node)?.boots.get(&env.boot.store)?;
+        let seen = last_known_boot(env, theirs)?;
         let has_moved_on = env.boot.cluster.is_some()
             && last_boot_of_unknown_store(env, theirs).is_some_and(|boot| boot > 0);
         (has_moved_on || seen.outdates(&self.boot)).then_some(seen.number)
@@ -38,13 +41,13 @@ impl Startup {
     /// Adopts the number of a later boot of this store that the members know, so that they accept both.
     /// Returns `false` if there is none.
     pub fn adopt_boot_number(&mut self, env: &Env, theirs: &Cluster) -> bool {
-        let seen = theirs
-            .members
-            .get(&env.config.node)
-            .and_then(|own| own.boots.get(&env.boot.store));
-        let Some(seen) = seen.filter(|seen| seen.number >= self.boot.number) else {
+        let Some(seen) = last_known_boot(env, theirs) else {
             return false;
         };
+        if seen.number < self.boot.number {
+            return false;
+        }
+
         self.boot.number = seen.number;
         self.boot.lives.extend(&seen.lives);
         true
@@ -53,21 +56,27 @@ impl Startup {
     /// Returns whether this node was removed without knowing it, and has acknowledged writes since. It must
     /// pass those on.
     pub fn has_stranded_writes(&self, env: &Env, theirs: &Cluster) -> bool {
-        let has_served_unseen = || {
-            let fork = find_fork(env, theirs, &theirs.boot_log(env.boot.store));
-            fork.is_some_and(|fork| fork.fence.is_some())
-        };
+        let was_removed_unawares = theirs.is_gone(env.config.node) && env.cluster.is_active(env.config.node);
+        if !was_removed_unawares {
+            return false;
+        }
+        if self.unreplicated.to_save().boots.is_some() {
+            return true;
+        }
+
         // On a new disk, the node has learned the ring from peers that may have been stale themselves.
         let has_new_disk = env.boot.cluster.is_none()
             && theirs
                 .members
                 .get(&env.config.node)
                 .is_some_and(|own| own.boots.keys().any(|store| *store != env.boot.store));
-        theirs.is_gone(env.config.node)
-            && env.cluster.is_active(env.config.node)
-            && (self.unreplicated.to_save().boots.is_some()
-                || has_new_disk && self.has_unreplicated_writes()
-                || has_served_unseen())
+        if has_new_disk && self.has_unreplicated_writes() {
+            return true;
+        }
+
+        // A fork has a fence if this disk has served in a boot that the members do not know.
+        let fork = find_fork(env, theirs, &theirs.boot_log(env.boot.store));
+        fork.is_some_and(|fork| fork.fence.is_some())
     }
 
     /// Returns whether the cluster has relied on this node having saved something that its disk lacks: a
@@ -79,26 +88,33 @@ impl Startup {
         let Some(own) = theirs.members.get(&env.config.node) else {
             return false;
         };
+        let has_planted_bug = matches!(
+            env.config.flaw,
+            Some(Flaw::ReapingForgottenByRestart | Flaw::CopyTakenForLatest)
+        );
+        if has_planted_bug || env.cluster.is_gone(env.config.node) {
+            return false;
+        }
+
         let was_asked =
             own.status.is_active() && saved.is_active(env.config.node) && saved.ring.phase().is_none();
         let has_missed = |fence| was_asked && fence > self.agreed_fence.max(saved.fence);
-        let is_noticed = env.config.flaw != Some(Flaw::ReapingForgottenByRestart)
-            && env.config.flaw != Some(Flaw::CopyTakenForLatest);
         let has_forgotten = match self.data {
             LocalData::KeptDespiteRisk => false,
             LocalData::Kept => has_missed(theirs.reaping_fence()),
             _ => has_missed(theirs.fence_saved_by_all()) || own.progress.seen > saved_ring,
         };
+
         // A node leaves only once it has no hints. This evidence survives a restore, unlike its reports.
         let predates_leave = own.status == MemberStatus::Left && env.hint_totals.homes().next().is_some();
-        is_noticed && !env.cluster.is_gone(env.config.node) && (has_forgotten || predates_leave)
+        has_forgotten || predates_leave
     }
 
     /// Returns whether the disk contains the remains of a damaged store: data, but no cluster state.
     pub fn has_remains(&self, env: &Env) -> bool {
-        let is_noticed = env.config.flaw != Some(Flaw::RemainsTakenForLatest);
+        let has_planted_bug = env.config.flaw == Some(Flaw::RemainsTakenForLatest);
         let has_data = self.mark_at_start.is_some_and(|mark| mark.commits > 0);
-        is_noticed && env.boot.cluster.is_none() && has_data
+        !has_planted_bug && env.boot.cluster.is_none() && has_data
     }
 
     /// Returns whether `theirs` newly shows that these remains belong to a store that served in the cluster.
@@ -117,18 +133,17 @@ impl Startup {
         }
         let me = env.config.node;
         let own = &env.cluster;
+
         // Only a restore counts, because a cancellation or a series of changes skips epochs too. On earlier
         // releases, the forgotten boots are the only trace of a restore.
-        let is_forgotten = theirs
-            .members
-            .get(&me)
-            .is_some_and(|member| member.boots.get(&env.boot.store) == Some(&LastBoot::default()));
+        let is_forgotten = last_known_boot(env, theirs) == Some(&LastBoot::default());
         let restored = if is_forgotten {
             theirs.ring.epoch().0
         } else {
             theirs.restored_epoch()
         };
         let has_missed_steps = own.is_active(me) && restored > own.ring.epoch().0.saturating_add(1);
+
         theirs.is_active(me) && (has_missed_steps || last_boot_of_unknown_store(env, theirs).is_some())
     }
 
@@ -139,16 +154,19 @@ impl Startup {
     /// list of members. The real one differs if an earlier release bootstrapped the cluster, or if the list
     /// contains nodes that joined later.
     pub fn has_assumed_wrong_cluster(&self, env: &Env, theirs: &Cluster, is_peer_serving: bool) -> bool {
-        let is_checking = self.stage == Stage::Checking;
-        env.boot.cluster.is_none()
-            && env.cluster.has_same_settings(theirs)
-            && ((is_checking && is_peer_serving)
-                || (theirs.is_active(env.config.node) && self.has_lost_disk(env, theirs)))
+        if env.boot.cluster.is_some() || !env.cluster.has_same_settings(theirs) {
+            return false;
+        }
+
+        (self.stage == Stage::Checking && is_peer_serving)
+            || (theirs.is_active(env.config.node) && self.has_lost_disk(env, theirs))
     }
 
     /// Call this before merging a peer's cluster state.
     pub fn note_if_waiting_to_join(&mut self, env: &Env) {
-        self.has_waited_to_join |= !env.cluster.is_active(env.config.node) && env.cluster.ring.epoch().0 > 0;
+        if !env.cluster.is_active(env.config.node) && env.cluster.ring.epoch().0 > 0 {
+            self.has_waited_to_join = true;
+        }
     }
 
     /// Returns whether this node has started on a new disk, although peers know an earlier store of it. It
@@ -157,6 +175,14 @@ impl Startup {
     /// Peers that an earlier release restored from backups know no stores. But a member has had one if the
     /// cluster's ID was settled without it.
     fn has_lost_disk(&self, env: &Env, theirs: &Cluster) -> bool {
+        if env.boot.cluster.is_some() {
+            return false;
+        }
+        let other_store = last_boot_of_unknown_store(env, theirs);
+        if env.config.flaw == Some(Flaw::EmptyStoreTakenForFirst) {
+            return other_store > Some(0);
+        }
+
         let me = env.config.node;
         let own = &env.cluster;
         let has_reported = own
@@ -168,17 +194,15 @@ impl Startup {
             && own.id().is_none()
             && !has_reported
             && !self.has_waited_to_join;
-        let other_store = last_boot_of_unknown_store(env, theirs);
-        if env.config.flaw == Some(Flaw::EmptyStoreTakenForFirst) {
-            return env.boot.cluster.is_none() && other_store > Some(0);
-        }
+
         // The first peer may have had an old ring, in which this node has fewer partitions than its lost disk
         // had.
         let has_forgotten_a_ring = theirs
             .members
             .get(&me)
             .is_some_and(|member| member.progress.seen > own.ring.version());
-        env.boot.cluster.is_none() && (other_store.is_some() || has_missed_founding || has_forgotten_a_ring)
+
+        other_store.is_some() || has_missed_founding || has_forgotten_a_ring
     }
 }
 

@@ -42,15 +42,18 @@ pub(crate) fn is_sole_founder(env: &Env) -> bool {
 /// has been in contact.
 fn may_bootstrap(config: &NodeConfig, cluster: &Cluster, quiet: Duration) -> bool {
     let founders = &config.founders;
-    let is_known = |node: &&NodeId| {
-        cluster
-            .members
-            .get(node)
-            .is_some_and(|member| !member.boots.is_empty())
-    };
-    founders.contains(&config.node)
-        && 2 * founders.iter().filter(is_known).count() > founders.len()
-        && (founders.len() > 1 || quiet >= config.founding_wait)
+    if !founders.contains(&config.node) {
+        return false;
+    }
+
+    let announced = founders
+        .iter()
+        .filter_map(|node| cluster.members.get(node))
+        .filter(|member| !member.boots.is_empty())
+        .count();
+    let has_majority = 2 * announced > founders.len();
+    let must_listen = founders.len() == 1 && quiet < config.founding_wait;
+    has_majority && !must_listen
 }
 
 #[cfg(test)]
@@ -71,7 +74,7 @@ mod tests {
         let mut cluster = Cluster::founded(&founders, ring.clone(), 1, &[].into());
         for node in heard {
             cluster.members.update(NodeId(*node), |member| {
-                _ = member.boots.insert(StoreId(1), LastBoot::new(1, 1))
+                member.boots.insert(StoreId(1), LastBoot::new(1, 1));
             });
         }
         let mut config = NodeConfig::from(Config::new(NodeId(*me), ring));

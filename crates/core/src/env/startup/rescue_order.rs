@@ -1,8 +1,25 @@
-//! Decides which writes must be rescued.
+//! Decides which writes a node must *rescue* (send to other nodes) before it gives up a stale disk.
 //!
-//! A boot that a majority knew may have run on the original disk, and its writes may have been deleted since.
-//! If the fence has risen without it, only its records with hints are sent. But if it acknowledged a write
-//! before a majority knew it, all its writes are sent, unless every member has since accepted its disk.
+//! A node that starts on an old copy of its disk can acknowledge writes before it learns of that. With W = 1
+//! it may have their only replica, so it cannot just discard the disk. Nor can it send everything: an old
+//! value may have been deleted since, and would come back if the cluster has reaped (removed) its tombstone.
+//!
+//! The rule is to send the writes that were made after the disk was copied. The dot of each write, which is
+//! its vector clock entry, contains the *boot*: the number of the start after which it was made. So the node
+//! only has to find the first boot to rescue. That is the earlier of:
+//!
+//! - the first boot with [unreplicated writes](super::unreplicated), and
+//! - the first boot that the [members do not know](super::boot_log), if they have changed since the copy.
+//!
+//! For example, a node stores `a` in boot 4, and its disk is backed up. The cluster deletes `a`, and reaps
+//! the tombstone. The backup is restored, and in boot 5 the node acknowledges `b` with W = 1 while its peers
+//! are unreachable. When they return, it sends `b`, but not `a`.
+//!
+//! The node cannot always tell. If a majority knew the boots with unreplicated writes, those may have run on
+//! the original disk, and their writes may have been deleted since. So if the cluster may also have reaped
+//! tombstones without this disk, only their records that still have hints are sent.
+//!
+//! Damaged stores, imports and buckets with a single replica have their own rules: see [`RescueOrder`].
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -12,7 +29,7 @@ use crate::env::startup::{LocalData, Stage, Startup};
 use crate::model::flaw::Flaw;
 use crate::model::id::NodeId;
 use crate::model::key::Key;
-use crate::model::membership::boots::{Imports, UnreplicatedBoots};
+use crate::model::membership::boots::Imports;
 use crate::model::membership::{Cluster, Feature};
 use crate::model::time::{Now, WallTime};
 
@@ -37,27 +54,44 @@ pub(crate) struct RescueOrder {
 }
 
 impl Startup {
-    /// Returns `None` if there is nothing to rescue.
+    /// Returns which writes to rescue, or `None` if there are none.
     pub fn rescue_order(&self, env: &Env, now: Now) -> Option<RescueOrder> {
         if self.stage != Stage::Stale || env.config.flaw == Some(Flaw::OldCopyDropsNewWrites) {
             return None;
         }
         let cluster = Arc::clone(self.latest_cluster(env));
         let is_member = !cluster.is_gone(env.config.node);
-        let boots = self
+
+        // Writes with W > 1 have other replicas. But if this node was removed, those may have been too.
+        let unreplicated = self
             .unreplicated
             .boots
             .filter(|boots| !(boots.are_shared && is_member));
-        let has_single_homes = is_member && (has_single_homes(&cluster) || has_single_homes(&env.cluster));
-        let is_damaged = is_member && matches!(self.data, LocalData::Damaged { .. });
-        let written_since = unreaped_since(env, now, &cluster).filter(|_| is_damaged);
-        // Other nodes may have received the writes of a boot that they knew, and deleted and reaped them.
-        let needs_hint = |boots: &UnreplicatedBoots| boots.were_heard && cluster.fence > env.cluster.fence;
-        let first_unreplicated_boot = boots.filter(|boots| !needs_hint(boots)).map(|boots| boots.first);
+        let first_unreplicated_boot = unreplicated.map(|boots| boots.first);
         let first_unseen_boot = self.fork(env).map(|fork| fork.first_boot);
-        let first_boot = first_unreplicated_boot.into_iter().chain(first_unseen_boot).min();
-        let first_hinted_boot = boots.map(|boots| boots.first).into_iter().chain(first_boot).min();
-        (first_hinted_boot.is_some() || has_single_homes || written_since.is_some()).then(|| RescueOrder {
+        let first_hinted_boot = first_unreplicated_boot.into_iter().chain(first_unseen_boot).min();
+
+        // Other nodes may have received the writes of a boot that they knew, and deleted and reaped them.
+        let may_be_reaped =
+            unreplicated.is_some_and(|boots| boots.were_heard) && cluster.fence > env.cluster.fence;
+        let first_boot = if may_be_reaped {
+            first_unseen_boot
+        } else {
+            first_hinted_boot
+        };
+
+        // A damaged store has another ID than the one in its dots, so it finds its writes by their age.
+        let written_since = match self.data {
+            LocalData::Damaged { .. } if is_member => unreaped_since(env, now, &cluster),
+            _ => None,
+        };
+
+        let has_single_homes = is_member && (has_single_homes(&cluster) || has_single_homes(&env.cluster));
+        if first_hinted_boot.is_none() && written_since.is_none() && !has_single_homes {
+            return None;
+        }
+
+        Some(RescueOrder {
             first_boot,
             first_hinted_boot,
             has_single_homes,
@@ -70,6 +104,7 @@ impl Startup {
 }
 
 impl RescueOrder {
+    /// Returns whether the rescue must also scan the records that have no hints.
     pub(crate) fn needs_partitions(&self) -> bool {
         self.first_boot.is_some() || self.has_single_homes || self.written_since.is_some()
     }
@@ -97,16 +132,13 @@ fn unreaped_since(env: &Env, now: Now, cluster: &Cluster) -> Option<WallTime> {
     if cluster.fence == 0 {
         return Some(WallTime(0));
     }
-    let retention = env
-        .config
-        .tombstone_retention
-        .filter(|_| cluster.has_feature(Feature::RetainedTombstones))?;
-    Some(WallTime(
-        env.cluster_time(now)
-            .for_writes
-            .0
-            .saturating_sub(retention.as_micros() as u64),
-    ))
+    if !cluster.has_feature(Feature::RetainedTombstones) {
+        return None;
+    }
+
+    let retention_us = env.config.tombstone_retention?.as_micros() as u64;
+    let WallTime(now_us) = env.cluster_time(now).for_writes;
+    Some(WallTime(now_us.saturating_sub(retention_us)))
 }
 
 /// Returns whether some bucket or bucket type has an `n_val` of 1.

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use super::boot_log::{Fork, find_fork};
 use super::verdict::{Answers, Disk, Evidence, OtherMembers, Verdict};
-use super::{LocalData, Stage, Startup};
+use super::{LocalData, Stage, Startup, last_known_boot};
 use crate::env::cx::Env;
 use crate::model::flaw::Flaw;
 use crate::model::id::NodeId;
@@ -85,6 +85,18 @@ impl PeerData {
     }
 }
 
+impl PeerAnswer {
+    /// Returns whether the peer is recovering, or has been undecided for so long that its disk is stale too.
+    fn lacks_data(&self, env: &Env) -> bool {
+        let start_time = env.config.start_wait + env.config.gossip_interval * PEER_START_INTERVALS;
+        match self.data {
+            PeerData::Complete => false,
+            PeerData::Recovering => true,
+            PeerData::Undecided => self.at.since(self.since) >= start_time,
+        }
+    }
+}
+
 impl Survey {
     pub fn new(now: Instant) -> Self {
         Self {
@@ -109,6 +121,7 @@ impl Startup {
         if self.stage != Stage::Checking {
             return Verdict::Wait;
         }
+
         let has_heard_enough = if env.boot.cluster.is_some() {
             self.has_compared_enough(env, now)
         } else {
@@ -116,6 +129,7 @@ impl Startup {
             // current one.
             trigger.is_some_and(|data| data != PeerData::Undecided) || self.may_bootstrap(env, now)
         };
+
         let answers = self.answers(env, now, has_heard_enough);
         Evidence {
             disk: Disk::Current,
@@ -130,6 +144,7 @@ impl Startup {
         if self.stage != Stage::Stale {
             return Verdict::Wait;
         }
+
         let fences = &self.stale.peers_fences;
         let mut others = self
             .latest_cluster(env)
@@ -137,6 +152,7 @@ impl Startup {
             .filter(|node| *node != env.config.node);
         let has_heard_enough = others.all(|node| fences.contains_key(&node))
             || (self.is_time_up(env, now) && !fences.is_empty());
+
         let disk = if self.is_only_behind(env) {
             Disk::Behind
         } else {
@@ -150,17 +166,19 @@ impl Startup {
         .verdict()
     }
 
-    /// Asserts what `verdict` presupposes, on the peers' answers themselves. Call this before carrying it out.
+    /// Asserts the preconditions of `verdict` directly on the peers' answers. Call this before acting on it.
     pub fn assert_justified(&self, env: &Env, now: Instant, verdict: Verdict) {
         let me = env.config.node;
         let latest = self.latest_cluster(env);
         let others = || latest.active().filter(|node| *node != me);
+
         let stage = if verdict == Verdict::Serve {
             Stage::Checking
         } else {
             Stage::Stale
         };
         assert_eq!(self.stage, stage, "{verdict:?} in the wrong stage");
+
         match verdict {
             Verdict::Serve => {
                 assert!(
@@ -232,15 +250,18 @@ impl Startup {
         let has_waited =
             |since: Instant, intervals: u32| now.since(since) >= env.config.gossip_interval * intervals;
         let have_all_data = self.members_awaited(env, now) == 0;
+        let is_needed = self
+            .stale
+            .needed_since
+            .is_some_and(|since| has_waited(since, KEEP_DELAY_INTERVALS));
+
         // Once they have all data, only the rescue remains, which takes as long as the store is large.
-        let has_given_up = !have_all_data
-            && matches!(self.data, LocalData::Damaged { since } if has_waited(since, DAMAGED_STORE_WAIT_INTERVALS));
-        if has_given_up
-            || self
-                .stale
-                .needed_since
-                .is_some_and(|since| has_waited(since, KEEP_DELAY_INTERVALS))
-        {
+        let has_given_up = match self.data {
+            LocalData::Damaged { since } => !have_all_data && has_waited(since, DAMAGED_STORE_WAIT_INTERVALS),
+            _ => false,
+        };
+
+        if has_given_up || is_needed {
             OtherMembers::NeedThisDisk
         } else if have_all_data && self.stale.needed_since.is_none() {
             OtherMembers::HaveAllData
@@ -249,35 +270,40 @@ impl Startup {
         }
     }
 
+    /// Records what `from` says about its data, unless this node is already serving.
     pub fn note_answer(&mut self, env: &Env, now: Instant, from: NodeId, data: PeerData, boot: Option<u64>) {
         if self.is_serving() {
             return;
         }
-        let continued = self.survey.answers.get(&from).filter(|last| {
+
+        let mut answer = PeerAnswer {
+            at: now,
+            data,
+            boot,
+            since: now,
+        };
+        if let Some(last) = self.survey.answers.get(&from) {
             let is_same_boot = boot.is_none() || boot == last.boot;
-            last.data == data && is_same_boot && now.since(last.at) <= env.config.gossip_interval
-        });
-        let (boot, since) = continued.map_or((boot, now), |last| (last.boot, last.since));
-        self.survey.answers.insert(
-            from,
-            PeerAnswer {
-                at: now,
-                data,
-                boot,
-                since,
-            },
-        );
+            let is_recent = now.since(last.at) <= env.config.gossip_interval;
+            if last.data == data && is_same_boot && is_recent {
+                answer = PeerAnswer { at: now, ..*last };
+            }
+        }
+        self.survey.answers.insert(from, answer);
     }
 
     /// Records a peer's cluster state in [`Stage::Stale`].
     pub fn note_state(&mut self, env: &Env, from: NodeId, theirs: &Cluster) {
         let stale = &mut self.stale;
         if env.config.flaw != Some(Flaw::OldCopyWaitsForFormerMembers) {
-            Arc::make_mut(stale.merged.get_or_insert_with(|| Arc::clone(&env.cluster))).merge(theirs);
+            let merged = stale.merged.get_or_insert_with(|| Arc::clone(&env.cluster));
+            Arc::make_mut(merged).merge(theirs);
         }
+
         let fence = stale.peers_fences.entry(from).or_default();
         *fence = theirs.fence.max(*fence);
         stale.peers_saved_fence = stale.peers_saved_fence.max(theirs.fence_saved_by_all());
+
         if knows_other_members(env, theirs) {
             stale
                 .original_boots
@@ -289,14 +315,12 @@ impl Startup {
     /// Records that the cluster state of `from` gives no new reason to doubt this disk.
     pub fn note_compared(&mut self, env: &Env, from: NodeId, theirs: &Cluster) {
         if self.stage == Stage::Stale {
-            return self.note_state(env, from, theirs);
+            self.note_state(env, from, theirs);
+            return;
         }
+
         self.survey.compared_with.insert(from);
-        let known = theirs
-            .members
-            .get(&env.config.node)
-            .and_then(|own| own.boots.get(&env.boot.store));
-        if known.is_some_and(|known| known.includes(&self.boot)) {
+        if last_known_boot(env, theirs).is_some_and(|known| known.includes(&self.boot)) {
             self.confirmed_by.insert(from);
             self.is_known_to_majority = self.is_known_to_majority || self.is_confirmed(env);
         }
@@ -341,6 +365,7 @@ impl Startup {
         let me = env.config.node;
         let cluster = &env.cluster;
         let others = cluster.members.roster().active.len() - usize::from(cluster.is_active(me));
+
         let is_majority = |peers: usize| 2 * (peers + 1) > others + 1;
         let active = self
             .confirmed_by
@@ -361,8 +386,10 @@ impl Startup {
 
     /// Returns where this disk diverged from its original, if the members have changed since.
     pub(super) fn fork(&self, env: &Env) -> Option<Fork> {
-        self.kept_fork
-            .or_else(|| find_fork(env, self.latest_cluster(env), self.stale.original_boots.as_ref()?))
+        if self.kept_fork.is_some() {
+            return self.kept_fork;
+        }
+        find_fork(env, self.latest_cluster(env), self.stale.original_boots.as_ref()?)
     }
 
     /// Returns the other members that have recently reported that they are serving.
@@ -391,6 +418,7 @@ impl Startup {
             .filter(is_awaited)
             .take(PEERS_ASKED_MAX)
             .count();
+
         let compared = self
             .survey
             .answers
@@ -405,9 +433,11 @@ impl Startup {
     /// Returns whether, as far as the peers have reported, the cluster still has the tombstone of every
     /// deleted value on this disk.
     fn is_only_behind(&self, env: &Env) -> bool {
-        let (Some(saved), latest) = (&env.boot.cluster, self.latest_cluster(env)) else {
+        let Some(saved) = &env.boot.cluster else {
             return false;
         };
+        let latest = self.latest_cluster(env);
+
         // A copy that has served without the current members may have raised its fence on its own.
         let fence = self
             .fork(env)
@@ -415,6 +445,7 @@ impl Startup {
             .map_or(saved.fence, |forked| forked.min(saved.fence));
         // Earlier releases do not record when they reap, but they do raise the fence.
         let are_reapings_known = saved.has_feature(Feature::RetainedTombstones) || latest.fence <= fence;
+
         let has_planted_bug = matches!(
             env.config.flaw,
             Some(
@@ -434,25 +465,23 @@ impl Startup {
     /// lacks data too. That includes members that are stale themselves, and removed homes whose replacement
     /// waits for this node.
     fn is_data_needed(&self, env: &Env, now: Instant) -> bool {
-        let config = &env.config;
         let latest = self.latest_cluster(env);
-        let start_time = config.start_wait + config.gossip_interval * PEER_START_INTERVALS;
-        let lacks_data = |answer: &PeerAnswer| match answer.data {
-            PeerData::Complete => false,
-            PeerData::Recovering => true,
-            PeerData::Undecided => answer.at.since(answer.since) >= start_time,
-        };
+        let has_planted_bug = matches!(
+            env.config.flaw,
+            Some(Flaw::OldCopiesWaitForEachOther | Flaw::DamageCostsEverything)
+        );
+        let knows_members = !self.stale.peers_fences.is_empty();
+        let can_serve_again = !latest.is_gone(env.config.node) && self.rejecting_peer(env, now).is_none();
+        if has_planted_bug || !knows_members || !can_serve_again {
+            return false;
+        }
+
         let mut answers = latest
             .active()
             .filter_map(|node| self.survey.valid_answer(env, now, node));
-        (latest.homes_per_get() == 1 || has_removed_home(latest) || answers.any(lacks_data))
-            && !self.stale.peers_fences.is_empty()
-            && !latest.is_gone(config.node)
-            && self.rejecting_peer(env, now).is_none()
-            && !matches!(
-                config.flaw,
-                Some(Flaw::OldCopiesWaitForEachOther | Flaw::DamageCostsEverything)
-            )
+        latest.homes_per_get() == 1
+            || has_removed_home(latest)
+            || answers.any(|answer| answer.lacks_data(env))
     }
 
     /// Counts the other members that have yet to report that they have all their data. A member whose fence
@@ -465,19 +494,26 @@ impl Startup {
         } else {
             latest.fence_saved_by_all()
         };
-        let is_complete = |node: &NodeId| {
-            self.survey
-                .valid_answer(env, now, *node)
-                .is_some_and(|answer| answer.data == PeerData::Complete)
-                && self.stale.peers_fences.get(node) >= Some(&fence_min)
-        };
+
         let listed = latest
             .active()
-            .filter(|node| *node != env.config.node && !is_complete(node))
+            .filter(|node| *node != env.config.node && !self.is_complete(env, now, *node, fence_min))
             .count();
-        // The disk may list no other member, but some peer has shown that it is stale. Only a peer's state says
-        // who the members are now.
-        listed.max(usize::from(self.stale.peers_fences.is_empty())) as u32
+
+        // The disk may list no other member, but some peer has shown that it is stale. Only a peer's state
+        // says who the members are now.
+        if listed == 0 && self.stale.peers_fences.is_empty() {
+            return 1;
+        }
+        listed as u32
+    }
+
+    /// Returns whether `node` has recently reported that it has all its data, and has sent a cluster state
+    /// with a fence of at least `fence_min`.
+    fn is_complete(&self, env: &Env, now: Instant, node: NodeId, fence_min: u64) -> bool {
+        let answer = self.survey.valid_answer(env, now, node);
+        answer.is_some_and(|answer| answer.data == PeerData::Complete)
+            && self.stale.peers_fences.get(&node) >= Some(&fence_min)
     }
 }
 

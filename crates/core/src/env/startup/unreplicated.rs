@@ -1,5 +1,6 @@
 //! Remembers in which boots a store has coordinated *unreplicated writes*: puts with W = 1, of which it may
-//! have the only copy. If the disk turns out to be stale, the node must [rescue](crate::machines::rescue::Rescue) them.
+//! have the only copy. If the disk turns out to be stale, the node must
+//! [rescue](crate::machines::rescue::Rescue) them.
 //!
 //! Any member may know that the disk is stale, and the node may restart before it hears from that one. So
 //! until it has heard from all, it saves its boot number before it acknowledges such a write. It keeps that
@@ -28,7 +29,8 @@ pub(super) struct UnreplicatedWrites {
     imported_dots: Vec<Dot>,
     /// The imports whose dots are not among those.
     pub earlier_imports: Imports,
-    /// The first versions that this boot has received from nodes that are not their homes, and so keep no copy.
+    /// The first versions that this boot has received from nodes that are not their homes, and so keep no
+    /// copy.
     inherited_dots: Vec<Dot>,
     /// Whether the saved cluster state must contain `boots`.
     must_be_saved: bool,
@@ -77,16 +79,13 @@ impl Startup {
     /// the only one, and saves that as it does for an import.
     pub fn record_inherited(&mut self, env: &Env, key: &Key, siblings: &Siblings) {
         if env.cluster.homes_per_key() == 1 {
-            return self.record_import(env.boot.number, key, siblings);
+            self.record_import(env.boot.number, key, siblings);
+            return;
         }
+
         let dots = &mut self.unreplicated.inherited_dots;
-        dots.extend(
-            siblings
-                .versions()
-                .iter()
-                .map(|version| version.dot)
-                .take(INHERITED_DOTS_MAX - dots.len()),
-        );
+        let room = INHERITED_DOTS_MAX - dots.len();
+        dots.extend(siblings.versions().iter().map(|version| version.dot).take(room));
     }
 
     /// Returns the dots of other stores that this one must rescue.
@@ -113,6 +112,7 @@ impl Startup {
         if self.is_store_damaged {
             return;
         }
+
         let UnreplicatedWrites { unheard, saved, .. } = &self.unreplicated;
         assert!(
             self.has_unreplicated_writes(),
@@ -164,15 +164,17 @@ impl UnreplicatedWrites {
 
     pub fn to_save(&self) -> RescueNotes {
         RescueNotes {
-            boots: self.boots.filter(|_| self.must_be_saved),
+            boots: if self.must_be_saved { self.boots } else { None },
             imports: self.imports,
         }
     }
 
     pub fn record_write_quorum(&mut self, boot: u64, w: u8) {
+        // Writes with W > 1 matter only if this node has been removed, which an unheard member may know.
         if w > 1 && (self.unheard.is_empty() || self.to_save().boots.is_some()) {
             return;
         }
+
         let before = self.to_save();
         let boots = self.boots.get_or_insert(UnreplicatedBoots {
             first: boot,
@@ -180,6 +182,7 @@ impl UnreplicatedWrites {
             are_shared: true,
         });
         boots.are_shared &= w > 1;
+
         if !self.unheard.is_empty() {
             boots.were_heard &= self.is_known_to_majority;
             self.must_be_saved = true;
@@ -207,17 +210,27 @@ impl UnreplicatedWrites {
 
     pub fn on_saved(&mut self, saved: RescueNotes) {
         self.saved = saved;
-        self.awaits_save &= saved != self.to_save();
+        if saved == self.to_save() {
+            self.awaits_save = false;
+        }
     }
 
     /// Call this regularly while a majority knows this boot.
     pub fn on_known_to_majority(&mut self, has_hints: bool) {
         self.is_known_to_majority = true;
-        self.must_be_saved &= self.is_stale || has_hints || self.awaits_save || !self.unheard.is_empty();
-        // A write that was made in isolation may have no hint, if the node had no room for one, or crashed
-        // before storing it.
-        if self.unheard.is_empty() && !self.is_stale {
-            self.boots.iter_mut().for_each(|boots| boots.were_heard = true);
+        let is_disk_accepted = self.unheard.is_empty() && !self.is_stale;
+        if !is_disk_accepted {
+            return;
+        }
+
+        if !has_hints && !self.awaits_save {
+            self.must_be_saved = false;
+        }
+
+        // A majority is not enough for this: a write that was made in isolation may have no hint, if the node
+        // had no room for one, or crashed before storing it.
+        if let Some(boots) = &mut self.boots {
+            boots.were_heard = true;
         }
     }
 

@@ -70,6 +70,7 @@ impl Packet {
             return Err(CodecError);
         }
         let header = SwimCodec.decode_header(&mut bytes)?;
+
         let mut news = Vec::new();
         if carries_news(&header.message) {
             let count = usize::from(bytes.try_get_u16().map_err(|_| CodecError)?);
@@ -81,6 +82,7 @@ impl Packet {
                 news.push(SwimCodec.decode_member(&mut bytes)?);
             }
         }
+
         if bytes.is_empty() {
             Ok(Self { header, news })
         } else {
@@ -92,6 +94,7 @@ impl Packet {
         let mut bytes =
             Vec::with_capacity(HEADER_BYTES + 3 + IDENTITY_BYTES + self.news.len() * MEMBER_BYTES);
         SwimCodec.encode_header(&self.header, &mut bytes)?;
+
         if carries_news(&self.header.message) {
             bytes.put_u16(u16::try_from(self.news.len()).map_err(|_| CodecError)?);
             for member in &self.news {
@@ -134,6 +137,7 @@ impl Codec<Identity> for SwimCodec {
         if buf.remaining_mut() < HEADER_BYTES + 1 + IDENTITY_BYTES {
             return Err(CodecError);
         }
+
         buf.put_u8(VERSION);
         buf.put_u8(kind);
         put_identity(&mut buf, header.src);
@@ -152,6 +156,7 @@ impl Codec<Identity> for SwimCodec {
         if buf.remaining() < HEADER_BYTES || buf.get_u8() != VERSION {
             return Err(CodecError);
         }
+
         let kind = buf.get_u8();
         let src = read_identity(&mut buf)?;
         let src_incarnation = buf.get_u16();
@@ -168,6 +173,7 @@ impl Codec<Identity> for SwimCodec {
         if buf.remaining_mut() < MEMBER_BYTES {
             return Err(CodecError);
         }
+
         put_identity(&mut buf, *member.id());
         buf.put_u16(member.incarnation());
         buf.put_u8(match member.state() {
@@ -182,6 +188,7 @@ impl Codec<Identity> for SwimCodec {
         if buf.remaining() < MEMBER_BYTES {
             return Err(CodecError);
         }
+
         let id = read_identity(&mut buf)?;
         let incarnation = buf.get_u16();
         let state = match buf.get_u8() {
@@ -200,6 +207,7 @@ fn read_message(kind: u8, buf: &mut impl Buf) -> Result<Message<Identity>, Codec
     } else {
         0
     };
+
     Ok(match kind {
         kind::PING => Message::Ping(probe_number),
         kind::ACK => Message::Ack(probe_number),

@@ -1,3 +1,5 @@
+//! The identity under which a node takes part in SWIM.
+
 use crate::model::id::NodeId;
 
 /// Identifies one boot of a node. Of two identities of the same node, the greater is newer, and all nodes
