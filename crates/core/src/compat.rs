@@ -60,7 +60,10 @@ impl<T: Frozen, E> Frozen for Result<T, E> {
     }
 
     fn from_open(open: Self::Open) -> Option<Self> {
-        open.map_or_else(|error| Some(Err(error)), |value| T::from_open(value).map(Ok))
+        match open {
+            Ok(value) => T::from_open(value).map(Ok),
+            Err(error) => Some(Err(error)),
+        }
     }
 }
 

@@ -165,8 +165,8 @@ frozen_enum! {
         /// A get that this node coordinated found `count` concurrent versions of `key`.
         SiblingsRead { key: Key, count: u32 },
         /// After a put that this node coordinated, the siblings of `key` exceed a quarter of
-        /// `siblings_bytes_max` or of [`SIBLINGS_MAX`](crate::model::version::SIBLINGS_MAX). Their values total
-        /// `bytes`.
+        /// `siblings_bytes_max` or of [`SIBLINGS_MAX`](crate::model::version::SIBLINGS_MAX). Their values
+        /// total `bytes`.
         SiblingsLarge { key: Key, bytes: u64 },
         /// This node rejected a put that would have taken the siblings of `key` beyond `siblings_bytes_max`
         /// or [`SIBLINGS_MAX`](crate::model::version::SIBLINGS_MAX). The stored values total `bytes`.

@@ -28,13 +28,14 @@ pub struct Record {
 }
 
 impl Record {
-    /// Returns whether [`ScanTombstones`](crate::compat::storage::StorageOp::ScanTombstones) returns this record.
+    /// Returns whether [`ScanTombstones`](crate::compat::storage::StorageOp::ScanTombstones) returns this
+    /// record.
     pub fn is_reapable(&self) -> bool {
         self.clone().into_open().is_reapable()
     }
 
-    /// Returns the time from which [`ScanExpired`](crate::compat::storage::StorageOp::ScanExpired) returns this
-    /// record.
+    /// Returns the time from which [`ScanExpired`](crate::compat::storage::StorageOp::ScanExpired) returns
+    /// this record.
     pub fn next_expiry(&self) -> Expiry {
         let due = self
             .clone()
@@ -81,18 +82,11 @@ pub struct Change {
 }
 
 impl Change {
-    fn of(
-        internal::Change {
-            siblings,
-            dot,
-            stamp,
-            newly_owed,
-        }: internal::Change,
-    ) -> Self {
+    fn of(change: internal::Change) -> Self {
         Self {
-            siblings,
-            dot: join_dot_and_stamp(dot, stamp),
-            newly_owed,
+            siblings: change.siblings,
+            dot: join_dot_and_stamp(change.dot, change.stamp),
+            newly_owed: change.newly_owed,
         }
     }
 }
@@ -158,8 +152,8 @@ frozen_enum! {
         /// treats as missing.
         Salvage { siblings: Siblings, policy: Policy },
         /// Applies the update `coordinate`, unless the siblings would grow beyond `siblings_bytes_max` or
-        /// [`SIBLINGS_MAX`](crate::model::version::SIBLINGS_MAX). For a data type operation, `siblings_bytes_max`
-        /// limits the resulting value instead.
+        /// [`SIBLINGS_MAX`](crate::model::version::SIBLINGS_MAX). For a data type operation,
+        /// `siblings_bytes_max` limits the resulting value instead.
         CoordinateWithin { siblings_bytes_max: u64, coordinate: Box<Update> as frozen },
         /// Replaces the values that have expired at `now` with tombstones, under `policy`. Also makes
         /// retained tombstones reapable again.

@@ -77,7 +77,8 @@ frozen_enum! {
         /// Reads the page of keys, buckets or index entries that `scan` describes. Keys that have only
         /// tombstones are left out.
         Scan { scan: Box<Scan> },
-        /// Reads the records that are [due](crate::compat::record::Record::next_expiry) at `now`, earliest first.
+        /// Reads the records that are [due](crate::compat::record::Record::next_expiry) at `now`, earliest
+        /// first.
         ScanExpired { now: WallTime, limit: u32; stamped_by = WallTime(0) },
     }
 }

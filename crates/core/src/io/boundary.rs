@@ -239,7 +239,9 @@ impl Hash for WriteOptions {
             ttl,
         } = self;
         (w, pw, dw, node_confirms, sloppy, n, condition).hash(state);
-        ttl.iter().for_each(|ttl| ttl.hash(state));
+        if let Some(ttl) = ttl {
+            ttl.hash(state);
+        }
     }
 }
 
@@ -343,6 +345,7 @@ impl Answer {
         let Some(Context(seen)) = &self.seen else {
             return shown;
         };
+
         // Coordinators running an older release do not send the time of the latest version that `seen`
         // covers.
         let latest = seen.latest().max(shown.0.latest());

@@ -15,8 +15,10 @@ impl Answer {
     /// of a data type. Drivers call this before responding to `request`.
     #[must_use]
     pub fn shown_to_client(self, request: RequestId) -> Self {
+        let answer = with_merged_data_types(self, request);
+        let answer = without_expired_siblings(answer);
         // Duplicates go last: they can differ in expiry and causal history, on which the other steps depend.
-        without_copies(without_expired_siblings(with_merged_data_types(self, request)))
+        without_copies(answer)
     }
 }
 
@@ -29,13 +31,9 @@ fn without_expired_siblings(answer: Answer) -> Answer {
     if !answer.siblings.is_found() || !versions.iter().any(Version::has_expired) {
         return answer;
     }
-    let siblings = Siblings::from_versions(
-        versions
-            .iter()
-            .filter(|version| !version.has_expired())
-            .cloned()
-            .collect(),
-    );
+
+    let unexpired = versions.iter().filter(|version| !version.has_expired());
+    let siblings = Siblings::from_versions(unexpired.cloned().collect());
     Answer {
         siblings,
         seen: Some(answer.context()),

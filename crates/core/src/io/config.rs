@@ -68,9 +68,9 @@ pub struct Config {
     /// anti-entropy.
     pub hint_bytes_max: u64,
     /// The maximum total size of the values of one key's siblings. Beyond this size, or beyond
-    /// [`SIBLINGS_MAX`](crate::model::version::SIBLINGS_MAX) siblings, the node rejects client writes that would add
-    /// a sibling. It still accepts writes that leave no siblings, and everything that other nodes send. Keys
-    /// whose siblings exceed a quarter of either limit are reported. `None` disables both limits.
+    /// [`SIBLINGS_MAX`](crate::model::version::SIBLINGS_MAX) siblings, the node rejects client writes that
+    /// would add a sibling. It still accepts writes that leave no siblings, and everything that other nodes
+    /// send. Keys whose siblings exceed a quarter of either limit are reported. `None` disables both limits.
     pub siblings_bytes_max: Option<u64>,
     /// The maximum estimated size of a data type (CRDT), or `None` for no limit. The node rejects operations
     /// that would grow a value beyond it, but accepts everything that other nodes send.
@@ -206,6 +206,7 @@ impl Config {
         if self.n == 0 || (is_founder && usize::from(self.n) > nodes) {
             return Err(ConfigError::Replicas { n: self.n, nodes });
         }
+
         for (name, quorum) in [("r", self.r), ("w", self.w)] {
             if quorum.resolve(Quorum::Majority, self.n).is_err() {
                 return Err(ConfigError::Quorum {
@@ -215,6 +216,7 @@ impl Config {
                 });
             }
         }
+
         let positive = [
             ("request_timeout", !self.request_timeout.is_zero()),
             ("replica_timeout", !self.replica_timeout.is_zero()),
@@ -247,6 +249,7 @@ impl Config {
         if let Some((name, _)) = positive.iter().find(|(_, holds)| !holds) {
             return Err(ConfigError::Zero { name });
         }
+
         let min = self.background_rate_min;
         let max = self.background_rate_max;
         if min > max {

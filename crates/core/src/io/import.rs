@@ -109,6 +109,7 @@ impl Target {
         deletes: Deletes,
     ) -> (Outcome, Option<Siblings>) {
         let (outcome, state) = self.choose_versions(exported, held, homes, deletes);
+
         // A home may not have stored the expiry of a data type yet, and the value would then survive next to
         // the imported one.
         let expired = held
@@ -135,6 +136,8 @@ impl Target {
         if count > 1 && self.policy != Policy::KeepSiblings {
             return (Outcome::SiblingsNotKept(count), None);
         }
+
+        // If an earlier import has renamed this history, the same renaming avoids duplicate siblings.
         let earlier = Renaming::between(&exported.context(), &known);
         let state = match earlier {
             None | Some(Renaming::NONE) => exported.clone(),
@@ -142,6 +145,7 @@ impl Target {
                 time_among(version, &held.siblings)
             }),
         };
+
         let merged = held
             .siblings
             .merge(&state, self.policy)
@@ -151,13 +155,7 @@ impl Target {
         if total > SIBLINGS_MAX.max(count).max(held.siblings.versions().len()) {
             return (Outcome::TooManySiblings(total), None);
         }
-        let is_exported = |version: &&Version| {
-            state
-                .versions()
-                .iter()
-                .any(|exported| exported.dot == version.dot)
-        };
-        let survivors = || merged.versions().iter().filter(is_exported);
+
         if !merged.is_found() {
             return if deletes == Deletes::Undo {
                 (Outcome::Undeleted, Some(state.undeleted(&known)))
@@ -165,27 +163,47 @@ impl Target {
                 (Outcome::Deleted, None)
             };
         }
-        if survivors().all(|version| version.value == Value::Tombstone) {
-            return (Outcome::Outdated, survivors().next().map(|_| state.clone()));
+
+        let mut survivors = merged
+            .versions()
+            .iter()
+            .filter(|version| {
+                state
+                    .versions()
+                    .iter()
+                    .any(|exported| exported.dot == version.dot)
+            })
+            .peekable();
+        if survivors.peek().is_none() {
+            return (Outcome::Outdated, None);
         }
+        if survivors.all(|version| version.value == Value::Tombstone) {
+            return (Outcome::Outdated, Some(state));
+        }
+
         // A failed import may have left fewer than W copies.
         if merged.is_same_set(&held.siblings) {
             return (Outcome::Unchanged, Some(state));
         }
+
         // As long as the homes remember the export's causal history, none of them has reaped it.
-        if earlier.is_some()
-            || (homes == Homes::All && !self.was_reaped_lately && !self.has_written(exported))
-            || self.fence == 0
-        {
+        if earlier.is_some() || !self.may_have_unseen_tombstone(exported, homes) {
             return (Outcome::Imported, Some(state));
         }
+
         let renamed = Renaming::unused(&state.context(), self.fence).apply(&state);
-        (
-            Outcome::Imported,
-            Some(self.with_times(&renamed, |version| version.written_at.max(self.now))),
-        )
+        let renamed = self.with_times(&renamed, |version| version.written_at.max(self.now));
+        (Outcome::Imported, Some(renamed))
     }
 
+    /// Returns whether a partly reaped tombstone may cover `exported`, although a get from `homes` did not
+    /// return it.
+    fn may_have_unseen_tombstone(&self, exported: &Siblings, homes: Homes) -> bool {
+        let may_have_reaped = self.fence > 0;
+        may_have_reaped && (homes != Homes::All || self.was_reaped_lately || self.has_written(exported))
+    }
+
+    /// Returns whether a store of this cluster appears in the causal history of `state`.
     fn has_written(&self, state: &Siblings) -> bool {
         state
             .context()
@@ -211,15 +229,13 @@ impl Target {
 /// Returns the timestamp for `version`, given that an earlier import has rewritten its timestamp or that of a
 /// version it supersedes.
 fn time_among(version: &Version, held: &Siblings) -> WallTime {
-    let times = held.versions().iter().filter_map(|other| {
+    let mut time = version.written_at;
+    for other in held.versions() {
         if other.dot == version.dot {
-            Some(other.written_at)
-        } else {
-            version
-                .past
-                .contains(other.dot)
-                .then(|| WallTime(other.written_at.0.saturating_add(1)))
+            time = time.max(other.written_at);
+        } else if version.past.contains(other.dot) {
+            time = time.max(WallTime(other.written_at.0.saturating_add(1)));
         }
-    });
-    times.fold(version.written_at, WallTime::max)
+    }
+    time
 }

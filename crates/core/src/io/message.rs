@@ -101,6 +101,7 @@ impl ReplicaMessage {
     }
 }
 
+/// Why a replica has not served a read, a write or a confirmation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ReplicaError {
     /// The replica has too many requests in flight, or has just started. The sender may retry later, or ask
@@ -108,10 +109,12 @@ pub enum ReplicaError {
     Overloaded,
     /// The replica has not recovered the partition since losing its disk, so a missing key proves nothing.
     Recovering,
+    /// The replica's state is not the one that it was asked to confirm.
     Differs,
     /// The write was sent with a lower fence than the replica's, which is included here, so it may predate
     /// data that was reaped. The sender may resend it if it is still needed.
     Fenced(u64),
+    /// The replica's store failed.
     Storage(StorageError),
 }
 
@@ -170,8 +173,8 @@ pub enum ForwardMessage {
 /// it in its replies.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum AntiEntropyMessage {
-    /// Asks which of up to [`NODES_PER_STEP`](crate::machines::anti_entropy::NODES_PER_STEP) nodes of the partition's
-    /// tree have a different hash on the receiver.
+    /// Asks which of up to [`NODES_PER_STEP`](crate::machines::anti_entropy::NODES_PER_STEP) nodes of the
+    /// partition's tree have a different hash on the receiver.
     Compare {
         op: OpId,
         partition: Partition,
@@ -179,8 +182,9 @@ pub enum AntiEntropyMessage {
     },
     /// The reply to `Compare`: the tree nodes whose hashes differ.
     Differ { op: OpId, nodes: Vec<TreeNode> },
-    /// Lists all of the leader's keys in up to [`LEAVES_PER_STEP`](crate::machines::anti_entropy::LEAVES_PER_STEP)
-    /// leaves, each with the digest of its state, and asks which of them differ on the receiver.
+    /// Lists all of the leader's keys in up to
+    /// [`LEAVES_PER_STEP`](crate::machines::anti_entropy::LEAVES_PER_STEP) leaves, each with the digest of
+    /// its state, and asks which of them differ on the receiver.
     Keys {
         op: OpId,
         partition: Partition,
@@ -191,6 +195,7 @@ pub enum AntiEntropyMessage {
     KeysDiffer { op: OpId, keys: Vec<Key> },
 }
 
+/// A gossip message about the cluster state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum MembershipMessage {
     /// The digest of the sender's cluster state. A receiver with a different digest replies with its state.
@@ -210,8 +215,8 @@ pub enum MembershipMessage {
         yours: Option<StoreMark>,
     },
     /// A peer has rejected this node's connection, because it has admitted another run of this node
-    /// ([`PeerAdmission`](crate::model::membership::PeerAdmission)). The node's own driver creates this message on
-    /// the peer's behalf.
+    /// ([`PeerAdmission`](crate::model::membership::PeerAdmission)). The node's own driver creates this
+    /// message on the peer's behalf.
     Occupied(BootConflict),
 }
 

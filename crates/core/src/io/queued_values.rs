@@ -80,33 +80,34 @@ impl QueuedValues {
             if let Value::DataType(value) = &version.value
                 && value.is_large()
             {
-                let actor = value
-                    .clock()
-                    .entries()
-                    .first()
-                    .map_or(version.dot.actor, |dot| dot.actor);
-                let family = (actor, if self.is_by_memory { value.origin() } else { 0 });
-                charge.bytes -= value.value_bytes();
-                charge.large.push(family);
-                charge.large_bytes += value.value_bytes();
-                self.bytes += value.value_bytes();
-                let mut count = 1;
-                if let Some(earlier) = self.large.remove(&family) {
-                    charge.bytes += value.differing_bytes(&earlier.last).min(value.value_bytes());
-                    self.bytes -= earlier.last.value_bytes();
-                    count += earlier.count;
-                }
-                self.large.insert(
-                    family,
-                    Versions {
-                        last: Arc::clone(value),
-                        count,
-                    },
-                );
+                self.add_large_value(value, version.dot.actor, &mut charge);
             }
         }
+
         self.bytes += charge.bytes;
         charge
+    }
+
+    /// Makes `value` the last version of its family, which is the one that counts in full. Of its size,
+    /// `charge.bytes` keeps only the delta from the previous version.
+    fn add_large_value(&mut self, value: &Arc<DataType>, writer: Actor, charge: &mut Charge) {
+        let actor = value.clock().entries().first().map_or(writer, |dot| dot.actor);
+        let family = (actor, if self.is_by_memory { value.origin() } else { 0 });
+
+        let bytes = value.value_bytes();
+        charge.bytes -= bytes;
+        charge.large.push(family);
+        charge.large_bytes += bytes;
+        self.bytes += bytes;
+
+        let mut count = 1;
+        if let Some(earlier) = self.large.remove(&family) {
+            charge.bytes += value.differing_bytes(&earlier.last).min(bytes);
+            self.bytes -= earlier.last.value_bytes();
+            count += earlier.count;
+        }
+        let last = Arc::clone(value);
+        self.large.insert(family, Versions { last, count });
     }
 
     /// Removes the entry for which `charge` was returned.

@@ -86,7 +86,8 @@ impl Needs {
     pub(crate) fn validate_for(&self, n: u8) -> Result<(), InvalidRequest> {
         resolve_n(Some(self.n), n)?;
         Quorum::Count(self.total).resolve(Quorum::One, self.n)?;
-        check_at_most(self.homes, self.n).map(|_| ())
+        check_at_most(self.homes, self.n)?;
+        Ok(())
     }
 }
 
@@ -143,7 +144,10 @@ fn resolve_optional(requested: Option<Quorum>, default: Quorum, n: u8) -> Result
 }
 
 fn resolve_node_confirms(requested: Option<u8>, props: &EffectiveProps, n: u8) -> Result<u8, InvalidRequest> {
-    requested.map_or(Ok(props.node_confirms.min(n)), |asked| check_at_most(asked, n))
+    match requested {
+        Some(asked) => check_at_most(asked, n),
+        None => Ok(props.node_confirms.min(n)),
+    }
 }
 
 fn check_at_most(asked: u8, n: u8) -> Result<u8, InvalidRequest> {
@@ -154,6 +158,7 @@ fn check_at_most(asked: u8, n: u8) -> Result<u8, InvalidRequest> {
     }
 }
 
+/// Whether a node votes as a home of the key, or in place of one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Role {
     Home,
@@ -181,6 +186,7 @@ pub struct Tally {
     second: Option<SetTally>,
 }
 
+/// The votes in one set of homes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct SetTally {
     by: Vec<NodeId>,
@@ -216,7 +222,9 @@ impl Tally {
     #[must_use]
     pub(crate) fn within(mut self, [first, second]: [u8; 2]) -> Self {
         self.first.n = Some(first);
-        self.second.iter_mut().for_each(|set| set.n = Some(second));
+        if let Some(set) = &mut self.second {
+            set.n = Some(second);
+        }
         self
     }
 
@@ -229,6 +237,7 @@ impl Tally {
         if !self.by.contains(&node) {
             self.by.push(node);
         }
+
         if matches!(sets, HomeSet::First | HomeSet::Both) {
             self.first.insert(node, role);
         }
@@ -287,17 +296,16 @@ impl Tally {
     /// The quorum is `total` if too few nodes have replied, and otherwise `homes`. The numbers are those of
     /// the first set of homes that falls short.
     pub fn missed(&self, total: QuorumKind, homes: QuorumKind) -> (QuorumKind, u8, u8) {
-        let missing_set = if self.first.meets(self.needs, 0) {
-            self.second.as_ref()
-        } else {
-            None
+        let set = match &self.second {
+            Some(second) if self.first.meets(self.needs, 0) => second,
+            _ => &self.first,
         };
-        let count = missing_set.unwrap_or(&self.first);
-        let needs = count.part_of(self.needs);
-        if count.reply_count() < needs.total {
-            (total, needs.total, count.reply_count())
+
+        let needs = set.part_of(self.needs);
+        if set.reply_count() < needs.total {
+            (total, needs.total, set.reply_count())
         } else {
-            (homes, needs.homes, count.homes)
+            (homes, needs.homes, set.homes)
         }
     }
 }
@@ -314,12 +322,14 @@ impl SetTally {
         u8::try_from(self.by.len()).unwrap_or(u8::MAX)
     }
 
+    /// Returns `needs`, capped at the number of homes in this set.
     fn part_of(&self, needs: Needs) -> Needs {
-        self.n.map_or(needs, |n| Needs {
+        let Some(n) = self.n else { return needs };
+        Needs {
             total: needs.total.min(n),
             homes: needs.homes.min(n),
             ..needs
-        })
+        }
     }
 
     fn meets(&self, needs: Needs, extra_votes: u8) -> bool {

@@ -34,6 +34,7 @@ pub enum FailureKind {
     NoResponse,
 }
 
+/// Where a client sends its next attempt, if anywhere.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NextAttempt {
     None,
@@ -53,6 +54,7 @@ impl RetryPolicy {
             (Self::Read, _) | (_, FailureKind::NotExecuted) => return NextAttempt::OtherNode,
             _ => *in_doubt += 1,
         }
+
         match (self, failure) {
             (Self::Never, _) => NextAttempt::None,
             (Self::Named, FailureKind::MaybeExecuted) => NextAttempt::SameNode,

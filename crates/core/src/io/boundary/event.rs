@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use crate::io::storage::Ticket;
 use crate::model::bucket::Bucket;
-use crate::model::id::{NodeId, RequestId};
+use crate::model::id::{CallId, NodeId, RequestId};
 use crate::model::key::Key;
 use crate::model::membership::MemberStatus;
 use crate::model::ring::{Partition, Phase, RingVersion};
@@ -91,12 +91,13 @@ pub enum Event {
     MetadataChanged,
     /// A put has waited too long for the update with this ticket. If the store has not started the update,
     /// the driver should cancel it and immediately complete it with
-    /// [`StorageError::Failed`](crate::io::storage::StorageError). Only then can another node coordinate the put.
+    /// [`StorageError::Failed`](crate::io::storage::StorageError). Only then can another node coordinate the
+    /// put.
     StoreStalled { ticket: Ticket },
     /// This node keeps the data of a stale or damaged store, because other members lack data too, and fetches
     /// the rest. Keys that were deleted and reaped in the meantime may reappear.
     OldDataKept,
     /// The write of this call has had no effect, even if the kind of its error leaves that open. The reply is
     /// the next output.
-    NotApplied { call: crate::model::id::CallId },
+    NotApplied { call: CallId },
 }

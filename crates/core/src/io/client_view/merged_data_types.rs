@@ -14,17 +14,20 @@ use crate::model::version::{Actor, Dot, Siblings, Value, Version, VersionVector}
 /// retry is recognized.
 pub(super) fn with_merged_data_types(answer: Answer, request: RequestId) -> Answer {
     let versions = answer.siblings.versions();
-    let is_plain = |version: &&Version| matches!(version.value, Value::Data(_));
     let mut kinds: Vec<Kind> = versions.iter().filter_map(kind_of).collect();
     if versions.len() < 2 || kinds.is_empty() {
         return answer;
     }
     kinds.sort_unstable();
     kinds.dedup();
+
     let merged = kinds
         .into_iter()
         .filter_map(|kind| merged_version(&answer.siblings, kind, request));
-    let siblings = Siblings::from_versions(merged.chain(versions.iter().filter(is_plain).cloned()).collect());
+    let plain = versions
+        .iter()
+        .filter(|version| matches!(version.value, Value::Data(_)));
+    let siblings = Siblings::from_versions(merged.chain(plain.cloned()).collect());
     Answer {
         siblings,
         seen: Some(answer.context()),
@@ -39,6 +42,7 @@ fn kind_of(version: &Version) -> Option<Kind> {
     }
 }
 
+/// Returns one version with the merged value of all versions of `kind`, for the request `asking`.
 fn merged_version(siblings: &Siblings, kind: Kind, asking: RequestId) -> Option<Version> {
     let value = Value::DataType(MergedValue::of(siblings, kind).value?);
     let of_kind = siblings
@@ -46,13 +50,19 @@ fn merged_version(siblings: &Siblings, kind: Kind, asking: RequestId) -> Option<
         .iter()
         .filter(|version| kind_of(version) == Some(kind));
     let latest = of_kind.max_by_key(|version| (version.written_at, version.dot))?;
-    let request = siblings.by_request(asking).map_or(latest.request, |_| asking);
+    let request = if siblings.by_request(asking).is_some() {
+        asking
+    } else {
+        latest.request
+    };
+
     if latest.value == value {
         return Some(Version {
             request,
             ..latest.clone()
         });
     }
+
     // A synthetic dot that no write has. The ETag is computed from it, so it must be the same on every node,
     // and differ for different siblings.
     let digest = siblings.digest().0;

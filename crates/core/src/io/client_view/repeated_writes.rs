@@ -11,24 +11,25 @@ use crate::io::boundary::Answer;
 use crate::model::id::RequestId;
 use crate::model::version::{Siblings, Value, Version};
 
-/// The context for the client's next write stays the same.
+/// Returns `answer` without duplicate versions. The context for the client's next write stays the same.
 pub(super) fn without_copies(answer: Answer) -> Answer {
     let versions = answer.siblings.versions();
     if versions.len() < 2 {
         return answer;
     }
+
     let mut values: BTreeMap<RequestId, &Value> = BTreeMap::new();
-    let shown: Vec<&Version> = versions
-        .iter()
-        .filter(|version| {
-            values
-                .insert(version.request, &version.value)
-                .is_none_or(|earlier| *earlier != version.value)
-        })
-        .collect();
+    let mut shown: Vec<&Version> = Vec::new();
+    for version in versions {
+        let earlier = values.insert(version.request, &version.value);
+        if earlier != Some(&version.value) {
+            shown.push(version);
+        }
+    }
     if shown.len() == versions.len() {
         return answer;
     }
+
     let siblings = Siblings::from_versions(shown.into_iter().cloned().collect());
     Answer {
         siblings,

@@ -35,38 +35,44 @@ impl Renaming {
     /// renamings of lower fences, but an export can carry those of another cluster.
     pub fn unused(exported: &Context, fence: u64) -> Self {
         let mut renaming = Self(fence);
-        while exported
-            .0
-            .actor_entries()
-            .iter()
-            .any(|dot| exported.0.counter(renaming.actor(dot.actor)) > 0)
-        {
+        while renaming.collides_with(&exported.0) {
             renaming.0 = renaming.0.wrapping_add(1);
         }
         renaming
     }
 
+    /// Returns whether this renaming turns an actor of `history` into one that it already contains.
+    fn collides_with(self, history: &VersionVector) -> bool {
+        history
+            .actor_entries()
+            .iter()
+            .any(|dot| history.counter(self.actor(dot.actor)) > 0)
+    }
+
     /// Renames `state`. Each renamed version supersedes its original, which a home may have from another
     /// import.
     pub fn apply(self, state: &Siblings) -> Siblings {
-        let renamed = state.versions().iter().map(|version| {
-            let mut past = self.with_renamed(&version.past);
-            past.insert(version.dot);
-            let value = match &version.value {
-                Value::DataType(value) => Value::DataType(Arc::new(self.data_type(value))),
-                other => other.clone(),
-            };
-            // A tombstone also deletes the earlier attempts of a request, whatever their dots.
-            let request = RequestId(version.request.0.wrapping_add(u128::from(self.0) << 96));
-            Version {
-                dot: self.dot(version.dot),
-                past,
-                request,
-                value,
-                ..version.clone()
-            }
-        });
+        let renamed = state.versions().iter().map(|version| self.version(version));
         Siblings::from_versions(renamed.collect())
+    }
+
+    fn version(self, version: &Version) -> Version {
+        let mut past = self.with_renamed(&version.past);
+        past.insert(version.dot);
+        let value = match &version.value {
+            Value::DataType(value) => Value::DataType(Arc::new(self.data_type(value))),
+            other => other.clone(),
+        };
+
+        // A tombstone also deletes the earlier attempts of a request, whatever their dots.
+        let request = RequestId(version.request.0.wrapping_add(u128::from(self.0) << 96));
+        Version {
+            dot: self.dot(version.dot),
+            past,
+            request,
+            value,
+            ..version.clone()
+        }
     }
 
     fn actor(self, actor: Actor) -> Actor {
@@ -105,6 +111,7 @@ impl Renaming {
             .0
             .iter()
             .map(|(dots, removals)| (self.dots(dots), removals.clone()));
+
         DataType::from_parts(
             self.with_renamed(value.clock()),
             state,

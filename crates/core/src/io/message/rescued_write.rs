@@ -1,5 +1,5 @@
-//! Marks the [rescued](crate::machines::rescue::Rescue) writes of a former member, whose other messages are ignored.
-//! The mark is a hint for the sender itself.
+//! Marks the [rescued](crate::machines::rescue::Rescue) writes of a former member, whose other messages are
+//! ignored. The mark is a hint for the sender itself.
 
 use crate::io::message::ReplicaMessage;
 use crate::io::message::envelope::Message;

@@ -17,6 +17,7 @@ use crate::model::time::WallTime;
 #[cfg(doc)]
 use super::HINT_PAGE_BYTES_MAX;
 
+/// A request to the store.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct StorageRequest {
     /// Echoed in the completion.
@@ -24,6 +25,7 @@ pub struct StorageRequest {
     pub op: StorageOp,
 }
 
+/// An operation of the store.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum StorageOp {
     /// Reads the versions of one key.
@@ -37,8 +39,9 @@ pub enum StorageOp {
         after: Option<Key>,
         limit: u32,
     },
-    /// Returns the hashes of some nodes of a partition's [`MerkleTree`](crate::model::merkle_tree::MerkleTree). The
-    /// tree must match the stored records at all times.
+    /// Returns the hashes of some nodes of a partition's
+    /// [`MerkleTree`](crate::model::merkle_tree::MerkleTree). The tree must match the stored records at all
+    /// times.
     TreeHashes {
         partition: Partition,
         nodes: Vec<TreeNode>,
