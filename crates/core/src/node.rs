@@ -1,8 +1,9 @@
 //! [`Node`] owns the state machines, and passes each input to the one that handles it.
 //!
-//! A client's request enters in [`clients`], and continues in the [coordinator](crate::machines::coordinator). Its
-//! messages to other nodes, and their replies, arrive in [`replicas`]. The results from the local disk arrive
-//! in [`storage`]. Throughout, a key's *homes* are its N primary replicas.
+//! A client's request enters in [`clients`], and continues in the
+//! [coordinator](crate::machines::coordinator). Its messages to other nodes, and their replies, arrive in
+//! [`replicas`]. The results from the local disk arrive in [`storage`]. Throughout, a key's *homes* are its N
+//! primary replicas.
 
 mod admin;
 mod admission;
@@ -105,9 +106,11 @@ impl Node {
         if let Err(error) = config.validate() {
             panic!("invalid configuration: {error}");
         }
+
         let startup = Startup::new(&config, &mut boot, now);
         let mut env = Env::new(config, boot, now);
         let seed = env.split_seed();
+
         let machines = Machines {
             inventory: env
                 .config
@@ -139,6 +142,7 @@ impl Node {
             startup,
             machines,
         };
+
         let cx = &mut Cx {
             now,
             env: &mut node.env,
@@ -155,6 +159,7 @@ impl Node {
         if self.startup.has_stopped() {
             return;
         }
+
         let cx = &mut Cx {
             now,
             env: &mut self.env,
@@ -163,6 +168,7 @@ impl Node {
         };
         let machines = &mut self.machines;
         Machines::watch_clocks(cx);
+
         match input {
             Input::Client(request) => machines.on_client(cx, request, SloppyReads::Allowed),
             Input::GetForWrite(request) => machines.on_client(cx, request, SloppyReads::Forbidden),
@@ -171,8 +177,13 @@ impl Node {
             Input::Storage(completion) => machines.on_storage(cx, completion),
             Input::Timeout => machines.on_timeout(cx),
             Input::Coverage(request) => machines.on_listing(cx, request),
-            Input::Clock(reading) => return machines.on_clock_reading(cx, reading),
+            Input::Clock(reading) => {
+                // Drivers rely on a reading having no outputs, so the follow-up is skipped.
+                machines.on_clock_reading(cx, reading);
+                return;
+            }
         }
+
         if !cx.startup.has_stopped() {
             machines.follow_up(cx);
         }

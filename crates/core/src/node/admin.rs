@@ -11,18 +11,21 @@ use crate::model::membership::{Cluster, Plan, PlanError};
 impl Machines {
     pub(super) fn on_admin(&mut self, cx: &mut Cx, AdminRequest { call, op }: AdminRequest) {
         if !self.gossip.serves(cx.env, cx.startup) {
-            return admin_reply(cx, call, Err(PlanError::NotAMember));
+            admin_reply(cx, call, Err(PlanError::NotAMember));
+            return;
         }
+
         let must_be_saved = !matches!(
             op,
             AdminOp::Stage { .. } | AdminOp::StageN { .. } | AdminOp::Clear | AdminOp::Plan
         );
         let me = cx.me();
         let flaw = cx.env.config.flaw;
-        match self
+        let result = self
             .gossip
-            .change(cx, |cluster| administer(cluster, me, op, flaw))
-        {
+            .change(cx, |cluster| administer(cluster, me, op, flaw));
+
+        match result {
             Ok(plan) if must_be_saved => self.gossip.answer_when_saved(cx, call, plan),
             result => admin_reply(cx, call, result),
         }

@@ -41,10 +41,13 @@ impl Machines {
     /// Serves a request, or queues it if this node will be able to serve it soon.
     pub(super) fn serve_or_queue(&mut self, cx: &mut Cx, client: ClientCall) {
         // Only an active member serves, and not while it is still `Checking` its disk with its peers.
-        let serves = self.gossip.serves(cx.env, cx.startup);
-        if serves && !self.wait_for_clocks(cx, &client.request, client.expires_at) {
-            self.serve(cx, client);
-        } else if serves || (cx.startup.stage() == Stage::Checking && cx.env.cluster.is_active(cx.me())) {
+        if self.gossip.serves(cx.env, cx.startup) {
+            if self.wait_for_clocks(cx, &client.request, client.expires_at) {
+                self.waiting_clients.push(client);
+            } else {
+                self.serve(cx, client);
+            }
+        } else if cx.startup.stage() == Stage::Checking && cx.env.cluster.is_active(cx.me()) {
             self.waiting_clients.push(client);
         } else {
             cx.reply(client.request.call, Err(ClientError::NotAMember));
@@ -60,6 +63,7 @@ impl Machines {
         {
             cx.refuse(client.request.call, ClientError::Timeout { needed: 1, got: 0 });
         }
+
         for client in core::mem::take(&mut self.waiting_clients) {
             self.serve_or_queue(cx, client);
         }
@@ -76,7 +80,7 @@ impl Machines {
     }
 
     /// Returns whether this node has memory for the put, and a store that keeps up. A retry of a put that it
-    /// knows needs neither, unless the store hangs and a number makes the retry safe elsewhere.
+    /// knows needs neither, unless the store hangs and an attempt number makes the retry safe elsewhere.
     pub(super) fn may_coordinate(&self, cx: &Cx, put: &PutRequest) -> bool {
         let keeps_up = !cx.storage_is_stalled() && cx.admits_update(&put.key, Work::New);
         let may_move = cx.storage_is_stalled() && put.write.attempt() > 0;
@@ -96,9 +100,12 @@ impl Machines {
         returned_put: Option<(Caller, PutRequest)>,
     ) {
         let Some((caller, put)) = returned_put else { return };
-        if (cx.storage_is_far_behind() || !cx.admits_update(&put.key, Work::New)) && !self.puts.knows(&put) {
-            return put.refuse(cx, caller, cx.overloaded_error());
+
+        let is_overloaded = cx.storage_is_far_behind() || !cx.admits_update(&put.key, Work::New);
+        if is_overloaded && !self.puts.knows(&put) {
+            put.refuse(cx, caller, cx.overloaded_error());
+        } else {
+            self.coordinate(cx, caller, put);
         }
-        self.coordinate(cx, caller, put);
     }
 }

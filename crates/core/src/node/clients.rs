@@ -20,21 +20,23 @@ impl Machines {
     pub(super) fn on_client(&mut self, cx: &mut Cx, request: ClientRequest, sloppy_reads: SloppyReads) {
         // Background work is throttled in favor of clients.
         cx.foreground_request();
+
         let expires_at = cx.deadline_after(request.timeout.unwrap_or(cx.env.config.request_timeout));
         if request.timeout.is_some() {
             cx.env.calls_with_timeout.insert(request.call);
         }
+
         if let Err(error) = self.admit(cx) {
-            return cx.reply(request.call, Err(error));
+            cx.reply(request.call, Err(error));
+            return;
         }
-        self.serve_or_queue(
-            cx,
-            ClientCall {
-                request,
-                sloppy_reads,
-                expires_at,
-            },
-        );
+
+        let client = ClientCall {
+            request,
+            sloppy_reads,
+            expires_at,
+        };
+        self.serve_or_queue(cx, client);
     }
 
     /// Starts a request that has been admitted.
@@ -47,6 +49,7 @@ impl Machines {
             cx.env.cluster.is_active(cx.me()),
             "a node that is not a member serves a client"
         );
+
         let call = client.request.call;
         if let Err(error) = self.start_request(cx, client) {
             cx.reply(call, Err(error));
@@ -54,29 +57,26 @@ impl Machines {
     }
 
     fn start_request(&mut self, cx: &mut Cx, client: ClientCall) -> Result<(), ClientError> {
-        let ClientCall {
-            request:
-                ClientRequest {
-                    call,
-                    request,
-                    key,
-                    op,
-                    ..
-                },
-            sloppy_reads,
-            expires_at,
-        } = client;
+        let ClientRequest {
+            call,
+            request,
+            key,
+            op,
+            ..
+        } = client.request;
+        let expires_at = client.expires_at;
         if !cx.env.cluster.has_type(key.bucket_type()) {
             return Err(ClientError::NoType);
         }
+
         let caller = Caller::Client(call);
         let props = cx.effective_props(&key);
         let (write, mut options) = match op {
             ClientOp::Get(options) => {
                 let needs = GetNeeds::of(&options, &cx.props_of_get(&key))?;
                 self.gets.admit(cx, &key, needs.needs)?;
-                self.gets
-                    .start(cx, GetCaller::Client(call, sloppy_reads), key, needs, expires_at);
+                let caller = GetCaller::Client(call, client.sloppy_reads);
+                self.gets.start(cx, caller, key, needs, expires_at);
                 return Ok(());
             }
             ClientOp::Put {
@@ -92,35 +92,31 @@ impl Machines {
                 } else {
                     Feature::NumberedAttempts
                 };
+                let context = without_unsupported_attempt(cx, context, request, feature);
                 let ttl = options.ttl.unwrap_or(props.ttl);
-                (
-                    write_of_value(
-                        cx,
-                        request,
-                        without_unsupported_attempt(cx, context, request, feature),
-                        value,
-                        ttl,
-                    ),
-                    options,
-                )
+                (write_of_value(cx, request, context, value, ttl), options)
             }
-            ClientOp::Update { op, context, options } => (
-                write_of_change(cx, request, context, op, options.ttl.unwrap_or(props.ttl)),
-                options,
-            ),
+            ClientOp::Update { op, context, options } => {
+                let ttl = options.ttl.unwrap_or(props.ttl);
+                (write_of_change(cx, request, context, op, ttl), options)
+            }
             ClientOp::Merge { siblings, options } => {
+                let needs = Needs::of_write(&options, &props)?;
                 let import =
-                    PutRequest::of_import(cx, request, key, Needs::of_write(&options, &props)?, expires_at);
-                return self
-                    .puts
-                    .merge(cx, caller, import.with_options(cx, options), siblings);
+                    PutRequest::of_import(cx, request, key, needs, expires_at).with_options(cx, options);
+                return self.puts.merge(cx, caller, import, siblings);
             }
         };
+
         let needs = Needs::of_write(&options, &props)?;
         let condition = options.condition.take();
         let put = PutRequest::new(key, Arc::new(write), needs, expires_at).with_options(cx, options);
         check_data_type(cx, &put)?;
-        if let Some(condition) = condition.filter(|_| !self.puts.knows(&put)) {
+
+        // The retry of a known put skips the condition, which its own earlier attempt could make fail.
+        if let Some(condition) = condition
+            && !self.puts.knows(&put)
+        {
             let waiting = ConditionalPut::new(caller, ReadPurpose::Condition(condition), put);
             return self.read_for_put(cx, waiting, expires_at);
         }
@@ -144,7 +140,8 @@ impl Machines {
 
     /// Coordinates a put on this node.
     pub(super) fn coordinate(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
-        if !self.catch_up_before_change(cx, caller, &put) {
+        let waits_for_read = self.catch_up_before_change(cx, caller, &put);
+        if !waits_for_read {
             self.puts.start(cx, caller, put);
         }
     }
@@ -165,10 +162,12 @@ fn write_of_value(cx: &Cx, request: RequestId, context: Context, value: Value, t
 fn write_of_change(cx: &Cx, request: RequestId, context: Option<Context>, op: Op, ttl: u32) -> Write {
     let (context, attempt) = Context::split_attempt(context, request);
     // The feature flag of leases also says that all members can prune attempt numbers from causal histories.
-    let attempt = attempt
-        .filter(|_| cx.env.cluster.has_feature(Feature::Leases))
-        .unwrap_or_default();
+    let attempt = match attempt {
+        Some(attempt) if cx.env.cluster.has_feature(Feature::Leases) => attempt,
+        _ => Context::default(),
+    };
     let value = WriteContent::Changed(Arc::new(Mutation { op, context }));
+
     // If the put is forwarded to an earlier release, that node uses `written_at` to decide whether the stored
     // value has expired. So this must be the cluster's time, not this node's.
     let written_at = cx.cluster_time().for_reads;

@@ -31,21 +31,29 @@ impl Machines {
         if !cx.env.awaits_clocks(cx.now) {
             return false;
         }
+
         let timeout = cx
             .deadline_after(request.timeout.unwrap_or(cx.env.config.request_timeout))
             .since(cx.time());
         let mut ends_at = cx.env.clocks.wait_ends_at.min(expires_at);
         if cx.env.cluster_time(cx.now).has_majority {
-            ends_at = ends_at.min(cx.time() + expires_at.since(cx.time()).saturating_sub(timeout / 4 * 3));
+            let time_to_spare = expires_at.since(cx.time()).saturating_sub(timeout / 4 * 3);
+            ends_at = ends_at.min(cx.time() + time_to_spare);
         }
-        if ends_at > cx.time() && self.clocks_timer_at.is_none_or(|at| at > ends_at) {
+        if ends_at <= cx.time() {
+            return false;
+        }
+
+        if self.clocks_timer_at.is_none_or(|at| at > ends_at) {
             cx.rearm(&mut self.clocks_timer_at, ends_at, Timer::Clocks);
         }
-        ends_at > cx.time()
+        true
     }
 
     pub(super) fn on_clock_reading(&mut self, cx: &mut Cx, reading: ClockReading) {
         cx.env.add_clock_reading(reading, cx.now.monotonic);
+
+        // A reading must not cause outputs, so the timer serves the waiting requests.
         if self.clocks_timer_at.is_some() {
             cx.rearm(&mut self.clocks_timer_at, cx.time(), Timer::Clocks);
         }

@@ -13,6 +13,7 @@ impl Machines {
         self.handoff.check_all(cx);
         Reaper::schedule_scan(cx);
         Sweeper::schedule(cx);
+
         self.follow_up(cx);
         self.ring = cx.env.cluster.ring.version();
     }
@@ -24,6 +25,7 @@ impl Machines {
                 self.on_timer(cx, timer);
             }
         }
+
         self.reaper.follow_up(cx, &mut self.gossip);
         if cx.startup.take_save_request() {
             self.gossip.save(cx);
@@ -35,21 +37,23 @@ impl Machines {
             self.failure_detector.on_members_changed(cx);
             self.exchanges.schedule.on_members_changed(cx);
         }
+
         let counts_changed = core::mem::take(&mut cx.env.replica_counts_changed);
-        if counts_changed && self.ring == cx.env.cluster.ring.version() {
-            self.exchanges.on_ring_changed(cx);
-        }
         if self.ring != cx.env.cluster.ring.version() {
             self.ring = cx.env.cluster.ring.version();
             self.exchanges.on_ring_changed(cx);
             self.hints.schedule_all(cx);
             self.handoff.check_all(cx);
             cx.env.may_lack_hints = true;
+        } else if counts_changed {
+            self.exchanges.on_ring_changed(cx);
         }
+
         // This precedes the reports, which allow the old homes to give up their copies.
         if let Some(inventory) = &mut self.inventory {
             inventory.follow_up(cx, &mut self.gossip, &mut self.exchanges);
         }
+
         // A node may only report partitions for a ring version that it has saved. A partition that no other
         // node holds can be complete before that, so its report waits.
         if !self.exchanges.schedule.received.is_empty() && cx.env.cluster.has_seen(cx.me(), self.ring) {

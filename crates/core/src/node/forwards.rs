@@ -46,17 +46,10 @@ impl Machines {
                 let write = Arc::new(forwarded_write(cx, request, context, value, expiry));
                 let mut put = PutRequest::new(key, write, needs, cx.deadline_after(time_left));
                 put.offered_until = Some(put.expires_at);
-                let caller = Caller::Peer { node: from, op };
-                match (self.check_forwarded_put(cx, &put), is_offer) {
-                    (Ok(()), true) => self.offers.add(cx, from, op, put),
-                    (Err(error), true) => {
-                        cx.send(from, Message::Forward(ForwardMessage::Declined { op, error }));
-                    }
-                    (Ok(()), false) => {
-                        cx.send(from, Message::Forward(ForwardMessage::Accepted { op }));
-                        self.coordinate(cx, caller, put);
-                    }
-                    (Err(error), false) => answer_caller(cx, caller, Err(error)),
+                if is_offer {
+                    self.on_offer(cx, from, op, put);
+                } else {
+                    self.on_forward_request(cx, from, op, put);
                 }
             }
             ForwardMessage::Proceed { op, ticket, key } => self.on_proceed(cx, from, op, ticket, &key),
@@ -77,17 +70,40 @@ impl Machines {
         }
     }
 
+    /// Holds an offered put until the forwarder confirms or withdraws it, or else declines it.
+    fn on_offer(&mut self, cx: &mut Cx, from: NodeId, op: OpId, put: PutRequest) {
+        match self.check_forwarded_put(cx, &put) {
+            Ok(()) => self.offers.add(cx, from, op, put),
+            Err(error) => cx.send(from, Message::Forward(ForwardMessage::Declined { op, error })),
+        }
+    }
+
+    /// Coordinates a put that an earlier release has forwarded without an offer.
+    fn on_forward_request(&mut self, cx: &mut Cx, from: NodeId, op: OpId, put: PutRequest) {
+        let caller = Caller::Peer { node: from, op };
+        if let Err(error) = self.check_forwarded_put(cx, &put) {
+            answer_caller(cx, caller, Err(error));
+            return;
+        }
+
+        cx.send(from, Message::Forward(ForwardMessage::Accepted { op }));
+        self.coordinate(cx, caller, put);
+    }
+
     /// Coordinates an offered put. If the ticket has already been used, reports the status of the put
     /// instead.
     fn on_proceed(&mut self, cx: &mut Cx, from: NodeId, op: OpId, ticket: OpId, key: &Key) {
         let caller = Caller::Peer { node: from, op };
         if let Some(put) = self.offers.redeem(cx, caller, ticket) {
-            if !self.gossip.serves(cx.env, cx.startup) {
-                return answer_caller(cx, caller, Err(ClientError::NotAMember));
+            if self.gossip.serves(cx.env, cx.startup) {
+                cx.env.waiting_forwarders.insert((from, op));
+                self.coordinate(cx, caller, put);
+            } else {
+                answer_caller(cx, caller, Err(ClientError::NotAMember));
             }
-            cx.env.waiting_forwarders.insert((from, op));
-            return self.coordinate(cx, caller, put);
+            return;
         }
+
         let message = if cx.env.waiting_forwarders.contains(&(from, op)) {
             ForwardMessage::Accepted { op }
         } else if let Some((identity, needs)) = self.offers.executed(caller, ticket) {
@@ -102,10 +118,12 @@ impl Machines {
         if !self.gossip.serves(cx.env, cx.startup) {
             return Err(ClientError::NotAMember);
         }
+
         self.admit(cx)?;
         if !self.may_coordinate(cx, put) || !self.offers.has_room() {
             return Err(cx.overloaded_error());
         }
+
         // The sender may know of a higher N, and then tries another node or sends its cluster state.
         if put.needs.n > cx.n() {
             return Err(ClientError::NotAMember);

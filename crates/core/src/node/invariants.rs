@@ -20,6 +20,7 @@ impl Node {
         if self.startup.has_stopped() {
             return;
         }
+
         self.env.check_invariants();
         if self.startup.is_serving() {
             assert!(
@@ -61,6 +62,7 @@ impl Machines {
                 "a forwarded put has ended without a reply"
             );
         }
+
         if let Some(&(_, timer)) = node.env.deadlines.first() {
             assert!(
                 self.may_await_timer(timer),

@@ -18,15 +18,20 @@ impl Machines {
     pub(super) fn on_peer(&mut self, cx: &mut Cx, from: NodeId, mut message: Message) {
         // A node on an empty disk must not found a new cluster while peers treat it as a member of theirs.
         self.gossip.detect_former_peer(cx, from, &message);
+
         // Former members are ignored, because their data may include values that have since been deleted and
         // reaped (their tombstones removed). The exception is a write marked as one that only they may have.
         // If this node has left, it must not store anything, because it could not hand it off.
         let cluster = &cx.env.cluster;
-        let is_gone = (cluster.is_gone(from) && !rescued_write::take_rescue_mark(from, &mut message))
-            || cluster.is_gone(cx.me());
+        let mut is_gone = cluster.is_gone(cx.me());
+        if cluster.is_gone(from) {
+            let is_rescued_write = rescued_write::take_rescue_mark(from, &mut message);
+            is_gone |= !is_rescued_write;
+        }
         if is_gone && !matches!(message, Message::Membership(_)) {
             return;
         }
+
         // These reports come from the local driver, so they do not show that the peer is alive.
         if !matches!(
             message,
@@ -35,13 +40,16 @@ impl Machines {
             cx.env.liveness.on_contact(from, cx.now.monotonic, &cx.env.config);
             cx.end_suspicion(from);
         }
+
         match message {
             Message::Link(LinkMessage::RoundTrip(time)) => cx.env.liveness.set_round_trip(from, time),
             Message::Link(outcome @ (LinkMessage::Connected(_) | LinkMessage::Refused)) => {
                 cx.on_connection_attempt(from, &outcome);
             }
             Message::Link(LinkMessage::InTransit { ops }) => {
-                ops.into_iter().for_each(|op| self.on_in_transit(cx, from, op));
+                for op in ops {
+                    self.on_in_transit(cx, from, op);
+                }
             }
             Message::Swim(payload) => self.failure_detector.on_message(cx, from, &payload),
             Message::Replica(message) => self.on_replica(cx, from, message),
@@ -68,19 +76,23 @@ impl Machines {
     fn on_membership(&mut self, cx: &mut Cx, from: NodeId, message: MembershipMessage) {
         let known = Arc::clone(&cx.env.cluster);
         let was_compared = cx.startup.is_compared_with(cx.env, from);
-        let held = self
-            .inventory
-            .as_mut()
-            .and_then(|inventory| inventory.on_gossip(cx.env, from, &message));
+        let held_question = match &mut self.inventory {
+            Some(inventory) => inventory.on_gossip(cx.env, from, &message),
+            None => None,
+        };
         self.gossip.on_message(cx, from, message);
-        if let Some(question) = held
+
+        if let Some(question) = held_question
             && cx.startup.is_serving()
         {
             self.on_anti_entropy(cx, from, question);
         }
+
+        // Until the cluster states were compared, gets ignored this peer's replies.
         if !was_compared && cx.startup.is_compared_with(cx.env, from) {
             self.gets.read_again_from(cx, from);
         }
+
         self.quarantine_when_safe(cx);
         self.reject_waiting_clients(cx, &known);
         self.serve_waiting_clients(cx);
@@ -91,7 +103,7 @@ impl Machines {
             ReportMessage::Ask { op } => {
                 Reports::on_ask(cx, from, op, self.puts.has_open_delete(from), self.lags(cx));
             }
-            // That release does not delay deletes for long enough, so the doubt stays.
+            // Only release 0.1.2 sends this. It does not delay deletes for long enough, so the doubt stays.
             ReportMessage::Grant { op } => {
                 Reports::on_report(cx, from, op, true, Lags::new(), Duration::ZERO);
             }
@@ -124,7 +136,8 @@ impl Machines {
             None => Some(message),
         };
         let Some(message) = admitted else {
-            return self.gossip.swap_states(cx, from);
+            self.gossip.swap_states(cx, from);
+            return;
         };
 
         match message {
@@ -145,10 +158,8 @@ impl Machines {
             ReapMessage::Drop { keys } => self.reaper.on_drop(cx, keys),
         }
     }
-}
 
-/// Routes a report of [bytes in transit](crate::env::transit) to the state machine that waits for them.
-impl Machines {
+    /// Routes a report of [bytes in transit](crate::env::transit) to the state machine that waits for them.
     pub(super) fn on_in_transit(&mut self, cx: &mut Cx, peer: NodeId, op: OpId) {
         match cx.env.peer_requests.requester(op) {
             Some(Requester::Gets) => self.gets.on_in_transit(cx, peer, op),

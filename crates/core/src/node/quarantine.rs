@@ -21,18 +21,25 @@ impl Machines {
         if cx.startup.verdict_on_stale_disk(cx.env, cx.time()) != Verdict::Quarantine {
             return;
         }
+
         if let Some(order) = cx.startup.rescue_order(cx.env, cx.now) {
             // A put that has responded may still store a hint.
             let is_writing = cx.env.pending_storage.busy_since().is_some() || self.puts.has_responded_puts();
-            if is_writing || !self.rescue.advance(cx, &order) {
+            if is_writing {
+                return;
+            }
+            let is_complete = self.rescue.advance(cx, &order);
+            if !is_complete {
                 return;
             }
         }
+
         cx.startup
             .assert_justified(cx.env, cx.time(), Verdict::Quarantine);
         if cx.startup.has_unreplicated_writes() && !cx.has(Flaw::OldCopyDropsNewWrites) {
             self.rescue.assert_complete(cx);
         }
+
         let seen = cx.startup.stop();
         cx.out.push(Output::StartOver {
             seen,
@@ -52,11 +59,11 @@ impl Machines {
         cx: &mut Cx,
         result: Result<Vec<(Key, Siblings)>, StorageError>,
     ) {
-        let page = |records: Vec<(Key, Siblings)>| Page {
+        let page = result.map(|records| Page {
             next: records.last().map(|(key, _)| key.clone()),
             records,
-        };
-        self.on_rescue_page(cx, result.map(page));
+        });
+        self.on_rescue_page(cx, page);
     }
 
     pub(super) fn on_write_rescued(&mut self, cx: &mut Cx, op: OpId) {

@@ -33,10 +33,17 @@ impl Machines {
         {
             return false;
         }
+
         // With current reports, the read needs only the nearest homes.
         Reports::keep_current(cx);
-        !self.puts.knows(put)
-            && (self.copy_checks.start(cx, caller, put) || self.read_before_change(cx, caller, put))
+        if self.puts.knows(put) {
+            return false;
+        }
+
+        if self.copy_checks.start(cx, caller, put) {
+            return true;
+        }
+        self.read_before_change(cx, caller, put)
     }
 
     pub(super) fn on_dots(&mut self, cx: &mut Cx, from: NodeId, message: DotsMessage) {
@@ -44,9 +51,8 @@ impl Machines {
         match message {
             DotsMessage::Ask { op, key } => CopyChecks::on_ask(cx, from, op, key, is_trusted),
             DotsMessage::Reply { op, dots } => {
-                let checked = self
-                    .copy_checks
-                    .on_reply(cx, from, op, dots.filter(|_| is_trusted));
+                let dots = if is_trusted { dots } else { None };
+                let checked = self.copy_checks.on_reply(cx, from, op, dots);
                 self.on_copy_checked(cx, checked);
             }
         }
@@ -66,11 +72,17 @@ impl Machines {
         else {
             return;
         };
-        if is_current || !self.read_before_change(cx, caller, &put) {
-            self.puts.start(cx, caller, put);
+
+        if !is_current {
+            let waits_for_read = self.read_before_change(cx, caller, &put);
+            if waits_for_read {
+                return;
+            }
         }
+        self.puts.start(cx, caller, put);
     }
 
+    /// Starts the get that updates this node's copy before `put`. Returns `false` if the get was rejected.
     fn read_before_change(&mut self, cx: &mut Cx, caller: Caller, put: &PutRequest) -> bool {
         let give_up_at = cx.time() + time_for_read(cx, put);
         let waiting = ConditionalPut::new(caller, ReadPurpose::CatchUp { began_at: cx.time() }, put.clone());
@@ -89,12 +101,9 @@ impl Machines {
     /// Fails an operation with the error of its get. "No such element" could be wrong, and the client would
     /// conclude that there is nothing to remove.
     fn fail_unread_change(&self, cx: &mut Cx, caller: Caller, put: &PutRequest, error: ClientError) {
-        let may_be_applied = put.may_be_applied || self.puts.knows(put);
-        PutRequest {
-            may_be_applied,
-            ..put.clone()
-        }
-        .refuse(cx, caller, error);
+        let mut put = put.clone();
+        put.may_be_applied = put.may_be_applied || self.puts.knows(&put);
+        put.refuse(cx, caller, error);
     }
 
     /// Starts the get that must come before a put. It uses the default R.
@@ -112,12 +121,14 @@ impl Machines {
             ..ReadOptions::default()
         };
         let needs = GetNeeds::of(&options, &cx.props_of_get(&key))?;
+
         self.gets.admit(cx, &key, needs.needs)?;
         self.gets
             .start(cx, GetCaller::Put(Box::new(put)), key, needs, expires_at);
         Ok(())
     }
 
+    /// Continues the put, if any, whose get has just ended.
     pub(super) fn on_put_checked(&mut self, cx: &mut Cx, checked: CheckedPut) {
         let Some((conditional, result)) = checked else {
             return;
@@ -125,31 +136,16 @@ impl Machines {
         let ConditionalPut {
             caller,
             purpose,
-            put,
+            mut put,
             is_applied,
         } = *conditional;
+
         match (purpose, result) {
             (ReadPurpose::Condition(_), Ok(_)) if is_applied => self.coordinate_or_forward(cx, caller, put),
             (ReadPurpose::Condition(condition), Ok(read)) => self.put_if(cx, caller, put, &condition, read),
             (ReadPurpose::Condition(_), Err(error)) => put.refuse(cx, caller, error),
             (ReadPurpose::Refused | ReadPurpose::CatchUp { .. }, Ok(read)) => {
-                // Only a complete state may be merged.
-                if read.seen.is_none() && !read.siblings.is_empty() {
-                    cx.merge(put.key.clone(), read.siblings, None, Waiter::Ignored);
-                    if !cx.is_home(&put.key) {
-                        // If the operation is rejected, this copy gets no hint.
-                        self.handoff
-                            .schedule_check(cx, cx.env.cluster.ring.partition(put.key.token()));
-                    }
-                }
-                self.puts.start(
-                    cx,
-                    caller,
-                    PutRequest {
-                        has_read: true,
-                        ..put
-                    },
-                );
+                self.change_after_read(cx, caller, put, read);
             }
             (ReadPurpose::Refused, Err(error)) => self.fail_unread_change(cx, caller, &put, error),
             // This node was cut off, so its copy is stale, and the homes are about to be reachable again.
@@ -157,19 +153,14 @@ impl Machines {
             (ReadPurpose::CatchUp { began_at }, Err(_))
                 if cx.was_cut_off_since(began_at) && !put.has_repeated_read =>
             {
-                self.coordinate(
-                    cx,
-                    caller,
-                    PutRequest {
-                        has_repeated_read: true,
-                        ..put
-                    },
-                );
+                put.has_repeated_read = true;
+                self.coordinate(cx, caller, put);
             }
             (ReadPurpose::CatchUp { .. }, Err(_)) => self.change_without_read(cx, caller, put),
         }
     }
 
+    /// Executes a conditional put if `read` meets its condition, and fails it otherwise.
     fn put_if(
         &mut self,
         cx: &mut Cx,
@@ -181,6 +172,7 @@ impl Machines {
         // The write must be later than everything that the get has found.
         let write = Arc::make_mut(&mut put.write);
         write.written_at = write.written_at.max(read.context().write_time(cx.now.wall));
+
         let read = read.expired(|| cx.cluster_time().for_reads);
         match condition.unmet(&read) {
             None => {
@@ -189,6 +181,21 @@ impl Machines {
             }
             Some(unmet) => answer_caller(cx, caller, Err(ClientError::Unfit(unmet))),
         }
+    }
+
+    /// Merges `read` into this node's copy, and then applies an operation to it.
+    fn change_after_read(&mut self, cx: &mut Cx, caller: Caller, mut put: PutRequest, read: Answer) {
+        // Only a complete state may be merged.
+        if read.seen.is_none() && !read.siblings.is_empty() {
+            cx.merge(put.key.clone(), read.siblings, None, Waiter::Ignored);
+            if !cx.is_home(&put.key) {
+                // If the operation is rejected, this copy gets no hint.
+                self.schedule_handoff(cx, &put.key);
+            }
+        }
+
+        put.has_read = true;
+        self.puts.start(cx, caller, put);
     }
 
     /// Applies an operation to a copy that may be stale, unless too few nodes are reachable for W. The client
@@ -201,6 +208,7 @@ impl Machines {
             .active()
             .filter(|member| !cx.env.liveness.ignores_pings(*member))
             .count();
+
         match u8::try_from(reachable) {
             Ok(got) if got < put.needs.total => {
                 let error = ClientError::QuorumUnmet {
@@ -222,12 +230,12 @@ fn time_for_read(cx: &Cx, put: &PutRequest) -> Duration {
     if cx.is_home(&put.key) {
         return left / 2;
     }
+
     // The write will wait once more for each node that has ignored the offer of this put.
-    let for_write = cx
-        .env
-        .config
-        .replica_timeout
-        .saturating_mul(cx.env.liveness.silent_peers());
-    left.checked_sub(for_write)
-        .map_or(left / 2, |spare| (spare * 3 / 4).min(left / 2))
+    let silent_peers = cx.env.liveness.silent_peers();
+    let for_write = cx.env.config.replica_timeout.saturating_mul(silent_peers);
+    match left.checked_sub(for_write) {
+        Some(spare) => (spare * 3 / 4).min(left / 2),
+        None => left / 2,
+    }
 }

@@ -1,6 +1,8 @@
 //! Reads and writes between nodes: requests go to the [`ReplicaServer`], and replies to the state machine
 //! that asked.
 
+use core::time::Duration;
+
 use super::Machines;
 use crate::env::cx::Cx;
 use crate::env::peer_requests::Requester;
@@ -12,29 +14,8 @@ use crate::model::version::Siblings;
 
 impl Machines {
     pub(super) fn on_replica(&mut self, cx: &mut Cx, from: NodeId, message: ReplicaMessage) {
-        // Anti-entropy sends `Read`, and handoff sends `Confirm`. A client's write cannot be distinguished
-        // from a hint or a repair.
-        if matches!(
-            message,
-            ReplicaMessage::ReadDigest { .. } | ReplicaMessage::Write { .. }
-        ) {
-            cx.foreground_request();
-            // A node that others avoid as a coordinator must notice when it is fast again.
-            cx.watch(from, core::time::Duration::ZERO);
-        }
-        if let ReplicaMessage::ReadReply {
-            result: Err(ReplicaError::Overloaded),
-            ..
-        }
-        | ReplicaMessage::WriteReply {
-            result: Err(ReplicaError::Overloaded),
-            ..
-        } = message
-        {
-            cx.env
-                .retry_budget
-                .on_refusal(cx.now.monotonic, cx.env.config.storage_wait_max);
-        }
+        record_load(cx, from, &message);
+
         let is_serving = cx.startup.is_serving();
         match message {
             // Until this node knows that its disk is not stale, its data must not count towards a quorum, and
@@ -60,11 +41,6 @@ impl Machines {
                 let bytes_min = sends_digests.then_some(digest_reply_bytes_min);
                 ReplicaServer::on_read(cx, from, op, key, bytes_min);
             }
-            // The *fence* is a cluster-wide number that rises before tombstones are *reaped* (removed for
-            // good). A write with a lower one could restore a deleted value.
-            ReplicaMessage::Write {
-                op, ref key, fence, ..
-            } if ReplicaServer::is_fenced(cx, from, op, key, fence) => {}
             ReplicaMessage::Write {
                 op,
                 key,
@@ -72,15 +48,22 @@ impl Machines {
                 owed: hint_home,
                 fence,
             } => {
+                // The *fence* is a cluster-wide number that rises before tombstones are *reaped* (removed for
+                // good). A write with a lower one could restore a deleted value.
+                if ReplicaServer::is_fenced(cx, from, op, &key, fence) {
+                    return;
+                }
                 if fence != UNFENCED {
                     self.gossip.adopt_fence_of_request(cx, from, fence);
                 }
-                if hint_home.is_none_or(|home| home == cx.me()) && !cx.is_home(&key) {
-                    let partition = cx.env.cluster.ring.partition(key.token());
-                    self.handoff.schedule_check(cx, partition);
+
+                let gets_no_hint = hint_home.is_none_or(|home| home == cx.me());
+                if gets_no_hint && !cx.is_home(&key) {
+                    self.schedule_handoff(cx, &key);
                 } else if hint_home.is_none() && cx.env.config.healing.read_repair {
                     self.recent_writes.record(cx, from, &key);
                 }
+
                 self.puts.record_remote(cx, &key, &siblings);
                 ReplicaServer::on_write(cx, from, op, key, siblings, hint_home);
             }
@@ -112,9 +95,8 @@ impl Machines {
                 self.on_put_checked(cx, checked);
             }
             Some(Requester::Forwards) => {
-                let orphan = result
-                    .ok()
-                    .and_then(|state| self.forwards.on_read_reply(cx, from, op, state));
+                let Ok(state) = result else { return };
+                let orphan = self.forwards.on_read_reply(cx, from, op, state);
                 if let Some((caller, put, state, dot)) = orphan {
                     self.puts.adopt(cx, caller, put, state, dot);
                 }
@@ -130,6 +112,7 @@ impl Machines {
         if let Err(ReplicaError::Fenced(fence)) = result {
             self.gossip.adopt_fence(cx, from, fence);
         }
+
         match cx.env.peer_requests.on_reply(op) {
             Some(Requester::Puts) => self.puts.on_write_reply(cx, from, op, result),
             Some(Requester::Hints(home)) => self.hints.on_write_reply(cx, home, op, result),
@@ -138,5 +121,30 @@ impl Machines {
             Some(Requester::Rescue) if result.is_ok() => self.on_write_rescued(cx, op),
             _ => {}
         }
+    }
+}
+
+/// Tells the throttle and the retry budget what `message` shows about the load of the cluster.
+fn record_load(cx: &mut Cx, from: NodeId, message: &ReplicaMessage) {
+    match message {
+        // Anti-entropy sends `Read`, and handoff sends `Confirm`. A client's write cannot be distinguished
+        // from a hint or a repair.
+        ReplicaMessage::ReadDigest { .. } | ReplicaMessage::Write { .. } => {
+            cx.foreground_request();
+            // A node that others avoid as a coordinator must notice when it is fast again.
+            cx.watch(from, Duration::ZERO);
+        }
+        ReplicaMessage::ReadReply {
+            result: Err(ReplicaError::Overloaded),
+            ..
+        }
+        | ReplicaMessage::WriteReply {
+            result: Err(ReplicaError::Overloaded),
+            ..
+        } => {
+            let wait_max = cx.env.config.storage_wait_max;
+            cx.env.retry_budget.on_refusal(cx.now.monotonic, wait_max);
+        }
+        _ => {}
     }
 }

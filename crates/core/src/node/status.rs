@@ -4,11 +4,12 @@ use alloc::vec::Vec;
 
 use super::Node;
 use crate::env::background::BackgroundStatus;
+use crate::env::peer_requests::Purpose;
 use crate::env::swim::IgnoredSwimMessages;
 use crate::io::config::HintTotal;
 use crate::io::import;
 use crate::model::bucket::{Bucket, EffectiveProps};
-use crate::model::id::NodeId;
+use crate::model::id::{CallId, NodeId, OpId};
 use crate::model::key::Key;
 use crate::model::membership::{BootId, Cluster, ClusterDigest, MemberStatus, NotReadyReason};
 use crate::model::ring::RingVersion;
@@ -42,7 +43,7 @@ impl<'a> Status<'a> {
     }
 
     /// Returns whether the request `call` is queued until the node is ready, or has its clock readings.
-    pub fn is_waiting(&self, call: crate::model::id::CallId) -> bool {
+    pub fn is_waiting(&self, call: CallId) -> bool {
         self.node
             .machines
             .waiting_clients
@@ -117,7 +118,7 @@ impl<'a> Status<'a> {
     }
 
     /// Returns why this node has just sent the read or write `op` to a replica.
-    pub fn purpose_of(&self, op: crate::model::id::OpId) -> crate::env::peer_requests::Purpose {
+    pub fn purpose_of(&self, op: OpId) -> Purpose {
         self.node.env.peer_requests.purpose(op)
     }
 

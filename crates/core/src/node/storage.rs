@@ -28,6 +28,7 @@ impl Machines {
         {
             cx.env.pending_storage.record_progress(cx.now.monotonic);
         }
+
         match completion {
             StorageCompletion::Applied { ticket, result } => {
                 cx.env
@@ -186,6 +187,7 @@ impl Machines {
                 cx.apply(key.clone(), Update::Confirm, Waiter::Ignored);
             }
         }
+
         let mut agreed = Reaper::agreed(cx, keys, &names.unwrap_or_default());
         agreed.retain(|key| !self.is_in_use(cx, key));
         agreed
@@ -199,47 +201,26 @@ impl Machines {
         result: Result<Result<Change, UpdateError>, StorageError>,
     ) {
         let Some((waiter, key)) = cx.env.pending_storage.complete_update(ticket) else {
-            return unexpected("update", None);
+            unexpected("update", None);
         };
+
         match (result, waiter) {
-            (Err(error), Waiter::Rebuild) => {
-                cx.event(Event::StorageFailed);
-                self.on_update_failed(cx, Waiter::Rebuild, error);
-                self.rebuilder.on_failed(&key);
-            }
-            (Err(StorageError::Corrupt), waiter) => {
-                self.rebuilder.start(cx, &key);
-                self.on_update_failed(cx, waiter, StorageError::Corrupt);
-            }
-            (Err(_), Waiter::Put(op)) if self.puts.is_stalled(op) => {
-                for (caller, put) in self.puts.on_local_failure(cx, op) {
-                    self.coordinate_elsewhere_first(cx, caller, put);
-                }
-            }
-            (Err(error), waiter) => {
-                cx.event(Event::StorageFailed);
-                self.on_update_failed(cx, waiter, error);
-            }
+            (Err(error), waiter) => self.on_apply_error(cx, waiter, &key, error),
             (Ok(result), Waiter::HintDelete { home, delivered }) => {
                 let change = result.ok();
                 self.hints
                     .on_delete_result(cx, home, key.clone(), delivered, ticket, change.as_ref());
                 if cx.env.may_lack_hints && !cx.is_home(&key) {
-                    self.handoff
-                        .schedule_check(cx, cx.env.cluster.ring.partition(key.token()));
+                    self.schedule_handoff(cx, &key);
                 }
                 if change.is_some() {
-                    let waiter = Waiter::Ignored;
-                    let homes_added = Vec::new();
-                    cx.env.pending_storage.await_sync(
-                        ticket,
-                        UnsyncedUpdate {
-                            waiter,
-                            homes_added,
-                            bytes: 0,
-                            key,
-                        },
-                    );
+                    let update = UnsyncedUpdate {
+                        waiter: Waiter::Ignored,
+                        homes_added: Vec::new(),
+                        bytes: 0,
+                        key,
+                    };
+                    cx.env.pending_storage.await_sync(ticket, update);
                 }
             }
             (Ok(Ok(change)), Waiter::Confirm { from, op, digest }) if change.siblings.digest() != digest => {
@@ -252,32 +233,15 @@ impl Machines {
                 self.reaper.on_update_ended(cx);
             }
             (Ok(result), Waiter::Expiry) => self.sweeper.on_applied(cx, result.is_ok()),
-            (Ok(Ok(change)), waiter) => {
-                let put = if let Waiter::Put(op) = waiter {
-                    Some(op)
-                } else {
-                    None
-                };
+            (Ok(Ok(change)), Waiter::Put(op)) => {
                 // Such a put can store its copy here without a hint, and then only a handoff removes it.
-                if put.is_some_and(|op| self.puts.has_more_homes_than(op, cx.n())) && !cx.is_home(&key) {
-                    self.handoff
-                        .schedule_check(cx, cx.env.cluster.ring.partition(key.token()));
+                if self.puts.has_more_homes_than(op, cx.n()) && !cx.is_home(&key) {
+                    self.schedule_handoff(cx, &key);
                 }
-                let homes_added = change.newly_owed.clone();
-                let bytes = change.siblings.value_bytes();
-                cx.env.pending_storage.await_sync(
-                    ticket,
-                    UnsyncedUpdate {
-                        waiter,
-                        homes_added,
-                        bytes,
-                        key,
-                    },
-                );
-                if let Some(op) = put {
-                    self.puts.on_applied(cx, op, &change);
-                }
+                await_sync(cx, ticket, Waiter::Put(op), key, &change);
+                self.puts.on_applied(cx, op, &change);
             }
+            (Ok(Ok(change)), waiter) => await_sync(cx, ticket, waiter, key, &change),
             (Ok(Err(UpdateError::Mutation(refusal))), Waiter::Put(op)) => {
                 for (caller, put) in self.puts.on_refused(cx, op, refusal) {
                     self.read_for_refused_put(cx, caller, &put);
@@ -295,6 +259,37 @@ impl Machines {
         }
     }
 
+    /// Handles an update of `key` that the store has failed to apply.
+    fn on_apply_error(&mut self, cx: &mut Cx, waiter: Waiter, key: &Key, error: StorageError) {
+        match waiter {
+            Waiter::Rebuild => {
+                cx.event(Event::StorageFailed);
+                self.on_update_failed(cx, waiter, error);
+                self.rebuilder.on_failed(key);
+            }
+            _ if error == StorageError::Corrupt => {
+                self.rebuilder.start(cx, key);
+                self.on_update_failed(cx, waiter, error);
+            }
+            // The driver cancels a stalled update by failing it, so this need not be a fault of the store.
+            Waiter::Put(op) if self.puts.is_stalled(op) => {
+                for (caller, put) in self.puts.on_local_failure(cx, op) {
+                    self.coordinate_elsewhere_first(cx, caller, put);
+                }
+            }
+            _ => {
+                cx.event(Event::StorageFailed);
+                self.on_update_failed(cx, waiter, error);
+            }
+        }
+    }
+
+    /// Schedules the handoff of a record that this node may store without being its home or having a hint.
+    pub(super) fn schedule_handoff(&mut self, cx: &mut Cx, key: &Key) {
+        let partition = cx.env.cluster.ring.partition(key.token());
+        self.handoff.schedule_check(cx, partition);
+    }
+
     /// Handles an update that has been synced to disk.
     fn on_durable(&mut self, cx: &mut Cx, update: UnsyncedUpdate) {
         let UnsyncedUpdate {
@@ -304,11 +299,14 @@ impl Machines {
             key,
         } = update;
         if let Waiter::HintRedirect { home } = waiter {
-            return self.hints.on_redirected(cx, home, homes_added, key, bytes);
+            self.hints.on_redirected(cx, home, homes_added, key, bytes);
+            return;
         }
+
         for home in homes_added {
             self.hints.on_stored(cx, home, key.clone(), bytes);
         }
+
         match waiter {
             Waiter::Put(op) => self.puts.on_durable(cx, op),
             Waiter::HintRelease { home } => self.hints.on_released(cx, home, key, bytes),
@@ -358,9 +356,20 @@ impl Machines {
     }
 }
 
+/// Makes `waiter` wait until the applied `change` is durable.
+fn await_sync(cx: &mut Cx, ticket: Ticket, waiter: Waiter, key: Key, change: &Change) {
+    let update = UnsyncedUpdate {
+        waiter,
+        homes_added: change.newly_owed.clone(),
+        bytes: change.siblings.value_bytes(),
+        key,
+    };
+    cx.env.pending_storage.await_sync(ticket, update);
+}
+
 /// Panics, because the driver has violated the storage contract. If the node continued, it might acknowledge
 /// a write that is not stored.
 #[track_caller]
-fn unexpected(what: &str, waiter: Option<&Waiter>) {
+fn unexpected(what: &str, waiter: Option<&Waiter>) -> ! {
     panic!("storage completion of a {what} that belongs to {waiter:?}");
 }

@@ -18,6 +18,7 @@ impl Machines {
 
     pub(super) fn on_timer(&mut self, cx: &mut Cx, timer: Timer) {
         match timer {
+            // Background work waits until this node knows that it can trust its disk.
             Timer::Hints(_)
             | Timer::AntiEntropy
             | Timer::Exchange(_)
@@ -49,7 +50,9 @@ impl Machines {
                     self.coordinate_elsewhere_first(cx, caller, put);
                 }
             }
-            Timer::Offer(ticket) => drop(self.offers.remove(cx, ticket)),
+            Timer::Offer(ticket) => {
+                self.offers.remove(cx, ticket);
+            }
             Timer::Forward(op) => {
                 let returned_put = self.forwards.on_timer(cx, op);
                 self.coordinate_returned_put(cx, returned_put);
@@ -78,27 +81,39 @@ impl Machines {
 
     fn on_gossip_timer(&mut self, cx: &mut Cx) {
         let has_handed_over = self.handoff.is_idle() && cx.env.hint_totals.totals().is_empty();
-        cx.env.may_lack_hints &= !has_handed_over;
+        if has_handed_over {
+            cx.env.may_lack_hints = false;
+        }
+
+        // Reporting the lowest version holds back the ring change until such a put has ended.
+        let oldest_ring = if self.has_put_of_other_n(cx) {
+            Some(RingVersion::default())
+        } else {
+            self.oldest_ring()
+        };
         let work = WorkInProgress {
-            oldest_ring: self
-                .has_put_of_other_n(cx)
-                .then(RingVersion::default)
-                .or_else(|| self.oldest_ring()),
-            has_puts: self.puts.running()
-                + self.forwards.running()
-                + self.offers.waiting()
-                + self.copy_checks.running()
-                > 0
-                || self.gets.conditional_puts().next().is_some(),
+            oldest_ring,
+            has_puts: self.has_puts(),
             is_drained: has_handed_over && cx.env.pending_storage.has_only_routine_scans(),
         };
         self.gossip.on_timer(cx, work);
+
         if self.gossip.serves(cx.env, cx.startup) && self.admit(cx).is_ok() {
             for key in self.recent_writes.take_orphans(cx) {
                 self.gets.start_repair(cx, key);
             }
         }
+
         self.serve_waiting_clients(cx);
+    }
+
+    /// Returns whether this node has a put in any stage, including an offer or the read that precedes it.
+    fn has_puts(&self) -> bool {
+        let puts = self.puts.running()
+            + self.forwards.running()
+            + self.offers.waiting()
+            + self.copy_checks.running();
+        puts > 0 || self.gets.conditional_puts().next().is_some()
     }
 
     /// Returns the oldest ring version that an unanswered request uses.
