@@ -319,7 +319,7 @@ impl TestCluster {
         let mut assumed = Cluster::founded(founders, ring, 3, &BTreeMap::new());
         let store = self.store_id(node);
         assumed.members.update(NodeId(node), |own| {
-            _ = own.boots.insert(store, LastBoot::new(1, 1))
+            own.boots.insert(store, LastBoot::new(1, 1));
         });
         self.clusters.insert(node, Arc::new(assumed));
         self.start(node);

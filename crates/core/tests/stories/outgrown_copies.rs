@@ -173,6 +173,10 @@ impl Story {
         cluster.cut.clear();
         cluster.advance(REAPING);
 
+        Self::existing_keys(&mut cluster)
+    }
+
+    fn existing_keys(cluster: &mut TestCluster) -> Vec<&'static str> {
         let get = || {
             ClientOp::Get(ReadOptions {
                 r: Quorum::All,
@@ -188,7 +192,7 @@ impl Story {
         ];
         names
             .into_iter()
-            .filter(|name| ask(&mut cluster, 3, name, get()).siblings.is_found())
+            .filter(|name| ask(cluster, 3, name, get()).siblings.is_found())
             .collect()
     }
 

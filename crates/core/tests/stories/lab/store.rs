@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use cartwheel_core::Key;
 use cartwheel_core::anti_entropy::{Leaf, MerkleTree};
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::{Input, Record, StorageCompletion, StorageOp, StorageRequest};
+use cartwheel_core::internal::{Change, Input, Record, StorageCompletion, StorageOp, StorageRequest, Update};
 use cartwheel_core::listing::{EntryPage, Scan};
-use cartwheel_core::replica::HintTotal;
+use cartwheel_core::replica::{HintTotal, UpdateError};
 use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::{Page, RecordSummary, StorageError};
 use cartwheel_core::version::Siblings;
@@ -71,34 +71,26 @@ pub fn execute(
     partitions: u32,
     StorageRequest { ticket, op }: StorageRequest,
 ) -> StorageCompletion {
+    let completed_scan = |page| StorageCompletion::Page {
+        ticket,
+        result: Ok(page),
+    };
+
     match op {
         StorageOp::Read { key } => {
-            let held = disk
-                .get(&key)
-                .map(|record| record.siblings.clone())
-                .unwrap_or_default();
-            StorageCompletion::Read {
-                ticket,
-                result: Ok(held),
-            }
+            let held = disk.get(&key).map(|record| record.siblings.clone());
+            let result = Ok(held.unwrap_or_default());
+            StorageCompletion::Read { ticket, result }
         }
         StorageOp::ScanHints { home, after, limit } => {
-            let hints = page(disk, after.as_ref(), limit, |_, record| {
-                record.hints.contains(&home)
-            })
-            .records;
-            StorageCompletion::Hints {
-                ticket,
-                result: Ok(hints),
-            }
+            let fits = |_: &Key, record: &Record| record.hints.contains(&home);
+            let result = Ok(page(disk, after.as_ref(), limit, fits).records);
+            StorageCompletion::Hints { ticket, result }
         }
         StorageOp::TreeHashes { partition, nodes } => {
             let tree = tree(disk, partitions, partition);
-            let hashes = nodes.iter().map(|node| tree.hash(*node)).collect();
-            StorageCompletion::TreeHashes {
-                ticket,
-                result: Ok(hashes),
-            }
+            let result = Ok(nodes.iter().map(|node| tree.hash(*node)).collect());
+            StorageCompletion::TreeHashes { ticket, result }
         }
         StorageOp::LeafKeys { partition, leaves } => StorageCompletion::LeafKeys {
             ticket,
@@ -112,17 +104,11 @@ pub fn execute(
             let fits = |key: &Key, record: &Record| {
                 key.token().partition(partitions) == partition && record.hints.is_empty()
             };
-            StorageCompletion::Page {
-                ticket,
-                result: Ok(page(disk, after.as_ref(), limit, fits)),
-            }
+            completed_scan(page(disk, after.as_ref(), limit, fits))
         }
         StorageOp::ScanTombstones { after, limit } => {
             let fits = |_: &Key, record: &Record| record.is_reapable();
-            StorageCompletion::Page {
-                ticket,
-                result: Ok(page(disk, after.as_ref(), limit, fits)),
-            }
+            completed_scan(page(disk, after.as_ref(), limit, fits))
         }
         StorageOp::ScanExpired {
             now,
@@ -130,10 +116,7 @@ pub fn execute(
             limit,
         } => {
             let fits = |_: &Key, record: &Record| record.is_due(now, stamped_by);
-            StorageCompletion::Page {
-                ticket,
-                result: Ok(page(disk, None, limit, fits)),
-            }
+            completed_scan(page(disk, None, limit, fits))
         }
         StorageOp::Scan { scan } => StorageCompletion::Found {
             ticket,
@@ -151,20 +134,20 @@ pub fn execute(
             ticket,
             result: Ok(()),
         },
-        StorageOp::Apply { key, update } => {
-            let applied = update.apply(disk.get(&key)).map(|(record, change)| {
-                match record {
-                    Some(record) => disk.insert(key, record),
-                    None => disk.remove(&key),
-                };
-                change
-            });
-            StorageCompletion::Applied {
-                ticket,
-                result: Ok(applied),
-            }
-        }
+        StorageOp::Apply { key, update } => StorageCompletion::Applied {
+            ticket,
+            result: Ok(apply(disk, key, &update)),
+        },
     }
+}
+
+fn apply(disk: &mut BTreeMap<Key, Record>, key: Key, update: &Update) -> Result<Change, UpdateError> {
+    let (record, change) = update.apply(disk.get(&key))?;
+    match record {
+        Some(record) => disk.insert(key, record),
+        None => disk.remove(&key),
+    };
+    Ok(change)
 }
 
 pub fn hint_totals(disk: &BTreeMap<Key, Record>) -> Vec<(NodeId, HintTotal)> {

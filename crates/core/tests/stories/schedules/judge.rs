@@ -47,6 +47,7 @@ pub fn check_run(world: &World, faults: usize) -> Option<(Verdict, String)> {
     let nodes = world.setting.story.nodes as usize;
     let (actors, last) = world.clients.split_at(world.clients.len() - nodes);
     let mut found = Vec::new();
+
     let shown: Vec<_> = last
         .iter()
         .map(|reader| reader.read.as_ref().map(|read| &read.names))
@@ -57,6 +58,7 @@ pub fn check_run(world: &World, faults: usize) -> Option<(Verdict, String)> {
             format!("the nodes do not converge, and show {shown:?}"),
         ));
     }
+
     let must_succeed = faults <= 1 && world.setting.story.has_numbered_attempts;
     if let Some(failed) = actors
         .iter()
@@ -67,6 +69,14 @@ pub fn check_run(world: &World, faults: usize) -> Option<(Verdict, String)> {
             format!("`{}` fails", failed.action),
         ));
     }
+
+    check_reads(world, actors, &mut found);
+    found.into_iter().min_by_key(|(verdict, _)| *verdict)
+}
+
+/// Adds a verdict to `found` for each write of the `actors` that a read shows wrongly.
+fn check_reads(world: &World, actors: &[Client], found: &mut Vec<(Verdict, String)>) {
+    let nodes = world.setting.story.nodes;
     for (index, reader) in world.clients.iter().enumerate().rev() {
         let Some(read) = &reader.read else { continue };
         let is_last = index >= actors.len();
@@ -120,7 +130,6 @@ pub fn check_run(world: &World, faults: usize) -> Option<(Verdict, String)> {
             ));
         }
     }
-    found.into_iter().min_by_key(|(verdict, _)| *verdict)
 }
 
 fn has_expired(writer: &Client, written_at: Instant, now: Instant) -> bool {
