@@ -85,23 +85,22 @@ impl Engine {
                 is_own,
             });
         }
+
         let partial = with_suffix(to, PARTIAL);
         let began = std::time::SystemTime::now();
         let copied = self.copy_via(&partial, to);
-        if copied.is_ok()
-            && let Err(error) = self.record_backup(catalog::BackupScope::Node, began)
-        {
-            tracing::warn!(%error, "could not record the time of the backup");
-        }
-        if copied.is_err()
-            && let Err(error) = remove_directory(&partial)
-        {
+        if copied.is_ok() {
+            if let Err(error) = self.record_backup(catalog::BackupScope::Node, began) {
+                tracing::warn!(%error, "could not record the time of the backup");
+            }
+        } else if let Err(error) = remove_directory(&partial) {
             let path = partial.display();
             tracing::warn!(%path, %error, "could not remove the partial copy of a failed backup");
         }
         copied
     }
 
+    /// Writes the backup to `partial`, and renames that to `to` once it is durable.
     fn copy_via(&self, partial: &Path, to: &Path) -> Result<Backup, BackupError> {
         let io = |source| BackupError::Io {
             path: to.to_owned(),
@@ -110,6 +109,7 @@ impl Engine {
         remove_directory(partial).map_err(io)?;
         create_private_directory(partial).map_err(io)?;
         self.copy_files(partial).map_err(io)?;
+
         let copied = self
             .copy_keyspaces(&engine::directory(partial))
             .map_err(|error| match error {
@@ -124,6 +124,7 @@ impl Engine {
                     source: Box::new(error),
                 },
             })?;
+
         sync_directory(partial).map_err(io)?;
         fs::rename(partial, to).map_err(io)?;
         sync_directory(parent_of(to)).map_err(io)?;
@@ -133,8 +134,9 @@ impl Engine {
     fn copy_files(&self, to: &Path) -> io::Result<()> {
         let _unchanged = lock(&self.saved_cluster);
         for name in FILES {
+            let is_optional = !FILES[..2].contains(&name);
             match copy_file(&self.data_directory().join(name), &to.join(name)) {
-                Err(error) if error.kind() == io::ErrorKind::NotFound && !FILES[..2].contains(&name) => {}
+                Err(error) if error.kind() == io::ErrorKind::NotFound && is_optional => {}
                 copied => copied?,
             }
         }
@@ -146,10 +148,18 @@ impl Engine {
         let mut copied = Backup::default();
         let mut bytes_since_check = 0;
         let mut copy = Builder::new(to)?;
+
         for keyspace in KEYSPACES {
             self.check_can_continue(to)?;
             let entries = snapshot.iter(keyspace).map(|entry| {
-                let (key, value) = entry.inspect_err(|error| _ = self.read_failed(error))?;
+                let (key, value) = match entry {
+                    Ok(entry) => entry,
+                    Err(error) => {
+                        self.read_failed(&error);
+                        return Err(error);
+                    }
+                };
+
                 let bytes = key.len() + value.len();
                 copied.records += u64::from(keyspace == Keyspace::Records);
                 copied.bytes += bytes as u64;
@@ -162,8 +172,11 @@ impl Engine {
             });
             copy.add(keyspace, entries)?;
         }
+
         self.check_can_continue(to)?;
-        Gaps::read(self.path()).map_or(Ok(()), |gaps| gaps.write(to))?;
+        if let Some(gaps) = Gaps::read(self.path()) {
+            gaps.write(to)?;
+        }
         let fence = lock(&self.saved_cluster)
             .as_ref()
             .map_or(0, |cluster| cluster.fence);
@@ -176,10 +189,9 @@ impl Engine {
             return Err(EngineError::Io(io::Error::other("the store is closed")));
         }
         if disk_space::has_less_than(self.db.free_min(), to) {
-            Err(EngineError::NoRoom)
-        } else {
-            Ok(())
+            return Err(EngineError::NoRoom);
         }
+        Ok(())
     }
 }
 

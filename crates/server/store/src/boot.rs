@@ -39,6 +39,7 @@ impl BootFile {
         let Some(file) = StateFile::read(&Self::path(dir))? else {
             return Ok(None);
         };
+
         let is_stopped = match file.text("stop")? {
             "clean" => true,
             "running" => false,
@@ -54,14 +55,12 @@ impl BootFile {
     }
 
     pub fn write(&self, dir: &Path) -> Result<(), OpenError> {
+        let stop = if self.is_stopped { "clean" } else { "running" };
         let fields = [
             ("store", format!("{:016x}", self.store.0)),
             ("number", self.number.to_string()),
             ("continuous_since", self.continuous_since.to_string()),
-            (
-                "stop",
-                if self.is_stopped { "clean" } else { "running" }.to_string(),
-            ),
+            ("stop", stop.to_string()),
             ("commits", self.commits.to_string()),
         ];
         StateFile::write(&Self::path(dir), COMMENT, &fields)

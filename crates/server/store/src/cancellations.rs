@@ -31,6 +31,9 @@ impl Cancellations {
     /// complete it.
     pub fn cancel(&self, ticket: Ticket) -> bool {
         let mut state = lock(&self.0);
-        state.last_taken < Some(ticket) && state.cancelled.insert(ticket)
+        if state.last_taken >= Some(ticket) {
+            return false;
+        }
+        state.cancelled.insert(ticket)
     }
 }

@@ -28,7 +28,10 @@ const FILES: [&str; 2] = ["cluster", "cluster.copy"];
 /// Returns `None` if both files are missing or damaged.
 pub fn read(dir: &Path) -> Result<Option<Cluster>, OpenError> {
     let [first, copy] = FILES.map(|name| dir.join(name));
-    Ok(read_file(first)?.or_else(|| read_file(copy).ok().flatten()))
+    if let Some(cluster) = read_file(first)? {
+        return Ok(Some(cluster));
+    }
+    Ok(read_file(copy).ok().flatten())
 }
 
 /// Returns `None` if the file is missing or damaged.
@@ -39,6 +42,7 @@ fn read_file(path: PathBuf) -> Result<Option<Cluster>, OpenError> {
         Err(error) if is_unreadable(&error) => Vec::new(),
         Err(error) => return Err(OpenError::io("read", path)(error)),
     };
+
     // A later format may use a different checksum. If this format's checksum matches, only the format byte is
     // corrupt.
     if let Some(([found, crc @ ..], payload)) = bytes.split_first_chunk::<HEADER_BYTES>()
@@ -51,9 +55,14 @@ fn read_file(path: PathBuf) -> Result<Option<Cluster>, OpenError> {
             known: FORMAT.into(),
         });
     }
-    let log =
-        |reason: &String| tracing::error!(path = %path.display(), reason, "a cluster state file is damaged");
-    Ok(decode(&bytes).inspect_err(log).ok())
+
+    match decode(&bytes) {
+        Ok(cluster) => Ok(Some(cluster)),
+        Err(reason) => {
+            tracing::error!(path = %path.display(), reason, "a cluster state file is damaged");
+            Ok(None)
+        }
+    }
 }
 
 pub fn decode(bytes: &[u8]) -> Result<Cluster, String> {
@@ -78,13 +87,15 @@ pub fn check(dir: &Path) -> Result<bool, OpenError> {
             });
         }
     }
-    match first.exists() {
-        false if copy.exists() => Err(OpenError::Damaged {
+
+    let is_saved = first.exists();
+    if !is_saved && copy.exists() {
+        return Err(OpenError::Damaged {
             path: first,
             reason: "it is missing".into(),
-        }),
-        exists => Ok(exists),
+        });
     }
+    Ok(is_saved)
 }
 
 /// Returns whether both files hold the same valid state.
@@ -104,10 +115,10 @@ pub fn has_damage(dir: &Path) -> bool {
 pub fn write(dir: &Path, cluster: &Cluster) -> io::Result<()> {
     let payload = encode_cluster(cluster).map_err(io::Error::other)?;
     let bytes = [&[FORMAT][..], &checksum(&payload).to_le_bytes(), &payload].concat();
-    FILES
-        .iter()
-        .rev()
-        .try_for_each(|name| replace(&dir.join(name), &bytes))
+    for name in FILES.iter().rev() {
+        replace(&dir.join(name), &bytes)?;
+    }
+    Ok(())
 }
 
 fn checksum(payload: &[u8]) -> u32 {

@@ -88,51 +88,55 @@ impl Committer {
             self.unsynced.is_none(),
             "a batch must be synced before the next is read"
         );
+
         self.pending.extend(received);
         if self.engine.is_fenced() {
             let mut updates = Vec::from(std::mem::take(&mut self.pending));
             updates.retain(|queued| self.cancellations.take(queued.ticket));
-            return self.refuse(&updates);
+            self.refuse(&updates);
+            return;
         }
+
         let engine = Arc::clone(&self.engine);
         let mut batch = Batch::new(&engine);
         let (updates, mut applied) = self.fill(&mut batch, queue);
+
         if batch.has_changes() {
             match self.engine.db.allowed_updates() {
                 AllowedUpdates::Everything => {}
-                AllowedUpdates::Nothing => return self.refuse(&updates),
+                AllowedUpdates::Nothing => {
+                    self.refuse(&updates);
+                    return;
+                }
                 allowed => {
+                    // Space is short, so the batch is rebuilt from the updates that may use the reserve.
                     batch = Batch::new(&engine);
-                    let apply_if_allowed = |queued: &QueuedUpdate| {
-                        if AllowedUpdates::needed_by(&queued.update) <= allowed {
-                            queued.apply(&mut batch)
-                        } else {
-                            failed_update(queued.ticket)
-                        }
-                    };
-                    applied = updates.iter().map(apply_if_allowed).collect();
+                    applied = apply_allowed(&mut batch, &updates, allowed);
                 }
             }
         }
+
         let changed = batch.has_changes();
-        // An update that changes nothing is durable only if the stored record is.
-        match if changed {
+        let committed = if changed {
             batch.commit()
         } else {
+            // An update that changes nothing is durable only if the stored record is.
             engine.db.secure_last_batch()
-        } {
+        };
+        match committed {
             Ok(()) => {}
             // The disk is full, and the failed commit has changed nothing.
-            Err(EngineError::NoRoom) => return self.refuse(&updates),
-            Err(error) => return self.commit_failed(applied, &error),
+            Err(EngineError::NoRoom) => {
+                self.refuse(&updates);
+                return;
+            }
+            Err(error) => {
+                self.commit_failed(applied, &error);
+                return;
+            }
         }
-        let through = applied.iter().rev().find_map(|completion| match completion {
-            StorageCompletion::Applied {
-                ticket,
-                result: Ok(Ok(_)),
-            } => Some(*ticket),
-            _ => None,
-        });
+
+        let through = last_successful(&applied);
         self.unsynced = Some(UnsyncedCommit { changed, through });
         (self.completions)(applied);
     }
@@ -149,6 +153,7 @@ impl Committer {
         let mut updates = Vec::with_capacity(expected);
         let mut applied = Vec::with_capacity(expected);
         let mut bytes = 0;
+
         while updates.len() < BATCH_UPDATES_MAX && bytes < BATCH_BYTES_MAX as u64 {
             // On a slow disk, each latecomer would delay the batch by a read.
             if self.pending.is_empty() && !self.read_ahead.is_on() {
@@ -161,11 +166,13 @@ impl Committer {
             else {
                 break;
             };
+
             self.read_ahead
                 .before_record(&self.engine, |index| Some(self.pending.get(index)?.key.clone()));
             if !self.cancellations.take(queued.ticket) {
                 continue;
             }
+
             applied.push(queued.apply(batch));
             bytes += match queued.update.value_bytes() {
                 SMALL_BYTES_MAX.. if batch.has_delta(&queued.key) => 0,
@@ -173,6 +180,7 @@ impl Committer {
             };
             updates.push(queued);
         }
+
         self.read_ahead.end_record(Instant::now());
         (updates, applied)
     }
@@ -182,6 +190,7 @@ impl Committer {
         let Some(UnsyncedCommit { changed, through }) = self.unsynced.take() else {
             return false;
         };
+
         let synced = if changed {
             self.engine.sync()
         } else {
@@ -204,12 +213,8 @@ impl Committer {
     }
 
     fn refuse(&self, updates: &[QueuedUpdate]) {
-        (self.completions)(
-            updates
-                .iter()
-                .map(|update| failed_update(update.ticket))
-                .collect(),
-        );
+        let failures = updates.iter().map(|update| failed_update(update.ticket));
+        (self.completions)(failures.collect());
     }
 
     /// Fences the store after a failed commit. The next start may or may not find the commit, so it is
@@ -220,10 +225,39 @@ impl Committer {
             // Otherwise, the next start would not look for the damage, and the same update would fail again.
             self.engine.db.mark_suspect(&[]);
         }
+
         self.engine.fence();
         applied.push(StorageCompletion::SyncFailed);
         (self.completions)(applied);
     }
+}
+
+/// Applies those `updates` that are `allowed` to `batch`, and fails the others. Returns all completions.
+fn apply_allowed(
+    batch: &mut Batch<'_>,
+    updates: &[QueuedUpdate],
+    allowed: AllowedUpdates,
+) -> Vec<StorageCompletion> {
+    let mut completions = Vec::with_capacity(updates.len());
+    for queued in updates {
+        if AllowedUpdates::needed_by(&queued.update) <= allowed {
+            completions.push(queued.apply(batch));
+        } else {
+            completions.push(failed_update(queued.ticket));
+        }
+    }
+    completions
+}
+
+/// Returns the ticket of the last update that has neither failed nor been refused.
+fn last_successful(completions: &[StorageCompletion]) -> Option<Ticket> {
+    completions.iter().rev().find_map(|completion| match completion {
+        StorageCompletion::Applied {
+            ticket,
+            result: Ok(Ok(_)),
+        } => Some(*ticket),
+        _ => None,
+    })
 }
 
 #[cfg(test)]

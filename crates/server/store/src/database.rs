@@ -41,7 +41,7 @@ pub use self::chain::StoredValue;
 pub use self::error::EngineError;
 use self::files::Directory;
 pub use self::gaps::{ALL_TOKENS, Gaps, Tokens, contains, token_of};
-pub use self::inspection::DiskUsage;
+pub use self::inspection::{DiskUsage, TableFile};
 use self::lsm::{Caches, Entry, Slack, Tree};
 pub use self::lsm::{KeyRange, LOG_FILTER, Slice};
 use self::memory::{ActiveSnapshots, Garbage, Generation};
@@ -137,12 +137,12 @@ impl Builder {
     /// Starts with an empty database in the directory `path`, which must be missing or empty.
     pub fn new(path: &Path) -> Result<Self, EngineError> {
         fs::create_dir_all(path)?;
-        let files = Caches::default();
-        let trees = try_each(|keyspace| files.create(&path.join(keyspace.name())))?;
+        let caches = Caches::default();
+        let trees = try_each(|keyspace| caches.create(&path.join(keyspace.name())))?;
         Ok(Self {
             path: path.to_owned(),
             trees,
-            slack: files.slack,
+            slack: caches.slack,
         })
     }
 
@@ -155,12 +155,13 @@ impl Builder {
                 fs::remove_file(file)?;
             }
         }
-        let files = Caches::for_scans();
-        let trees = try_each(|keyspace| files.open(&path.join(keyspace.name())))?;
+
+        let caches = Caches::for_scans();
+        let trees = try_each(|keyspace| caches.open(&path.join(keyspace.name())))?;
         Ok(Self {
             path: path.to_owned(),
             trees,
-            slack: files.slack,
+            slack: caches.slack,
         })
     }
 
@@ -202,6 +203,7 @@ impl Builder {
             None => Removals::create(&self.path, Header::new(flushed, 0), std::iter::empty()),
         };
         sync_directory(&self.path)?;
+
         Database::start(
             &self.path,
             self.trees,
@@ -249,6 +251,7 @@ impl Database {
             tasks: Tasks::default(),
             slack,
         });
+
         let upkeep = BackgroundThreads::start(&shared)?;
         Ok(Self {
             shared,
@@ -309,6 +312,7 @@ impl Database {
             }
         }
         self.shared.wait_for_merges();
+
         let mut journal = lock(&self.shared.journal);
         let active = self.shared.active();
         let last_links = batch.link(|key, delta| active.read().links_for(key, delta))?;
@@ -317,40 +321,40 @@ impl Database {
             self.shared.reclaim_space();
             return Err(EngineError::NoRoom);
         }
+
         let sequence = journal.write(|payload| batch.encode(payload))?;
         self.shared.removals.add(batch.removals(sequence).collect());
-        let records = batch
-            .changes()
-            .iter()
-            .filter(|change| change.keyspace == Keyspace::Records);
-        for Change { key, value, .. } in records {
-            self.token_filter
-                .add(key, value.as_ref().map_or(0, |value| value.len()));
+        for Change { keyspace, key, value } in batch.changes() {
+            if *keyspace == Keyspace::Records {
+                self.token_filter
+                    .add(key, value.as_ref().map_or(0, |value| value.len()));
+            }
         }
         self.shared
             .written_bytes
             .fetch_add(batch.bytes() as u64, Ordering::Relaxed);
-        let noted = self.shared.sweeps.note(batch.changes());
+
+        // No sweep or snapshot can start until the entire batch is in memory.
+        let sweeps = self.shared.sweeps.note(batch.changes());
         let mut maps = active.write();
         let before = maps.bytes;
         let last_snapshot = self.shared.snapshots.latest();
         for links in batch.take_links() {
-            assert!(
-                maps.apply_links(sequence, links, last_snapshot),
-                "the base of a delta has changed"
-            );
+            let is_applied = maps.apply_links(sequence, links, last_snapshot);
+            assert!(is_applied, "the base of a delta has changed");
         }
-        last_links
-            .into_iter()
-            .for_each(|links| maps.note_links(sequence, links));
+        for links in last_links {
+            maps.note_links(sequence, links);
+        }
         maps.apply(sequence, batch.into_changes(), last_snapshot);
         let added = maps.bytes.saturating_sub(before);
         drop(maps);
-        drop(noted);
+        drop(sweeps);
         drop(journal);
-        lock(&self.shared.garbage)
-            .iter_mut()
-            .for_each(|garbage| garbage.free(added));
+
+        if let Some(garbage) = lock(&self.shared.garbage).as_mut() {
+            garbage.free(added);
+        }
         self.shared.slow_down(added as u64);
         Ok(())
     }
@@ -360,11 +364,12 @@ impl Database {
     fn has_room_for(&self, batch: &Batch) -> bool {
         let Some(needs) = batch.needs else { return true };
         let bytes = batch.disk_bytes();
-        bytes < SMALL_BATCH_BYTES
-            || self
-                .disk_space()
-                .allowed_updates(self.shared.pending_bytes() + bytes)
-                >= needs
+        if bytes < SMALL_BATCH_BYTES {
+            return true;
+        }
+        self.disk_space()
+            .allowed_updates(self.shared.pending_bytes() + bytes)
+            >= needs
     }
 
     /// Makes the previous process's last batch durable, in case a full disk prevented that at startup.
@@ -435,23 +440,26 @@ impl Database {
             .removals
             .entries()
             .filter(|removal| gaps::contains(tokens, gaps::token_of(&removal.key)));
-        let uncovered = removals.map(|Removal { sequence, key }| {
-            let view = self.shared.view().clone();
-            let recent = view
-                .generations
-                .iter()
-                .find_map(|generation| generation.read().latest(Keyspace::Records, &key));
-            let latest = match recent {
-                None => view.tables[Keyspace::Records as usize]
-                    .latest(&key)?
-                    .map(|(_, written, value)| (written, value.is_some())),
-                Some((written, value)) => Some((written, value.is_some())),
-            };
-            Ok(latest
-                .is_some_and(|(written, is_set)| written < sequence && is_set)
-                .then_some(key))
-        });
-        uncovered.filter_map(Result::transpose)
+        removals.filter_map(|removal| match self.is_uncovered(&removal) {
+            Ok(true) => Some(Ok(removal.key)),
+            Ok(false) => None,
+            Err(error) => Some(Err(error)),
+        })
+    }
+
+    /// Returns whether the latest readable write to a key is a record from before its removal.
+    fn is_uncovered(&self, Removal { sequence, key }: &Removal) -> Result<bool, EngineError> {
+        let view = self.shared.view().clone();
+        let recent = view
+            .generations
+            .iter()
+            .find_map(|generation| generation.read().latest(Keyspace::Records, key));
+        if let Some((written, value)) = recent {
+            return Ok(written < *sequence && value.is_some());
+        }
+
+        let flushed = view.tables[Keyspace::Records as usize].latest(key)?;
+        Ok(flushed.is_some_and(|(_, written, value)| written < *sequence && value.is_some()))
     }
 
     /// Records that a batch has shrunk records by `bytes`.
@@ -483,10 +491,12 @@ impl Database {
         if keyspace == Keyspace::Records && self.token_filter.excludes(key) {
             return Ok(None);
         }
+
         let view = self.shared.view();
         if let Some(found) = view.recent(keyspace, key, u64::MAX) {
             return Ok(found);
         }
+
         // A read from the disk must not delay the threads that change the view.
         let tables = Arc::clone(&view.tables[keyspace as usize]);
         drop(view);
@@ -519,6 +529,7 @@ impl DatabaseState {
     }
 }
 
+/// Calls `of` for each keyspace in order, and stops at the first error.
 fn try_each<T>(mut of: impl FnMut(Keyspace) -> Result<T, EngineError>) -> Result<[T; 5], EngineError> {
     let [records, hints, tombstones, index, meta] = KEYSPACES;
     Ok([of(records)?, of(hints)?, of(tombstones)?, of(index)?, of(meta)?])

@@ -110,11 +110,13 @@ impl DiskSpace {
         let reserve = self.reserve();
         let now = Instant::now();
         let needed = reserve.saturating_add(pending_bytes);
-        let is_ample =
-            |(checked_at, free)| now - checked_at < AMPLE_SPAN && free > needed.saturating_add(AMPLE_BYTES);
-        if lock(&self.last_check).is_some_and(is_ample) {
+        if let Some((checked_at, free)) = *lock(&self.last_check)
+            && now - checked_at < AMPLE_SPAN
+            && free > needed.saturating_add(AMPLE_BYTES)
+        {
             return AllowedUpdates::Everything;
         }
+
         let Some(DiskUsage { total, free }) = measure(&self.dir) else {
             return AllowedUpdates::Everything;
         };

@@ -180,8 +180,10 @@ pub fn create(dir: &Path, identity: &Identity, store: StoreId, gaps: Option<Gaps
     let temporary = new_directory(dir);
     remove_directory(&temporary).map_err(OpenError::io("remove", &temporary))?;
     initialize(&temporary, identity, store).map_err(OpenError::engine(&temporary))?;
-    gaps.map_or(Ok(()), |gaps| gaps.write(&temporary))
-        .map_err(OpenError::engine(&temporary))?;
+    if let Some(gaps) = gaps {
+        gaps.write(&temporary).map_err(OpenError::engine(&temporary))?;
+    }
+
     fs::rename(&temporary, &path).map_err(OpenError::io("create", &path))?;
     sync_directory(dir).map_err(OpenError::io("sync", dir))
 }
@@ -197,8 +199,9 @@ fn initialize(path: &Path, identity: &Identity, store: StoreId) -> Result<(), En
 /// open.
 pub fn change_owner(dir: &Path, identity: &Identity, store: StoreId) -> Result<(), OpenError> {
     let path = directory(dir);
-    let write = || Database::open(&path)?.0.write(owner_entries(identity, store));
-    write().map_err(OpenError::engine(&path))
+    let (db, _) = Database::open(&path).map_err(OpenError::engine(&path))?;
+    db.write(owner_entries(identity, store))
+        .map_err(OpenError::engine(&path))
 }
 
 /// Returns the sorted `meta` entries of an engine that has records, but no indexes yet.
@@ -206,6 +209,7 @@ pub fn meta_without_indexes(identity: &Identity, store: StoreId, commits: &[u8])
     let mut batch = owner_entries(identity, store);
     batch.insert(Keyspace::Meta, COMMITS, commits);
     batch.insert(Keyspace::Meta, UNINDEXED, []);
+
     let changes = batch.changes().iter();
     let mut entries: Vec<_> = changes
         .filter_map(|change| Some((change.key.clone(), 1, change.value.clone()?)))
@@ -235,6 +239,7 @@ impl Engine {
         if found.torn.is_some() && !found.is_loss() {
             tracing::info!(engine = %path.display(), %found, "dropped an incomplete last batch");
         }
+
         let mut engine = Self {
             indexing,
             damages: Mutex::new(Arc::new(AtomicU64::new(db.repairs))),
@@ -251,6 +256,7 @@ impl Engine {
             faults: Faults::default(),
             _lock: lock,
         };
+
         engine.commits = match engine.meta_number(COMMITS) {
             // The core would treat a store without commits as empty.
             Err(_) if Gaps::read(&path).is_some_and(|gaps| !gaps.is_repaired) => AtomicU64::new(1),
@@ -327,20 +333,26 @@ impl Engine {
             tracing::error!(%error, "the cluster state cannot be saved");
             StorageError::Failed
         };
+
         // The next start would reject an emptied directory that contains only the cluster state.
         self.check_in_place().map_err(failed)?;
         if let Err(error) = self.db.secure_removals(cluster.fence) {
             tracing::warn!(%error, "the removal log cannot be written, so this node will not agree to \
                 reap tombstones");
         }
+
         let mut saved = lock(&self.saved_cluster);
         cluster_file::write(self.data_directory(), cluster)
             .map_err(EngineError::Io)
             .map_err(failed)?;
         self.check_in_place().map_err(failed)?;
         *saved = Some(Arc::clone(cluster));
-        let is_named = |(_, store)| names_store(cluster, store);
-        if Gaps::read(self.path()).is_some() && self.identity().is_ok_and(is_named) {
+
+        // Once the saved state lists a repaired store, it also records that the store has to fetch data.
+        if Gaps::read(self.path()).is_some()
+            && let Ok((_, store)) = self.identity()
+            && names_store(cluster, store)
+        {
             Gaps::remove(self.path()).map_err(|_| StorageError::Failed)?;
         }
         Ok(())
@@ -360,6 +372,7 @@ impl Engine {
         self.commits().saturating_sub(u64::from(!self.db.is_durable()))
     }
 
+    /// Makes the store reject all requests until it is reopened.
     pub fn fence(&self) {
         self.fenced.store(true, Ordering::SeqCst);
     }
@@ -415,20 +428,7 @@ impl Engine {
         // Most updates change a record and its entry in the index, and there are two entries in `meta`.
         let mut batch = Batch::with_capacity(2 * changes.len() + 2);
         for (disk_key, change) in changes {
-            if change.is_damaged {
-                self.unindex_hints(&mut batch, disk_key)?;
-                self.unindex_entries(&mut batch, &change.key)?;
-            }
-            match change.encoded.as_ref().zip(change.now.as_ref()) {
-                Some((encoded, now)) if is_delta(encoded) => {
-                    batch.insert_delta(disk_key.clone(), encoded.clone(), now.clone());
-                }
-                Some((encoded, _)) => batch.insert(Keyspace::Records, disk_key.clone(), encoded.clone()),
-                None => batch.remove(Keyspace::Records, disk_key.clone()),
-            }
-            tombstones::index_tombstone(&mut batch, disk_key, change);
-            self.index_entries(&mut batch, change);
-            update_hints(&mut batch, disk_key, change);
+            self.add_change(&mut batch, disk_key, change)?;
         }
         if changes.values().any(|change| change.is_damaged) {
             // The size of a damaged record is unknown, so the totals cannot be adjusted. The next start
@@ -437,6 +437,7 @@ impl Engine {
         } else {
             self.update_hint_totals(&mut batch, changes)?;
         }
+
         let commits = self.commits() + 1;
         batch.insert(Keyspace::Meta, COMMITS, commits.to_be_bytes());
         batch.insert(Keyspace::Meta, INDEX_MARKER, self.indexing.marker(commits));
@@ -446,8 +447,10 @@ impl Engine {
         } else {
             AllowedUpdates::Removals
         });
+
         self.faults.commit()?;
         self.db.commit(batch)?;
+
         self.db
             .note_freed(changes.values().map(RecordChange::freed_bytes).sum());
         self.db
@@ -458,9 +461,36 @@ impl Engine {
             trees.apply_commit(commits, changes.values());
             // The hash of a damaged record is unknown and cannot be removed from its tree, so the tree must
             // be rebuilt.
-            let damaged = changes.values().filter(|change| change.is_damaged);
-            damaged.for_each(|change| trees.discard(change.key.token().partition(trees.partitions)));
+            for change in changes.values().filter(|change| change.is_damaged) {
+                trees.discard(change.key.token().partition(trees.partitions));
+            }
         }
+        Ok(())
+    }
+
+    /// Adds a changed record to `batch`, along with the changes to its entries in all indexes.
+    fn add_change(
+        &self,
+        batch: &mut Batch,
+        disk_key: &Bytes,
+        change: &RecordChange,
+    ) -> Result<(), EngineError> {
+        if change.is_damaged {
+            self.unindex_hints(batch, disk_key)?;
+            self.unindex_entries(batch, &change.key)?;
+        }
+
+        match (&change.encoded, &change.now) {
+            (Some(encoded), Some(now)) if is_delta(encoded) => {
+                batch.insert_delta(disk_key.clone(), encoded.clone(), now.clone());
+            }
+            (Some(encoded), Some(_)) => batch.insert(Keyspace::Records, disk_key.clone(), encoded.clone()),
+            _ => batch.remove(Keyspace::Records, disk_key.clone()),
+        }
+
+        tombstones::index_tombstone(batch, disk_key, change);
+        self.index_entries(batch, change);
+        update_hints(batch, disk_key, change);
         Ok(())
     }
 
@@ -503,6 +533,7 @@ impl Engine {
             .ok_or(StorageError::Failed)
     }
 
+    /// Lets a test change the entries of one keyspace.
     pub fn tamper(&self, keyspace: &str, change: impl FnOnce(&mut BTreeMap<Vec<u8>, Vec<u8>>)) {
         let keyspace = KEYSPACES
             .into_iter()
@@ -516,15 +547,18 @@ impl Engine {
         let before: BTreeMap<_, _> = entries
             .map(|(key, value)| (key.to_vec(), value.to_vec()))
             .collect();
+
         let mut now = before.clone();
         change(&mut now);
+
         let mut batch = Batch::default();
-        before
-            .keys()
-            .filter(|key| !now.contains_key(*key))
-            .for_each(|key| batch.remove(keyspace, key));
-        now.into_iter()
-            .for_each(|(key, value)| batch.insert(keyspace, key, value));
+        for key in before.keys().filter(|key| !now.contains_key(*key)) {
+            batch.remove(keyspace, key);
+        }
+        for (key, value) in now {
+            batch.insert(keyspace, key, value);
+        }
+
         self.db.write(batch).expect("written");
         self.recent.clear();
     }

@@ -1,3 +1,5 @@
+//! Starting a store's workers, routing requests to their queues, and stopping them.
+
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
@@ -19,7 +21,7 @@ use crate::inspector::Inspector;
 use crate::open::OpenedStore;
 use crate::queue::Queue;
 use crate::reader::Task;
-use crate::scrub::{self};
+use crate::scrub;
 use crate::worker::{Job, Worker, WorkerState, fail_on_panic};
 
 pub type Completions = Arc<dyn Fn(Vec<StorageCompletion>) + Send + Sync>;
@@ -79,6 +81,7 @@ impl OpenedStore {
         completions: impl Fn(Vec<StorageCompletion>) + Send + Sync + 'static,
     ) -> io::Result<StoreHandle> {
         let (mut handle, states) = StoreHandle::create(self, partitions, Arc::new(completions));
+
         let engine = Arc::clone(&handle.engine);
         let boot = handle.boot;
         let completions = Arc::clone(&handle.completions);
@@ -87,6 +90,7 @@ impl OpenedStore {
         handle
             .threads
             .push(thread::Builder::new().name("store-scrub".into()).spawn(scrub)?);
+
         for state in states.into_iter().flatten() {
             let thread = thread::Builder::new()
                 .name(state.name.into())
@@ -129,22 +133,14 @@ impl StoreHandle {
         let OpenedStore { engine, boot, .. } = opened;
         engine.create_trees(partitions);
         engine.db.resume_merges();
-        let found = engine.commits();
-        let durable = engine.durable_commits();
-        let at_start = [found, durable].map(|commits| StorageCompletion::Holds { commits });
-        let damage = Gaps::read(engine.path()).map(|gaps| report_gaps(&gaps, partitions));
-        completions(
-            at_start
-                .into_iter()
-                .take(if found == durable { 1 } else { 2 })
-                .chain(damage)
-                .collect(),
-        );
+        completions(initial_completions(&engine, partitions));
+
         let (updates, to_apply) = mpsc::channel();
         let reads = Arc::clone(&engine.reads);
         let [scans, listings, saves]: [Arc<Queue<Task>>; 3] = Default::default();
         let committer = Committer::new(Arc::clone(&engine), Arc::clone(&completions));
         let cancellations = Arc::clone(&committer.cancellations);
+
         let worker = |name, job| WorkerState {
             name,
             engine: Arc::clone(&engine),
@@ -166,6 +162,7 @@ impl StoreHandle {
             pool("store-list", &listings, LISTERS),
             pool("store-keep", &saves, 1),
         ];
+
         let queues = Some(Queues {
             updates,
             reads,
@@ -173,21 +170,17 @@ impl StoreHandle {
             listings,
             saves,
         });
-        let threads = Vec::new();
-        let stepped = Vec::new();
-        (
-            Self {
-                queues,
-                threads,
-                stepped,
-                wake: None,
-                completions,
-                cancellations,
-                engine,
-                boot,
-            },
-            states,
-        )
+        let handle = Self {
+            queues,
+            threads: Vec::new(),
+            stepped: Vec::new(),
+            wake: None,
+            completions,
+            cancellations,
+            engine,
+            boot,
+        };
+        (handle, states)
     }
 
     /// Returns the completion of `request` if it is a read of a cached record, in which case it need not be
@@ -210,6 +203,7 @@ impl StoreHandle {
     pub fn submit_all(&self, requests: impl IntoIterator<Item = StorageRequest>) {
         // The queues are closed only when the handle is gone.
         let Some(queues) = &self.queues else { return };
+
         let requests = requests.into_iter();
         let mut updates = Vec::with_capacity(requests.size_hint().0);
         let mut reads = Vec::new();
@@ -230,18 +224,20 @@ impl StoreHandle {
             queue.push_all([Task::Request(StorageRequest { ticket, op })]);
         }
         queues.reads.push_all(reads);
+
         // The committer only drops its queue if it panics.
         if !updates.is_empty()
             && let Err(SendError(updates)) = queues.updates.send(updates)
         {
-            let tickets = updates.iter().map(|update| update.ticket);
-            (self.completions)(
-                tickets
-                    .filter(|ticket| self.cancellations.take(*ticket))
-                    .map(failed_update)
-                    .collect(),
-            );
+            let mut failures = Vec::new();
+            for update in &updates {
+                if self.cancellations.take(update.ticket) {
+                    failures.push(failed_update(update.ticket));
+                }
+            }
+            (self.completions)(failures);
         }
+
         if let Some(wake) = &self.wake {
             wake();
         }
@@ -281,6 +277,7 @@ impl StoreHandle {
         if self.engine.is_fenced() || self.engine.sync().is_err() {
             return Err(CloseError::Failed);
         }
+
         let clean = BootFile {
             is_stopped: true,
             commits: self.engine.commits(),
@@ -296,21 +293,20 @@ impl StoreHandle {
         self.queues = None;
         self.engine.scrub.close();
         self.engine.db.stop_background_work();
-        self.stepped.iter().for_each(Worker::finish);
+        for worker in &self.stepped {
+            worker.finish();
+        }
         if let Some(wake) = &self.wake {
             wake();
         }
-        let panicked = self
-            .threads
-            .drain(..)
-            .map(JoinHandle::join)
-            .filter(Result::is_err)
-            .count();
-        if panicked == 0 {
-            Ok(())
-        } else {
-            Err(CloseError::Panicked)
+
+        let mut result = Ok(());
+        for thread in self.threads.drain(..) {
+            if thread.join().is_err() {
+                result = Err(CloseError::Panicked);
+            }
         }
+        result
     }
 }
 
@@ -325,22 +321,32 @@ impl Drop for StoreHandle {
     }
 }
 
-fn report_gaps(
-    Gaps {
-        tokens,
-        may_hold_reaped,
-        ..
-    }: &Gaps,
-    partitions: u32,
-) -> StorageCompletion {
-    let of = |token: &u64| Token(*token).partition(partitions).0;
-    let lacking: BTreeSet<u32> = tokens
+/// Returns what a store reports when it starts: its commit count, the durable count if that is lower, and
+/// any data that it has lost.
+fn initial_completions(engine: &Engine, partitions: u32) -> Vec<StorageCompletion> {
+    let found = engine.commits();
+    let durable = engine.durable_commits();
+
+    let mut completions = vec![StorageCompletion::Holds { commits: found }];
+    if durable != found {
+        completions.push(StorageCompletion::Holds { commits: durable });
+    }
+    if let Some(gaps) = Gaps::read(engine.path()) {
+        completions.push(report_gaps(&gaps, partitions));
+    }
+    completions
+}
+
+fn report_gaps(gaps: &Gaps, partitions: u32) -> StorageCompletion {
+    let partition_of = |token: &u64| Token(*token).partition(partitions).0;
+    let lacking: BTreeSet<u32> = gaps
+        .tokens
         .iter()
-        .flat_map(|range| of(range.start())..=of(range.end()))
+        .flat_map(|range| partition_of(range.start())..=partition_of(range.end()))
         .collect();
     StorageCompletion::Damaged {
         partitions: lacking.into_iter().map(Partition).collect(),
-        may_hold_reaped: *may_hold_reaped,
+        may_hold_reaped: gaps.may_hold_reaped,
     }
 }
 

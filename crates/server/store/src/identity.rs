@@ -1,3 +1,5 @@
+//! The identity file, which names the cluster, node and store that own a data directory.
+
 use std::path::{Path, PathBuf};
 
 use cartwheel_core::id::StoreId;
@@ -61,21 +63,17 @@ impl Identity {
     pub(crate) fn check_owner(&self, found: &Self, path: &Path) -> Result<(), OpenError> {
         let path = path.to_owned();
         if found.cluster != self.cluster {
-            let expected = self.cluster.clone();
-            let found = found.cluster.clone();
             return Err(OpenError::OtherCluster {
                 path,
-                expected,
-                found,
+                expected: self.cluster.clone(),
+                found: found.cluster.clone(),
             });
         }
         if found.node != self.node {
-            let expected = self.node.clone();
-            let found = found.node.clone();
             return Err(OpenError::OtherNode {
                 path,
-                expected,
-                found,
+                expected: self.node.clone(),
+                found: found.node.clone(),
             });
         }
         Ok(())

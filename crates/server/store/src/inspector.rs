@@ -105,12 +105,12 @@ impl Inspector {
     /// Starts a scrub and returns its number, or `None` if the store is closed. A store that is run step by
     /// step has no scrub thread.
     pub fn scrub(&self) -> Option<u64> {
-        self.0.upgrade().map(|engine| engine.scrub.request())
+        Some(self.0.upgrade()?.scrub.request())
     }
 
     /// Starts a compaction, which drops all deleted and overwritten values. Returns its number, or `None` if
     /// the store is closed.
     pub fn compact(&self) -> Option<u64> {
-        self.0.upgrade().map(|engine| engine.db.request_compaction())
+        Some(self.0.upgrade()?.db.request_compaction())
     }
 }

@@ -32,6 +32,7 @@ impl DirectoryLock {
         let Ok(file) = File::open(dir.join(LOCK_FILE)) else {
             return Ok(());
         };
+
         let end = Instant::now() + LOCK_TIMEOUT;
         while matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)) {
             if Instant::now() >= end {
@@ -42,6 +43,7 @@ impl DirectoryLock {
         Ok(())
     }
 
+    /// Locks `dir`, waiting up to `timeout` if it is already locked.
     pub fn acquire_within(dir: &Path, timeout: Duration) -> Result<Self, OpenError> {
         let path = dir.join(LOCK_FILE);
         let end = Instant::now() + timeout;
@@ -52,6 +54,7 @@ impl DirectoryLock {
                 .truncate(false)
                 .open(&path)
                 .map_err(OpenError::io("open", &path))?;
+
             match file.try_lock() {
                 Ok(()) if is_at(&file, &path).map_err(OpenError::io("read", &path))? => {
                     return Ok(Self { _file: file });

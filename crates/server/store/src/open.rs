@@ -1,3 +1,5 @@
+//! Opening a data directory, and quarantining one.
+
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
@@ -33,6 +35,7 @@ const SET_ASIDE_TIMEOUT: Duration = Duration::from_secs(30);
 
 const OLD_PREFIX: &str = "old-";
 
+/// The namespace for operations on a data directory whose store is not running.
 #[derive(Debug)]
 pub enum Store {}
 
@@ -72,31 +75,30 @@ impl Store {
         prepare(dir)?;
         let (lock, known) = take_over(dir, identity)?;
         restrict_access(dir);
+
         let boot = unless_damaged(BootFile::read(dir))?;
         let cluster = cluster_file::read(dir)?;
         let (engine, store) = if engine::exists(dir)? {
             let engine = Engine::open(dir, lock, indexing)?;
-            let cluster = cluster.as_ref();
-            let store = check_and_repair(
-                &engine,
-                identity,
-                &Witnesses {
-                    store: known,
-                    boot,
-                    cluster,
-                },
-            )?;
+            let witnesses = Witnesses {
+                store: known,
+                boot,
+                cluster: cluster.as_ref(),
+            };
+            let store = check_and_repair(&engine, identity, &witnesses)?;
             (engine, store)
         } else {
             let store = create(dir, identity, cluster.is_some())?;
             (Engine::open(dir, lock, indexing)?, store)
         };
+
         engine
             .build_missing_indexes()
             .map_err(OpenError::engine(engine.path()))?;
         if let Some(cluster) = &cluster {
             adopt_cluster(&engine, cluster);
         }
+
         let boot = BootFile::next_boot(boot, store, engine.durable_commits());
         boot.write(dir)?;
         let BootFile {
@@ -105,18 +107,11 @@ impl Store {
             ..
         } = boot;
         tracing::info!(dir = %dir.display(), store = store.0, number, continuous_since, "opened the data directory");
-        let unreadable = |_| {
-            if engine.is_damaged() {
-                OpenError::Blocks {
-                    path: engine.path().to_owned(),
-                }
-            } else {
-                engine.damage_error("its hints cannot be read".into())
-            }
-        };
-        let hint_totals = engine.hint_totals().map_err(unreadable)?;
+
+        let hint_totals = engine.hint_totals().map_err(|_| unreadable_hints(&engine))?;
         engine.complete_tombstones();
         engine.complete_index()?;
+
         let engine = Arc::new(engine);
         Ok(OpenedStore {
             store,
@@ -147,11 +142,13 @@ impl Store {
     pub(crate) fn set_aside_within(dir: &Path, timeout: Duration) -> io::Result<PathBuf> {
         let _lock = DirectoryLock::acquire_within(dir, timeout).map_err(io::Error::other)?;
         staging::abandon(dir)?;
+
         let is_link = dir.components().as_path().is_symlink();
         if !is_link && let Ok(aside) = file_system::set_aside(dir, "old") {
             sync_directory(parent_of(&aside))?;
             return Ok(aside);
         }
+
         let mut names = data_files(dir)?;
         // Without the engine but with the identity file, what remains is treated as a store that has lost its
         // data.
@@ -207,14 +204,27 @@ impl OpenedStore {
 pub fn take_over(dir: &Path, identity: &Identity) -> Result<(DirectoryLock, Option<StoreId>), OpenError> {
     let lock = DirectoryLock::acquire(dir)?;
     rebuild::complete_interrupted(dir)?;
+
     // The engine also contains the identity of its owner.
     let known = unless_damaged(Identity::read(dir))?;
     if let Some((found, _)) = &known {
         identity.check_owner(found, &Identity::path(dir))?;
     }
+
     let store = known.map(|(_, store)| store);
     upgrade(dir, identity, store.unwrap_or(StoreId(0)))?;
     Ok((lock, store))
+}
+
+/// Returns the error for an engine whose hint totals could not be read.
+fn unreadable_hints(engine: &Engine) -> OpenError {
+    if engine.is_damaged() {
+        OpenError::Blocks {
+            path: engine.path().to_owned(),
+        }
+    } else {
+        engine.damage_error("its hints cannot be read".into())
+    }
 }
 
 /// Logs a damaged file and treats it as missing.
@@ -232,6 +242,7 @@ pub fn create_durably(dir: &Path) -> io::Result<()> {
     if dir.is_dir() {
         return Ok(());
     }
+
     let parent = parent_of(dir);
     create_durably(parent)?;
     create_private_directory(dir)?;
@@ -246,6 +257,7 @@ fn prepare(dir: &Path) -> Result<(), OpenError> {
     }
     Store::check_no_unfinished_restore(dir)?;
     create_durably(dir).map_err(OpenError::io("create", dir))?;
+
     let has_engine = engine::directory(dir).join(Keyspace::Records.name()).is_dir();
     if Identity::path(dir).exists() || has_engine {
         return Ok(());
@@ -259,20 +271,22 @@ fn prepare(dir: &Path) -> Result<(), OpenError> {
     }
 }
 
-/// Lists `dir`, except for what an empty data directory may contain: leftovers from a first start that
-/// crashed, quarantined data, and a mount point's `lost+found`.
+/// Lists `dir`, except for what an empty data directory may contain.
 pub fn data_files(dir: &Path) -> io::Result<Vec<OsString>> {
-    let is_ignored = |name: &str| {
-        [LOCK_FILE, &format!("identity{TEMPORARY}"), "lost+found"].contains(&name)
-            || name
-                .strip_prefix(OLD_PREFIX)
-                .is_some_and(|number| number.parse::<u32>().is_ok())
-    };
     let mut names = fs::read_dir(dir)?
         .map(|entry| Ok(entry?.file_name()))
         .collect::<io::Result<Vec<_>>>()?;
     names.retain(|name| !name.to_str().is_some_and(is_ignored));
     Ok(names)
+}
+
+/// Returns whether an empty data directory may contain `name`: leftovers from a first start that crashed,
+/// quarantined data, and a mount point's `lost+found`.
+fn is_ignored(name: &str) -> bool {
+    let is_quarantined = name
+        .strip_prefix(OLD_PREFIX)
+        .is_some_and(|number| number.parse::<u32>().is_ok());
+    is_quarantined || [LOCK_FILE, &format!("identity{TEMPORARY}"), "lost+found"].contains(&name)
 }
 
 /// Creates an empty engine. The identity file is written first, so that the directory is marked as
@@ -285,6 +299,7 @@ fn create(dir: &Path, identity: &Identity, knows_cluster: bool) -> Result<StoreI
         let loss = "its engine data is missing";
         tracing::warn!(%dir, store = store.0, loss, "the data directory lost data; it continues as a new store");
     }
+
     identity.write(dir, store)?;
     let gaps = Gaps {
         tokens: vec![ALL_TOKENS],
@@ -301,6 +316,7 @@ fn adopt_cluster(engine: &Engine, cluster: &Cluster) {
     let dir = engine.data_directory();
     *lock(&engine.saved_cluster) = Some(Arc::new(cluster.clone()));
     engine.count_damage(u64::from(cluster_file::has_damage(dir)));
+
     let secured = engine.db.secure_removals(cluster.fence);
     let copied = if cluster_file::are_intact(dir) {
         Ok(())

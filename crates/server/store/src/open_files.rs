@@ -14,15 +14,11 @@ pub fn raise_open_file_limit() -> Option<u64> {
     let current = limit.current?;
 
     for wanted in [limit.maximum, Some(current.max(OPEN_MAX))] {
-        if setrlimit(
-            Resource::Nofile,
-            Rlimit {
-                current: wanted,
-                ..limit
-            },
-        )
-        .is_ok()
-        {
+        let raised = Rlimit {
+            current: wanted,
+            ..limit
+        };
+        if setrlimit(Resource::Nofile, raised).is_ok() {
             return wanted;
         }
     }

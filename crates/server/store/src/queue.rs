@@ -1,8 +1,9 @@
 //! A queue of work for a pool of threads.
 //!
-//! A read takes microseconds if the operating system has cached it, and a channel that wakes a thread for each
-//! would cost more than the reads. So only one thread wakes at a time, and wakes the next if work is left. On a
-//! slow disk, that soon reaches all threads. The thread that went idle last wakes first, so that few stay warm.
+//! A read takes microseconds if the operating system has cached it, and a channel that wakes a thread for
+//! each would cost more than the reads. So only one thread wakes at a time, and wakes the next if work is
+//! left. On a slow disk, that soon reaches all threads. The thread that went idle last wakes first, so that
+//! few stay warm.
 
 use std::collections::VecDeque;
 use std::sync::mpsc::TryRecvError;
@@ -43,16 +44,18 @@ impl<T> Queue<T> {
     pub fn close(&self) {
         let mut state = lock(&self.0);
         state.is_closed = true;
-        state.idle.drain(..).for_each(|thread| thread.unpark());
+        for thread in state.idle.drain(..) {
+            thread.unpark();
+        }
     }
 
     pub fn try_pop(&self) -> Result<T, TryRecvError> {
         let mut state = lock(&self.0);
-        state.items.pop_front().ok_or(if state.is_closed {
-            TryRecvError::Disconnected
-        } else {
-            TryRecvError::Empty
-        })
+        match state.items.pop_front() {
+            Some(item) => Ok(item),
+            None if state.is_closed => Err(TryRecvError::Disconnected),
+            None => Err(TryRecvError::Empty),
+        }
     }
 
     /// Waits for an item. Returns `None` if the queue is closed and empty.
@@ -67,6 +70,7 @@ impl<T> Queue<T> {
             }
             state.waking = None;
         }
+
         let item = state.items.pop_front();
         wake_one(state);
         item

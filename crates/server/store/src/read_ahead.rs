@@ -15,13 +15,13 @@ use crate::reader::Task;
 /// How many records are read ahead. The other readers stay free for gets.
 const WINDOW: usize = 32;
 
-/// Work that takes less than this for each record is not waiting for the disk, and threads would slow it down.
+/// Work that takes less than this per record is not waiting for the disk, and threads would slow it down.
 const RECORD_TIME: Duration = Duration::from_micros(50);
 
 /// How far work may lag behind that pace. Reading ahead is on from half of this.
 const LAG_MAX: Duration = Duration::from_millis(4);
 
-/// Set by the first of a reader, who has then loaded the record, and the work, which then needs no reader.
+/// A record's claim, set by whichever comes first: a reader, which loads the record, or the work itself.
 pub type Claim = Arc<OnceLock<()>>;
 
 #[derive(Default)]
@@ -42,17 +42,19 @@ impl ReadAhead {
         let now = Instant::now();
         self.end_record(now);
         self.record_began = Some(now);
+
         let own = self.claims.pop_front().flatten();
         while self.is_on()
             && self.claims.len() < WINDOW
             && let Some(key) = upcoming(self.claims.len())
         {
             let claim = engine.is_worth_reading_ahead(&key).then(Claim::default);
-            engine
-                .reads
-                .push_all(claim.clone().map(|claim| Task::Load(key, claim)));
+            let task = claim.clone().map(|claim| Task::Load(key, claim));
+            engine.reads.push_all(task);
             self.claims.push_back(claim);
         }
+
+        // This waits for a reader that is loading the record, and keeps any other from starting.
         if let Some(claim) = own {
             claim.get_or_init(|| ());
         }

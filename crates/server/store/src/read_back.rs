@@ -2,7 +2,7 @@
 //! so they never overwrite anything newer. Anti-entropy and handoff then carry them to the other primary
 //! replicas.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use cartwheel_core::Key;
@@ -17,6 +17,7 @@ use crate::boot::BootFile;
 use crate::committer::{BATCH_BYTES_MAX, BATCH_UPDATES_MAX, Batch};
 use crate::database::{EngineError, Keyspace, Remains, Slice};
 use crate::disk_space::AllowedUpdates;
+use crate::engine::Engine;
 use crate::error::OpenError;
 use crate::identity::Identity;
 use crate::lock::DirectoryLock;
@@ -61,12 +62,9 @@ impl OpenedStore {
         mut takes: impl FnMut(&Key, Novelty) -> bool,
     ) -> Result<u64, ReadBackError> {
         let engine = &*self.engine;
-        let remains = Remains::open(&find_engine(old, &self.engine.identity()?.0)?)?;
-        let commit = |batch: Batch| match engine.db.allowed_updates() {
-            _ if !batch.has_changes() => Ok(()),
-            AllowedUpdates::Everything => Ok(batch.commit().and_then(|()| engine.sync())?),
-            _ => Err(ReadBackError::NoRoom),
-        };
+        let (identity, _) = engine.identity()?;
+        let remains = Remains::open(&find_engine(old, &identity)?)?;
+
         let mut batch = Batch::new(engine);
         let mut updates = 0;
         let mut unreadable = 0;
@@ -77,30 +75,34 @@ impl OpenedStore {
                 continue;
             };
             let held = match engine.read(&key) {
+                Ok(Some(record)) => record.siblings,
                 Err(StorageError::Failed) => return Err(ReadBackError::Damaged),
-                held => held.ok().flatten().unwrap_or_default().siblings,
+                Ok(None) | Err(_) => Siblings::default(),
             };
+
             let policy = policy(&key);
             if takes(&key, novelty(&held, &siblings, policy)) {
                 // Unlike a merge, this update also replaces a damaged record.
-                unreadable += u64::from(!matches!(
-                    batch.apply(&key, &Update::Salvage { siblings, policy }),
-                    Ok(Ok(_))
-                ));
+                let applied = batch.apply(&key, &Update::Salvage { siblings, policy });
+                if !matches!(applied, Ok(Ok(_))) {
+                    unreadable += 1;
+                }
                 updates += 1;
             }
+
             if updates >= BATCH_UPDATES_MAX || batch.record_bytes() >= BATCH_BYTES_MAX as u64 {
-                commit(std::mem::replace(&mut batch, Batch::new(engine)))?;
+                commit_durably(engine, std::mem::replace(&mut batch, Batch::new(engine)))?;
                 updates = 0;
             }
         }
-        commit(batch)?;
-        BootFile {
+        commit_durably(engine, batch)?;
+
+        let clean = BootFile {
             is_stopped: true,
             commits: engine.commits(),
             ..self.boot
-        }
-        .write(engine.data_directory())?;
+        };
+        clean.write(engine.data_directory())?;
         Ok(unreadable + remains.gaps())
     }
 }
@@ -121,9 +123,12 @@ impl Store {
     ) -> Result<u64, ReadBackError> {
         let remains = Remains::open(&find_engine(old, owner)?)?;
         let mut own = Remains::open(&find_engine(dir, owner)?)?.records().peekable();
+
         let mut unreadable = 0;
         for entry in remains.records() {
             let (disk_key, _, encoded) = entry?;
+
+            // Both stores are read in key order, so one pass over this one finds every match.
             let mut held = Siblings::default();
             while let Some(entry) = own.next_if(|next| !next.as_ref().is_ok_and(|(key, ..)| *key > disk_key))
             {
@@ -134,6 +139,7 @@ impl Store {
                     held = siblings;
                 }
             }
+
             match decode(&disk_key, encoded) {
                 Some((key, siblings)) => report(&key, novelty(&held, &siblings, policy(&key))),
                 None => unreadable += 1,
@@ -143,30 +149,41 @@ impl Store {
     }
 }
 
+/// Commits and syncs `batch` if it has changes. Fails rather than use the disk's reserve.
+fn commit_durably(engine: &Engine, batch: Batch<'_>) -> Result<(), ReadBackError> {
+    let allowed = engine.db.allowed_updates();
+    if !batch.has_changes() {
+        return Ok(());
+    }
+    if allowed != AllowedUpdates::Everything {
+        return Err(ReadBackError::NoRoom);
+    }
+
+    batch.commit()?;
+    Ok(engine.sync()?)
+}
+
 fn decode(disk_key: &[u8], encoded: Slice) -> Option<(Key, Siblings)> {
-    Some((
-        decode_key(disk_key).ok()?,
-        decode_with_checksum(disk_key, &Bytes::from(encoded))
-            .ok()?
-            .siblings,
-    ))
+    let key = decode_key(disk_key).ok()?;
+    let record = decode_with_checksum(disk_key, &Bytes::from(encoded)).ok()?;
+    Some((key, record.siblings))
 }
 
 /// Returns the path of the engine in `old`. Fails if it belongs to another cluster.
-fn find_engine(old: &Path, own: &Identity) -> Result<std::path::PathBuf, ReadBackError> {
-    let has_records = |path: &std::path::PathBuf| path.join(Keyspace::Records.name()).is_dir();
+fn find_engine(old: &Path, own: &Identity) -> Result<PathBuf, ReadBackError> {
+    let has_records = |path: &PathBuf| path.join(Keyspace::Records.name()).is_dir();
     let found = [engine::directory(old), old.to_owned()]
         .into_iter()
         .find(has_records);
     let path = found.ok_or_else(|| ReadBackError::NoEngine(old.display().to_string()))?;
+
     if let Ok(Some((owner, _))) = Identity::read(&path.join("..")) {
-        own.check_owner(
-            &Identity {
-                node: own.node.clone(),
-                ..owner
-            },
-            old,
-        )?;
+        // The records may come from any node of the same cluster.
+        let owner = Identity {
+            node: own.node.clone(),
+            ..owner
+        };
+        own.check_owner(&owner, old)?;
     }
     Ok(path)
 }

@@ -18,8 +18,12 @@ pub enum Task {
 pub fn run(engine: &Engine, completions: &Completions, task: Task) {
     let mut done = match task {
         Task::Request(request) => vec![execute(engine, request)],
-        Task::Load(key, claim) => return *claim.get_or_init(|| drop(engine.read(&key))),
+        Task::Load(key, claim) => {
+            claim.get_or_init(|| drop(engine.read(&key)));
+            return;
+        }
     };
+
     if engine.is_damaged() && engine.is_fenced() {
         // The next start repairs the store.
         done.push(StorageCompletion::SyncFailed);

@@ -62,17 +62,24 @@ pub fn make_copy(dir: &Path) -> Result<(u64, u64), OpenError> {
     let fresh = engine::new_directory(dir);
     let remains = Remains::open(&path).map_err(OpenError::engine(&path))?;
     remove_directory(&fresh).map_err(OpenError::io("remove", &fresh))?;
-    let copy = || {
-        let copied = copy(&remains, &path, &fresh).map_err(OpenError::engine(&fresh))?;
-        rename(dir, &fresh, &copy_directory(dir))?;
-        Ok((copied, remains.gaps()))
-    };
-    copy().inspect_err(|_| {
-        // The usual cause is a lack of space, and the partial copy would leave none for other programs.
-        if let Err(error) = remove_directory(&fresh) {
-            tracing::warn!(path = %fresh.display(), %error, "the incomplete copy cannot be removed");
+
+    match copy_and_rename(dir, &remains, &path, &fresh) {
+        Ok(records) => Ok((records, remains.gaps())),
+        Err(failure) => {
+            // The usual cause is a lack of space, and the partial copy would leave none for other programs.
+            if let Err(error) = remove_directory(&fresh) {
+                tracing::warn!(path = %fresh.display(), %error, "the incomplete copy cannot be removed");
+            }
+            Err(failure)
         }
-    })
+    }
+}
+
+/// Writes the copy at `fresh`, and then gives it the name of a finished one. Returns the number of records.
+fn copy_and_rename(dir: &Path, remains: &Remains, from: &Path, fresh: &Path) -> Result<u64, OpenError> {
+    let records = copy(remains, from, fresh).map_err(OpenError::engine(fresh))?;
+    rename(dir, fresh, &copy_directory(dir))?;
+    Ok(records)
 }
 
 /// Quarantines the damaged engine, and returns its new path.
@@ -94,11 +101,14 @@ fn copy(remains: &Remains, from: &Path, to: &Path) -> Result<u64, EngineError> {
     let mut copied = 0;
     fresh.add(Keyspace::Records, remains.records().inspect(|_| copied += 1))?;
     fresh.copy_removals(from);
-    Gaps {
+
+    let gaps = Gaps {
         tokens: vec![ALL_TOKENS],
         is_repaired: false,
         ..Gaps::read(from).unwrap_or_default()
-    }
-    .write(to)?;
-    fresh.finish().map(|_| copied)
+    };
+    gaps.write(to)?;
+
+    fresh.finish()?;
+    Ok(copied)
 }

@@ -1,5 +1,9 @@
 //! The local part of repairing a store that has lost data. Afterwards the store has a new ID, and tells the
 //! core which ranges may be missing records. Every step can be repeated after a crash.
+//!
+//! A loss shows in the [gaps](Gaps) that opening the engine has recorded, or in a disagreement with the files
+//! next to it. If the boot file counts 100 durable commits and the engine has 90, for example, any key may
+//! lack a write. The ID must change because peers remember the old one's commit count.
 
 use cartwheel_core::id::StoreId;
 use cartwheel_core::membership::Cluster;
@@ -18,6 +22,36 @@ pub struct Witnesses<'a> {
     pub cluster: Option<&'a Cluster>,
 }
 
+/// A sign that a directory is not in the state that its store left it in.
+#[derive(Clone, Copy)]
+enum Loss {
+    ForeignEngine,
+    MissingBootFile,
+    ForeignBootFile,
+    MissingCommits,
+    MissingGaps,
+}
+
+impl Loss {
+    fn reason(self) -> &'static str {
+        match self {
+            Self::ForeignEngine => "its engine data belongs to another store",
+            Self::MissingBootFile => "its boot file is missing or unusable",
+            Self::ForeignBootFile => "its boot file belongs to another store",
+            Self::MissingCommits => "its engine lost commits that were durable",
+            Self::MissingGaps => "its list of gaps is missing",
+        }
+    }
+
+    /// Returns whether the store may hold reaped values, regardless of its removal log.
+    fn may_hold_reaped(self) -> bool {
+        match self {
+            Self::ForeignEngine | Self::ForeignBootFile | Self::MissingGaps => true,
+            Self::MissingBootFile | Self::MissingCommits => false,
+        }
+    }
+}
+
 /// Checks that the engine belongs to `identity`, and repairs it if it has lost data. Returns the store ID.
 pub fn check_and_repair(
     engine: &Engine,
@@ -30,6 +64,7 @@ pub fn check_and_repair(
     if let Ok((owner, _)) = &owner {
         identity.check_owner(owner, engine.path())?;
     }
+
     let gaps = match Gaps::read(engine.path()).filter(|gaps| !gaps.is_repaired) {
         // Without the boot file, there is no way to tell whether the engine has lost more than it has
         // recorded.
@@ -37,29 +72,40 @@ pub fn check_and_repair(
         Some(_) => Gaps::add(engine.path(), [ALL_TOKENS]).map_err(failed())?,
         None => {
             let (_, store) = owner?;
-            let Some((loss, is_unsafe)) = find_loss(engine, store, witnesses) else {
+            let Some(loss) = find_loss(engine, store, witnesses) else {
                 if witnesses.store.is_none() {
                     engine.count_damage(1);
                     identity.write(dir, store)?;
                 }
                 return Ok(store);
             };
-            tracing::error!(dir = %dir.display(), loss, "the data directory is damaged");
-            let gaps = Gaps::add(engine.path(), [ALL_TOKENS]).map_err(failed())?;
-            Gaps {
-                may_hold_reaped: gaps.may_hold_reaped || is_unsafe,
-                ..gaps
-            }
+
+            tracing::error!(dir = %dir.display(), loss = loss.reason(), "the data directory is damaged");
+            let mut gaps = Gaps::add(engine.path(), [ALL_TOKENS]).map_err(failed())?;
+            gaps.may_hold_reaped |= loss.may_hold_reaped();
+            gaps
         }
     };
+    repair(engine, identity, witnesses, gaps)
+}
+
+/// Makes the records and indexes within `gaps` consistent, under a new store ID, which it returns.
+fn repair(
+    engine: &Engine,
+    identity: &Identity,
+    witnesses: &Witnesses,
+    mut gaps: Gaps,
+) -> Result<StoreId, OpenError> {
+    let dir = engine.data_directory();
+    let failed = || OpenError::engine(engine.path());
+
+    // A removal log that is older than the cluster state may lack keys that have been reaped.
     let is_covered = witnesses
         .cluster
         .is_some_and(|cluster| engine.db.removals_cover(cluster.fence));
-    let gaps = Gaps {
-        may_hold_reaped: gaps.may_hold_reaped || !is_covered,
-        ..gaps
-    };
+    gaps.may_hold_reaped |= !is_covered;
     gaps.write(engine.path()).map_err(failed())?;
+
     let store = StoreId(getrandom::u64()?);
     // If the first start crashed, there was nothing to lose, and later starts must not mistake this one for a
     // repair.
@@ -68,28 +114,30 @@ pub fn check_and_repair(
     let uncovered = engine.remove_uncovered(&gaps.tokens).map_err(failed())?;
     engine.rebuild_indexes(&gaps.tokens).map_err(failed())?;
     engine.db.acknowledge_losses().map_err(failed())?;
+
     identity.write(dir, store)?;
     let number = witnesses.boot.map_or(0, |boot| boot.number);
-    BootFile {
+    let boot = BootFile {
         store,
         number,
         continuous_since: number,
         is_stopped: false,
         commits: 0,
-    }
-    .write(dir)?;
-    Gaps {
-        is_repaired: true,
-        ..gaps.clone()
-    }
-    .write(engine.path())
-    .map_err(failed())?;
+    };
+    boot.write(dir)?;
+
+    // This comes last, so that the next start repeats a repair that a crash has interrupted.
+    gaps.is_repaired = true;
+    gaps.write(engine.path()).map_err(failed())?;
     if is_first_start {
-        return Gaps::remove(engine.path())
-            .map(|()| store)
-            .map_err(OpenError::io("remove", engine.path()));
+        Gaps::remove(engine.path()).map_err(OpenError::io("remove", engine.path()))?;
+        return Ok(store);
     }
-    engine.count_damage(u64::from(engine.db.repairs == 0));
+
+    // Files that the database has replaced are counted already.
+    if engine.db.repairs == 0 {
+        engine.count_damage(1);
+    }
     let share: f64 = gaps
         .tokens
         .iter()
@@ -106,23 +154,28 @@ pub fn check_and_repair(
     Ok(store)
 }
 
-/// Returns why the directory is not in the state that `store` left it in, and whether it may hold reaped
-/// values regardless of its removal log.
-fn find_loss(engine: &Engine, store: StoreId, witnesses: &Witnesses) -> Option<(&'static str, bool)> {
-    match witnesses.boot {
-        _ if witnesses.store.is_some_and(|named| named != store) => {
-            Some(("its engine data belongs to another store", true))
-        }
-        None => Some(("its boot file is missing or unusable", false)),
-        Some(boot) if boot.store != store => Some(("its boot file belongs to another store", true)),
-        Some(boot) if engine.commits() < boot.commits => {
-            Some(("its engine lost commits that were durable", false))
-        }
-        Some(_) => {
-            let is_open = witnesses
-                .cluster
-                .is_some_and(|cluster| engine.is_repair_open(store, cluster));
-            (is_open && Gaps::read(engine.path()).is_none()).then_some(("its list of gaps is missing", true))
-        }
+/// Compares the engine of `store` with the files next to it, and returns the first sign of a loss.
+fn find_loss(engine: &Engine, store: StoreId, witnesses: &Witnesses) -> Option<Loss> {
+    if witnesses.store.is_some_and(|named| named != store) {
+        return Some(Loss::ForeignEngine);
     }
+
+    let Some(boot) = witnesses.boot else {
+        return Some(Loss::MissingBootFile);
+    };
+    if boot.store != store {
+        return Some(Loss::ForeignBootFile);
+    }
+    if engine.commits() < boot.commits {
+        return Some(Loss::MissingCommits);
+    }
+
+    // The gaps are kept until the core has acknowledged the repair.
+    let is_open = witnesses
+        .cluster
+        .is_some_and(|cluster| engine.is_repair_open(store, cluster));
+    if is_open && Gaps::read(engine.path()).is_none() {
+        return Some(Loss::MissingGaps);
+    }
+    None
 }

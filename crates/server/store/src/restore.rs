@@ -1,3 +1,5 @@
+//! Restoring a backup. It is copied to a [staging] directory, verified there, and only then moved into place.
+
 pub mod staging;
 
 use std::ffi::{OsStr, OsString};

@@ -15,6 +15,7 @@ use cartwheel_core::internal::StorageCompletion;
 use self::position::Position;
 use crate::boot::BootFile;
 use crate::cluster_file;
+use crate::database::TableFile;
 use crate::engine::Engine;
 use crate::handle::Completions;
 use crate::identity::Identity;
@@ -41,9 +42,9 @@ pub struct ScrubSettings {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ScrubProgress {
-    /// The number of the last scrub to start (and, below, to finish), counting from 1 since the store was
-    /// opened.
+    /// The number of the last scrub to start, counting from 1 since the store was opened.
     pub begun: u64,
+    /// The number of the last scrub to finish.
     pub ended: u64,
     /// The bytes that the latest scrub has read so far, out of `bytes` in total.
     pub bytes_read: u64,
@@ -95,7 +96,10 @@ impl Scrub {
     /// Requests a scrub to locate damage. Returns `false` if there is no scrub thread.
     pub fn report_damage(&self) -> bool {
         self.change(|state| {
-            state.is_requested |= !std::mem::replace(&mut state.has_found_damage, true);
+            if !state.has_found_damage {
+                state.has_found_damage = true;
+                state.is_requested = true;
+            }
             state.has_thread
         })
     }
@@ -122,11 +126,18 @@ impl State {
     /// Returns the pause before the next scrub of a store of `bytes` bytes.
     fn pause(&self, bytes: u64) -> Option<Duration> {
         let doubled = FIRST_PAUSE * (1 << self.progress.ended.min(24));
-        Some(
-            doubled
-                .max(PAUSE_FACTOR * self.reading_time(bytes))
-                .min(self.settings.interval?),
-        )
+        let pause = doubled.max(PAUSE_FACTOR * self.reading_time(bytes));
+        Some(pause.min(self.settings.interval?))
+    }
+
+    /// Returns the pause after a step of a scrub that `took` this long to read `bytes`.
+    fn pause_after_step(&self, bytes: u64, took: Duration) -> Duration {
+        if self.is_requested {
+            // Someone is waiting for a requested scrub, so it gets half of the disk's time.
+            took
+        } else {
+            self.reading_time(bytes).saturating_sub(took)
+        }
     }
 
     fn reading_time(&self, bytes: u64) -> Duration {
@@ -150,10 +161,12 @@ pub fn run(engine: &Engine, boot: &BootFile, completions: &Completions) {
         let remaining = pause.saturating_sub(idle_since.elapsed());
         if state.is_closing || engine.is_fenced() {
             return;
-        } else if !state.is_requested && !remaining.is_zero() {
+        }
+        if !state.is_requested && !remaining.is_zero() {
             engine.scrub.pause(remaining.min(FIRST_PAUSE));
             continue;
         }
+
         let empties_journal = !state.has_found_damage && (state.is_requested || pause >= JOURNAL_PAUSE);
         let Some(damaged) = scrub_once(engine, boot, empties_journal, position.take()) else {
             continue;
@@ -161,8 +174,10 @@ pub fn run(engine: &Engine, boot: &BootFile, completions: &Completions) {
         if !damaged.is_empty() || state.has_found_damage {
             engine.db.mark_suspect(&damaged);
             engine.fail_for_damage();
-            return completions(vec![StorageCompletion::SyncFailed]);
+            completions(vec![StorageCompletion::SyncFailed]);
+            return;
         }
+
         engine.scrub.change(|State { progress, .. }| {
             progress.ended = progress.begun;
             progress.ended_at = Some(SystemTime::now());
@@ -187,14 +202,24 @@ fn scrub_once(
         state.progress.bytes_read = 0;
         before
     });
+
     if empties_journal && let Err(error) = engine.db.empty_journal() {
         tracing::warn!(%error, "the scrub is skipping the journal");
     }
     if let Err(error) = restore_small_files(engine, boot) {
         tracing::error!(%error, "a damaged file cannot be rewritten");
     }
-    let tables = position::remaining(engine.db.tables(), from.filter(|_| !state.is_requested));
-    scrub.change(|state| state.progress.bytes = tables.iter().map(|(.., bytes)| bytes).sum());
+
+    let from = if state.is_requested { None } else { from };
+    let tables = position::remaining(engine.db.tables(), from);
+    scrub.change(|state| state.progress.bytes = tables.iter().map(|table| table.bytes).sum());
+    check_tables(engine, tables, &state)
+}
+
+/// Returns the names of the damaged `tables`, or `None` if the scrub was interrupted. `state` is from the
+/// start of the scrub. Unless that was requested, it stops at the first damaged table.
+fn check_tables(engine: &Engine, tables: Vec<TableFile>, state: &State) -> Option<Vec<String>> {
+    let scrub = &engine.scrub;
     let mut damaged = Vec::new();
     let mut step_began = Instant::now();
     let mut keep_going = true;
@@ -205,32 +230,29 @@ fn scrub_once(
             position.write(engine.path());
         }
     };
-    for (keyspace, table, _) in tables {
-        let position = Position::of(keyspace, table);
+
+    for TableFile { keyspace, number, .. } in tables {
+        let position = Position::of(keyspace, number);
         if saved_at.elapsed() >= SAVE_INTERVAL {
             save(position, &damaged);
             saved_at = Instant::now();
         }
-        let checked = engine.db.check_table(keyspace, table, |bytes| {
+
+        let checked = engine.db.check_table(keyspace, number, |bytes| {
             scrub.change(|state| state.progress.bytes_read += bytes);
-            // Someone is waiting for a requested scrub, so it gets half of the disk's time.
-            let took = step_began.elapsed();
-            keep_going = scrub.pause(if state.is_requested {
-                took
-            } else {
-                state.reading_time(bytes).saturating_sub(took)
-            });
+            keep_going = scrub.pause(state.pause_after_step(bytes, step_began.elapsed()));
             step_began = Instant::now();
             keep_going
         });
+        if !keep_going {
+            save(position, &damaged);
+            return None;
+        }
+
         match checked {
-            _ if !keep_going => {
-                save(position, &damaged);
-                return None;
-            }
             Err(error) if error.is_damage() => {
                 tracing::error!(%error, "the scrub has found damage");
-                damaged.push(keyspace.table_name(table));
+                damaged.push(keyspace.table_name(number));
                 if !state.is_requested {
                     break;
                 }
@@ -239,6 +261,7 @@ fn scrub_once(
             Ok(()) => {}
         }
     }
+
     Position::remove(engine.path());
     Some(damaged)
 }
@@ -250,6 +273,7 @@ fn restore_small_files(engine: &Engine, boot: &BootFile) -> Result<(), Box<dyn s
         engine.count_damage(1);
     };
     engine.check_in_place()?;
+
     if !Identity::read(dir).is_ok_and(|found| found.is_some()) {
         count("identity");
         engine.identity()?.0.write(dir, boot.store)?;
@@ -264,6 +288,7 @@ fn restore_small_files(engine: &Engine, boot: &BootFile) -> Result<(), Box<dyn s
         count("cluster");
         cluster_file::write(dir, saved)?;
     }
+
     engine.db.restore_small_files(count).map_err(Into::into)
 }
 

@@ -43,6 +43,7 @@ impl StateFile {
             path: path.to_owned(),
             text,
         };
+
         // Check the format first, because a later format may not have this checksum.
         let found = file.number("format")?;
         if found > FORMAT && !file.has_damaged_format(found) {
@@ -62,6 +63,7 @@ impl StateFile {
             // Writing to a string cannot fail.
             let _ = writeln!(text, "{name} = {value}");
         }
+
         let checksum = crc32c::crc32c(text.as_bytes());
         let _ = writeln!(text, "{CHECKSUM}{checksum:08x}");
         replace(path, text.as_bytes()).map_err(OpenError::io("write", path))
@@ -99,12 +101,11 @@ impl StateFile {
             let text = self
                 .text
                 .replacen(&format!("format = {found}"), &format!("format = {known}"), 1);
-            Self {
+            let corrected = Self {
                 path: self.path.clone(),
                 text,
-            }
-            .verify()
-            .is_ok()
+            };
+            corrected.verify().is_ok()
         })
     }
 
@@ -114,6 +115,7 @@ impl StateFile {
             .rfind(CHECKSUM)
             .ok_or_else(|| self.damaged("its checksum is missing".into()))?;
         let (body, line) = self.text.split_at(end);
+
         let found = line.strip_prefix(CHECKSUM).map(str::trim_end);
         let is_intact = found == Some(&format!("{:08x}", crc32c::crc32c(body.as_bytes())));
         if is_intact {

@@ -47,14 +47,18 @@ pub struct KeyCounts {
 impl Tree {
     fn replace(&mut self, key: &Key, before: &Siblings, now: &Siblings, partitions: u32) {
         self.hashes.replace(key, before, now, partitions);
+
         // A commit can remove a record before the builder has added it, so a count can wrap temporarily.
         for (state, change) in [(before, -1), (now, 1)] {
+            if state.is_empty() {
+                continue;
+            }
             let count = if state.is_found() {
                 &mut self.counts.keys
             } else {
                 &mut self.counts.tombstones
             };
-            *count = count.wrapping_add_signed(if state.is_empty() { 0 } else { change });
+            *count = count.wrapping_add_signed(change);
         }
     }
 }
@@ -79,21 +83,26 @@ impl Trees {
     /// Returns `None` while any tree is incomplete.
     pub fn key_counts(&self) -> Option<KeyCounts> {
         let state = lock(&self.state);
-        let sum = |count: fn(&Tree) -> u64| state.trees.values().map(count).sum();
-        let counts = || KeyCounts {
-            keys: sum(|tree| tree.counts.keys),
-            tombstones: sum(|tree| tree.counts.tombstones),
-        };
-        state.missing.is_empty().then(counts)
+        if !state.missing.is_empty() {
+            return None;
+        }
+
+        Some(KeyCounts {
+            keys: state.trees.values().map(|tree| tree.counts.keys).sum(),
+            tombstones: state.trees.values().map(|tree| tree.counts.tombstones).sum(),
+        })
     }
 
+    /// Applies the changes of commit number `commit` to the trees whose snapshots do not include it.
     pub fn apply_commit<'a>(&self, commit: u64, changes: impl Iterator<Item = &'a RecordChange>) {
         let mut state = lock(&self.state);
         let none = Siblings::default();
         let siblings = |record: &'a Option<Record>| record.as_ref().map_or(&none, |record| &record.siblings);
         for RecordChange { key, before, now, .. } in changes {
-            let tree = state.trees.get_mut(&key.token().partition(self.partitions));
-            if let Some(tree) = tree.filter(|tree| tree.snapshot_commits < commit) {
+            let partition = key.token().partition(self.partitions);
+            if let Some(tree) = state.trees.get_mut(&partition)
+                && tree.snapshot_commits < commit
+            {
                 tree.replace(key, siblings(before), siblings(now), self.partitions);
             }
         }
@@ -109,11 +118,12 @@ impl Trees {
     /// Returns `None` if the tree of `partition` is incomplete, or if the ring has no such partition.
     pub fn hashes(&self, partition: Partition, nodes: &[TreeNode]) -> Option<Vec<TreeHash>> {
         let state = lock(&self.state);
-        let Tree { hashes, .. } = state
-            .trees
-            .get(&partition)
-            .filter(|_| !state.missing.contains(&partition))?;
-        Some(nodes.iter().map(|node| hashes.hash(*node)).collect())
+        if state.missing.contains(&partition) {
+            return None;
+        }
+
+        let tree = state.trees.get(&partition)?;
+        Some(nodes.iter().map(|node| tree.hashes.hash(*node)).collect())
     }
 
     /// Returns the first partition at or after `from` whose tree is incomplete, wrapping around if necessary.
@@ -146,9 +156,11 @@ impl Trees {
     /// meantime.
     pub fn add(&self, key: &Key, siblings: &Siblings) -> bool {
         let mut state = lock(&self.state);
-        let tree = state.trees.get_mut(&key.token().partition(self.partitions));
-        tree.map(|tree| tree.replace(key, &Siblings::default(), siblings, self.partitions))
-            .is_some()
+        let Some(tree) = state.trees.get_mut(&key.token().partition(self.partitions)) else {
+            return false;
+        };
+        tree.replace(key, &Siblings::default(), siblings, self.partitions);
+        true
     }
 
     /// Marks a tree as complete, once the builder has read the entire snapshot.

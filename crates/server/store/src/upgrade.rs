@@ -46,18 +46,21 @@ pub fn upgrade(dir: &Path, identity: &Identity, store: StoreId) -> Result<(), Op
         store,
     };
     upgrade.handle_interrupted()?;
+
     if !format_1::exists(&engine::directory(dir)) {
-        let is_earlier = |file: StateFile| file.number("format").is_ok_and(|format| format < FORMAT);
         // A damaged identity file is rewritten by the repair.
-        let is_earlier = StateFile::read(&Identity::path(dir)).is_ok_and(|file| file.is_some_and(is_earlier));
-        return if is_earlier {
-            upgrade.refuse_older_releases()
-        } else {
-            Ok(())
-        };
+        if let Ok(Some(file)) = StateFile::read(&Identity::path(dir))
+            && file.number("format").is_ok_and(|format| format < FORMAT)
+        {
+            upgrade.refuse_older_releases()?;
+        }
+        return Ok(());
     }
+
     tracing::info!(dir = %dir.display(), "upgrading the data from an older format");
-    STEPS.iter().try_for_each(|step| step(&upgrade))?;
+    for step in STEPS {
+        step(&upgrade)?;
+    }
     tracing::info!(dir = %dir.display(), "upgraded the data");
     Ok(())
 }
@@ -84,6 +87,7 @@ impl Upgrade {
         let old = engine::directory(&self.dir);
         let new = engine::new_directory(&self.dir);
         remove_directory(&new).map_err(OpenError::io("remove", &new))?;
+
         let failed = |source| OpenError::Engine {
             path: new.clone(),
             source: Box::new(source),

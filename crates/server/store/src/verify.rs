@@ -32,6 +32,7 @@ impl Store {
     /// far.
     pub fn verify(backup: &Path, progress: impl Fn(u64)) -> Result<VerifiedBackup, OpenError> {
         DirectoryLock::check_unused(backup)?;
+
         let missing = |name: &str| OpenError::Damaged {
             path: backup.join(name),
             reason: "it is missing".into(),
@@ -42,6 +43,7 @@ impl Store {
         if !engine::exists(backup)? {
             return Err(missing("engine"));
         }
+
         let path = engine::directory(backup);
         let mut verified = VerifiedBackup {
             owner,
@@ -75,6 +77,7 @@ impl Store {
             }
             path = converted;
         }
+
         Ok(Database::checked_records(&path)?.map(|entry| {
             let (disk_key, _, encoded) = entry?;
             let record = decode_with_checksum(&disk_key, &encoded.into()).ok();

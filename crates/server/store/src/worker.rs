@@ -64,6 +64,7 @@ impl WorkerState {
             };
             Step::run(next, |task| reader::run(engine, completions, task))
         };
+
         match job {
             Job::Commit(committer, updates) => {
                 if committer.sync_if_due() {
@@ -73,6 +74,7 @@ impl WorkerState {
                     committer.commit(Vec::new(), updates);
                     return Step::Done;
                 }
+
                 let next = match when_idle {
                     IdlePolicy::Wait => updates.recv().map_err(|_| TryRecvError::Disconnected),
                     IdlePolicy::Return => updates.try_recv(),
@@ -81,19 +83,19 @@ impl WorkerState {
             }
             Job::Read(requests) => read(requests, when_idle),
             Job::Scan(builder, requests) => {
-                let step = read(
-                    requests,
-                    if builder.is_idle {
-                        when_idle
-                    } else {
-                        IdlePolicy::Return
-                    },
-                );
-                if step != Step::Ended && build_trees(builder, engine, completions) {
-                    Step::Done
+                // While there are trees to build, the thread must not block on an empty queue.
+                let when_idle = if builder.is_idle {
+                    when_idle
                 } else {
-                    step
+                    IdlePolicy::Return
+                };
+                let step = read(requests, when_idle);
+                if step == Step::Ended {
+                    return step;
                 }
+
+                let has_more = build_trees(builder, engine, completions);
+                if has_more { Step::Done } else { step }
             }
         }
     }
@@ -155,9 +157,10 @@ impl Worker {
     /// Executes one step of the queued work: a commit, the sync after a commit, or a read.
     #[must_use]
     pub fn step(&self) -> Step {
-        lock(&self.0)
-            .as_mut()
-            .map_or(Step::Ended, |state| state.step(IdlePolicy::Return))
+        match lock(&self.0).as_mut() {
+            Some(state) => state.step(IdlePolicy::Return),
+            None => Step::Ended,
+        }
     }
 
     /// Executes all queued work, and releases the store.

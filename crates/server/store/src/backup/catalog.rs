@@ -53,17 +53,21 @@ pub fn size_of_tree(dir: &Path) -> u64 {
 /// directories, which have a lock file.
 fn describe(entry: &fs::DirEntry, node: &Identity) -> Option<StoredBackup> {
     let path = entry.path();
-    entry.file_type().ok().filter(fs::FileType::is_dir)?;
+    if !entry.file_type().ok()?.is_dir() {
+        return None;
+    }
     let (owner, _) = Identity::read(&path).ok()??;
     if owner.cluster != node.cluster || base_name(&owner.node) != base_name(&node.node) {
         return None;
     }
+
     for file in fs::read_dir(&path).ok()? {
-        file.ok()?
-            .file_name()
-            .to_str()
-            .filter(|name| *name == "engine" || FILES.contains(name))?;
+        let name = file.ok()?.file_name();
+        if name != "engine" && !FILES.contains(&name.to_str()?) {
+            return None;
+        }
     }
+
     let name = entry.file_name().into_string().ok()?;
     let began = fs::metadata(Identity::path(&path)).ok()?.modified().ok()?;
     Some(StoredBackup {
@@ -76,13 +80,14 @@ fn describe(entry: &fs::DirEntry, node: &Identity) -> Option<StoredBackup> {
 
 /// Verifies the backup `kept`, and then deletes the other `backups` that have one of these `names`.
 pub fn prune(dir: &Path, mut backups: Vec<StoredBackup>, kept: &str, names: &[String]) -> io::Result<()> {
-    if !backups
+    let has_kept = backups
         .iter()
-        .any(|backup| backup.name == kept && backup.is_finished)
-    {
+        .any(|backup| backup.name == kept && backup.is_finished);
+    if !has_kept {
         return Err(io::Error::other(format!("there is no backup {kept:?}")));
     }
     Store::verify(&dir.join(kept), |_| ()).map_err(io::Error::other)?;
+
     backups.retain(|backup| backup.name != kept && names.contains(&backup.name));
     for backup in backups {
         let mut path = dir.join(&backup.name);
@@ -107,6 +112,7 @@ impl Engine {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             entries => entries?,
         };
+
         let mut backups: Vec<_> = entries
             .filter_map(|entry| describe(&entry.ok()?, &node))
             .collect();
@@ -129,6 +135,7 @@ impl Engine {
             .last_backup(scope)
             .filter(|last| *last <= seconds(SystemTime::now()));
         let began = seconds(began).max(last.unwrap_or(0));
+
         StateFile::write(
             &self.path().join(scope.file()),
             "The last backup.",

@@ -64,6 +64,7 @@ impl Download {
                 replace(&partial.join(name), content)?;
             }
         }
+
         let (owner, store) = Identity::read(&partial)?.ok_or_else(damaged)?;
         let commits = page.get(pages::COMMITS).ok_or_else(damaged)?;
         let mut builder = Builder::new(&engine::directory(&partial))?;
@@ -75,6 +76,7 @@ impl Download {
         )?;
         drop(builder);
         sync_directory(&engine::directory(&partial))?;
+
         // This file comes last, because it shows that the backup can be resumed.
         replace(&BootFile::path(&partial), page.get("boot").ok_or_else(damaged)?)?;
         Self::resume(to, header).ok_or_else(damaged)
@@ -106,20 +108,19 @@ impl Download {
         remove_directory(&with_suffix(to, PARTIAL))
     }
 
-    /// Durably adds all records within `tokens`, or none. Ranges must come in ascending order. `fetch` returns
-    /// the page that follows a disk key.
+    /// Durably adds all records within `tokens`, or none. Ranges must come in ascending order. `fetch`
+    /// returns the page that follows a disk key.
     pub fn add(
         &mut self,
         tokens: &Tokens,
         mut fetch: impl FnMut(&[u8]) -> Result<Bytes, String>,
     ) -> Result<(), DownloadError> {
-        if self
-            .builder
-            .last_key(Keyspace::Records)
-            .is_some_and(|last| token_of(&last) >= *tokens.start())
-        {
+        // A resumed backup may have this range already.
+        let last_added = self.builder.last_key(Keyspace::Records);
+        if last_added.is_some_and(|last| token_of(&last) >= *tokens.start()) {
             return Ok(());
         }
+
         let mut last = Slice::default();
         let mut has_more = true;
         let mut page = Vec::new().into_iter();
@@ -130,23 +131,28 @@ impl Download {
                 has_more = next.has_more;
                 page = next.entries.into_iter();
             }
+
             let Some((key, record)) = page.next() else {
                 return Ok(None);
             };
             if key[..] <= last[..] || !tokens.contains(&token_of(&key)) {
                 return Err(damaged());
             }
+
             // The table's index keeps some keys, which must not keep their pages in memory.
             last = Slice::from(&key[..]);
             let record = without_later_stamp(&key, &record, fence).unwrap_or(record);
             Ok(Some((last.clone(), 1, record.into())))
         };
+
+        // The builder can only pass on an `EngineError`, so the real cause is kept here.
         let mut failure = None;
-        let records = iter::from_fn(|| next_record().transpose()).map(|record| {
-            record.map_err(|error| {
+        let records = iter::from_fn(|| match next_record() {
+            Ok(record) => record.map(Ok),
+            Err(error) => {
                 failure = Some(error);
-                EngineError::Io(io::ErrorKind::Interrupted.into())
-            })
+                Some(Err(EngineError::Io(io::ErrorKind::Interrupted.into())))
+            }
         });
         let added = self.builder.add(Keyspace::Records, records);
         added.map_err(|error| failure.unwrap_or(error.into()))
@@ -155,7 +161,14 @@ impl Download {
     /// Reads the backup back to verify it, and gives it its final name. A damaged one is deleted.
     pub fn finish(self) -> Result<VerifiedBackup, DownloadError> {
         self.builder.finish()?.secure_removals(self.cluster.fence)?;
-        let verified = Store::verify(&self.partial, |_| ()).inspect_err(|_| drop(Self::discard(&self.to)))?;
+        let verified = match Store::verify(&self.partial, |_| ()) {
+            Ok(verified) => verified,
+            Err(error) => {
+                drop(Self::discard(&self.to));
+                return Err(error.into());
+            }
+        };
+
         remove_directory(&self.to)?;
         rename(parent_of(&self.to), &self.partial, &self.to)?;
         Ok(verified)
@@ -165,15 +178,11 @@ impl Download {
 /// Removes a retention timestamp that is newer than the backup's `fence`, which a restore could not revoke.
 /// Returns `None` if the record stays as it is.
 fn without_later_stamp(disk_key: &[u8], encoded: &Bytes, fence: u64) -> Option<Bytes> {
-    let record = decode_with_checksum(disk_key, encoded).ok()?;
-    record.stamp.as_ref().filter(|stamp| stamp.fence > fence)?;
-    encode_with_checksum(
-        disk_key,
-        &Record {
-            stamp: None,
-            ..record
-        },
-    )
-    .ok()
-    .map(Bytes::from)
+    let mut record = decode_with_checksum(disk_key, encoded).ok()?;
+    if record.stamp?.fence <= fence {
+        return None;
+    }
+
+    record.stamp = None;
+    encode_with_checksum(disk_key, &record).ok().map(Bytes::from)
 }

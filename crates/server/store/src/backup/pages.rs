@@ -3,8 +3,8 @@
 //! Each page comes from its own snapshot. One snapshot for the whole backup would keep every table that a
 //! merge replaces in the meantime, which can double the store's size.
 //!
-//! A page has a flag byte that says whether more follow, then keys and values, each after its length (4 bytes,
-//! little-endian), then a crc32c. The *header* is a page with the store's small files, by name.
+//! A page has a flag byte that says whether more follow, then keys and values, each after its length (4
+//! bytes, little-endian), then a crc32c. The *header* is a page with the store's small files, by name.
 
 use std::ops::Bound;
 use std::{fs, io};
@@ -20,6 +20,11 @@ use crate::sync::lock;
 
 /// A page is full once it reaches this size.
 const PAGE_BYTES: usize = 1 << 20;
+
+/// The flag byte of a page that no other follows.
+const IS_LAST: u8 = 0;
+/// The flag byte of a full page.
+const HAS_MORE: u8 = 1;
 
 /// The header's entry with the store's commit count.
 pub const COMMITS: &str = "commits";
@@ -37,7 +42,7 @@ impl Page {
     pub fn decode(bytes: &Bytes) -> Option<Self> {
         let mut rest = bytes.slice_ref(without_checksum(bytes)?);
         let mut page = Self {
-            has_more: rest.try_get_u8().ok()? != 0,
+            has_more: rest.try_get_u8().ok()? != IS_LAST,
             entries: Vec::new(),
         };
         while !rest.is_empty() {
@@ -56,7 +61,10 @@ impl Page {
 
 fn take_part(bytes: &mut Bytes) -> Option<Bytes> {
     let length = bytes.try_get_u32_le().ok()? as usize;
-    (length <= bytes.len()).then(|| bytes.split_to(length))
+    if length > bytes.len() {
+        return None;
+    }
+    Some(bytes.split_to(length))
 }
 
 fn put_entry(page: &mut Vec<u8>, key: &[u8], value: &[u8]) {
@@ -72,8 +80,9 @@ pub fn source_of(boot: BootFile) -> String {
 
 impl Engine {
     pub fn backup_header(&self) -> Result<Vec<u8>, BackupError> {
-        let mut page = vec![0];
+        let mut page = vec![IS_LAST];
         put_entry(&mut page, SOURCE.as_bytes(), self.backup_source()?.as_bytes());
+
         let _unchanged = lock(&self.saved_cluster);
         for name in FILES {
             match fs::read(self.data_directory().join(name)) {
@@ -82,6 +91,7 @@ impl Engine {
                 Err(_) => return Err(BackupError::Damaged),
             }
         }
+
         put_entry(&mut page, COMMITS.as_bytes(), &self.commits().to_be_bytes());
         Ok(with_checksum(page))
     }
@@ -94,11 +104,13 @@ impl Engine {
         if self.backup_source()? != source {
             return Err(BackupError::Restarted);
         }
+
         let mut range = token_range(Token(*tokens.start()), Token(*tokens.end()));
         if after[..] >= tokens.start().to_be_bytes()[..] {
             range.0 = Bound::Excluded(after);
         }
-        let mut page = vec![0];
+
+        let mut page = vec![IS_LAST];
         for entry in self.db.snapshot().range(Keyspace::Records, range) {
             let (key, value) = entry.map_err(|error| {
                 self.read_failed(&error);
@@ -106,7 +118,7 @@ impl Engine {
             })?;
             put_entry(&mut page, &key, &value);
             if page.len() >= PAGE_BYTES {
-                page[0] = 1;
+                page[0] = HAS_MORE;
                 break;
             }
         }

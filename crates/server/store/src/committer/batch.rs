@@ -1,3 +1,5 @@
+//! The records of one group commit, while updates are applied to them.
+
 use bytes::Bytes;
 use cartwheel_core::Key;
 use cartwheel_core::internal::{Change, Record, Update};
@@ -57,20 +59,17 @@ impl<'a> Batch<'a> {
                 entry.insert(record)
             }
         };
+
         let (now, change) = match update.apply(record.now.as_ref()) {
             Ok(applied) => applied,
             Err(refused) => return Ok(Err(refused)),
         };
+
         if now != record.now {
-            let encode = |now| match record
-                .before
-                .as_ref()
-                .and_then(|before| encode_record_delta(before, now))
-            {
-                Some(delta) => Ok(delta.into()),
-                None => encode_or_log(key, &disk_key, now),
+            let encoded = match &now {
+                Some(now) => Some(encode_change(key, &disk_key, record.before.as_ref(), now)?),
+                None => None,
             };
-            let encoded = now.as_ref().map(encode).transpose()?;
             self.record_bytes -= bytes(record);
             record.encoded = encoded;
             record.now = now;
@@ -118,8 +117,20 @@ fn bytes(RecordChange { before, encoded, .. }: &RecordChange) -> u64 {
     }
 }
 
-fn encode_or_log(key: &Key, disk_key: &[u8], record: &Record) -> Result<Bytes, StorageError> {
-    encode_with_checksum(disk_key, record)
+/// Encodes `now` as a delta against `before` if possible, and in full otherwise.
+fn encode_change(
+    key: &Key,
+    disk_key: &[u8],
+    before: Option<&Record>,
+    now: &Record,
+) -> Result<Bytes, StorageError> {
+    if let Some(before) = before
+        && let Some(delta) = encode_record_delta(before, now)
+    {
+        return Ok(delta.into());
+    }
+
+    encode_with_checksum(disk_key, now)
         .map(Bytes::from)
         .map_err(|error| {
             tracing::error!(%key, %error, "refused an update that makes the record too large");

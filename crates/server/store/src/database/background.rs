@@ -22,7 +22,7 @@ use cartwheel_journal::Journal;
 
 use super::files::Directory;
 use super::lsm::STEP_TABLES_MAX;
-use super::memory::{Garbage, Generation};
+use super::memory::Generation;
 use super::{DatabaseState, EngineError, KEYSPACES, Keyspace};
 use crate::sync::lock;
 
@@ -102,9 +102,9 @@ struct State {
     has_rejected: bool,
     /// The earliest time at which the writer may start the next batch, unless the merges finish sooner.
     next_batch_at: Option<Instant>,
-    /// Whether the next flush (or, below, the next merge) is waiting for disk space. Until it is retried, the
-    /// journal holds everything.
+    /// Whether the next flush is waiting for disk space. Until it is retried, the journal holds everything.
     flush_lacks_room: bool,
+    /// Whether the next merge is waiting for disk space.
     merge_lacks_room: bool,
     /// Whether a table could not be written, read or registered.
     has_failed: bool,
@@ -125,6 +125,16 @@ impl State {
     /// Returns whether a merge is due or running. If not, the number of runs will not go down.
     fn will_merge(&self) -> bool {
         self.merges_are_due || self.is_merging
+    }
+
+    /// Returns whether a requested compaction has yet to finish, and can run.
+    fn will_compact(&self) -> bool {
+        self.compactions.requested > self.compactions.ended && !self.has_failed
+    }
+
+    /// Returns whether flushes or merges cannot proceed, so that the writer must not wait for them.
+    fn is_stuck(&self) -> bool {
+        self.flush_lacks_room || self.merge_lacks_room || self.has_failed
     }
 }
 
@@ -169,6 +179,7 @@ impl BackgroundThreads {
                 .upgrade()
                 .is_none_or(|database| !database.disk_space.is_exhausted())
         });
+
         let mut upkeep = Self {
             shared: Arc::clone(shared),
             threads: Vec::new(),
@@ -180,11 +191,10 @@ impl BackgroundThreads {
         ];
         for (name, job) in jobs {
             let shared = Arc::clone(shared);
-            upkeep.threads.push(
-                thread::Builder::new()
-                    .name(name.into())
-                    .spawn(move || shared.run_job(job))?,
-            );
+            let thread = thread::Builder::new()
+                .name(name.into())
+                .spawn(move || shared.run_job(job))?;
+            upkeep.threads.push(thread);
         }
         Ok(upkeep)
     }
@@ -193,7 +203,9 @@ impl BackgroundThreads {
 impl Drop for BackgroundThreads {
     fn drop(&mut self) {
         self.shared.begin_closing();
-        self.threads.drain(..).for_each(|thread| drop(thread.join()));
+        for thread in self.threads.drain(..) {
+            drop(thread.join());
+        }
     }
 }
 
@@ -296,26 +308,32 @@ impl DatabaseState {
         if lock(&self.tasks.state).has_failed {
             return Err(EngineError::Journal("tables cannot be written".into()));
         }
+
         let limits = self.limits();
         let in_memory = self.active().read().bytes as u64;
         let in_journal = lock(&self.journal).bytes();
         if in_memory < limits.memory_bytes && in_journal < limits.journal_bytes {
             return Ok(());
         }
-        let has_room = |state: &State| {
-            state.frozen.len() < FROZEN_MAX && (self.runs() < RUNS_MAX || !state.will_merge())
-        };
-        let is_stuck = |state: &State| state.flush_lacks_room || state.merge_lacks_room || state.has_failed;
-        let state = self.tasks.wait(|state| has_room(state) || is_stuck(state));
-        if !has_room(&state) {
+
+        let state = self
+            .tasks
+            .wait(|state| self.may_freeze(state) || state.is_stuck());
+        if !self.may_freeze(&state) {
             return Ok(());
         }
         drop(state);
+
         match self.freeze() {
             // The journal continues in the old segment.
             Err(EngineError::NoRoom) => Ok(()),
             frozen => frozen,
         }
+    }
+
+    /// Returns whether flushes and merges have caught up enough for another frozen generation.
+    fn may_freeze(&self, state: &State) -> bool {
+        state.frozen.len() < FROZEN_MAX && (self.runs() < RUNS_MAX || !state.will_merge())
     }
 
     /// Sets when the next batch may start, after one that used `bytes` of memory.
@@ -326,11 +344,13 @@ impl DatabaseState {
         }
     }
 
+    /// Waits for the time that [`slow_down`](Self::slow_down) has set, or until the merges have caught up.
     pub fn wait_for_merges(&self) {
         let mut state = lock(&self.tasks.state);
         let Some(deadline) = state.next_batch_at.take() else {
             return;
         };
+
         let pause = deadline.saturating_duration_since(Instant::now());
         let waits = |state: &mut State| {
             state.will_merge() && self.runs() > RUNS_WITHOUT_PAUSE && !state.is_closing && !state.has_failed
@@ -354,13 +374,30 @@ impl DatabaseState {
     /// Flushes all writes to tables and deletes the journal files that held them. Must not be called from the
     /// writer thread.
     pub fn empty_journal(&self) -> Result<(), EngineError> {
-        let is_stuck = |state: &State| state.flush_lacks_room || state.has_failed || state.is_closing;
         let failed = || EngineError::Journal("cannot flush recent writes to tables".into());
-        // Otherwise each attempt would add a frozen generation.
+
+        // While flushes lack space, each attempt would only add another frozen generation.
         if lock(&self.tasks.state).flush_lacks_room {
             lock(&self.journal).remove_spare()?;
             return Err(EngineError::NoRoom);
         }
+
+        let mut journal = self.lock_durable_journal().ok_or_else(failed)?;
+
+        // Otherwise the next segment would reuse the spare file, keeping its size and its old values.
+        journal.remove_spare()?;
+        self.freeze_with(&mut journal)?;
+        let last = journal.last_sequence();
+        drop(journal);
+
+        if !self.wait_until_retired(last) {
+            return Err(failed());
+        }
+        Ok(lock(&self.journal).remove_spare()?)
+    }
+
+    /// Locks the journal at a moment when its last batch is synced. Returns `None` after about a second.
+    fn lock_durable_journal(&self) -> Option<MutexGuard<'_, Journal<Directory>>> {
         let mut journal = lock(&self.journal);
         // A batch is synced within milliseconds, unless the disk has failed.
         for _ in 0..1_000 {
@@ -371,19 +408,16 @@ impl DatabaseState {
             thread::sleep(Duration::from_millis(1));
             journal = lock(&self.journal);
         }
-        if !journal.is_durable() {
-            return Err(failed());
-        }
-        // Otherwise the next segment would reuse the spare file, keeping its size and its old values.
-        journal.remove_spare()?;
-        self.freeze_with(&mut journal)?;
-        let last = journal.last_sequence();
-        drop(journal);
+        journal.is_durable().then_some(journal)
+    }
+
+    /// Waits until the journal has retired batch `last`, or no generation is left to flush. Returns `false`
+    /// if the flushes cannot get that far.
+    fn wait_until_retired(&self, last: u64) -> bool {
         let is_done = |state: &State| self.retired.load(Ordering::SeqCst) >= last || state.frozen.is_empty();
-        if !is_done(&self.tasks.wait(|state| is_done(state) || is_stuck(state))) {
-            return Err(failed());
-        }
-        Ok(lock(&self.journal).remove_spare()?)
+        let cannot_flush = |state: &State| state.flush_lacks_room || state.has_failed || state.is_closing;
+        let state = self.tasks.wait(|state| is_done(state) || cannot_flush(state));
+        is_done(&state)
     }
 
     pub fn is_closing(&self) -> bool {
@@ -442,10 +476,14 @@ impl DatabaseState {
     fn flush_all(&self) {
         loop {
             let state = self.tasks.wait(|state| !state.frozen.is_empty());
-            let Some(&through) = state.frozen.front().filter(|_| !state.is_closing) else {
+            if state.is_closing {
+                return;
+            }
+            let Some(&through) = state.frozen.front() else {
                 return;
             };
             drop(state);
+
             let flushed = self.flush(through);
             self.tasks.change(|state| {
                 if flushed.is_ok() {
@@ -453,7 +491,7 @@ impl DatabaseState {
                 }
                 state.merges_are_due = true;
                 let what = "cannot flush recent writes to tables";
-                state.has_failed |= self.is_permanent(&flushed, &mut state.flush_lacks_room, what);
+                state.has_failed |= self.note_outcome(&flushed, &mut state.flush_lacks_room, what);
             });
             if flushed.is_err() {
                 self.tasks.pause(RETRY_PAUSE);
@@ -467,24 +505,35 @@ impl DatabaseState {
         let frozen = self.view().generations[1..].last().cloned();
         let last = frozen.as_ref().map_or(0, |oldest| oldest.read().sequence);
         if let Some(oldest) = frozen {
+            // A start rebuilds a removal log that does not cover all batches in the tables.
             self.removals.secure(last, 0)?;
             if !self.disk_space.has_free(oldest.read().table_bytes()) {
                 return Err(EngineError::NoRoom);
             }
+
             for keyspace in KEYSPACES {
                 self.flush_keyspace(&oldest, keyspace)?;
             }
+
             self.publish_tables(|view| drop(view.generations.pop()));
             self.update_merge_bytes();
+
             // If a reader still holds the generation, that reader frees it.
             let garbage = Arc::into_inner(oldest).map(Generation::into_garbage);
             let earlier = std::mem::replace(&mut *lock(&self.garbage), garbage);
-            earlier.into_iter().for_each(Garbage::free_all);
+            if let Some(earlier) = earlier {
+                earlier.free_all();
+            }
         }
+
         match lock(&self.journal).retire(through) {
+            Ok(()) => {
+                self.retired.fetch_max(last, Ordering::SeqCst);
+                Ok(())
+            }
             // The next flush deletes the segments.
             Err(cartwheel_journal::FileError::NoRoom) => Ok(()),
-            retired => Ok(retired.map(|()| _ = self.retired.fetch_max(last, Ordering::SeqCst))?),
+            Err(error) => Err(error.into()),
         }
     }
 
@@ -511,14 +560,15 @@ impl DatabaseState {
         drop(before);
     }
 
-    /// Returns whether `done` is a permanent failure. Logs every error, but an ongoing lack of space only
-    /// once.
-    fn is_permanent<T>(&self, done: &Result<T, EngineError>, lacks_room: &mut bool, what: &str) -> bool {
+    /// Records the outcome of a flush or merge, and returns whether it is a permanent failure. Logs every
+    /// error, but an ongoing lack of space only once.
+    fn note_outcome<T>(&self, done: &Result<T, EngineError>, lacks_room: &mut bool, what: &str) -> bool {
         let did_lack_room = std::mem::replace(lacks_room, matches!(done, Err(EngineError::NoRoom)));
         let error = match done {
             Ok(_) | Err(EngineError::Closing) => return false,
             Err(error) => error,
         };
+
         if !*lacks_room {
             tracing::error!(%error, "{what}");
         } else if !did_lack_room {

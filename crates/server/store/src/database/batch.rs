@@ -37,12 +37,19 @@ pub struct Change {
     pub value: Option<Slice>,
 }
 
+/// A write of a record whose delta is known. The commit decides whether journaling the delta is enough.
+#[derive(Clone, Debug)]
+struct DeltaWrite {
+    key: Slice,
+    delta: Slice,
+    /// The record after the delta.
+    record: Record,
+}
+
 #[derive(Clone, Debug, Default)]
 pub struct Batch {
     changes: Vec<Change>,
-    /// The key, delta and resulting record of each delta write. The commit decides whether journaling the
-    /// delta is enough.
-    delta_records: Vec<(Slice, Slice, Record)>,
+    delta_records: Vec<DeltaWrite>,
     links: Vec<Links>,
     /// The encoded size of the changes.
     bytes: usize,
@@ -90,7 +97,11 @@ impl Batch {
     /// Sets `key` to `record`. `delta` must turn the stored record into `record`, and the batch must contain
     /// no other change to the key.
     pub fn insert_delta(&mut self, key: impl Into<Slice>, delta: impl Into<Slice>, record: Record) {
-        self.delta_records.push((key.into(), delta.into(), record));
+        self.delta_records.push(DeltaWrite {
+            key: key.into(),
+            delta: delta.into(),
+            record,
+        });
     }
 
     /// Writes each delta as links, or as the full record if `links_for` reports that links are not enough.
@@ -100,7 +111,7 @@ impl Batch {
         links_for: impl Fn(&Slice, Slice) -> Option<(Links, bool)>,
     ) -> Result<Vec<Links>, EngineError> {
         let mut all = Vec::new();
-        for (key, delta, record) in mem::take(&mut self.delta_records) {
+        for DeltaWrite { key, delta, record } in mem::take(&mut self.delta_records) {
             let found = links_for(&key, delta);
             if let Some((links, true)) = &found {
                 self.links.push(links.clone());
@@ -109,7 +120,10 @@ impl Batch {
                 let full = full.map_err(|error| EngineError::Journal(error.to_string()))?;
                 self.insert(Keyspace::Records, key, Bytes::from(full));
             }
-            all.extend(found.map(|(links, _)| links));
+
+            if let Some((links, _)) = found {
+                all.push(links);
+            }
         }
         Ok(all)
     }
@@ -147,35 +161,26 @@ impl Batch {
 
     pub fn encode(&self, into: &mut Vec<u8>) {
         into.reserve(self.bytes);
-        let mut put = |kind: [u8; 2], key: &[u8], value: &[u8]| {
-            let key_bytes = u16::try_from(key.len()).expect("checked when it was added");
-            let value_bytes = u32::try_from(value.len()).expect("a value is smaller than 4 GiB");
-            into.extend(kind);
-            into.extend(key_bytes.to_le_bytes());
-            into.extend(value_bytes.to_le_bytes());
-            into.extend_from_slice(key);
-            into.extend_from_slice(value);
-        };
         for links in &self.links {
-            put([LINKS, 1], &links.key, &links.encode());
+            encode_change(into, [LINKS, 1], &links.key, &links.encode());
         }
         for Change { keyspace, key, value } in &self.changes {
-            put(
-                [*keyspace as u8, u8::from(value.is_some())],
-                key,
-                value.as_deref().unwrap_or_default(),
-            );
+            let kind = [*keyspace as u8, u8::from(value.is_some())];
+            encode_change(into, kind, key, value.as_deref().unwrap_or_default());
         }
     }
 
     pub fn decode(mut bytes: &[u8]) -> Option<Self> {
         let mut batch = Self::default();
         while !bytes.is_empty() {
-            let ([keyspace, is_set, key @ .., a, b, c, d], rest) = bytes.split_first_chunk::<HEAD_BYTES>()?;
-            let key: [u8; 2] = *key;
-            let (key, rest) = rest.split_at_checked(u16::from_le_bytes(key).into())?;
-            let value_bytes = u32::from_le_bytes([*a, *b, *c, *d]);
-            let (value, rest) = rest.split_at_checked(usize::try_from(value_bytes).ok()?)?;
+            let ([keyspace, is_set], rest) = bytes.split_first_chunk()?;
+            let (key_bytes, rest) = rest.split_first_chunk()?;
+            let (value_bytes, rest) = rest.split_first_chunk()?;
+            let key_bytes = usize::from(u16::from_le_bytes(*key_bytes));
+            let value_bytes = usize::try_from(u32::from_le_bytes(*value_bytes)).ok()?;
+            let (key, rest) = rest.split_at_checked(key_bytes)?;
+            let (value, rest) = rest.split_at_checked(value_bytes)?;
+
             if *keyspace == LINKS {
                 batch.links.push(Links::decode(key, value)?);
             } else {
@@ -205,6 +210,18 @@ impl Batch {
     }
 }
 
+/// Appends a change in the journal's format. `kind` is its first two bytes.
+fn encode_change(into: &mut Vec<u8>, kind: [u8; 2], key: &[u8], value: &[u8]) {
+    let key_bytes = u16::try_from(key.len()).expect("checked when it was added");
+    let value_bytes = u32::try_from(value.len()).expect("a value is smaller than 4 GiB");
+
+    into.extend(kind);
+    into.extend(key_bytes.to_le_bytes());
+    into.extend(value_bytes.to_le_bytes());
+    into.extend_from_slice(key);
+    into.extend_from_slice(value);
+}
+
 /// Writes any number of changes as a series of durable batches, for work that need not be atomic.
 pub struct BatchWriter<'a> {
     database: &'a Database,
@@ -218,12 +235,10 @@ impl<'a> BatchWriter<'a> {
 
     pub fn add(&mut self, add: impl FnOnce(&mut Batch)) -> Result<(), EngineError> {
         add(&mut self.batch);
-        let is_full = self.batch.bytes() >= WRITER_BATCH_BYTES;
-        if is_full {
-            self.database.write(mem::take(&mut self.batch))
-        } else {
-            Ok(())
+        if self.batch.bytes() >= WRITER_BATCH_BYTES {
+            self.database.write(mem::take(&mut self.batch))?;
         }
+        Ok(())
     }
 
     pub fn finish(self) -> Result<(), EngineError> {

@@ -74,6 +74,7 @@ impl StoredValue {
                 }
             }
         };
+
         chain.deltas += 1;
         chain.delta_bytes += delta.len();
         lock(&chain.pieces.deltas).push(delta);
@@ -88,21 +89,25 @@ impl StoredValue {
             Self::Full(value) => return value,
             Self::Chain(chain) => chain,
         };
-        let record = chain
-            .decode()
-            .inspect_err(|damage| tracing::error!(%damage, "a record's delta chain is corrupt"));
-        let encoded = record
-            .ok()
-            .and_then(|record| encode_with_checksum(&chain.pieces.key, &record).ok());
-        Bytes::from(encoded.unwrap_or_default()).into()
+
+        let encoded = match chain.decode() {
+            Ok(record) => encode_with_checksum(&chain.pieces.key, &record).unwrap_or_default(),
+            Err(damage) => {
+                tracing::error!(%damage, "a record's delta chain is corrupt");
+                Vec::new()
+            }
+        };
+        Bytes::from(encoded).into()
     }
 }
 
 impl Chain {
     pub fn decode(&self) -> Result<Record, Damage> {
         let deltas = lock(&self.pieces.deltas)[..self.deltas].to_vec();
-        let full = decode_with_checksum(&self.pieces.key, &self.pieces.full.clone().into())?;
-        let apply = |record, delta: Slice| decode_record_with_delta(&record, &delta.into());
-        Ok(deltas.into_iter().try_fold(full, apply)?)
+        let mut record = decode_with_checksum(&self.pieces.key, &self.pieces.full.clone().into())?;
+        for delta in deltas {
+            record = decode_record_with_delta(&record, &delta.into())?;
+        }
+        Ok(record)
     }
 }

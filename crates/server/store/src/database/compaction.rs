@@ -57,7 +57,12 @@ impl Activity {
             };
             return false;
         }
-        now - since >= QUIET && !std::mem::replace(&mut self.is_at_rest, true)
+        if self.is_at_rest || now - since < QUIET {
+            return false;
+        }
+
+        self.is_at_rest = true;
+        true
     }
 }
 
@@ -88,15 +93,24 @@ impl Schedule {
             .is_none_or(|started| now - started >= INTERVAL_MIN)
     }
 
+    /// Records how much has been deleted, and returns whether a delay in [`DELAYS`] or [`QUIET`] has passed.
     pub fn is_due(&mut self, now: Instant, freed_bytes: u64, store_bytes: u64) -> bool {
-        let unchanged = self.last_change.filter(|(bytes, _)| *bytes == freed_bytes);
-        let (_, changed_at) = *self.last_change.insert(unchanged.unwrap_or((freed_bytes, now)));
+        let changed_at = match self.last_change {
+            Some((bytes, at)) if bytes == freed_bytes => at,
+            _ => now,
+        };
+        self.last_change = Some((freed_bytes, changed_at));
+
         let mut is_due = false;
         for (reached, (share, delay)) in self.reached.iter_mut().zip(DELAYS) {
-            *reached =
-                (freed_bytes >= FREED_BYTES_MIN.max(store_bytes / share)).then(|| reached.unwrap_or(now));
-            is_due |= reached.is_some_and(|since| now - since >= delay);
+            if freed_bytes >= FREED_BYTES_MIN.max(store_bytes / share) {
+                let since = *reached.get_or_insert(now);
+                is_due |= now - since >= delay;
+            } else {
+                *reached = None;
+            }
         }
+
         let [large_share, _] = self.reached;
         is_due || (large_share.is_some() && now - changed_at >= QUIET)
     }
@@ -132,8 +146,9 @@ impl DatabaseState {
         {
             tracing::debug!(%error, "the journal stays");
         }
-        // Merges may have dropped most replaced records. One that is hidden by less than an eighth of its size
-        // counts as freed.
+
+        // Merges may have dropped most replaced records. One that is hidden by less than an eighth of its
+        // size counts as freed.
         let hidden_max = 8 * self.trees.iter().map(Tree::upper_bytes).sum::<u64>();
         let replaced = self.replaced_bytes.load(Ordering::Relaxed).min(hidden_max);
         if replaced + self.removals.freed_bytes.load(Ordering::Relaxed) >= worthwhile {
@@ -157,6 +172,7 @@ impl DatabaseState {
         let freed = self.removals.freed_bytes.load(Ordering::Relaxed);
         let replaced = self.replaced_bytes.load(Ordering::Relaxed);
         let before = self.store_bytes();
+
         // A part that lacks space may find it in the next attempt, if the others go ahead.
         let mut result = self.empty_journal();
         for tree in &self.trees {
@@ -167,6 +183,7 @@ impl DatabaseState {
         }
         self.slack.check_not_closing()?;
         result?;
+
         self.replaced_bytes.fetch_sub(replaced, Ordering::Relaxed);
         self.removals.freed_bytes.fetch_sub(freed, Ordering::Relaxed);
         tracing::info!(before, now = self.store_bytes(), "compacted the store");
@@ -184,12 +201,14 @@ impl DatabaseState {
             };
             self.merge_step(tree, merge)?;
         }
+
         for merge in Merge::of_all_levels() {
             self.merge_between_others(tree, merge)?;
         }
-        // Tables that no merge has written are not compressed, and those of format 1 can hold several versions
-        // of a key. That frees little, so a full disk only divides the tables that are too large for it, such
-        // as those from a larger disk.
+
+        // Tables that no merge has written are not compressed, and those of format 1 can hold several
+        // versions of a key. That frees little, so a full disk only divides the tables that are too large for
+        // it, such as those from a larger disk.
         let oversized_bytes = STEP_TABLES_MAX / 2 * self.limits().table_bytes;
         loop {
             let bytes_min = if self.is_room_scarce() { oversized_bytes } else { 0 };
@@ -220,27 +239,26 @@ impl DatabaseState {
         let lost = if self.removals.is_intact() {
             None
         } else {
-            Some(self.empty_journal().map(|()| removals_in_tables(&self.trees))?)
+            self.empty_journal()?;
+            Some(removals_in_tables(&self.trees))
         };
+
         // Batches up to this one have left the journal. The tables are read afterwards, so they contain all
         // of them.
-        // A stop must not wait for a read of each key.
         let retired = self.retired.load(Ordering::SeqCst);
         let has_earlier_value = self.trees[Keyspace::Records as usize].earlier_values();
         let is_needed =
             |Removal { sequence, key }: &Removal| *sequence > retired || has_earlier_value(key, *sequence);
-        let kept_bytes = || {
-            self.removals
-                .entries()
-                .filter(is_needed)
-                .map(|removal| removal.bytes())
-                .sum()
-        };
-        if !self.disk_space.has_free(self.removals.header().file_bytes)
-            && !self.disk_space.has_free(kept_bytes())
-        {
-            return Err(EngineError::NoRoom);
+
+        // The exact size takes a lookup for each key, so it is computed only if a full copy would not fit.
+        if !self.disk_space.has_free(self.removals.header().file_bytes) {
+            let kept = self.removals.entries().filter(is_needed);
+            let kept_bytes = kept.map(|removal| removal.bytes()).sum();
+            if !self.disk_space.has_free(kept_bytes) {
+                return Err(EngineError::NoRoom);
+            }
         }
+
         self.removals.rewrite(u64::MAX, |old| {
             old.filter(is_needed).map(Ok).chain(lost.into_iter().flatten())
         })

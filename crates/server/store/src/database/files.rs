@@ -17,7 +17,7 @@ use super::EngineError;
 use crate::file_system::{device_and_inode, is_disk_full, sync_directory};
 
 /// After a read error, the file is reread in chunks of this size.
-const PIECE: u64 = 4096;
+const CHUNK_BYTES: usize = 4096;
 
 /// A journal directory. Files stay open once they have been written to.
 #[derive(Debug)]
@@ -68,8 +68,12 @@ impl Directory {
     /// Checks that the paths of the directory and its open segments still lead to them.
     pub fn check_in_place(&self) -> Result<(), EngineError> {
         self.directory.check_is_at(&self.path)?;
-        let mut segments = self.open.iter().filter(|(name, _)| is_segment(name));
-        segments.try_for_each(|(name, segment)| segment.check_is_at(&self.path.join(name)))
+        for (name, file) in &self.open {
+            if is_segment(name) {
+                file.check_is_at(&self.path.join(name))?;
+            }
+        }
+        Ok(())
     }
 
     /// Returns the path at which to create, rename or remove `name`. Fails unless the journal is in place, so
@@ -136,6 +140,7 @@ impl Files for Directory {
             .path_to_change(from)
             .and_then(|from| fs::rename(from, self.path.join(to)));
         renamed.map_err(self.failed("rename", from))?;
+
         self.open.remove(to);
         if let Some(file) = self.open.remove(from) {
             self.open.insert(to.to_owned(), file);
@@ -165,23 +170,22 @@ fn read(path: &Path, bytes: Range<u64>) -> io::Result<Vec<u8>> {
     let file = File::open(path)?;
     let end = bytes.end.min(file.metadata()?.len());
     let len = usize::try_from(end.saturating_sub(bytes.start)).map_err(io::Error::other)?;
+
     let mut content = vec![0; len];
     if let Err(error) = file.read_exact_at(&mut content, bytes.start) {
         let path = path.display();
         tracing::error!(%path, %error, "part of a journal file is unreadable");
-        read_pieces(&file, bytes.start, &mut content);
+        read_chunks(&file, bytes.start, &mut content);
     }
     Ok(content)
 }
 
 /// Reads chunk by chunk, zeroing the unreadable ones.
-fn read_pieces(file: &File, from: u64, content: &mut [u8]) {
-    for (at, piece) in (from..)
-        .step_by(PIECE as usize)
-        .zip(content.chunks_mut(PIECE as usize))
-    {
-        if file.read_exact_at(piece, at).is_err() {
-            piece.fill(0);
+fn read_chunks(file: &File, from: u64, content: &mut [u8]) {
+    let offsets = (from..).step_by(CHUNK_BYTES);
+    for (at, chunk) in offsets.zip(content.chunks_mut(CHUNK_BYTES)) {
+        if file.read_exact_at(chunk, at).is_err() {
+            chunk.fill(0);
         }
     }
 }

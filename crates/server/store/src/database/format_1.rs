@@ -36,6 +36,7 @@ pub fn convert(from: &Path, to: &Path) -> Result<bool, EngineError> {
     fs::create_dir_all(to)?;
     let files = Caches::default();
     let numbers = numbers(&files, from, &to.join("names"))?;
+
     let mut in_tables = [None; KEYSPACES.len()];
     for keyspace in KEYSPACES {
         let path = to.join(keyspace.name());
@@ -52,20 +53,22 @@ pub fn convert(from: &Path, to: &Path) -> Result<bool, EngineError> {
             Err(error) => return Err(error),
         }
     }
+
     let mut recent = JournalChanges {
         in_tables,
         ..JournalChanges::default()
     };
     let is_intact = recent.read(from, &numbers)?;
-    for keyspace in KEYSPACES
-        .into_iter()
-        .filter(|keyspace| recent.is_cleared[*keyspace as usize])
-    {
-        let path = to.join(keyspace.name());
-        fs::remove_dir_all(&path)?;
-        drop(files.create(&path)?);
+    for keyspace in KEYSPACES {
+        if recent.is_cleared[keyspace as usize] {
+            let path = to.join(keyspace.name());
+            fs::remove_dir_all(&path)?;
+            drop(files.create(&path)?);
+        }
     }
-    recent.write(to, in_tables.into_iter().flatten().max().unwrap_or(0) + 1)?;
+
+    let flushed = in_tables.into_iter().flatten().max().unwrap_or(0);
+    recent.write(to, flushed + 1)?;
     sync_directory(to)?;
     Ok(is_intact)
 }
@@ -88,14 +91,7 @@ fn tree(database: &Path, number: u64) -> PathBuf {
 /// Returns the number of each keyspace in the old database. `scratch` is the path of a temporary copy.
 fn numbers(files: &Caches, from: &Path, scratch: &Path) -> Result<BTreeMap<u64, Keyspace>, EngineError> {
     link_tree(&tree(from, 0), scratch)?;
-    let names: Result<Vec<_>, _> = files.open(scratch).and_then(|names| {
-        let names = names
-            .snapshot()
-            .range((Bound::Included(b"n".to_vec()), Bound::Excluded(b"o".to_vec())));
-        names
-            .filter_map(|entry| entry.map(|(key, _, name)| Some((key, name?))).transpose())
-            .collect()
-    });
+    let names = read_names(files, scratch);
     fs::remove_dir_all(scratch)?;
     let names = match names {
         Err(error) if error.is_damage() => {
@@ -104,6 +100,7 @@ fn numbers(files: &Caches, from: &Path, scratch: &Path) -> Result<BTreeMap<u64, 
         }
         names => names?,
     };
+
     let number = |key: &[u8]| Some(u64::from_be_bytes(key.get(1..)?.try_into().ok()?));
     let keyspace = |name: &[u8]| {
         KEYSPACES
@@ -116,24 +113,43 @@ fn numbers(files: &Caches, from: &Path, scratch: &Path) -> Result<BTreeMap<u64, 
         .collect())
 }
 
+/// Returns the entries of keyspace 0 that hold a name. Their keys are `n` and the number of a keyspace.
+fn read_names(files: &Caches, path: &Path) -> Result<Vec<(Slice, Slice)>, EngineError> {
+    let tree = files.open(path)?;
+    let keys = (Bound::Included(b"n".to_vec()), Bound::Excluded(b"o".to_vec()));
+
+    let mut names = Vec::new();
+    for entry in tree.snapshot().range(keys) {
+        if let (key, _, Some(name)) = entry? {
+            names.push((key, name));
+        }
+    }
+    Ok(names)
+}
+
 /// Durably copies a tree. The two trees share their table files, which are immutable.
 fn link_tree(from: &Path, to: &Path) -> io::Result<()> {
     let old_tables = from.join("tables");
     let tables = to.join("tables");
     fs::create_dir_all(&tables)?;
+
     for entry in fs::read_dir(from)? {
         let entry = entry?;
         if entry.file_type()?.is_file() {
             copy(&entry.path(), &to.join(entry.file_name()))?;
         }
     }
+
     for entry in fs::read_dir(old_tables)? {
         let entry = entry?;
         let from = entry.path();
         let to = tables.join(entry.file_name());
         // Some file systems do not support hard links.
-        fs::hard_link(&from, &to).or_else(|_| copy(&from, &to))?;
+        if fs::hard_link(&from, &to).is_err() {
+            copy(&from, &to)?;
+        }
     }
+
     sync_directory(&tables)?;
     sync_directory(to)
 }
@@ -142,11 +158,12 @@ fn link_tree(from: &Path, to: &Path) -> io::Result<()> {
 /// missing.
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
     match fs::copy(from, to) {
+        Ok(_) => File::open(to)?.sync_all(),
         Err(error) if is_unreadable(&error) => {
             tracing::error!(path = %from.display(), %error, "a file of the old engine cannot be read");
             fs::remove_file(to)
         }
-        copied => copied.and_then(|_| File::open(to)?.sync_all()),
+        Err(error) => Err(error),
     }
 }
 
@@ -173,19 +190,19 @@ impl JournalChanges {
             tracing::error!(path = %from.display(), "the journal is missing");
             return Ok(false);
         };
+
         let mut is_intact = files.len() as u64 == newest - oldest + 1;
         let mut last = None;
         for file in files {
             let name = format!("{file}.jnl");
-            let found = journal::read(
-                &directory.read(&name, 0..u64::MAX)?,
-                &mut last,
-                |sequence, entries| {
-                    entries
-                        .into_iter()
-                        .for_each(|entry| self.take(sequence, entry, numbers));
-                },
-            );
+            let bytes = directory.read(&name, 0..u64::MAX)?;
+            let found = journal::read(&bytes, &mut last, |sequence, entries| {
+                for entry in entries {
+                    self.apply(sequence, entry, numbers);
+                }
+            });
+
+            // A crash can tear only the end of the newest file.
             if found.is_damaged || (found.is_torn && file != newest) {
                 tracing::error!(path = %from.display(), name, "batches of the journal cannot be read");
                 is_intact = false;
@@ -196,17 +213,18 @@ impl JournalChanges {
         Ok(is_intact)
     }
 
-    fn take(&mut self, sequence: u64, entry: Entry, numbers: &BTreeMap<u64, Keyspace>) {
-        let (Entry::Change(number, ..) | Entry::Clear(number)) = &entry;
+    fn apply(&mut self, sequence: u64, entry: Entry, numbers: &BTreeMap<u64, Keyspace>) {
+        let (Entry::Change { keyspace: number, .. } | Entry::Clear(number)) = &entry;
         let Some(&keyspace) = numbers.get(number) else {
             return;
         };
+
         let index = keyspace as usize;
         match entry {
-            Entry::Change(_, key, value) if Some(sequence) > self.in_tables[index] => {
+            Entry::Change { key, value, .. } if Some(sequence) > self.in_tables[index] => {
                 self.changes[index].insert(key, value);
             }
-            Entry::Change(..) => {}
+            Entry::Change { .. } => {}
             Entry::Clear(_) => {
                 self.is_cleared[index] = true;
                 self.in_tables[index] = None;
@@ -225,6 +243,7 @@ impl JournalChanges {
             }
             Ok(())
         };
+
         let mut batch = Batch::default();
         for (keyspace, changes) in KEYSPACES.into_iter().zip(self.changes) {
             for (key, value) in changes {

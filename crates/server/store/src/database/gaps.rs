@@ -46,6 +46,7 @@ impl Gaps {
                 is_repaired: false,
             });
         };
+
         let range = |[first, last]: &[[u8; 8]; 2]| u64::from_le_bytes(*first)..=u64::from_le_bytes(*last);
         let tokens = ranges.as_chunks().0.as_chunks().0.iter().map(range).collect();
         Some(Self {
@@ -65,17 +66,17 @@ impl Gaps {
         if gaps.tokens.len() > RANGES_MAX || gaps.tokens.contains(&ALL_TOKENS) {
             gaps.tokens = vec![ALL_TOKENS];
         }
-        gaps.write(database).map(|()| gaps)
+
+        gaps.write(database)?;
+        Ok(gaps)
     }
 
     pub fn write(&self, database: &Path) -> Result<(), EngineError> {
         let mut bytes = vec![u8::from(self.may_hold_reaped), u8::from(self.is_repaired)];
-        bytes.extend(
-            self.tokens
-                .iter()
-                .flat_map(|range| [*range.start(), *range.end()])
-                .flat_map(u64::to_le_bytes),
-        );
+        for range in &self.tokens {
+            bytes.extend(range.start().to_le_bytes());
+            bytes.extend(range.end().to_le_bytes());
+        }
         Ok(replace(&database.join(FILE), &with_checksum(bytes))?)
     }
 

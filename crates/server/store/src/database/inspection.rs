@@ -9,8 +9,9 @@ use crate::sync::lock;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskUsage {
-    /// The size of the disk. `free_bytes` is the free space on it that the store may use.
+    /// The size of the disk.
     pub disk_bytes: u64,
+    /// The free space that the store may use.
     pub free_bytes: u64,
     /// The free space below which the store rejects writes, including large ones that it has just rejected.
     pub needed_bytes: u64,
@@ -25,12 +26,20 @@ pub struct DiskUsage {
     /// The number of flushes whose tables are not merged yet.
     pub unmerged_flushes: u64,
     pub merges: u64,
-    /// The number of the last compaction to start (and, below, to finish), counting from 1 since the store
-    /// was opened.
+    /// The number of the last compaction to start, counting from 1 since the store was opened.
     pub compaction_begun: u64,
+    /// The number of the last compaction to finish.
     pub compaction_ended: u64,
     /// The number of the last compaction to finish without an error.
     pub compaction_succeeded: u64,
+}
+
+/// The name and size of a table's file.
+#[derive(Clone, Copy, Debug)]
+pub struct TableFile {
+    pub keyspace: Keyspace,
+    pub number: u64,
+    pub bytes: u64,
 }
 
 impl Database {
@@ -46,6 +55,7 @@ impl Database {
             .sum();
         let store_bytes = tables + size_of_files(self.path());
         let free_bytes = shared.disk_space.free_bytes();
+
         DiskUsage {
             disk_bytes: shared.disk_space.disk_bytes(),
             free_bytes,
@@ -76,16 +86,16 @@ impl Database {
         self.shared.empty_journal()
     }
 
-    /// Returns the keyspace, the number and the size of each table.
-    pub fn tables(&self) -> Vec<(Keyspace, u64, u64)> {
+    /// Returns the current tables of all keyspaces.
+    pub fn tables(&self) -> Vec<TableFile> {
         let mut tables = Vec::new();
         for keyspace in KEYSPACES {
             for table in self.shared.trees[keyspace as usize].tables() {
-                tables.push((
+                tables.push(TableFile {
                     keyspace,
-                    table.number(),
-                    fs::metadata(table.path()).map_or(0, |file| file.len()),
-                ));
+                    number: table.number(),
+                    bytes: fs::metadata(table.path()).map_or(0, |file| file.len()),
+                });
             }
         }
         tables
@@ -103,7 +113,10 @@ impl Database {
             .tables()
             .into_iter()
             .find(|table| table.number() == number);
-        table.map_or(Ok(()), |table| table.check(keep_going))
+        match table {
+            Some(table) => table.check(keep_going),
+            None => Ok(()),
+        }
     }
 
     /// Rewrites any damaged table lists and a damaged removal log, and passes their names to `report`.
@@ -114,6 +127,7 @@ impl Database {
                 tree.rewrite_list()?;
             }
         }
+
         let pruning = lock(&self.shared.pruning);
         let is_intact = self.shared.removals.is_intact();
         drop(pruning);

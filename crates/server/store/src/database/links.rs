@@ -3,6 +3,9 @@
 //! A delta is useless without the writes before it, yet a damaged batch must not lose any later write. A
 //! chain therefore starts with two full records, and each batch repeats the deltas that precede its own, so
 //! that every step of a chain is in at least two batches.
+//!
+//! Say that batches 1 to 4 change one large set. Batches 1 and 2 hold the full record, batch 3 holds deltas 2
+//! and 3, and batch 4 holds at least deltas 3 and 4. If batch 3 is damaged, batch 4 still continues from 2.
 
 use std::collections::BTreeMap;
 
@@ -37,6 +40,7 @@ impl LastLinks {
     pub fn with(&self, key: Slice, stored: &StoredValue, link: Link) -> (Links, bool) {
         let earlier = self.0.get(&key).filter(|(sequence, _)| *sequence == link.base);
         let is_enough = earlier.is_some() && stored.has_room_for(&link.delta);
+
         let mut links = earlier.map(|(_, links)| links.clone()).unwrap_or_default();
         while links.len() > 1 && bytes_of(&links) > REPEATED_BYTES_MAX {
             links.remove(0);
@@ -48,11 +52,10 @@ impl LastLinks {
     /// Records the latest links of a key, and returns the change in memory usage.
     pub fn note(&mut self, sequence: u64, Links { key, links }: Links) -> isize {
         let added = bytes_of(&links).cast_signed();
-        added
-            - self
-                .0
-                .insert(key, (sequence, links))
-                .map_or(0, |(_, old)| bytes_of(&old).cast_signed())
+        match self.0.insert(key, (sequence, links)) {
+            Some((_, old)) => added - bytes_of(&old).cast_signed(),
+            None => added,
+        }
     }
 }
 
@@ -65,12 +68,9 @@ impl Links {
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         for Link { base, delta } in &self.links {
+            let length = u32::try_from(delta.len()).expect("a record is smaller than 4 GiB");
             bytes.extend(base.to_le_bytes());
-            bytes.extend(
-                u32::try_from(delta.len())
-                    .expect("a record is smaller than 4 GiB")
-                    .to_le_bytes(),
-            );
+            bytes.extend(length.to_le_bytes());
             bytes.extend_from_slice(delta);
         }
         bytes
@@ -87,6 +87,7 @@ impl Links {
             });
             bytes = rest;
         }
+
         bytes.is_empty().then(|| Self {
             key: key.into(),
             links,

@@ -117,7 +117,7 @@ impl Garbage {
     /// Frees everything, yielding the CPU in between, because a full generation takes dozens of milliseconds
     /// to free.
     pub fn free_all(self) {
-        yielding(self.0).for_each(drop);
+        for _freed_bytes in yielding(self.0) {}
     }
 
     pub fn free(&mut self, mut bytes: usize) {
@@ -176,25 +176,23 @@ impl Maps {
         let Some(first) = links.iter().position(|link| link.base == written) else {
             return false;
         };
+
         // A snapshot that keeps the earlier value shares it with the new one.
         let shared_bytes = if last_snapshot >= Some(written) {
             stored.bytes()
         } else {
             0
         };
-        let value = links
-            .into_iter()
-            .skip(first)
-            .fold(stored, |value, link| value.with_delta(&key, link.delta));
-        self.set(
-            Keyspace::Records,
-            key,
-            Version {
-                sequence,
-                value: Some(value),
-            },
-            last_snapshot,
-        );
+        let mut value = stored;
+        for link in links.into_iter().skip(first) {
+            value = value.with_delta(&key, link.delta);
+        }
+
+        let version = Version {
+            sequence,
+            value: Some(value),
+        };
+        self.set(Keyspace::Records, key, version, last_snapshot);
         self.bytes -= shared_bytes;
         true
     }
@@ -271,6 +269,7 @@ impl Versions {
         let old = std::mem::replace(&mut self.latest, version);
         match last_snapshot {
             None => self.earlier.clear(),
+            // Every snapshot is older than the replaced value, so none can see it.
             Some(last_snapshot) if last_snapshot < old.sequence => {}
             Some(_) => {
                 self.earlier.insert(0, old);

@@ -44,6 +44,8 @@ impl Database {
             has_lost_base,
         } = read_journal(path, in_tables(&trees))?;
         let removals = opening.open_removals(&trees)?;
+
+        // The removal log covers only synced batches, so a journal that ends before it has lost some.
         let through = removals.header().through;
         if found.is_loss() || has_lost_base || journal.last_sequence() < through {
             let engine = path.display();
@@ -51,6 +53,7 @@ impl Database {
             tracing::error!(%engine, %found, last, synced = through.max(last), "the journal is damaged");
             Gaps::add(path, [ALL_TOKENS])?;
         }
+
         match journal.begin() {
             // The database can be read, but accepts no writes until there is free space.
             Err(cartwheel_journal::FileError::NoRoom) => {
@@ -58,18 +61,21 @@ impl Database {
             }
             begun => begun?,
         }
+
         recent_removals.retain(|removal| removal.sequence > through);
         removals.add(recent_removals);
         removals.note_synced(journal.last_sequence() - u64::from(!journal.is_durable()));
+
         let mut database = Self::start(path, trees, opening.caches.slack, journal, recent, removals)?;
         database.repairs = opening.repairs;
         if has_lost_base {
             tracing::error!(engine = %path.display(), "the damage has also lost later changes to large sets or maps");
             // Otherwise every start would find the same loss and repair the store again.
-            let emptied = database.shared.empty_journal();
-            _ = emptied
-                .inspect_err(|error| tracing::warn!(%error, "the next start will repair the store again"));
+            if let Err(error) = database.shared.empty_journal() {
+                tracing::warn!(%error, "the next start will repair the store again");
+            }
         }
+
         if opening.suspects.is_some() {
             fs::remove_file(path.join(SUSPECT))?;
         }
@@ -100,9 +106,11 @@ struct Opening<'a> {
 impl<'a> Opening<'a> {
     fn new(path: &'a Path) -> Self {
         let file = path.join(SUSPECT);
-        let suspects = file
-            .exists()
-            .then(|| fs::read_to_string(file).unwrap_or_default());
+        let suspects = if file.exists() {
+            Some(fs::read_to_string(file).unwrap_or_default())
+        } else {
+            None
+        };
         if suspects.as_deref() == Some("") {
             tracing::warn!(path = %path.display(), "an earlier read failed: checking all tables");
         }
@@ -114,13 +122,14 @@ impl<'a> Opening<'a> {
         }
     }
 
+    /// Opens the tables of a keyspace. Damaged tables of records are salvaged, whereas any other damaged
+    /// keyspace starts empty.
     fn open_tree(&mut self, keyspace: Keyspace) -> Result<Tree, EngineError> {
         let path = self.path.join(keyspace.name());
-        match self
-            .caches
-            .open(&path)
-            .and_then(|tree| Ok((self.find_damaged(keyspace, &tree)?, tree)))
-        {
+        let opened = self.caches.open(&path);
+        let checked = opened.and_then(|tree| Ok((self.find_damaged(keyspace, &tree)?, tree)));
+
+        match checked {
             Ok((damaged, tree)) if damaged.is_empty() => Ok(tree),
             Ok((damaged, tree)) if keyspace == Keyspace::Records => {
                 for table in damaged {
@@ -146,10 +155,12 @@ impl<'a> Opening<'a> {
         let Some(suspects) = &self.suspects else {
             return Ok(Vec::new());
         };
+
         let mut damaged = Vec::new();
         for table in tree.tables() {
             let name = keyspace.table_name(table.number());
-            if !suspects.is_empty() && !suspects.lines().any(|line| line == name) {
+            let is_suspect = suspects.is_empty() || suspects.lines().any(|line| line == name);
+            if !is_suspect {
                 continue;
             }
             match table.check(|_| true) {
@@ -174,8 +185,11 @@ impl<'a> Opening<'a> {
             // The commit count, by which peers recognize this store, is lost.
             Gaps::add(self.path, [])?;
         }
+
+        // The marker comes first, so that a crash cannot leave an empty index that looks complete.
         fs::File::create(self.path.join(REINDEX))?.sync_all()?;
         sync_directory(self.path)?;
+
         let path = self.path.join(keyspace.name());
         remove_directory(&path)?;
         let tree = self.caches.create(&path)?;
@@ -195,6 +209,8 @@ impl<'a> Opening<'a> {
             }
             _ => {}
         }
+
+        // Each removal is assumed to have freed a record of average size.
         let records = &trees[Keyspace::Records as usize];
         let total = |count: fn(&Table) -> u64| records.tables().iter().map(count).sum::<u64>();
         let freed_bytes = records.bytes() / total(Table::value_count).max(1) * total(Table::removal_count);
@@ -216,6 +232,7 @@ pub fn removals_in_tables(
         .into_iter()
         .filter(|table| table.removal_count() > 0);
     let tombstones = trees[Keyspace::Tombstones as usize].tables();
+
     let tables = [
         (Keyspace::Records, with_removals.collect()),
         (Keyspace::Tombstones, tombstones),
@@ -242,37 +259,37 @@ pub fn read_journal(path: &Path, in_tables: [u64; KEYSPACES.len()]) -> Result<Re
     let mut removals = Vec::new();
     let mut unreadable = None;
     let mut has_lost_base = false;
-    let take = |sequence, payload: &[u8]| match Batch::decode(payload) {
-        Some(mut batch) => {
-            for links in batch
-                .take_links()
-                .into_iter()
-                .filter(|_| sequence > in_tables[Keyspace::Records as usize])
-            {
+    let replay_batch = |sequence, payload: &[u8]| {
+        let Some(mut batch) = Batch::decode(payload) else {
+            unreadable = Some(sequence);
+            return;
+        };
+
+        if sequence > in_tables[Keyspace::Records as usize] {
+            for links in batch.take_links() {
                 has_lost_base |= !recent.write().apply_links(sequence, links, None);
             }
-            removals.extend(batch.removals(sequence));
-            let is_new = |change: &Change| sequence > in_tables[change.keyspace as usize];
-            recent
-                .write()
-                .apply(sequence, batch.into_changes().filter(is_new), None);
         }
-        None => unreadable = Some(sequence),
+        removals.extend(batch.removals(sequence));
+        let is_new = |change: &Change| sequence > in_tables[change.keyspace as usize];
+        recent
+            .write()
+            .apply(sequence, batch.into_changes().filter(is_new), None);
     };
+
     let flushed = in_tables.into_iter().max().unwrap_or(0);
-    let (journal, found) = Journal::open(Directory::new(path)?, flushed, salt()?, take)?;
-    match unreadable {
+    let (journal, found) = Journal::open(Directory::new(path)?, flushed, salt()?, replay_batch)?;
+    if let Some(sequence) = unreadable {
         // The batch's checksum is valid, so this is not ordinary journal damage.
-        Some(sequence) => Err(EngineError::damaged(
-            path,
-            format!("batch {sequence} of its journal is malformed"),
-        )),
-        None => Ok(Replay {
-            recent,
-            journal,
-            found,
-            removals,
-            has_lost_base,
-        }),
+        let reason = format!("batch {sequence} of its journal is malformed");
+        return Err(EngineError::damaged(path, reason));
     }
+
+    Ok(Replay {
+        recent,
+        journal,
+        found,
+        removals,
+        has_lost_base,
+    })
 }

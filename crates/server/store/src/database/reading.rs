@@ -21,18 +21,18 @@ impl Database {
             has_lost_base,
             ..
         } = read_journal(path, in_tables)?;
+
         if found.is_loss() || has_lost_base {
             return Err(EngineError::damaged(
                 path,
                 format!("its journal has lost data ({found})"),
             ));
         }
-        if path.join(removals::FILE).exists() && Removals::open(path).is_none() {
-            return Err(EngineError::damaged(
-                &path.join(removals::FILE),
-                "it fails its checksum",
-            ));
+        let removal_log = path.join(removals::FILE);
+        if removal_log.exists() && Removals::open(path).is_none() {
+            return Err(EngineError::damaged(&removal_log, "it fails its checksum"));
         }
+
         let recent = recent.read().entries(Keyspace::Records).collect();
         Ok(trees[Keyspace::Records as usize].values(recent))
     }

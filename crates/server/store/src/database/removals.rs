@@ -4,6 +4,9 @@
 //! removal shadows them, so damage could resurrect a value whose tombstone every node has reaped. Repair uses
 //! this log to find those values.
 //!
+//! Say that batch 5 writes a key, batch 9 removes it, and the block with that removal is damaged. Reads would
+//! find the record of batch 5 again. The log has the key with batch 9, so the repair removes that record.
+//!
 //! The file starts with a [`Header`]. Each entry has the batch (8 bytes), the key length (2), the key, and a
 //! crc32c (4). All numbers are little-endian. Entries are synced before the header counts them, so a file
 //! that is too short is damaged.
@@ -23,6 +26,9 @@ use crate::sync::lock;
 pub const FILE: &str = "removals";
 
 const HEADER_BYTES: u64 = 36;
+/// The size of the fields before an entry's key: its batch and the key length.
+const ENTRY_HEAD_BYTES: usize = 10;
+const CHECKSUM_BYTES: usize = 4;
 /// A shorter log is not worth pruning.
 const PRUNED_BYTES_MIN: u64 = 8 << 20;
 
@@ -48,7 +54,7 @@ impl Removal {
 
     /// Returns the size of the entry in the file.
     pub fn bytes(&self) -> u64 {
-        self.key.len() as u64 + 14
+        (ENTRY_HEAD_BYTES + self.key.len() + CHECKSUM_BYTES) as u64
     }
 
     fn encode(&self) -> Vec<u8> {
@@ -57,10 +63,12 @@ impl Removal {
     }
 
     fn read(from: &mut impl Read) -> Option<Self> {
-        let mut bytes = vec![0; 10];
+        let mut bytes = vec![0; ENTRY_HEAD_BYTES];
         from.read_exact(&mut bytes).ok()?;
-        bytes.resize(14 + usize::from(u16::from_le_bytes([bytes[8], bytes[9]])), 0);
-        from.read_exact(&mut bytes[10..]).ok()?;
+        let key_bytes = usize::from(u16::from_le_bytes([bytes[8], bytes[9]]));
+        bytes.resize(ENTRY_HEAD_BYTES + key_bytes + CHECKSUM_BYTES, 0);
+        from.read_exact(&mut bytes[ENTRY_HEAD_BYTES..]).ok()?;
+
         let (sequence, rest) = without_checksum(&bytes)?.split_first_chunk()?;
         Some(Self {
             sequence: u64::from_le_bytes(*sequence),
@@ -163,6 +171,7 @@ impl Removals {
         let found = File::open(&self.path).map(|mut file| Header::read(&mut file));
         let has_header = found.is_ok_and(|found| found == Some(*header));
         drop(header);
+
         let entries = read_entries(&self.path, file_bytes);
         has_header && entries.map(|removal| removal.bytes()).sum::<u64>() + HEADER_BYTES == file_bytes
     }
@@ -195,12 +204,14 @@ impl Removals {
         if due.is_empty() && needed <= header.through && fence <= header.fence {
             return Ok(());
         }
+
         let file = open_for_writing(&self.path)?;
         let bytes = Vec::from_iter(due.iter().flat_map(Removal::encode));
         if !bytes.is_empty() {
             file.write_all_at(&bytes, header.file_bytes)?;
             file.sync_data()?;
         }
+
         let new = Header {
             through: header.through.max(synced),
             fence: header.fence.max(fence),
@@ -208,6 +219,7 @@ impl Removals {
             file_bytes: header.file_bytes + bytes.len() as u64,
         };
         new.write(&file)?;
+
         *header = new;
         lock(&self.waiting).drain(..due.len());
         Ok(())
@@ -233,23 +245,21 @@ impl Removals {
             ..removal
         };
         let mut file = write_temporary(&self.path, entries.map(|entry| entry.map(within)))?;
+
+        // The lock was not held so far, so `secure` may have appended entries to the old file.
         let mut header = lock(&self.header);
         if header.file_bytes > old_bytes {
             let mut added = File::open(&self.path)?;
             added.seek(SeekFrom::Start(old_bytes))?;
             io::copy(&mut added.take(header.file_bytes - old_bytes), &mut file)?;
         }
-        let through = header.through.min(last);
-        let freed_bytes = self.freed_bytes.load(Ordering::Relaxed);
-        *header = install(
-            &self.path,
-            &file,
-            Header {
-                through,
-                freed_bytes,
-                ..*header
-            },
-        )?;
+
+        let new = Header {
+            through: header.through.min(last),
+            freed_bytes: self.freed_bytes.load(Ordering::Relaxed),
+            ..*header
+        };
+        *header = install(&self.path, &file, new)?;
         self.bytes_after_pruning
             .store(header.file_bytes, Ordering::Relaxed);
         Ok(())
@@ -270,10 +280,16 @@ fn write_temporary(
     path: &Path,
     removals: impl Iterator<Item = Result<Removal, EngineError>>,
 ) -> Result<File, EngineError> {
-    let file = open_for_writing(&with_suffix(path, TEMPORARY))?;
+    let temporary = with_suffix(path, TEMPORARY);
+    let file = open_for_writing(&temporary)?;
     file.set_len(0)?;
-    // The file may have filled the disk.
-    write_entries(file, removals).inspect_err(|_| drop(fs::remove_file(with_suffix(path, TEMPORARY))))
+
+    let written = write_entries(file, removals);
+    if written.is_err() {
+        // The file may have filled the disk.
+        drop(fs::remove_file(temporary));
+    }
+    written
 }
 
 fn write_entries(

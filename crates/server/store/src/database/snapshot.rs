@@ -149,6 +149,7 @@ impl Iterator for Writes {
         let write = self.sources[newest].next()?;
         #[cfg(test)]
         crate::testing::count_entry();
+
         match &write {
             Ok((key, _)) => {
                 for older in &mut self.sources[newest + 1..] {
@@ -169,15 +170,16 @@ fn read_in_chunks(
     range: KeyRange,
 ) -> impl Iterator<Item = Write> {
     generation.sort(keyspace, &range);
+
     let mut remaining = Some((range, CHUNK_MIN));
     let next_chunk = move || {
         let (range, chunk_max) = remaining.take()?;
         let chunk = generation.read().range(keyspace, &range, sequence, chunk_max);
-        if let Some((last, _)) = chunk.last().filter(|_| chunk.len() == chunk_max) {
-            remaining = Some((
-                (Bound::Excluded(last.to_vec()), range.1),
-                (2 * chunk_max).min(CHUNK_MAX),
-            ));
+        if chunk.len() == chunk_max
+            && let Some((last, _)) = chunk.last()
+        {
+            let rest = (Bound::Excluded(last.to_vec()), range.1);
+            remaining = Some((rest, (2 * chunk_max).min(CHUNK_MAX)));
         }
         Some(chunk)
     };

@@ -4,6 +4,9 @@
 //! *sweep* is therefore a scan that remembers each long run of ignored entries as a *vacancy*, which later
 //! sweeps skip. A write into a vacancy splits it before the write becomes visible, so no entry is missed.
 //!
+//! Say that keys 1 to 10,000 were removed. The first sweep steps over all of them. The next one jumps to the
+//! end after [`RUN_MIN`] steps. If key 500 is then set again, the vacancy becomes two, one on each side of it.
+//!
 //! Sweeps run concurrently and share their vacancies, so a sweep may omit an entry of its snapshot that has
 //! since been removed.
 //!
@@ -78,16 +81,15 @@ impl Sweeps {
     pub fn note(&self, changes: &[Change]) -> MutexGuard<'_, [KeyspaceState; KEYSPACES.len()]> {
         let mut all = lock(&self.keyspaces);
         self.survey.note(changes);
+
         for Change { keyspace, key, .. } in changes.iter().filter(|change| change.value.is_some()) {
             let state = &mut all[*keyspace as usize];
-            state
-                .layers
-                .iter_mut()
-                .for_each(|vacancies| vacancies.divide(key));
-            state
-                .running
-                .values_mut()
-                .for_each(|additions| additions.note(key));
+            for vacancies in &mut state.layers {
+                vacancies.divide(key);
+            }
+            for additions in state.running.values_mut() {
+                additions.note(key);
+            }
         }
         all
     }
@@ -121,6 +123,7 @@ impl DatabaseState {
         running.insert(id, Additions::new(&range));
         let snapshot = Snapshot::of(&self.view(), &self.snapshots);
         drop(all);
+
         let end = range.1.clone();
         let writes = snapshot.writes(keyspace, range);
         Sweep {
@@ -179,6 +182,7 @@ impl Sweep<'_> {
         let Some((key, value)) = self.writes.next().transpose()? else {
             return Ok(None);
         };
+
         let value = value.map(StoredValue::into_full);
         let expiry = value.as_deref().map_or(Expiry(WallTime(0)), self.filter.expiry);
         if expiry.is_due(self.filter.now) {
@@ -204,6 +208,7 @@ impl Sweep<'_> {
         if !run.steps.is_multiple_of(RUN_MIN) {
             return;
         }
+
         let all = lock(&self.sweeps.keyspaces);
         let layers = &all[self.keyspace as usize].layers[..=self.filter.layer as usize];
         let found = layers.iter().filter_map(|vacancies| vacancies.around(key));
@@ -214,6 +219,7 @@ impl Sweep<'_> {
         run.since = run.since.max(vacancy.since);
         run.jumped_to.clone_from(&vacancy.end);
         drop(all);
+
         let rest = (Bound::Included(run.jumped_to.clone()), self.end.clone());
         self.writes = self.snapshot.writes(self.keyspace, rest);
     }
@@ -221,9 +227,11 @@ impl Sweep<'_> {
     /// Records the run as a vacancy if it is long enough, excluding the keys that were set since the
     /// snapshot.
     fn end_run(&mut self) {
-        let Some(run) = self.run.take().filter(|run| run.steps >= RUN_MIN) else {
+        let Some(run) = self.run.take() else { return };
+        if run.steps < RUN_MIN {
             return;
-        };
+        }
+
         let mut all = lock(&self.sweeps.keyspaces);
         let KeyspaceState { layers, running, .. } = &mut all[self.keyspace as usize];
         let additions = &running[&self.id];
@@ -231,7 +239,7 @@ impl Sweep<'_> {
         if *run.first >= *end {
             return;
         }
-        let added = additions.within(&run.first, &end);
+
         let vacancies = &mut layers[self.filter.layer as usize];
         let vacancy = Vacancy {
             end: end.clone(),
@@ -239,7 +247,9 @@ impl Sweep<'_> {
             weight: run.steps,
         };
         vacancies.add(run.first.to_vec(), vacancy, self.filter.now);
-        added.for_each(|key| vacancies.divide(key));
+        for key in additions.within(&run.first, &end) {
+            vacancies.divide(key);
+        }
     }
 }
 

@@ -29,6 +29,7 @@ impl Default for TokenFilter {
         for _ in 0..WORDS / PAGE_WORDS {
             pages.push(const { [const { AtomicU64::new(0) }; PAGE_WORDS] });
         }
+
         let large = (0..WORDS / 32).map(|_| AtomicU64::new(0)).collect();
         Self {
             words: pages.into_flattened().into(),

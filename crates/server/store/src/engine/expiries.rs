@@ -46,18 +46,18 @@ impl Engine {
         limit: u32,
     ) -> Result<Page, StorageError> {
         self.check_not_fenced()?;
+
         let position = |time: u64| [PREFIX, &time.to_be_bytes()].concat();
         let ranges = [(0, now.0.min(WAITING - 1)), (WAITING, WAITING | stamped_by.0)];
         let entries = ranges.into_iter().flat_map(|(first, last)| {
-            self.db
-                .sweep(
-                    Keyspace::Index,
-                    (Bound::Included(position(first)), end_of_prefix(&position(last))),
-                )
-                .1
+            let range = (Bound::Included(position(first)), end_of_prefix(&position(last)));
+            let (_, entries) = self.db.sweep(Keyspace::Index, range);
+            entries
         });
+
         let entries = read_ahead(self, entries, |entry| {
-            decode_key(record_of_entry(&entry.as_ref().ok()?.0)?).ok()
+            let (entry, _) = entry.as_ref().ok()?;
+            decode_key(record_of_entry(entry)?).ok()
         });
         let records = entries.map(|entry| {
             let (entry, _) = entry.map_err(|error| self.read_failed(&error))?;
@@ -70,6 +70,7 @@ impl Engine {
                 record => Ok(record?.map(|record| (key, record))),
             }
         });
+
         // Older releases do not remove entries, so the record has the final say.
         Self::page(records, limit, |record| record.is_due(now, stamped_by))
     }
@@ -85,9 +86,11 @@ impl Engine {
             let Some(encoded) = self.db.get(Keyspace::Records, disk_key)? else {
                 continue;
             };
-            let moved =
-                decode_stored(disk_key, encoded).and_then(|(key, record)| expiry_entry(&key, &record));
-            if let Some(moved) = moved.filter(|moved| moved[..] != entry[..]) {
+
+            if let Some((key, record)) = decode_stored(disk_key, encoded)
+                && let Some(moved) = expiry_entry(&key, &record)
+                && moved[..] != entry[..]
+            {
                 writer.add(|batch| {
                     batch.remove(Keyspace::Index, entry);
                     batch.insert(Keyspace::Index, moved, []);

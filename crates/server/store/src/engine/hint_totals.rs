@@ -25,6 +25,7 @@ impl Engine {
         if let Some(stored) = self.stored_totals().map_err(|error| self.read_failed(&error))? {
             return Ok(stored.into_iter().collect());
         }
+
         let counted = self.count_hints()?;
         let mut batch = Batch::default();
         batch.insert(Keyspace::Meta, TOTALS, encode(&counted));
@@ -49,6 +50,7 @@ impl Engine {
         let Some(mut totals) = self.stored_totals()? else {
             return Ok(());
         };
+
         for RecordChange { before, now, .. } in changes.values() {
             for (home, bytes) in hints(before) {
                 let total = totals.entry(home).or_default();
@@ -61,6 +63,7 @@ impl Engine {
                 total.bytes += bytes;
             }
         }
+
         totals.retain(|_, total| total.keys > 0);
         batch.insert(Keyspace::Meta, TOTALS, encode(&totals));
         Ok(())
@@ -88,6 +91,7 @@ impl Engine {
             let Some((_, siblings)) = decode_hint(home, disk_key, encoded) else {
                 continue;
             };
+
             let total = totals.entry(home).or_default();
             total.keys += 1;
             total.bytes += siblings.value_bytes();
@@ -107,17 +111,20 @@ fn hints(record: &Option<Record>) -> impl Iterator<Item = (NodeId, u64)> {
 }
 
 fn encode(totals: &Totals) -> Vec<u8> {
-    let of = |(home, total): (&NodeId, &HintTotal)| [home.0, total.keys, total.bytes].map(u64::to_be_bytes);
-    totals.iter().flat_map(of).flatten().collect()
+    totals
+        .iter()
+        .flat_map(|(home, total)| [home.0, total.keys, total.bytes])
+        .flat_map(u64::to_be_bytes)
+        .collect()
 }
 
 fn decode(stored: &[u8]) -> Totals {
     let (totals, _) = stored.as_chunks::<8>().0.as_chunks::<3>();
-    let of = |total: &[[u8; 8]; 3]| {
+    let decode_total = |total: &[[u8; 8]; 3]| {
         let [home, keys, bytes] = total.map(u64::from_be_bytes);
         (NodeId(home), HintTotal { keys, bytes })
     };
-    totals.iter().map(of).collect()
+    totals.iter().map(decode_total).collect()
 }
 
 #[cfg(test)]

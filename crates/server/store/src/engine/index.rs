@@ -68,6 +68,7 @@ impl Indexing {
         let Some(record @ Record { siblings, .. }) = record else {
             return Vec::new();
         };
+
         let latest = siblings.visible(Policy::OneValue);
         let mut entries = Vec::with_capacity(siblings.versions().len());
         for version in siblings.versions() {
@@ -78,6 +79,8 @@ impl Indexing {
             };
             entries.extend(self.disk_keys(key, &version.value).map(|entry| (entry, own)));
         }
+
+        // An entry that several siblings have is stored once, and lasts as long as any of them.
         entries.sort_by(|(one, _), (other, _)| one.cmp(other));
         entries.dedup_by(|(entry, own), (first, all)| {
             let is_repeated = entry == first;
@@ -87,6 +90,7 @@ impl Indexing {
             }
             is_repeated
         });
+
         let of_listings = entries
             .into_iter()
             .map(|(entry, visibility)| (entry, visibility.encode()));
@@ -129,17 +133,19 @@ impl Engine {
         if old == new {
             return;
         }
-        let [before, now] = [before, now].map(|record| self.indexing.entries(key, record.as_ref()));
+
+        let before = self.indexing.entries(key, before.as_ref());
+        let now = self.indexing.entries(key, now.as_ref());
         for (entry, _) in &before {
             if now.binary_search_by_key(&entry, |(entry, _)| entry).is_err() {
                 batch.remove(Keyspace::Index, entry.clone());
             }
         }
-        for (entry, value) in now
-            .into_iter()
-            .filter(|entry| before.binary_search(entry).is_err())
-        {
-            batch.insert(Keyspace::Index, entry, value);
+        for entry in now {
+            if before.binary_search(&entry).is_err() {
+                let (disk_key, value) = entry;
+                batch.insert(Keyspace::Index, disk_key, value);
+            }
         }
     }
 
@@ -149,10 +155,11 @@ impl Engine {
         let prefix = index_prefix(&[key.bucket_type(), key.bucket()]);
         for entry in self.db.snapshot().prefix(Keyspace::Index, &prefix) {
             let (entry, _) = entry?;
-            if decode_index_key(&entry).is_ok_and(|parts| parts[4] == key.key()) {
+            if decode_index_key(&entry).is_ok_and(|[.., indexed_key]| indexed_key == key.key()) {
                 batch.remove(Keyspace::Index, entry);
             }
         }
+
         let disk_key = encode_key(key);
         for entry in self.db.snapshot().prefix(Keyspace::Index, expiries::PREFIX) {
             let (entry, _) = entry?;
@@ -163,6 +170,7 @@ impl Engine {
         Ok(())
     }
 
+    /// Rebuilds or migrates the index, unless its marker shows that it is exact and in the current format.
     pub fn complete_index(&self) -> Result<(), OpenError> {
         self.build_index().map_err(|error| {
             if error.is_damage() {
@@ -184,6 +192,8 @@ impl Engine {
         if format == Some(FORMAT) {
             return Ok(());
         }
+
+        // There is no marker during the build, so the next start repeats one that a crash has interrupted.
         let mut writer = BatchWriter::new(&self.db, Batch::default());
         writer.add(|batch| batch.remove(Keyspace::Meta, MARKER))?;
         if format == Some(FORMAT_OF_803FF86F) {
@@ -196,8 +206,9 @@ impl Engine {
     }
 
     fn index_all_records(&self, writer: &mut BatchWriter<'_>) -> Result<(), EngineError> {
-        let mut keys = 0_u64;
         self.clear(Keyspace::Index, writer)?;
+
+        let mut keys = 0_u64;
         for entry in self.db.snapshot().iter(Keyspace::Records) {
             let (disk_key, encoded) = entry?;
             let Some((key, record)) = decode_stored(&disk_key, encoded) else {
@@ -206,11 +217,12 @@ impl Engine {
             let entries = self.indexing.entries(&key, Some(&record));
             keys += u64::from(!entries.is_empty());
             writer.add(|batch| {
-                entries
-                    .into_iter()
-                    .for_each(|(entry, value)| batch.insert(Keyspace::Index, entry, value));
+                for (entry, value) in entries {
+                    batch.insert(Keyspace::Index, entry, value);
+                }
             })?;
         }
+
         if keys > 0 {
             tracing::info!(keys, "built the key index and the secondary indexes");
         }
@@ -234,6 +246,7 @@ impl Engine {
         }
     }
 
+    /// Lists the entries of the secondary index `field`, or the bucket's keys if `field` is empty.
     fn scan_entries(
         &self,
         bucket: &Bucket,
@@ -241,27 +254,9 @@ impl Engine {
         span: &Span,
         scan: &Scan,
     ) -> Result<EntryPage, StorageError> {
-        let of_field = [&bucket.bucket_type[..], &bucket.name, field];
-        let begins = |parts: &[&[u8]]| index_prefix(&[&of_field[..], parts].concat()).to_vec();
-        let is_of_keys = field.is_empty();
-        let of_term = |term: &[u8]| {
-            if is_of_keys {
-                begins(&[b"", term])
-            } else {
-                begins(&[term])
-            }
-        };
-        let first = of_term(&span.from);
-        let last = span.to.as_deref().map_or_else(|| begins(&[]), of_term);
-        let after = scan
-            .after
-            .as_ref()
-            .map(|after| begins(&[&after.term, &after.key]));
-        let from = after
-            .filter(|after| *after >= first)
-            .map_or(Bound::Included(first), Bound::Excluded);
+        let range = listing_range(bucket, field, span, scan.after.as_ref());
         let mut page = PageBuilder::new(scan);
-        for found in self.visible_entries(&bucket.name, (from, end_of_prefix(&last)), scan) {
+        for found in self.visible_entries(&bucket.name, range, scan) {
             let (found, _) = found.map_err(|error| self.read_failed(&error))?;
             let Some((key, entry)) = decode_index_entry(&found) else {
                 continue;
@@ -281,6 +276,7 @@ impl Engine {
             .after
             .as_ref()
             .map_or(of_type.to_vec(), |after| end_of_bucket(bucket_type, &after.key));
+
         let mut page = PageBuilder::new(scan);
         loop {
             let rest = (Bound::Included(from), end_of_prefix(&of_type));
@@ -293,6 +289,7 @@ impl Engine {
             let Some((key, _)) = decode_index_entry(&first) else {
                 break;
             };
+
             if page.is_full() {
                 return Ok(page.page);
             }
@@ -380,6 +377,31 @@ impl PageBuilder {
             ..self.page
         }
     }
+}
+
+/// Returns the disk keys of the entries of `field` that are within `span` and follow `after`.
+fn listing_range(bucket: &Bucket, field: &[u8], span: &Span, after: Option<&Entry>) -> KeyRange {
+    let of_field = [&bucket.bucket_type[..], &bucket.name, field];
+    let prefix = |parts: &[&[u8]]| index_prefix(&[&of_field[..], parts].concat()).to_vec();
+    // A key's own entry has an empty field and term, so there the span limits the key.
+    let position = |bound: &[u8]| {
+        if field.is_empty() {
+            prefix(&[b"", bound])
+        } else {
+            prefix(&[bound])
+        }
+    };
+
+    let first = position(&span.from);
+    let last = match &span.to {
+        Some(to) => position(to),
+        None => prefix(&[]),
+    };
+    let from = match after.map(|after| prefix(&[&after.term, &after.key])) {
+        Some(after) if after >= first => Bound::Excluded(after),
+        _ => Bound::Included(first),
+    };
+    (from, end_of_prefix(&last))
 }
 
 /// Returns a position after all entries of a bucket, and before the next bucket. Each part of a disk key ends

@@ -21,7 +21,11 @@ impl Engine {
         if let Some(record) = self.recent.get(key) {
             return Some(record.siblings);
         }
-        let disk_key = key_fits(key).then(|| encode_key(key))?;
+        if !key_fits(key) {
+            return None;
+        }
+
+        let disk_key = encode_key(key);
         let moment = self.recent.moment();
         match self.db.record_in_memory(&disk_key)? {
             None => Some(Siblings::default()),
@@ -48,6 +52,7 @@ impl Engine {
         if let Some(record) = self.recent.get(key) {
             return Ok(Some(record));
         }
+
         let moment = self.recent.moment();
         let record = self.read_stored(key, &encode_key(key), |encoded| copy_encoded(&encoded))?;
         if let Some(record) = &record {
@@ -77,14 +82,13 @@ impl Engine {
             tracing::error!(bytes = key.key().len(), "refused a key that is too long to store");
             return Err(StorageError::Failed);
         }
-        let decode = |stored| match stored {
-            StoredValue::Full(encoded) => decode_or_log(key, disk_key, &take(encoded)),
-            StoredValue::Chain(chain) => chain.decode().map_err(|damage| log_damage(key, &damage)),
-        };
+
         let stored = self.db.stored_value(Keyspace::Records, disk_key);
-        stored
-            .map_err(|error| self.read_failed(&error))?
-            .map(decode)
-            .transpose()
+        let record = match stored.map_err(|error| self.read_failed(&error))? {
+            None => return Ok(None),
+            Some(StoredValue::Full(encoded)) => decode_or_log(key, disk_key, &take(encoded))?,
+            Some(StoredValue::Chain(chain)) => chain.decode().map_err(|damage| log_damage(key, &damage))?,
+        };
+        Ok(Some(record))
     }
 }

@@ -57,6 +57,7 @@ impl Weighter<Key, Record> for Weight {
             Value::DataType(value) if value.is_large() => value.memory_bytes(),
             Value::DataType(value) => value.value_bytes() * DATA_TYPE_FACTOR,
         };
+
         let versions = record.siblings.versions().iter();
         let bytes: u64 = versions.map(|version| VERSION_BYTES + value(version)).sum();
         RECORD_BYTES + (key.bucket().len() + key.key().len()) as u64 + bytes
@@ -94,7 +95,11 @@ impl RecentRecords {
     /// Caches a record that was read after `moment`, unless a commit since then may have changed it.
     pub fn note_read(&self, moment: u64, key: &Key, record: &Record) {
         let mut state = lock(&self.0);
-        let evicted = (state.changed_at[stripe(key)] <= moment).then(|| state.insert(key, record.clone()));
+        if state.changed_at[stripe(key)] > moment {
+            return;
+        }
+
+        let evicted = state.insert(key, record.clone());
         // A large value takes milliseconds to free.
         drop(state);
         drop(evicted);
@@ -106,30 +111,26 @@ impl RecentRecords {
     pub fn note_commit<'a>(&self, changes: impl Iterator<Item = &'a RecordChange>) {
         let mut state = lock(&self.0);
         state.commits += 1;
+
         let mut evicted = Vec::new();
-        for RecordChange {
-            key, now, encoded, ..
-        } in changes.filter(|change| change.before.is_some())
-        {
+        for change in changes.filter(|change| change.before.is_some()) {
+            let key = &change.key;
             state.changed_at[stripe(key)] = state.commits;
-            match now
-                .as_ref()
-                .zip(encoded.as_ref())
-                .and_then(|(now, encoded)| copy_record(now, encoded))
+            if let (Some(now), Some(encoded)) = (&change.now, &change.encoded)
+                && let Some(record) = copy_record(now, encoded)
             {
-                Some(record) => evicted.extend(state.insert(key, record)),
-                None => {
-                    state.records.remove(key);
-                    evicted.extend(
-                        state
-                            .large_records
-                            .remove(key)
-                            .map(|record| (key.clone(), record)),
-                    );
+                evicted.extend(state.insert(key, record));
+            } else {
+                state.records.remove(key);
+                if let Some(record) = state.large_records.remove(key) {
+                    evicted.push((key.clone(), record));
                 }
             }
         }
+
+        // Readers must not wait for the lock while large values are freed.
         drop(state);
+        drop(evicted);
     }
 
     pub fn clear(&self) {
@@ -168,6 +169,7 @@ fn copy_record(record: &Record, encoded: &Bytes) -> Option<Record> {
     if record.siblings.value_bytes() > COPIED_BYTES_MAX {
         return None;
     }
+
     let is_single = record.siblings.versions().len() == 1;
     let value_end = encoded.len().saturating_sub(bytes_after_siblings(record));
     let copy = |version: &Version| {
@@ -184,6 +186,7 @@ fn copy_record(record: &Record, encoded: &Bytes) -> Option<Record> {
             ..version.clone()
         })
     };
+
     let versions = record
         .siblings
         .versions()

@@ -23,7 +23,9 @@ impl Engine {
                 writer.add(|batch| batch.remove(Keyspace::Records, disk_key))?;
             }
         }
-        writer.finish().map(|()| removed.len())
+
+        writer.finish()?;
+        Ok(removed.len())
     }
 
     /// Builds all indexes if they were damaged, or if the store was restored from a backup without them.
@@ -32,11 +34,13 @@ impl Engine {
             self.rebuild_indexes(&[ALL_TOKENS])?;
             self.db.finish_reindex()?;
         }
+
         if self.db.get(Keyspace::Meta, UNINDEXED.as_bytes())?.is_none() {
             return Ok(());
         }
         tracing::info!("building the indexes of the restored data");
         self.rebuild_indexes(&[ALL_TOKENS])?;
+
         let mut batch = Batch::default();
         batch.remove(Keyspace::Meta, UNINDEXED);
         batch.insert(Keyspace::Meta, super::tombstones::INDEXED, []);
@@ -50,22 +54,16 @@ impl Engine {
         let snapshot = self.db.snapshot();
         let mut writer = BatchWriter::new(&self.db, Batch::default());
         writer.add(|batch| batch.remove(Keyspace::Meta, HINT_TOTALS))?;
+
         for keyspace in [Keyspace::Hints, Keyspace::Tombstones, Keyspace::Index] {
             for entry in snapshot.iter(keyspace) {
                 let (entry, _) = entry?;
-                let token = match keyspace {
-                    Keyspace::Hints => entry.get(8..).map(token_of),
-                    Keyspace::Index => match record_of_entry(&entry) {
-                        Some(disk_key) => Some(token_of(disk_key)),
-                        None => decode_index_entry(&entry).map(|(key, _)| key.token().0),
-                    },
-                    _ => Some(token_of(&entry)),
-                };
-                if token.is_none_or(|token| contains(tokens, token)) {
+                if token_of_entry(keyspace, &entry).is_none_or(|token| contains(tokens, token)) {
                     writer.add(|batch| batch.remove(keyspace, entry))?;
                 }
             }
         }
+
         let ranges = tokens
             .iter()
             .map(|range| token_range(Token(*range.start()), Token(*range.end())));
@@ -75,10 +73,9 @@ impl Engine {
                 continue;
             };
             writer.add(|batch| {
-                record
-                    .hints
-                    .iter()
-                    .for_each(|home| batch.insert(Keyspace::Hints, hint_key(*home, &disk_key), []));
+                for &home in &record.hints {
+                    batch.insert(Keyspace::Hints, hint_key(home, &disk_key), []);
+                }
                 for (entry, value) in self.indexing.entries(&key, Some(&record)) {
                     batch.insert(Keyspace::Index, entry, value);
                 }
@@ -88,5 +85,17 @@ impl Engine {
             })?;
         }
         writer.finish()
+    }
+}
+
+/// Returns the token of the record that an entry of an index refers to, or `None` if the entry is malformed.
+fn token_of_entry(keyspace: Keyspace, entry: &[u8]) -> Option<u64> {
+    match keyspace {
+        Keyspace::Hints => entry.get(8..).map(token_of),
+        Keyspace::Index => match record_of_entry(entry) {
+            Some(disk_key) => Some(token_of(disk_key)),
+            None => decode_index_entry(entry).map(|(key, _)| key.token().0),
+        },
+        _ => Some(token_of(entry)),
     }
 }

@@ -10,9 +10,8 @@ use cartwheel_core::internal::Record;
 use cartwheel_core::ring::{Partition, Token};
 use cartwheel_core::storage::{HINT_PAGE_BYTES_MAX, Page, RecordSummary, StorageError};
 use cartwheel_core::version::{Digest, Siblings};
-use cartwheel_wire::decode_key;
-use cartwheel_wire::encode_key;
 use cartwheel_wire::limits::KEYS_PER_STEP_MAX;
+use cartwheel_wire::{decode_key, encode_key};
 
 use super::{Engine, decode_hint, decode_stored, hint_key, partition_range, token_range};
 use crate::database::{KeyRange, Keyspace, Writes, end_of_prefix, token_of};
@@ -49,32 +48,30 @@ impl Engine {
         let Some((_, end)) = tokens.clone().max() else {
             return Ok(Vec::new());
         };
+
         let mut keys = Vec::new();
         let mut previous: Option<(Token, Peekable<Writes>)> = None;
         for (first, last) in yielding(tokens) {
             // A seek reads a block from every table. A node that fetches a partition requests its non-empty
             // leaves in order, so the previous leaf's scan is usually already at the right record. The scan
             // includes removed records, because looking for the next live one could run far past the leaf.
-            let mut records = previous
-                .take()
-                .filter(|(read_until, _)| *read_until < first)
-                .and_then(|(_, mut records)| {
-                    let is_behind = matches!(records.peek(), Some(Ok((key, _))) if token_of(key) < first.0);
-                    (!is_behind).then_some(records)
-                })
-                .unwrap_or_else(|| {
-                    snapshot
-                        .writes(Keyspace::Records, token_range(first, end))
-                        .peekable()
-                });
+            let mut records = match continue_scan(previous.take(), first) {
+                Some(records) => records,
+                None => snapshot
+                    .writes(Keyspace::Records, token_range(first, end))
+                    .peekable(),
+            };
+
             while let Some(entry) =
                 records.next_if(|next| !matches!(next, Ok((key, _)) if token_of(key) > last.0))
             {
                 let (disk_key, value) = entry.map_err(|error| self.read_failed(&error))?;
-                let stored = value
-                    .and_then(|value| decode_stored(&disk_key, value.into_full()))
-                    .filter(|(_, record)| !record.siblings.is_empty());
-                keys.extend(stored.map(|(key, record)| (key, record.siblings.digest())));
+                if let Some(value) = value
+                    && let Some((key, record)) = decode_stored(&disk_key, value.into_full())
+                    && !record.siblings.is_empty()
+                {
+                    keys.push((key, record.siblings.digest()));
+                }
                 if keys.len() > KEYS_PER_STEP_MAX {
                     return Err(StorageError::Failed);
                 }
@@ -93,6 +90,7 @@ impl Engine {
         limit: u32,
     ) -> Result<Vec<(Key, Siblings)>, StorageError> {
         self.check_not_fenced()?;
+
         let prefix = home.0.to_be_bytes();
         let from = match after {
             Some(key) => Bound::Excluded(hint_key(home, &encode_key(key))),
@@ -100,17 +98,22 @@ impl Engine {
         };
         // The index and the records come from one snapshot, so that each hint has its record.
         let (snapshot, entries) = self.db.sweep(Keyspace::Hints, (from, end_of_prefix(&prefix)));
+        let entries = read_ahead(self, entries, |entry| {
+            let (hint, _) = entry.as_ref().ok()?;
+            decode_key(hint.strip_prefix(&prefix)?).ok()
+        });
+
         let mut hints = Vec::new();
         let mut bytes = 0;
-        let entries = read_ahead(self, entries, |entry| {
-            decode_key(entry.as_ref().ok()?.0.strip_prefix(&prefix)?).ok()
-        });
         for entry in yielding(entries) {
             let (hint, _) = entry.map_err(|error| self.read_failed(&error))?;
-            let has_room = hints.len() < limit as usize && bytes < HINT_PAGE_BYTES_MAX;
-            let Some(disk_key) = hint.strip_prefix(&prefix).filter(|_| has_room) else {
+            if hints.len() >= limit as usize || bytes >= HINT_PAGE_BYTES_MAX {
+                break;
+            }
+            let Some(disk_key) = hint.strip_prefix(&prefix) else {
                 break;
             };
+
             let encoded = snapshot
                 .get(Keyspace::Records, disk_key)
                 .map_err(|error| self.read_failed(&error))?;
@@ -132,9 +135,12 @@ impl Engine {
     ) -> Result<Page, StorageError> {
         let (from, to) = self.disk_range(partition)?;
         let from = after.map_or(from, |key| Bound::Excluded(encode_key(key).to_vec()));
+
         let (_, records) = self.db.sweep(Keyspace::Records, (from, to));
-        let records = records.map(|entry| entry.map(|(disk_key, encoded)| decode_stored(&disk_key, encoded)));
-        let records = records.map(|found| found.map_err(|error| self.read_failed(&error)));
+        let records = records.map(|entry| {
+            let (disk_key, encoded) = entry.map_err(|error| self.read_failed(&error))?;
+            Ok(decode_stored(&disk_key, encoded))
+        });
         Self::page(records, limit, |record| record.hints.is_empty())
     }
 
@@ -144,6 +150,7 @@ impl Engine {
         let from = after.map_or(Bound::Unbounded, |key| Bound::Excluded(encode_key(key).to_vec()));
         let (snapshot, entries) = self.db.sweep(Keyspace::Tombstones, (from, Bound::Unbounded));
         let entries = read_ahead(self, entries, |entry| decode_key(&entry.as_ref().ok()?.0).ok());
+
         let records = entries.map(|entry| {
             let (disk_key, _) = entry?;
             Ok(snapshot
@@ -151,6 +158,7 @@ impl Engine {
                 .and_then(|encoded| decode_stored(&disk_key, encoded)))
         });
         let records = records.map(|found| found.map_err(|error| self.read_failed(&error)));
+
         // The index can have stale entries if an older release did not update it, so the record has the final
         // say.
         Self::page(records, limit, Record::is_reapable)
@@ -172,6 +180,7 @@ impl Engine {
             let Some((key, record)) = found?.filter(|(_, record)| is_wanted(record)) else {
                 continue;
             };
+
             if page.records.len() >= limit.max(1) as usize || bytes >= PAGE_BYTES_MAX {
                 page.next = page.records.last().map(|(key, _)| key.clone());
                 break;
@@ -185,18 +194,18 @@ impl Engine {
     /// Returns the digest of each key's versions, and whether it has hints. The node may then agree to reap
     /// the keys, so their removals are made durable first.
     pub fn names(&self, keys: &[Key]) -> Result<Vec<RecordSummary>, StorageError> {
-        let name = |record: Record| RecordSummary {
-            digest: (!record.siblings.is_empty()).then(|| record.siblings.digest()),
-            is_owed: !record.hints.is_empty(),
-        };
+        let mut summaries = Vec::with_capacity(keys.len());
         let keys = read_ahead(self, keys.iter(), |key| Some(Key::clone(key)));
-        let names = yielding(keys)
-            .map(|key| Ok(name(self.read(key)?.unwrap_or_default())))
-            .collect::<Result<_, _>>()?;
-        self.db
-            .secure_removals(0)
-            .map(|()| names)
-            .map_err(|_| StorageError::Failed)
+        for key in yielding(keys) {
+            let record = self.read(key)?.unwrap_or_default();
+            summaries.push(RecordSummary {
+                digest: (!record.siblings.is_empty()).then(|| record.siblings.digest()),
+                is_owed: !record.hints.is_empty(),
+            });
+        }
+
+        self.db.secure_removals(0).map_err(|_| StorageError::Failed)?;
+        Ok(summaries)
     }
 
     /// Returns the partitions that have any records, in order.
@@ -204,7 +213,9 @@ impl Engine {
         let partitions = self.trees.get().ok_or(StorageError::Failed)?.partitions;
         let mut occupied = Vec::new();
         for partition in yielding(0..partitions).map(Partition) {
-            occupied.extend(self.is_occupied(partition)?.then_some(partition));
+            if self.is_occupied(partition)? {
+                occupied.push(partition);
+            }
         }
         Ok(occupied)
     }
@@ -217,15 +228,17 @@ impl Engine {
         if let Ok(root) = self.tree_hashes(partition, &[TreeNode::ROOT]) {
             return Ok(root != [TreeHash::default()]);
         }
+
         let first = self
             .db
             .snapshot()
             .range(Keyspace::Records, self.disk_range(partition)?)
             .next();
-        Ok(first
-            .transpose()
-            .map_err(|error| self.read_failed(&error))?
-            .is_some())
+        match first {
+            Some(Ok(_)) => Ok(true),
+            Some(Err(error)) => Err(self.read_failed(&error)),
+            None => Ok(false),
+        }
     }
 
     /// Reads the entire store, and returns the statistics of each partition in order.
@@ -245,16 +258,15 @@ impl Engine {
             root,
             ..PartitionStats::default()
         };
-        for entry in yielding(
-            self.db
-                .snapshot()
-                .range(Keyspace::Records, self.disk_range(partition)?),
-        ) {
+
+        let snapshot = self.db.snapshot();
+        for entry in yielding(snapshot.range(Keyspace::Records, self.disk_range(partition)?)) {
             self.check_not_fenced()?;
             let (disk_key, encoded) = entry.map_err(|error| self.read_failed(&error))?;
             let Some((_, record)) = decode_stored(&disk_key, encoded) else {
                 continue;
             };
+
             stats.records += 1;
             stats.tombstones += u64::from(!record.siblings.is_found());
             stats.hinted += u64::from(!record.hints.is_empty());
@@ -283,4 +295,16 @@ impl Engine {
             Ok(())
         }
     }
+}
+
+/// Returns the `previous` scan if it is already where a seek to `first` would lead. It comes with the token
+/// through which it has been read.
+fn continue_scan(previous: Option<(Token, Peekable<Writes>)>, first: Token) -> Option<Peekable<Writes>> {
+    let (read_until, mut records) = previous?;
+    if read_until >= first {
+        return None;
+    }
+
+    let is_behind = matches!(records.peek(), Some(Ok((key, _))) if token_of(key) < first.0);
+    if is_behind { None } else { Some(records) }
 }

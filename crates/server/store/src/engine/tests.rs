@@ -369,12 +369,12 @@ fn a_start_looks_for_damage_that_a_commit_has_hit() {
     let opened = Store::open(dir.path(), &identity()).expect("opening does not read data blocks");
     let disk_key = encode_key(&key(1)).to_vec();
     opened.tamper("records", |records| {
-        records.get_mut(&disk_key).expect("stored")[20] ^= 1
+        records.get_mut(&disk_key).expect("stored")[20] ^= 1;
     });
     let (sender, done) = mpsc::channel();
     let store = opened.start(PARTITIONS, move |done| {
         done.into_iter()
-            .for_each(|completion| drop(sender.send(completion)))
+            .for_each(|completion| drop(sender.send(completion)));
     });
     let store = store.expect("threads");
     let update = Update::Salvage {

@@ -50,6 +50,7 @@ impl Engine {
         if self.db.get(Keyspace::Meta, INDEXED.as_bytes())?.is_some() {
             return Ok(0);
         }
+
         let mut found = 0;
         let mut writer = BatchWriter::new(&self.db, Batch::default());
         for entry in self.db.snapshot().iter(Keyspace::Records) {
@@ -59,6 +60,7 @@ impl Engine {
                 found += 1;
             }
         }
+
         writer.add(|batch| batch.insert(Keyspace::Meta, INDEXED, []))?;
         writer.finish()?;
         Ok(found)

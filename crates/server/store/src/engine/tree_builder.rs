@@ -31,9 +31,13 @@ impl TreeBuilder {
     /// Reads up to `records_max` records, and returns `true` if there may be more to do. After an error, the
     /// next step moves on to another partition, and comes back to the unreadable one later.
     pub fn step(&mut self, engine: &Engine, records_max: usize) -> Result<bool, StorageError> {
-        let Some(trees) = engine.trees.get().filter(|_| !engine.is_fenced()) else {
+        let Some(trees) = engine.trees.get() else {
             return Ok(false);
         };
+        if engine.is_fenced() {
+            return Ok(false);
+        }
+
         let began = Instant::now();
         self.step_bytes = 0;
         for _ in yielding(0..records_max) {
@@ -59,6 +63,7 @@ impl TreeBuilder {
             self.current = Some((partition, begin(engine, trees, partition)?));
             return Ok(true);
         };
+
         let Some(entry) = remaining.next() else {
             trees.complete(partition);
             if trees.missing() == 0 {
@@ -66,15 +71,20 @@ impl TreeBuilder {
             }
             return Ok(true);
         };
+
         let (disk_key, encoded) = entry.map_err(|error| engine.read_failed(&error))?;
         self.records += 1;
         engine.db.token_filter.add(&disk_key, encoded.len());
         self.step_bytes += encoded.len();
+
         // A damaged record is skipped as if it did not exist, so that peers send their versions of it.
-        let stored = decode_stored(&disk_key, encoded);
-        if stored.is_none_or(|(key, record)| trees.add(&key, &record.siblings)) {
-            self.current = Some((partition, remaining));
+        if let Some((key, record)) = decode_stored(&disk_key, encoded) {
+            let is_discarded = !trees.add(&key, &record.siblings);
+            if is_discarded {
+                return Ok(true);
+            }
         }
+        self.current = Some((partition, remaining));
         Ok(true)
     }
 

@@ -20,8 +20,8 @@ pub fn beside(dir: &Path) -> PathBuf {
     with_suffix(dir, ".partial")
 }
 
-/// Returns the staging directory for the data directory `dir`. An existing one may be a symlink or mount point,
-/// which a rename cannot replace.
+/// Returns the staging directory for the data directory `dir`. An existing one may be a symlink or mount
+/// point, which a rename cannot replace.
 pub fn path(dir: &Path) -> PathBuf {
     if dir.is_dir() { inside(dir) } else { beside(dir) }
 }
@@ -39,7 +39,8 @@ pub fn reset(staging: &Path, dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Turns the copy in `staging` into the data directory `dir`. The restore takes effect with the identity file.
+/// Turns the copy in `staging` into the data directory `dir`. The restore takes effect with the identity
+/// file.
 pub fn commit(staging: &Path, dir: &Path) -> io::Result<()> {
     if staging == beside(dir) {
         fs::rename(staging, dir)?;

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::fs;
 use std::path::Path;
 
-use crate::database::Keyspace;
+use crate::database::{Keyspace, TableFile};
 use crate::state_file::StateFile;
 
 const FILE: &str = "scrub";
@@ -51,10 +51,11 @@ impl Position {
     }
 }
 
-/// Returns the keyspace, number and size of the tables that a scrub checks when it starts at `from`, in scrub
-/// order.
-pub fn remaining(mut tables: Vec<(Keyspace, u64, u64)>, from: Option<Position>) -> Vec<(Keyspace, u64, u64)> {
-    tables.retain(|(keyspace, table, _)| from.is_none_or(|from| Position::of(*keyspace, *table) <= from));
-    tables.sort_by_key(|(keyspace, table, _)| Reverse(Position::of(*keyspace, *table)));
+/// Returns the tables that a scrub checks when it starts at `from`, in scrub order.
+pub fn remaining(mut tables: Vec<TableFile>, from: Option<Position>) -> Vec<TableFile> {
+    if let Some(from) = from {
+        tables.retain(|table| Position::of(table.keyspace, table.number) <= from);
+    }
+    tables.sort_by_key(|table| Reverse(Position::of(table.keyspace, table.number)));
     tables
 }

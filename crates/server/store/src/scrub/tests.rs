@@ -36,8 +36,8 @@ fn interrupt_scrub(dir: &Path) -> (u64, u64) {
     opened.engine.db.write(batch).expect("written");
     opened.engine.db.flush();
     let tables = opened.engine.db.tables();
-    let all = tables.iter().map(|(.., bytes)| bytes).sum();
-    let (.., records) = tables[0];
+    let all = tables.iter().map(|table| table.bytes).sum();
+    let records = tables[0].bytes;
     let store = start(opened, Duration::from_millis(1), 8 << 10);
     scrub_until(&store, |progress| progress.bytes_read > all - records);
     store.close().expect("closed");

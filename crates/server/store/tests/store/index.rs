@@ -227,7 +227,7 @@ fn a_directory_of_a_release_without_the_index_gets_one() {
     store.close();
     let opened = open_with(dir.path(), indexing(1));
     opened.tamper("meta", |meta| {
-        drop(meta.remove(&b"index"[..]).expect("the key exists"))
+        drop(meta.remove(&b"index"[..]).expect("the key exists"));
     });
     opened.tamper("index", |index| index.clear());
     drop(opened);
@@ -292,7 +292,7 @@ fn retained_tombstones_are_found_by_the_start_of_their_retention() {
     // Release 803ff86f uses index format 2, which lists tombstones by the end of their retention.
     let opened = open_with(dir.path(), indexing(1));
     opened.tamper("meta", |meta| {
-        meta.get_mut(&b"index"[..]).expect("the key exists")[0] = 2
+        meta.get_mut(&b"index"[..]).expect("the key exists")[0] = 2;
     });
     opened.tamper("index", |index| {
         let by_end = |entry: &Vec<u8>| [&entry[..2], &1_000_u64.to_be_bytes(), &entry[10..]].concat();

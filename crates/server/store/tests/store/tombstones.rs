@@ -67,7 +67,7 @@ fn a_directory_of_a_release_without_the_index_gets_one() {
 
     let opened = open(dir.path());
     opened.tamper("meta", |meta| {
-        drop(meta.remove(&b"tombstones_indexed"[..]).expect("the key exists"))
+        drop(meta.remove(&b"tombstones_indexed"[..]).expect("the key exists"));
     });
     opened.tamper("tombstones", |index| index.clear());
     drop(opened);

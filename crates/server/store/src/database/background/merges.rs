@@ -13,6 +13,14 @@ use crate::sync::lock;
 /// How often the merge thread checks whether a compaction is due.
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
 
+/// What the merge thread has woken up for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Work {
+    Merges,
+    /// A compaction, followed by any merges that are due.
+    Compaction,
+}
+
 impl DatabaseState {
     fn is_compaction_due(&self, schedule: &mut Schedule, now: Instant) -> bool {
         let has_rejected = std::mem::take(&mut lock(&self.tasks.state).has_rejected);
@@ -21,14 +29,15 @@ impl DatabaseState {
             || !self
                 .disk_space
                 .has_free(self.disk_space.reserve() / 2 + self.pending_bytes());
+
         // The first compaction may find tables that are too large for this disk.
         schedule.is_due(now, freed_bytes, self.store_bytes())
             || (is_full && (schedule.is_first() || self.may_free_some_space()))
             || (self.is_room_scarce() && self.may_free_much_space())
     }
 
-    /// Waits for work, and returns whether it includes a compaction, or `None` if the database is closing.
-    fn await_merges(&self, schedule: &mut Schedule, activity: &mut Activity) -> Option<bool> {
+    /// Waits for work, and marks it as begun. Returns `None` if the database is closing.
+    fn wait_for_work(&self, schedule: &mut Schedule, activity: &mut Activity) -> Option<Work> {
         loop {
             let now = Instant::now();
             if activity.has_come_to_rest(now, self.written_bytes.load(Ordering::Relaxed)) {
@@ -38,22 +47,30 @@ impl DatabaseState {
                 *schedule = Schedule::after_compaction(now);
                 self.request_compaction();
             }
-            let compacts =
-                |state: &State| state.compactions.requested > state.compactions.ended && !state.has_failed;
-            let waits = |state: &mut State| !state.merges_are_due && !compacts(state) && !state.is_closing;
+
+            let is_idle =
+                |state: &mut State| !state.merges_are_due && !state.will_compact() && !state.is_closing;
             let waited = self
                 .tasks
                 .changed
-                .wait_timeout_while(lock(&self.tasks.state), IDLE_PAUSE, waits);
+                .wait_timeout_while(lock(&self.tasks.state), IDLE_PAUSE, is_idle);
             let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
             if state.is_closing {
                 return None;
-            } else if !waits(&mut state) {
-                state.merges_are_due = false;
-                state.is_merging = true;
-                state.compactions.begun = state.compactions.requested;
-                return Some(compacts(&state));
             }
+            if is_idle(&mut state) {
+                continue;
+            }
+
+            state.merges_are_due = false;
+            state.is_merging = true;
+            state.compactions.begun = state.compactions.requested;
+            let work = if state.will_compact() {
+                Work::Compaction
+            } else {
+                Work::Merges
+            };
+            return Some(work);
         }
     }
 
@@ -63,18 +80,19 @@ impl DatabaseState {
         let mut has_warned = false;
         loop {
             self.update_merge_bytes();
-            let Some(compacts) = self.await_merges(&mut schedule, &mut activity) else {
+            let Some(work) = self.wait_for_work(&mut schedule, &mut activity) else {
                 return;
             };
+
             let merged = self
-                .compact_or_prune(compacts, &mut has_warned)
+                .compact_or_prune(work, &mut has_warned)
                 .and_then(|()| self.merge_round());
             self.tasks.change(|state| {
                 state.compactions.ended = state.compactions.begun;
                 state.is_merging = false;
                 state.merges_are_due |= !matches!(merged, Ok(false));
                 let what = "tables cannot be merged";
-                state.has_failed |= self.is_permanent(&merged, &mut state.merge_lacks_room, what);
+                state.has_failed |= self.note_outcome(&merged, &mut state.merge_lacks_room, what);
             });
             if merged.is_err() {
                 self.tasks.pause(RETRY_PAUSE);
@@ -84,23 +102,27 @@ impl DatabaseState {
 
     /// Runs a compaction, or prunes the removal log. This work is optional, so only damage counts as a
     /// failure. A full disk retries every second, so only the first of several failures is logged.
-    fn compact_or_prune(&self, compacts: bool, has_warned: &mut bool) -> Result<(), EngineError> {
-        let done = if compacts {
-            self.compact().inspect(|()| {
+    fn compact_or_prune(&self, work: Work, has_warned: &mut bool) -> Result<(), EngineError> {
+        let done = if work == Work::Compaction {
+            let compacted = self.compact();
+            if compacted.is_ok() {
                 self.tasks
                     .change(|State { compactions, .. }| compactions.succeeded = compactions.begun);
-            })
+            }
+            compacted
         } else if self.removals.has_grown() {
             self.prune_removals()
         } else {
             return Ok(());
         };
+
         match done {
             // The removal log is pruned once merges have freed enough space.
-            Err(EngineError::NoRoom) if !compacts => Ok(()),
+            Err(EngineError::NoRoom) if work == Work::Merges => Ok(()),
             Err(EngineError::Closing) => Ok(()),
             Err(error) if !error.is_damage() => {
-                if !std::mem::replace(has_warned, true) {
+                if !*has_warned {
+                    *has_warned = true;
                     tracing::warn!(%error, "the space of deleted values cannot be reclaimed now");
                 }
                 Ok(())
@@ -135,11 +157,13 @@ impl DatabaseState {
         self.slack.check_not_closing()?;
         let merged = tree.merge_step(merge, self.limits().table_bytes, self.disk_space.usable_bytes())?;
         let Some(step) = merged else { return Ok(None) };
+
         self.tasks.merges.fetch_add(1, Ordering::Relaxed);
         self.publish_tables(|_| ());
         self.update_merge_bytes();
         // The writer may be waiting for this merge.
         self.tasks.change(|_| ());
+
         step.replaced.free(&self.slack);
         Ok(step.rest)
     }

@@ -36,8 +36,12 @@ const STEP_MAX: u64 = 1 << 20;
 /// The entries of a batch take effect in order.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Entry {
-    /// Sets or removes a key: the keyspace, the key, and the new value, or `None` for a removal.
-    Change(u64, Slice, Option<Slice>),
+    /// Sets a key, or removes it if `value` is `None`.
+    Change {
+        keyspace: u64,
+        key: Slice,
+        value: Option<Slice>,
+    },
     /// Removes all keys of a keyspace.
     Clear(u64),
 }
@@ -58,6 +62,7 @@ pub fn read(bytes: &[u8], last: &mut Option<u64>, mut take: impl FnMut(u64, Vec<
         .rposition(|byte| *byte != 0)
         .map_or(0, |last| last + 1);
     let mut rest = &bytes[..end];
+
     let mut found = DamageReport::default();
     while !rest.is_empty() {
         let mut reader = Reader(rest);
@@ -68,7 +73,9 @@ pub fn read(bytes: &[u8], last: &mut Option<u64>, mut take: impl FnMut(u64, Vec<
             continue;
         };
         rest = reader.0;
+        // Invalid bytes that a valid batch follows are damage, not a torn write.
         found.is_damaged |= std::mem::take(&mut found.is_torn);
+
         let sequence = match *last {
             Some(last) if !(last + 1..=last + STEP_MAX).contains(&sequence) => {
                 found.is_damaged = true;
@@ -107,24 +114,28 @@ impl<'a> Reader<'a> {
         }
         let count = self.length()?;
         let sequence = u64::from_le_bytes(self.array()?);
+
         let begin = self.0;
         let mut entries = Vec::new();
         while entries.len() < count {
             entries.push(self.entry()?);
         }
+
         let written = &begin[..begin.len() - self.0.len()];
         let is_intact = self.byte()? == END
             && u64::from_le_bytes(self.array()?) == xxh3_64(written)
             && self.bytes(TRAILER.len())? == TRAILER;
+        if !is_intact {
+            return None;
+        }
+
         // Entries are decoded only after the checksum is verified, because decompression allocates based on
         // the stored length.
-        let entries = is_intact.then(|| {
-            entries
-                .into_iter()
-                .map(StoredEntry::decode)
-                .collect::<Option<_>>()
-        });
-        Some((sequence, entries??))
+        let entries = entries
+            .into_iter()
+            .map(StoredEntry::decode)
+            .collect::<Option<_>>()?;
+        Some((sequence, entries))
     }
 
     fn entry(&mut self) -> Option<StoredEntry<'a>> {
@@ -166,35 +177,28 @@ enum StoredEntry<'a> {
 
 impl StoredEntry<'_> {
     fn decode(self) -> Option<Entry> {
-        let (keyspace, key, value) = match self {
-            Self::Clear(keyspace) => return Some(Entry::Clear(keyspace)),
-            Self::Item {
-                keyspace,
-                key,
-                is_set: false,
-                ..
-            } => (keyspace, key, None),
+        match self {
+            Self::Clear(keyspace) => Some(Entry::Clear(keyspace)),
             Self::Item {
                 keyspace,
                 key,
                 value,
-                compression: 0,
-                ..
-            } => (keyspace, key, Some(value.into())),
-            Self::Item {
-                keyspace,
-                key,
-                value,
-                compression: 1,
+                is_set,
+                compression,
                 value_bytes,
-                ..
-            } => (
-                keyspace,
-                key,
-                Some(lz4_flex::decompress(value, value_bytes).ok()?.into()),
-            ),
-            Self::Item { .. } => return None,
-        };
-        Some(Entry::Change(keyspace, key.into(), value))
+            } => {
+                let value = match (is_set, compression) {
+                    (false, _) => None,
+                    (true, 0) => Some(value.into()),
+                    (true, 1) => Some(lz4_flex::decompress(value, value_bytes).ok()?.into()),
+                    (true, _) => return None,
+                };
+                Some(Entry::Change {
+                    keyspace,
+                    key: key.into(),
+                    value,
+                })
+            }
+        }
     }
 }

@@ -33,15 +33,16 @@ impl Tree {
         super::Table(table): &super::Table,
         note_gaps: impl FnOnce(Vec<Tokens>) -> Result<(), EngineError>,
     ) -> Result<(), EngineError> {
-        let gaps = FoundGaps::default();
         let temporary = self.path.join("repaired");
-        let mut records = 0;
         // The writer fails if an earlier attempt left this file behind.
         drop(fs::remove_file(&temporary));
         let writer = Writer::new(temporary.clone(), table.id(), 0)?
             .use_partitioned_index()
             .use_partitioned_filter();
         let mut writer = writer.use_data_block_compression(table.metadata.data_block_compression);
+
+        let gaps = FoundGaps::default();
+        let mut records = 0;
         for version in TableReader::new(table.clone(), Arc::clone(&gaps)) {
             writer.write(version?)?;
             records += 1;
@@ -49,12 +50,14 @@ impl Tree {
         let (_, checksum) = writer
             .finish()?
             .ok_or_else(|| EngineError::damaged(&table.path, "nothing can be read"))?;
+
         let gaps = lock(&gaps).clone();
         let count = gaps.len();
         tracing::error!(table = %table.path.display(), "{records} records could be read, with {count} gaps; rewriting the table");
         if !gaps.is_empty() {
             note_gaps(gaps)?;
         }
+
         fs::rename(&temporary, &*table.path)?;
         sync_directory(parent_of(&table.path))?;
         replace_checksum(&self.path, table.checksum(), checksum)
@@ -78,8 +81,11 @@ pub fn read_table(file: &Path, gaps: &FoundGaps) -> Versions {
         Ok(table) => return Box::new(TableReader::new(table, Arc::clone(gaps))),
         Err(error) => error,
     };
+
     tracing::error!(table = %file.display(), ?error, "cannot open a table; reading it up to the first damaged block");
     lock(gaps).push(ALL_TOKENS);
+
+    // The metadata is unreadable, so the first block has to show whether the table is compressed.
     let header = File::open(file)
         .ok()
         .and_then(|mut file| block::Header::decode_from(&mut file).ok());
@@ -89,12 +95,10 @@ pub fn read_table(file: &Path, gaps: &FoundGaps) -> Versions {
     } else {
         CompressionType::Lz4
     };
-    Box::new(
-        Scanner::new(file, usize::MAX, compression, 0)
-            .into_iter()
-            .flatten()
-            .take_while(Result::is_ok),
-    )
+    let versions = Scanner::new(file, usize::MAX, compression, 0)
+        .into_iter()
+        .flatten();
+    Box::new(versions.take_while(Result::is_ok))
 }
 
 /// Reads a table through its index. After an error, it retries without the index, and then skips past the
@@ -121,19 +125,23 @@ impl TableReader {
     }
 
     fn continue_after_damage(&mut self) -> Versions {
-        if !std::mem::replace(&mut self.has_tried_without_index, true)
-            && let Ok(versions) = self.table.scan()
-        {
+        // If only the index is damaged, a scan without it loses nothing.
+        let is_first_error = !self.has_tried_without_index;
+        self.has_tried_without_index = true;
+        if is_first_error && let Ok(versions) = self.table.scan() {
             let last = self.last.clone();
             return Box::new(
                 versions.filter(move |read| !read.as_ref().is_ok_and(|version| version.key.user_key <= last)),
             );
         }
+
         tracing::error!(table = %self.table.path.display(), "a range of keys cannot be read");
         let end = self.find_gap_end();
         let keys = &self.table.metadata.key_range;
         let first = token_of(keys.min().max(&self.last));
-        lock(&self.gaps).push(first..=token_of(end.as_ref().unwrap_or(keys.max())).max(first));
+        let last = token_of(end.as_ref().unwrap_or(keys.max())).max(first);
+        lock(&self.gaps).push(first..=last);
+
         let Some(end) = end else {
             return Box::new(iter::empty());
         };
@@ -151,6 +159,7 @@ impl TableReader {
                 .next()
                 .is_none_or(|read| read.is_ok())
         };
+
         let mut prefix = [0; PREFIX_BYTES];
         let known = self.last.len().min(PREFIX_BYTES);
         prefix[..known].copy_from_slice(&self.last[..known]);
@@ -161,13 +170,14 @@ impl TableReader {
         let mut good = steps
             .filter(|prefix| *prefix > start)
             .find(|prefix| is_readable(*prefix))?;
+
         let mut bad = start + (good - start) / 2;
         while good - bad > 1 {
             let middle = bad + (good - bad) / 2;
             if is_readable(middle) {
-                good = middle
+                good = middle;
             } else {
-                bad = middle
+                bad = middle;
             }
         }
         Some(position(good))

@@ -21,8 +21,8 @@ pub struct ListFiles {
     durable: u64,
     /// The number of the last list that `current` may name.
     named: u64,
-    /// The new tables of the lists after `durable`. A crash may leave such a list in effect, so they must stay
-    /// until a later one is durable.
+    /// The new tables of the lists after `durable`. A crash may leave such a list in effect, so they must
+    /// stay until a later one is durable.
     tables_in_doubt: Vec<PathBuf>,
 }
 
@@ -57,8 +57,8 @@ impl Tree {
         if is_settled { Ok(()) } else { self.rewrite_list() }
     }
 
-    /// Applies `change` to the runs, once a list of the result is durable. Empties `new_tables`, the files that
-    /// the change adds, unless they are safe to delete.
+    /// Applies `change` to the runs, once a list of the result is durable. Empties `new_tables`, the files
+    /// that the change adds, unless they are safe to delete.
     pub(super) fn change_list<T>(
         &self,
         new_tables: &mut Vec<PathBuf>,
@@ -67,6 +67,7 @@ impl Tree {
         let mut files = lock(&self.list_files);
         let mut runs = self.runs();
         let result = change(&mut runs);
+
         let number = files.named + 1;
         let list = encode(&runs)?;
         let current = self.path.join("current");
@@ -82,11 +83,12 @@ impl Tree {
         }
         new_tables.clear();
         *lock(&self.runs) = runs;
+
         let old_lists = (files.durable..number).map(|old| list_path(&self.path, old));
         // Opening the tree deletes what is left.
-        old_lists
-            .chain(files.tables_in_doubt.drain(..))
-            .for_each(|file| drop(fs::remove_file(file)));
+        for file in old_lists.chain(files.tables_in_doubt.drain(..)) {
+            drop(fs::remove_file(file));
+        }
         files.durable = number;
         Ok(result)
     }
@@ -123,6 +125,7 @@ fn encode(runs: &Runs) -> Result<Vec<u8>, EngineError> {
             }
         }
     }
+
     let sections: [(&str, &[u8]); 8] = [
         ("format_version", &[3]),
         ("crate_version", b"3.1.10"),
@@ -133,6 +136,7 @@ fn encode(runs: &Runs) -> Result<Vec<u8>, EngineError> {
         ("blob_files", &[0; 4]),
         ("blob_gc_stats", &[0; 4]),
     ];
+
     let mut writer = sfa::Writer::from_writer(Cursor::new(Vec::new()));
     for (name, bytes) in sections {
         writer.start(name)?;
@@ -167,11 +171,12 @@ pub fn read(path: &Path) -> Result<Vec<ListedTable>, EngineError> {
     let (current, number) = current(path)?;
     let list = fs::read(list_path(path, number)).unwrap_or_default();
     let is_intact = fs::read(&current)?.get(8..24) == Some(&xxh3_128(&list).to_le_bytes());
+    if is_intact && let Some(tables) = parse(&list) {
+        return Ok(tables);
+    }
+
     let reason = format!("the table list v{number} is missing or does not match it");
-    is_intact
-        .then(|| parse(&list))
-        .flatten()
-        .ok_or_else(|| EngineError::damaged(&current, reason))
+    Err(EngineError::damaged(&current, reason))
 }
 
 /// Parses a table list. The file ends with an index of its sections: offset (8 bytes), length (8), name
@@ -179,9 +184,11 @@ pub fn read(path: &Path) -> Result<Vec<ListedTable>, EngineError> {
 /// prefixed with its count.
 fn parse(list: &[u8]) -> Option<Vec<ListedTable>> {
     const TABLE_BYTES: usize = 33;
+
     let name = list.windows(8).rposition(|bytes| bytes == b"\x06\0tables")?;
     let position = u64::from_le_bytes(*list.get(name.checked_sub(16)?..)?.first_chunk()?);
     let mut rest = list.get(usize::try_from(position).ok()?..)?;
+
     let mut tables = Vec::new();
     for _level in 0..*rest.split_off_first()? {
         for _run in 0..*rest.split_off_first()? {
@@ -207,6 +214,7 @@ pub fn replace_checksum(path: &Path, old: Checksum, new: Checksum) -> Result<(),
         .position(|bytes| bytes == old.into_u128().to_le_bytes());
     let at = at.ok_or_else(|| EngineError::damaged(path, "a table is missing from its list"))?;
     list[at..at + 16].copy_from_slice(&new.into_u128().to_le_bytes());
+
     replace(&list_path(path, number + 1), &list)?;
     Ok(replace(&current, &pointer(number + 1, &list))?)
 }

@@ -39,13 +39,19 @@ impl Tree {
             let Some(step) = merge.next_step(&self.runs(), bytes_max) else {
                 return Ok(None);
             };
-            if (step.bytes() <= bytes_max && step.memory_bytes() <= MEMORY_BYTES_MAX) || !merge.omit_flush() {
+            let fits = step.bytes() <= bytes_max && step.memory_bytes() <= MEMORY_BYTES_MAX;
+            if fits {
+                break step;
+            }
+            let has_shrunk = merge.omit_flush();
+            if !has_shrunk {
                 break step;
             }
         };
         if step.bytes() > free_bytes {
             return Err(EngineError::NoRoom);
         }
+
         let mut new = NewTables::new(self, Purpose::Merge, table_bytes)?;
         let outputs = if step.is_move {
             vec![step.inputs.concat()]
@@ -62,18 +68,25 @@ impl Tree {
             }
             runs.remove_merged_flushes()
         })?;
+
         let obsolete = if step.is_move {
             Vec::new()
         } else {
             step.inputs.concat()
         };
-        obsolete.iter().for_each(table::delete_when_unused);
+        for table in &obsolete {
+            table::delete_when_unused(table);
+        }
         let replaced = ReplacedTables::open(obsolete.iter().map(|table| table.path.as_path()));
-        let rest = step.cut.map(|cut| {
-            merge.runs.end -= merged_flushes;
-            merge.first = cut.max(merge.first);
-            merge
-        });
+
+        let rest = match step.cut {
+            Some(cut) => {
+                merge.runs.end -= merged_flushes;
+                merge.first = cut.max(merge.first);
+                Some(merge)
+            }
+            None => None,
+        };
         Ok(Some(MergedStep { replaced, rest }))
     }
 }
@@ -91,22 +104,26 @@ fn write_outputs(new: &mut NewTables, step: &Step, target: usize) -> Result<Vec<
         };
         readers.push(Box::new(scan(tables).take_while(is_merged)));
     }
+
     // The writer checks this too, but gets no entries if all were removed.
     let slack = new.tree.caches.slack.clone();
     let entries = latest_entries(readers).map(|entry| slack.check_not_closing().and(entry));
     // A removal in the bottom level would hide nothing.
     let merged = entries.filter(|entry| target > 0 || !matches!(entry, Ok((_, _, None))));
     let mut outputs = vec![new.write(merged)?];
+
+    // The last table of a source may extend past the cut. That part goes back to its run.
     let cut = step.cut.as_ref();
     for tables in sources {
         let divided = tables.last().filter(|table| stays(last_key(table), cut));
         let entries = latest_entries(Vec::from_iter(divided.map(table::versions)));
-        outputs
-            .push(new.write(entries.skip_while(|entry| matches!(entry, Ok((key, ..)) if !stays(key, cut))))?);
+        let rest = entries.skip_while(|entry| matches!(entry, Ok((key, ..)) if !stays(key, cut)));
+        outputs.push(new.write(rest)?);
     }
     Ok(outputs)
 }
 
+/// Returns whether a step that ends at `cut` leaves `key` in its source run.
 fn stays(key: &Slice, cut: Option<&Slice>) -> bool {
     cut.is_some_and(|cut| key >= cut)
 }

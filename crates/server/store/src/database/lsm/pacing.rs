@@ -101,6 +101,7 @@ impl Pacer {
         if self.unsynced_bytes < SYNC_STEP_BYTES {
             return Ok(());
         }
+
         table.sync_data()?;
         if !self.slack.has_space() {
             return Err(io::ErrorKind::StorageFull.into());
@@ -108,6 +109,7 @@ impl Pacer {
         if self.slack.has_time() {
             thread::sleep((PAUSE_FACTOR * began.elapsed()).min(PAUSE_MAX));
         }
+
         self.unsynced_bytes = 0;
         self.step_began = None;
         Ok(())
@@ -129,11 +131,10 @@ impl ReplacedTables {
     /// file is closed.
     pub fn free(self, slack: &Slack) {
         let deadline = Instant::now() + READERS_WAIT;
-        for file in self
-            .0
-            .into_iter()
-            .take_while(|_| slack.check_not_closing().is_ok())
-        {
+        for file in self.0 {
+            if slack.check_not_closing().is_err() {
+                break;
+            }
             drop(shrink_if_deleted(&file, deadline));
         }
     }
@@ -148,6 +149,7 @@ fn shrink_if_deleted(file: &File, deadline: Instant) -> io::Result<()> {
         }
         thread::sleep(Duration::from_millis(1));
     }
+
     for step in (0..file.metadata()?.len().div_ceil(FREE_STEP_BYTES)).rev() {
         let began = Instant::now();
         file.set_len(step * FREE_STEP_BYTES)?;

@@ -6,6 +6,9 @@
 //!
 //! A step merges only the keys below some *cut*, and writes the rest of each source table back to its run. So
 //! the smallest step reads two tables, even if one of them holds deletes that span the whole store.
+//!
+//! Say that a source table spans `a..z`, and the target has tables for `a..h`, `i..p` and `q..z`. With room
+//! for two tables, the first step cuts at `i`: it merges `a..h`, and leaves `i..z` in the source.
 
 use std::ops::Range;
 
@@ -20,8 +23,8 @@ const LEVEL_RATIO: u64 = 8;
 /// A new top level starts once each merge of flushes would rewrite this many times their size.
 const TOP_RATIO: u64 = 2;
 
-/// The highest urgency of a lower level. One from an earlier release can be far too large, and must not hold up
-/// the flushes, and thus the writes, until it has shrunk.
+/// The highest urgency of a lower level. One from an earlier release can be far too large, and must not hold
+/// up the flushes, and thus the writes, until it has shrunk.
 const LOWER_PERCENT_MAX: u64 = 120;
 /// A step reads at most this many tables of the usual size.
 pub const STEP_TABLES_MAX: u64 = 50;
@@ -91,7 +94,9 @@ impl Merge {
     /// Leaves out the newest flush, which makes the steps smaller. Returns `false` if no other would be left.
     pub(super) fn omit_flush(&mut self) -> bool {
         let has_several = self.runs.end > LEVELS + 1;
-        self.runs.end -= usize::from(has_several);
+        if has_several {
+            self.runs.end -= 1;
+        }
         has_several
     }
 
@@ -109,6 +114,7 @@ impl Merge {
             let last = sources.iter().map(last_key).max()?;
             selected[0] = runs[0].overlapping(first, Some(last));
         }
+
         let mut tables = selected.concat();
         tables.sort_by(|left, right| first_key(left).cmp(first_key(right)));
         let drops_removals = self.runs.start == 0 && tables.iter().any(|table| table.tombstone_count() > 0);
@@ -116,12 +122,12 @@ impl Merge {
 
         // A cut before the end of every table could advance by as little as one key.
         let first_end = tables.iter().map(last_key).min()?;
-        let mut bytes = 0;
-        let first_omitted = tables.iter().find(|table| {
-            bytes += disk_bytes(table);
-            !is_move && bytes > bytes_max && first_key(table) > first_end
-        });
-        let cut = first_omitted.map(first_key).cloned();
+        let cut = if is_move {
+            None
+        } else {
+            find_cut(&tables, first_end, bytes_max)
+        };
+
         let is_read = |table: &&Table| cut.as_ref().is_none_or(|cut| first_key(table) < cut);
         let inputs = selected
             .iter()
@@ -131,28 +137,45 @@ impl Merge {
     }
 }
 
+/// Returns the first key of the first table that starts after `after`, and takes the total size of the
+/// sorted `tables` beyond `bytes_max`.
+fn find_cut(tables: &[Table], after: &Slice, bytes_max: u64) -> Option<Slice> {
+    let mut bytes = 0;
+    for table in tables {
+        bytes += disk_bytes(table);
+        if bytes > bytes_max && first_key(table) > after {
+            return Some(first_key(table).clone());
+        }
+    }
+    None
+}
+
 impl Runs {
-    /// Returns the most urgent merge, if `flushes_max` flushes have accumulated or a level is too large. Any level
-    /// may hold `top_bytes`.
+    /// Returns the most urgent merge, if `flushes_max` flushes have accumulated or a level is too large. Any
+    /// level may hold `top_bytes`.
     pub fn due_merge(&self, flushes_max: u8, top_bytes: u64) -> Option<Merge> {
         let top = self.top_level(top_bytes);
-        let percent = |level: usize| {
-            let percent = self.all()[level].bytes() * 100 / self.share_of(level).max(top_bytes);
-            if level < top {
-                percent.min(LOWER_PERCENT_MAX)
-            } else {
-                percent
-            }
-        };
+        let percent = |level| self.urgency_percent(level, top, top_bytes);
         let flushes_percent = self.flushes() as u64 * 100 / u64::from(flushes_max);
-        let fullest = (1..=top).max_by_key(|level| percent(*level));
-        match fullest.filter(|level| percent(*level) > flushes_percent.max(100)) {
-            Some(level) => self.cheapest_merge_from(level),
-            None => (flushes_percent >= 100).then(|| Merge::of_runs(top..self.all().len())),
+
+        match (1..=top).max_by_key(|level| percent(*level)) {
+            Some(level) if percent(level) > flushes_percent.max(100) => self.cheapest_merge_from(level),
+            _ if flushes_percent >= 100 => Some(Merge::of_runs(top..self.all().len())),
+            _ => None,
         }
     }
 
-    /// Returns a merge into the top level of the flushes that have batches up to `sequence`, if there are any.
+    /// Returns the size of `level` as a percentage of what it may hold, capped for the levels below `top`.
+    fn urgency_percent(&self, level: usize, top: usize, top_bytes: u64) -> u64 {
+        let percent = self.all()[level].bytes() * 100 / self.share_of(level).max(top_bytes);
+        if level < top {
+            percent.min(LOWER_PERCENT_MAX)
+        } else {
+            percent
+        }
+    }
+
+    /// Returns a merge into the top level of the flushes that have batches up to `sequence`, if any.
     pub fn merge_of_flushes(&self, sequence: u64, top_bytes: u64) -> Option<Merge> {
         let is_old = |table: &Table| table.get_highest_seqno() <= sequence;
         let newest = self.all()[LEVELS..]
@@ -178,6 +201,7 @@ impl Runs {
         (STEP_TABLES_MAX * table_bytes).max(2 * largest).min(self.bytes())
     }
 
+    /// Returns the level that flushes are merged into.
     fn top_level(&self, top_bytes: u64) -> usize {
         let levels = &self.all()[..LEVELS];
         let highest_used = levels.iter().rposition(|level| !level.is_empty()).unwrap_or(0);

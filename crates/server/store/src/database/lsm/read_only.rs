@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use lsm_tree::Table;
 
 use super::damaged::{FoundGaps, Versions, read_table};
-use super::list::{self, ListedTable};
+use super::list;
 use super::merge::latest_entries;
 use super::{Caches, EngineError, Entry, Slice, table, to_internal};
 use crate::database::ALL_TOKENS;
@@ -21,19 +21,14 @@ impl CheckedTree {
     pub fn open(path: &Path) -> Result<Self, EngineError> {
         let Caches { cache, files, .. } = Caches::for_scans();
         let mut tables = Vec::new();
-        for ListedTable {
-            number,
-            checksum,
-            sequence_offset: offset,
-        } in list::read(path)?
-        {
-            let file = table::path(path, number);
-            table::check_file(&file, checksum, |_| true)?;
+        for listed in list::read(path)? {
+            let file = table::path(path, listed.number);
+            table::check_file(&file, listed.checksum, |_| true)?;
             let files = Some(files.clone());
             tables.push(Table::recover(
                 file,
-                checksum,
-                offset,
+                listed.checksum,
+                listed.sequence_offset,
                 0,
                 cache.clone(),
                 files,
@@ -84,6 +79,7 @@ impl DamagedTree {
                 )
             }
         };
+
         let tables = numbers
             .into_iter()
             .map(|number| table::path(path, number))
@@ -104,13 +100,8 @@ impl DamagedTree {
         &self,
         recent: Vec<Entry>,
     ) -> impl Iterator<Item = Result<Entry<Slice>, EngineError>> + use<> {
-        last_values(
-            self.tables
-                .iter()
-                .map(|file| read_table(file, &self.gaps))
-                .collect(),
-            recent,
-        )
+        let tables = self.tables.iter().map(|file| read_table(file, &self.gaps));
+        last_values(tables.collect(), recent)
     }
 }
 

@@ -78,6 +78,7 @@ impl Runs {
             runs.resize(runs.len().max(index + 1), Run::default());
         }
         runs.resize(runs.len().max(LEVELS), Run::default());
+
         let mut runs = Self(runs);
         runs.remove_merged_flushes();
         runs

@@ -107,6 +107,7 @@ pub fn check_file(
 ) -> Result<(), EngineError> {
     const STEP_BYTES: usize = 256 << 10;
     const ALIGNMENT: usize = 4_096;
+
     let direct = File::options().read(true).custom_flags(DIRECT_IO).open(path);
     let mut file = direct
         .or_else(|_| File::open(path))
@@ -114,11 +115,14 @@ pub fn check_file(
             io::ErrorKind::NotFound => EngineError::damaged(path, "it is missing"),
             _ => error.into(),
         })?;
-    let mut hash = Xxh3Default::new();
+
+    // Direct I/O needs an aligned buffer.
     let mut memory = vec![0; STEP_BYTES + ALIGNMENT];
-    let mut left = file.metadata()?.len();
     let start = memory.as_ptr().align_offset(ALIGNMENT);
     let buffer = &mut memory[start..start + STEP_BYTES];
+
+    let mut hash = Xxh3Default::new();
+    let mut left = file.metadata()?.len();
     while left > 0 {
         let read = match file.read(buffer) {
             Ok(0) => break,
@@ -131,6 +135,7 @@ pub fn check_file(
             return Ok(());
         }
     }
+
     if hash.digest128() == checksum.into_u128() {
         Ok(())
     } else {

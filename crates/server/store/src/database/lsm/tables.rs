@@ -35,9 +35,12 @@ impl Tree {
         let runs = self.runs();
         move |key, sequence| {
             let hash = BloomFilter::get_hash(key);
-            let mut earlier = runs.tables_of(key).map(|table| table.get(key, sequence, hash));
-            earlier
-                .any(|found| !found.is_ok_and(|found| found.is_none_or(|version| version.key.is_tombstone())))
+            runs.tables_of(key)
+                .any(|table| match table.get(key, sequence, hash) {
+                    Ok(Some(version)) => !version.key.is_tombstone(),
+                    Ok(None) => false,
+                    Err(_) => true,
+                })
         }
     }
 }
@@ -56,6 +59,7 @@ impl Tables {
         if key.len() > KEY_BYTES_MAX {
             return Ok(None);
         }
+
         let hash = BloomFilter::get_hash(key);
         for table in self.runs.tables_of(key) {
             if let Some(found) = table.get(key, SeqNo::MAX, hash)? {
@@ -71,6 +75,7 @@ impl Tables {
         if is_empty(&range) {
             return Box::new(std::iter::empty());
         }
+
         let range = (range.0.map(Slice::from), range.1.map(Slice::from));
         let readers = self.runs.all().iter().filter(|run| !run.is_empty()).map(|run| {
             let indexes = run.indexes(key_of(&range.0).unwrap_or_default(), key_of(&range.1));

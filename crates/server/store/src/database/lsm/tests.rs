@@ -152,7 +152,7 @@ fn damaged_blocks_lose_only_their_own_keys() {
     let damage = |bytes: &mut [u8]| {
         [10_000, 200_000, 700_000]
             .into_iter()
-            .for_each(|at| bytes[at] ^= 1)
+            .for_each(|at| bytes[at] ^= 1);
     };
     assert_eq!(read_after(damage), (2 * KEYS_PER_TABLE - 3, 3));
 }

@@ -61,6 +61,7 @@ impl Caches {
         if let Some(file) = files.find(|file| file.try_exists().is_ok_and(|exists| !exists)) {
             return Err(EngineError::damaged(&file, "it is missing"));
         }
+
         // The previous process may have been killed before making this list durable, and the journal segments
         // and tables that it supersedes are about to be deleted.
         sync_directory(path)
@@ -91,6 +92,7 @@ impl Caches {
                 "it stores values in separate blob files",
             ));
         };
+
         let version = inner.current_version();
         let levels = version
             .iter_levels()
@@ -115,6 +117,7 @@ fn hide_stray_files(folder: &Path) -> Result<(), EngineError> {
         if table::number(&entry).is_some() || name.starts_with(IGNORED_PREFIX) || name == ".DS_Store" {
             continue;
         }
+
         let mut names = (1_u32..).map(|number| folder.join(format!("{IGNORED_PREFIX}stray-{number}")));
         let hidden = names
             .find(|name| name.symlink_metadata().is_err())
@@ -190,10 +193,9 @@ impl Tree {
         let mut new = NewTables::new(self, Purpose::Flush, table_bytes)?;
         let tables = new.write(entries)?;
         if tables.is_empty() {
-            Ok(())
-        } else {
-            new.install(|runs| runs.add_flush(&tables))
+            return Ok(());
         }
+        new.install(|runs| runs.add_flush(&tables))
     }
 
     /// Like [`add`](Self::add), but appends to the bottom level, so that no merge is needed.
@@ -206,6 +208,7 @@ impl Tree {
         entries: impl Iterator<Item = Result<Entry, EngineError>>,
     ) -> Result<(), EngineError> {
         assert_eq!(self.upper_bytes(), 0, "a tree with flushes cannot be loaded");
+
         let mut new = NewTables::new(self, Purpose::Merge, *table_bytes.start())?;
         let mut entries = entries.peekable();
         let mut tables = Vec::new();
@@ -216,10 +219,10 @@ impl Tree {
             bytes += table::disk_bytes(&table);
             tables.push(table);
         }
+
         if tables.is_empty() {
-            Ok(())
-        } else {
-            new.install(|runs| runs.replace(0, &[], &tables))
+            return Ok(());
         }
+        new.install(|runs| runs.replace(0, &[], &tables))
     }
 }

@@ -32,8 +32,8 @@ struct BlockSizes {
 }
 
 impl BlockSizes {
-    /// The last key of each index block stays in memory, so blocks grow with their keys. A large value starts a
-    /// new block, so that the gets of its neighbours do not read it.
+    /// The last key of each index block stays in memory, so blocks grow with their keys. A large value starts
+    /// a new block, so that the gets of its neighbours do not read it.
     fn at(key_bytes: usize, next_value_bytes: usize) -> Self {
         let for_keys = |count: usize| (count * key_bytes).max(table::BLOCK_BYTES as usize) as u32;
         let data = for_keys(8);
@@ -98,6 +98,7 @@ impl<'a> NewTables<'a> {
         self.files.push(path.clone());
         let mut writer = self.purpose.writer(&path, number)?;
         let file = File::open(&path)?;
+
         let mut entry_bytes = 0;
         let mut index_bytes = 0;
         // What compression had saved when the file was last measured.
@@ -107,12 +108,13 @@ impl<'a> NewTables<'a> {
             self.tree.caches.slack.check_not_closing()?;
             let mut version = to_internal(entry?);
             if self.purpose == Purpose::Merge {
-                // The index keeps keys until the table ends, and each could keep a whole input block in memory.
+                // The index keeps keys until the table ends, and each could keep an input block in memory.
                 version.key.user_key = Slice::new(&version.key.user_key);
             }
             let key_bytes = version.key.user_key.len();
             let value_bytes = version.value.len();
             self.pacer.before_entry(key_bytes + value_bytes, &file)?;
+
             let next_bytes = if let Some(Ok((_, _, Some(value)))) = entries.peek() {
                 value.len()
             } else {
@@ -126,8 +128,10 @@ impl<'a> NewTables<'a> {
                     .use_meta_partition_size(sizes.index);
             }
             writer.write(version)?;
+
             entry_bytes += (key_bytes + value_bytes) as u64;
             index_bytes += table::index_bytes(key_bytes, value_bytes) as u64;
+            // Only the file shows how well the entries compress, so it is measured when it seems full.
             if entry_bytes - saved_bytes + index_bytes >= self.table_bytes {
                 saved_bytes = entry_bytes.saturating_sub(file.metadata()?.len() + BUFFER_BYTES);
                 if entry_bytes - saved_bytes + index_bytes >= self.table_bytes {
@@ -135,6 +139,7 @@ impl<'a> NewTables<'a> {
                 }
             }
         }
+
         let (_, checksum) = writer.finish()?.expect("the table has an entry");
         let cache = self.tree.caches.cache.clone();
         let descriptors = Some(self.tree.caches.files.clone());
@@ -154,7 +159,9 @@ impl<'a> NewTables<'a> {
 impl Drop for NewTables<'_> {
     fn drop(&mut self) {
         // Opening the tree deletes what is left.
-        self.files.iter().for_each(|file| drop(fs::remove_file(file)));
+        for file in &self.files {
+            drop(fs::remove_file(file));
+        }
     }
 }
 

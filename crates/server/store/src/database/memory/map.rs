@@ -92,6 +92,7 @@ impl<V> Map<V> {
         if last < self.lowest {
             return true;
         }
+
         let Order { sorted, waiting } = &mut *lock(&self.order);
         for _ in 0..steps {
             let next = sorted.len() + waiting.len();
@@ -136,6 +137,7 @@ impl<V> Map<V> {
             .iter()
             .map(|(key, value)| ((first_bytes(&key[shared..]), key), value))
             .collect();
+
         let mut turns = Turns::default();
         let mut comparisons = 0_usize;
         entries.sort_unstable_by(|(one, _), (other, _)| {
@@ -145,6 +147,7 @@ impl<V> Map<V> {
             }
             one.cmp(other)
         });
+
         entries.into_iter().map(|((_, key), value)| (key, value))
     }
 
@@ -164,13 +167,10 @@ impl<V> Map<V> {
 
     /// Returns the entries in insertion order.
     pub fn into_entries(self) -> impl Iterator<Item = (Slice, V)> {
-        yielding(
-            self.order
-                .into_inner()
-                .unwrap_or_else(PoisonError::into_inner)
-                .sorted,
-        )
-        .for_each(drop);
+        let order = self.order.into_inner().unwrap_or_else(PoisonError::into_inner);
+        for entry in yielding(order.sorted) {
+            drop(entry);
+        }
         self.entries.into_iter()
     }
 

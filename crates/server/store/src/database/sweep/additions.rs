@@ -37,9 +37,13 @@ impl Additions {
 
     pub fn note(&mut self, key: &[u8]) {
         let is_within = *self.start <= *key && self.end.as_deref().is_none_or(|end| key < end);
-        if is_within && self.keys.insert(key.to_vec()) {
-            self.bytes += memory_of(key);
+        if is_within {
+            let is_new = self.keys.insert(key.to_vec());
+            if is_new {
+                self.bytes += memory_of(key);
+            }
         }
+
         while self.bytes > BYTES_MAX
             && let Some(last) = self.keys.pop_last()
         {
@@ -50,11 +54,10 @@ impl Additions {
 
     /// Returns `end`, or the end of the range if that is earlier.
     pub fn limit(&self, end: Vec<u8>) -> Vec<u8> {
-        self.end
-            .as_ref()
-            .filter(|own| **own < end)
-            .cloned()
-            .unwrap_or(end)
+        match &self.end {
+            Some(own) if *own < end => own.clone(),
+            _ => end,
+        }
     }
 
     /// Returns the keys in `start..end`.

@@ -54,16 +54,22 @@ impl Survey {
             removals,
             additions,
         } = &mut *lock(&self.backlog);
+
         for Change { key, value, .. } in changes.iter().filter(|change| change.keyspace == Keyspace::Index) {
             if value.is_some() {
                 *additions += 1;
                 continue;
             }
+
             *removals += 1;
-            if let Some(sampled) = samples.as_mut().filter(|_| removals.is_multiple_of(PERIOD)) {
+            if removals.is_multiple_of(PERIOD)
+                && let Some(sampled) = samples
+            {
                 sampled.keys.insert(key.to_vec());
                 sampled.bytes += memory_of(key);
-                samples.take_if(|sampled| sampled.bytes > BYTES_MAX);
+                if sampled.bytes > BYTES_MAX {
+                    *samples = None;
+                }
             }
         }
     }
@@ -81,8 +87,10 @@ impl DatabaseState {
         let _round = lock(round);
         let samples = lock(backlog).samples.replace(Samples::default());
         let Some(samples) = samples else {
-            return self.survey_from(Vec::new(), u64::MAX).map(drop);
+            self.survey_from(Vec::new(), u64::MAX)?;
+            return Ok(());
         };
+
         let starts: BTreeSet<Vec<u8>> = yielding(samples.keys)
             .flat_map(|key| self.starts_near(key))
             .collect();
@@ -110,9 +118,12 @@ impl DatabaseState {
             starts.push(index_prefix(&[bucket_type, bucket, field]).to_vec());
             starts.push(index_prefix(&[bucket_type, bucket, field, term]).to_vec());
         }
+
         let all = lock(&self.sweeps.keyspaces);
         let vacancies = &all[Keyspace::Index as usize].layers[Layer::Base as usize];
-        starts.extend(vacancies.last_until(&sample).map(|(start, _)| start.clone()));
+        if let Some((start, _)) = vacancies.last_until(&sample) {
+            starts.push(start.clone());
+        }
         starts.push(sample);
         starts
     }
@@ -133,7 +144,8 @@ impl DatabaseState {
                 entries -= u64::from(value.is_some());
                 if entries == 0 {
                     return Ok(Some(key.to_vec()));
-                } else if step == STEPS_MAX {
+                }
+                if step == STEPS_MAX {
                     // The next sweep rereads this key, so that the two parts of a run overlap and are joined.
                     from = key.to_vec();
                 }

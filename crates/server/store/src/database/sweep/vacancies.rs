@@ -65,16 +65,17 @@ impl Vacancies {
         let Some((start, before)) = earlier.next_back().filter(|(_, last)| *key < *last.end) else {
             return;
         };
+
         let end = mem::replace(&mut before.end, key.to_vec());
         self.bytes = self.bytes + key.len() - end.len();
-        let mut behind = Vacancy { end, ..*before };
+        let mut after = Vacancy { end, ..*before };
         if **start == *key {
             self.remove(key);
         } else {
             before.weight /= 2;
-            behind.weight -= before.weight;
+            after.weight -= before.weight;
         }
-        self.insert(successor(key), behind);
+        self.insert(successor(key), after);
     }
 
     /// Removes the last vacancy that overlaps the range from `start` to `end`.
@@ -103,6 +104,7 @@ impl Vacancies {
     }
 
     fn forget_lighter_half(&mut self) {
+        // The index breaks ties, so that half are kept even if all have the same weight.
         let mut ranks: Vec<(u64, usize)> = self
             .by_start
             .values()
@@ -110,6 +112,7 @@ impl Vacancies {
             .zip(0..)
             .collect();
         let (_, &mut median, _) = ranks.select_nth_unstable((self.by_start.len() - 1) / 2);
+
         let mut index = 0;
         self.by_start.retain(|start, vacancy| {
             let is_kept = (vacancy.weight, index) > median;

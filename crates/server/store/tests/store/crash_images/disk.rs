@@ -209,7 +209,7 @@ pub fn surviving_changes(mut changes: Vec<Change>, mut draw: impl FnMut(usize) -
             changes = changes
                 .into_iter()
                 .flat_map(|change| surviving_sectors(change, &mut draw))
-                .collect()
+                .collect();
         }
     }
     changes

@@ -162,7 +162,7 @@ fn a_merge_that_finds_damage_changes_nothing() {
         super::merge_flushes(&tree).expect("moved");
         add(&tree, (0..4).map(key), 2, Some(&[8; 4_096]));
         super::patch(&table::path(dir.path(), damaged_table), |bytes| {
-            bytes[offset] ^= 1
+            bytes[offset] ^= 1;
         });
         let before = super::files(dir.path());
 
