@@ -23,7 +23,7 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
-use crate::database::{Builder, EngineError, Gaps, KEYSPACES, Keyspace};
+use crate::database::{Builder, EngineError, Entry, FIRST_SEQUENCE, Gaps, KEYSPACES, Keyspace};
 use crate::disk_space;
 use crate::engine::{self, Engine};
 use crate::file_system::{copy_file, parent_of, remove_directory, sync_directory, with_suffix};
@@ -168,7 +168,7 @@ impl Engine {
                     self.check_can_continue(to)?;
                     bytes_since_check = 0;
                 }
-                Ok((key, 1, value))
+                Ok(Entry::new(key, FIRST_SEQUENCE, value))
             });
             copy.add(keyspace, entries)?;
         }

@@ -42,8 +42,8 @@ pub use self::error::EngineError;
 use self::files::Directory;
 pub use self::gaps::{ALL_TOKENS, Gaps, Tokens, contains, token_of};
 pub use self::inspection::{DiskUsage, TableFile};
-use self::lsm::{Caches, Entry, Slack, Tree};
-pub use self::lsm::{KeyRange, LOG_FILTER, Slice};
+use self::lsm::{Caches, Slack, Tree};
+pub use self::lsm::{Entry, KeyRange, LOG_FILTER, Slice};
 use self::memory::{ActiveSnapshots, Garbage, Generation};
 pub use self::reading::Remains;
 use self::removals::{Header, Removal, Removals};
@@ -56,6 +56,9 @@ use self::token_filter::TokenFilter;
 use crate::disk_space::{AllowedUpdates, DiskSpace};
 use crate::file_system::{copy_file, sync_directory};
 use crate::sync::lock;
+
+/// The sequence number of a database's first batch. A backup gives it to all entries that it copies.
+pub const FIRST_SEQUENCE: u64 = 1;
 
 /// Batches smaller than this rely on the space check made before their updates, which saves a system call.
 const SMALL_BATCH_BYTES: u64 = 256 << 10;
@@ -176,7 +179,10 @@ impl Builder {
         keyspace: Keyspace,
         entries: impl Iterator<Item = Result<Entry<Slice>, EngineError>>,
     ) -> Result<(), EngineError> {
-        let entries = entries.map(|entry| entry.map(|(key, sequence, value)| (key, sequence, Some(value))));
+        let entries = entries.map(|entry| {
+            let Entry { key, sequence, value } = entry?;
+            Ok(Entry::new(key, sequence, Some(value)))
+        });
         self.trees[keyspace as usize].load(TABLE_BYTES, entries)
     }
 
@@ -459,7 +465,7 @@ impl Database {
         }
 
         let flushed = view.tables[Keyspace::Records as usize].latest(key)?;
-        Ok(flushed.is_some_and(|(_, written, value)| written < *sequence && value.is_some()))
+        Ok(flushed.is_some_and(|entry| entry.sequence < *sequence && entry.value.is_some()))
     }
 
     /// Records that a batch has shrunk records by `bytes`.

@@ -47,7 +47,8 @@ use indexmap::IndexMap;
 
 use crate::cluster_file;
 use crate::database::{
-    Batch, Builder, Database, EngineError, Gaps, KEYSPACES, KeyRange, Keyspace, Slice, Snapshot,
+    Batch, Builder, Database, EngineError, Entry, FIRST_SEQUENCE, Gaps, KEYSPACES, KeyRange, Keyspace, Slice,
+    Snapshot,
 };
 use crate::disk_space::AllowedUpdates;
 use crate::error::OpenError;
@@ -205,16 +206,18 @@ pub fn change_owner(dir: &Path, identity: &Identity, store: StoreId) -> Result<(
 }
 
 /// Returns the sorted `meta` entries of an engine that has records, but no indexes yet.
-pub fn meta_without_indexes(identity: &Identity, store: StoreId, commits: &[u8]) -> Vec<(Slice, u64, Slice)> {
+pub fn meta_without_indexes(identity: &Identity, store: StoreId, commits: &[u8]) -> Vec<Entry<Slice>> {
     let mut batch = owner_entries(identity, store);
     batch.insert(Keyspace::Meta, COMMITS, commits);
     batch.insert(Keyspace::Meta, UNINDEXED, []);
 
-    let changes = batch.changes().iter();
-    let mut entries: Vec<_> = changes
-        .filter_map(|change| Some((change.key.clone(), 1, change.value.clone()?)))
-        .collect();
-    entries.sort();
+    let mut entries = Vec::new();
+    for change in batch.changes() {
+        if let Some(value) = &change.value {
+            entries.push(Entry::new(change.key.clone(), FIRST_SEQUENCE, value.clone()));
+        }
+    }
+    entries.sort_by(|left, right| left.key.cmp(&right.key));
     entries
 }
 

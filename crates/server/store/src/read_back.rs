@@ -69,8 +69,8 @@ impl OpenedStore {
         let mut updates = 0;
         let mut unreadable = 0;
         for entry in remains.records() {
-            let (disk_key, _, encoded) = entry?;
-            let Some((key, siblings)) = decode(&disk_key, encoded) else {
+            let entry = entry?;
+            let Some((key, siblings)) = decode(&entry.key, entry.value) else {
                 unreadable += 1;
                 continue;
             };
@@ -126,21 +126,20 @@ impl Store {
 
         let mut unreadable = 0;
         for entry in remains.records() {
-            let (disk_key, _, encoded) = entry?;
+            let entry = entry?;
 
             // Both stores are read in key order, so one pass over this one finds every match.
             let mut held = Siblings::default();
-            while let Some(entry) = own.next_if(|next| !next.as_ref().is_ok_and(|(key, ..)| *key > disk_key))
-            {
-                let (own_key, _, encoded) = entry?;
-                if own_key == disk_key
-                    && let Some((_, siblings)) = decode(&own_key, encoded)
+            while let Some(stored) = own.next_if(|next| !matches!(next, Ok(next) if next.key > entry.key)) {
+                let stored = stored?;
+                if stored.key == entry.key
+                    && let Some((_, siblings)) = decode(&stored.key, stored.value)
                 {
                     held = siblings;
                 }
             }
 
-            match decode(&disk_key, encoded) {
+            match decode(&entry.key, entry.value) {
                 Some((key, siblings)) => report(&key, novelty(&held, &siblings, policy(&key))),
                 None => unreadable += 1,
             }

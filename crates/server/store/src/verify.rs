@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cartwheel_core::internal::Record;
 
 use crate::boot::BootFile;
-use crate::database::{Database, EngineError, format_1};
+use crate::database::{Database, EngineError, Entry, format_1};
 use crate::error::OpenError;
 use crate::identity::Identity;
 use crate::lock::DirectoryLock;
@@ -79,9 +79,9 @@ impl Store {
         }
 
         Ok(Database::checked_records(&path)?.map(|entry| {
-            let (disk_key, _, encoded) = entry?;
-            let record = decode_with_checksum(&disk_key, &encoded.into()).ok();
-            Ok((disk_key.into(), record))
+            let Entry { key, value, .. } = entry?;
+            let record = decode_with_checksum(&key, &value.into()).ok();
+            Ok((key.into(), record))
         }))
     }
 }
@@ -93,8 +93,8 @@ fn count_records(
 ) -> Result<(), EngineError> {
     let records = verified.records.insert(0);
     for entry in Database::checked_records(path)? {
-        let (disk_key, _, encoded) = entry?;
-        verified.damaged_records += u64::from(decode_with_checksum(&disk_key, &encoded.into()).is_err());
+        let Entry { key, value, .. } = entry?;
+        verified.damaged_records += u64::from(decode_with_checksum(&key, &value.into()).is_err());
         *records += 1;
         progress(*records);
     }

@@ -6,13 +6,12 @@ use std::path::{Path, PathBuf};
 use std::{io, iter};
 
 use bytes::Bytes;
-use cartwheel_core::internal::Record;
 use cartwheel_core::membership::Cluster;
 
 use super::pages::{self, Page};
 use super::{FILES, PARTIAL};
 use crate::boot::BootFile;
-use crate::database::{Builder, EngineError, Keyspace, Slice, Tokens, token_of};
+use crate::database::{Builder, EngineError, Entry, FIRST_SEQUENCE, Keyspace, Slice, Tokens, token_of};
 use crate::file_system::{parent_of, remove_directory, rename, replace, sync_directory, with_suffix};
 use crate::record::{decode_with_checksum, encode_with_checksum};
 use crate::{Identity, OpenError, Store, VerifiedBackup, cluster_file, create_private_directory, engine};
@@ -142,7 +141,7 @@ impl Download {
             // The table's index keeps some keys, which must not keep their pages in memory.
             last = Slice::from(&key[..]);
             let record = without_later_stamp(&key, &record, fence).unwrap_or(record);
-            Ok(Some((last.clone(), 1, record.into())))
+            Ok(Some(Entry::new(last.clone(), FIRST_SEQUENCE, record.into())))
         };
 
         // The builder can only pass on an `EngineError`, so the real cause is kept here.

@@ -120,8 +120,9 @@ fn read_names(files: &Caches, path: &Path) -> Result<Vec<(Slice, Slice)>, Engine
 
     let mut names = Vec::new();
     for entry in tree.snapshot().range(keys) {
-        if let (key, _, Some(name)) = entry? {
-            names.push((key, name));
+        let entry = entry?;
+        if let Some(name) = entry.value {
+            names.push((entry.key, name));
         }
     }
     Ok(names)

@@ -51,10 +51,22 @@ pub const KEY_BYTES_MAX: usize = u16::MAX as usize;
 /// blocks itself.
 pub const LOG_FILTER: &str = "lsm_tree=warn,lsm_tree::table::block=off,sfa=warn";
 
-/// A key, the sequence number of its batch, and its value, or `None` if the batch removed the key.
-pub type Entry<V = Option<Slice>> = (Slice, u64, V);
+/// A write to a key, as tables store it. An `Entry<Slice>` is never a removal.
+pub struct Entry<V = Option<Slice>> {
+    pub key: Slice,
+    /// The sequence number of the batch.
+    pub sequence: u64,
+    /// The value, or `None` if the batch removed the key.
+    pub value: V,
+}
 
-fn to_internal((key, sequence, value): Entry) -> InternalValue {
+impl<V> Entry<V> {
+    pub fn new(key: Slice, sequence: u64, value: V) -> Self {
+        Self { key, sequence, value }
+    }
+}
+
+fn to_internal(Entry { key, sequence, value }: Entry) -> InternalValue {
     let kind = if value.is_some() {
         ValueType::Value
     } else {
@@ -65,7 +77,7 @@ fn to_internal((key, sequence, value): Entry) -> InternalValue {
 
 fn from_internal(InternalValue { key, value }: InternalValue) -> Entry {
     let value = (!key.is_tombstone()).then_some(value);
-    (key.user_key, key.seqno, value)
+    Entry::new(key.user_key, key.seqno, value)
 }
 
 impl From<lsm_tree::Error> for EngineError {

@@ -229,11 +229,8 @@ impl Maps {
     pub fn entries(&self, keyspace: Keyspace) -> impl Iterator<Item = lsm::Entry> {
         let entries = self.keyspaces[keyspace as usize].sorted();
         entries.map(|(key, Versions { latest, .. })| {
-            (
-                key.clone(),
-                latest.sequence,
-                latest.value.clone().map(StoredValue::into_full),
-            )
+            let value = latest.value.clone().map(StoredValue::into_full);
+            lsm::Entry::new(key.clone(), latest.sequence, value)
         })
     }
 
@@ -347,7 +344,7 @@ mod tests {
             found
                 .iter()
                 .map(|(key, _)| key.clone())
-                .eq(generation.read().entries(Keyspace::Index).map(|entry| entry.0))
+                .eq(generation.read().entries(Keyspace::Index).map(|entry| entry.key))
         );
         assert!(found.is_sorted_by_key(|(key, _)| key));
     }

@@ -8,7 +8,7 @@ use cartwheel_journal::{DamageReport, Journal};
 
 use super::files::Directory;
 use super::gaps::{ALL_TOKENS, Gaps};
-use super::lsm::{Caches, Table, Tree};
+use super::lsm::{Caches, Entry, Table, Tree};
 use super::memory::Generation;
 use super::removals::{self, Header, Removal, Removals};
 use super::{Batch, Change, Database, EngineError, KEYSPACES, Keyspace, salt, try_each};
@@ -242,7 +242,8 @@ pub fn removals_in_tables(
             .into_iter()
             .flat_map(|table| table.scan())
             .map(move |entry| {
-                entry.map(|(key, sequence, value)| Removal::of(sequence, &Change { keyspace, key, value }))
+                let Entry { key, sequence, value } = entry?;
+                Ok(Removal::of(sequence, &Change { keyspace, key, value }))
             })
     });
     entries.filter_map(Result::transpose)

@@ -246,7 +246,7 @@ impl Removals {
         };
         let mut file = write_temporary(&self.path, entries.map(|entry| entry.map(within)))?;
 
-        // The lock was not held so far, so `secure` may have appended entries to the old file.
+        // The header was unlocked during the copy, so `secure` may have appended entries to the old file.
         let mut header = lock(&self.header);
         if header.file_bytes > old_bytes {
             let mut added = File::open(&self.path)?;

@@ -79,7 +79,7 @@ impl Snapshot {
             source(read_in_chunks(Arc::clone(generation), keyspace, self.0.sequence, range.clone()).map(Ok))
         });
         let tables = self.0.view.tables[keyspace as usize].range(range.clone());
-        let tables = tables.map(|write| write.map(|(key, _, value)| (key, value.map(StoredValue::Full))));
+        let tables = tables.map(|entry| entry.map(|entry| (entry.key, entry.value.map(StoredValue::Full))));
         Writes {
             sources: recent.chain([source(tables)]).collect(),
             _snapshot: self.clone(),

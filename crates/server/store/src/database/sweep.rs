@@ -5,7 +5,7 @@
 //! sweeps skip. A write into a vacancy splits it before the write becomes visible, so no entry is missed.
 //!
 //! Say that keys 1 to 10,000 were removed. The first sweep steps over all of them. The next one jumps to the
-//! end after [`RUN_MIN`] steps. If key 500 is then set again, the vacancy becomes two, one on each side of it.
+//! end after [`RUN_MIN`] steps. If key 500 is then set again, the vacancy is split around it.
 //!
 //! Sweeps run concurrently and share their vacancies, so a sweep may omit an entry of its snapshot that has
 //! since been removed.

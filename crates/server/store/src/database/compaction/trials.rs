@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::database::{Batch, Builder, Database, EngineError, Keyspace, Slice};
+use crate::database::{Batch, Builder, Database, EngineError, Entry, Keyspace, Slice};
 use crate::disk_space::AllowedUpdates;
 use crate::testing::directory;
 
@@ -284,14 +284,14 @@ fn tables_from_a_backup_or_a_larger_disk_leave_room_for_writes() {
         ..Plan::draw(0)
     };
     let value = Slice::from(noise());
-    let entries = || (0..22).map(|key| (Slice::from([key]), 1, value.clone()));
+    let entries = || (0..22).map(|key| Entry::new(Slice::from([key]), 1, value.clone()));
     let restored = Trial::with_tables(plan, |builder| {
         builder
             .add(Keyspace::Records, entries().map(Ok))
             .expect("written");
     });
     let copied = Trial::with_tables(plan, |builder| {
-        let entries = entries().map(|(key, batch, value)| Ok((key, batch, Some(value))));
+        let entries = entries().map(|entry| Ok(Entry::new(entry.key, entry.sequence, Some(entry.value))));
         builder.trees[Keyspace::Records as usize]
             .load(20 * MIB..=20 * MIB, entries)
             .expect("written");

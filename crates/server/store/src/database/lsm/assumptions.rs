@@ -51,7 +51,7 @@ fn in_library(tree: &Tree) -> AnyTree {
 fn summary(entries: impl Iterator<Item = lsm_tree::Result<InternalValue>>) -> Vec<(u8, u64, bool)> {
     let entries = entries.map(|entry| from_internal(entry.expect("readable")));
     entries
-        .map(|(key, batch, value)| (key[0], batch, value.is_some()))
+        .map(|entry| (entry.key[0], entry.sequence, entry.value.is_some()))
         .collect()
 }
 
@@ -276,7 +276,9 @@ fn a_written_table_has_its_number_and_opens_with_a_damaged_index_that_a_scan_doe
     let file = dir.path().join("repaired");
     let mut writer = Writer::new(file.clone(), 77, 0).expect("created");
     assert!(Writer::new(file.clone(), 77, 0).is_err(), "the file exists");
-    writer.write(to_internal(([1].into(), 5, None))).expect("written");
+    writer
+        .write(to_internal(Entry::new([1].into(), 5, None)))
+        .expect("written");
     let (_, checksum) = writer.finish().expect("finished").expect("a table");
     assert_eq!(
         checksum.into_u128(),

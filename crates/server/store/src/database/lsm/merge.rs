@@ -109,7 +109,7 @@ fn write_outputs(new: &mut NewTables, step: &Step, target: usize) -> Result<Vec<
     let slack = new.tree.caches.slack.clone();
     let entries = latest_entries(readers).map(|entry| slack.check_not_closing().and(entry));
     // A removal in the bottom level would hide nothing.
-    let merged = entries.filter(|entry| target > 0 || !matches!(entry, Ok((_, _, None))));
+    let merged = entries.filter(|entry| target > 0 || !matches!(entry, Ok(Entry { value: None, .. })));
     let mut outputs = vec![new.write(merged)?];
 
     // The last table of a source may extend past the cut. That part goes back to its run.
@@ -117,7 +117,7 @@ fn write_outputs(new: &mut NewTables, step: &Step, target: usize) -> Result<Vec<
     for tables in sources {
         let divided = tables.last().filter(|table| stays(last_key(table), cut));
         let entries = latest_entries(Vec::from_iter(divided.map(table::versions)));
-        let rest = entries.skip_while(|entry| matches!(entry, Ok((key, ..)) if !stays(key, cut)));
+        let rest = entries.skip_while(|entry| matches!(entry, Ok(entry) if !stays(&entry.key, cut)));
         outputs.push(new.write(rest)?);
     }
     Ok(outputs)
@@ -137,9 +137,9 @@ fn scan(tables: &[Table]) -> Versions {
 pub fn latest_entries(readers: Vec<Versions>) -> impl Iterator<Item = Result<Entry, EngineError>> {
     let mut last = None;
     Merger::new(readers).filter_map(move |version| match version.map(from_internal) {
-        Ok((key, ..)) if last.as_ref() == Some(&key) => None,
+        Ok(entry) if last.as_ref() == Some(&entry.key) => None,
         Ok(entry) => {
-            last = Some(entry.0.clone());
+            last = Some(entry.key.clone());
             Some(Ok(entry))
         }
         Err(error) => Some(Err(error.into())),

@@ -165,7 +165,7 @@ mod tests {
 
     use super::*;
     use crate::database::lsm::tests::merge_flushes;
-    use crate::database::lsm::{Caches, EngineError, Slice};
+    use crate::database::lsm::{Caches, EngineError, Entry, Slice};
 
     #[test]
     fn only_unlinked_tables_are_shrunk() {
@@ -206,7 +206,7 @@ mod tests {
         caches.slack.set_time_check(move || asked.send(()).is_ok());
         for sequence in 1..=2 {
             let value = Slice::from(vec![7; SYNC_STEP_BYTES / 2]);
-            let entries = (0..6).map(|key| Ok((Slice::from([key]), sequence, Some(value.clone()))));
+            let entries = (0..6).map(|key| Ok(Entry::new(Slice::from([key]), sequence, Some(value.clone()))));
             tree.add(u64::MAX, entries).expect("flushed");
             assert_eq!(questions.try_iter().count(), 3);
         }
@@ -220,7 +220,7 @@ mod tests {
         let caches = Caches::default();
         let tree = caches.create(dir.path()).expect("a tree");
         let flush = |sequence| {
-            let entry = (
+            let entry = Entry::new(
                 Slice::from("key"),
                 sequence,
                 Some(Slice::from(vec![7; SYNC_STEP_BYTES])),

@@ -137,8 +137,8 @@ impl Merge {
     }
 }
 
-/// Returns the first key of the first table that starts after `after`, and takes the total size of the
-/// sorted `tables` beyond `bytes_max`.
+/// Returns the key at which a step over the sorted `tables` ends: the start of the first table that no longer
+/// fits in `bytes_max`, among those that start after `after`.
 fn find_cut(tables: &[Table], after: &Slice, bytes_max: u64) -> Option<Slice> {
     let mut bytes = 0;
     for table in tables {

@@ -112,7 +112,7 @@ fn last_values(
     tables.push(Box::new(recent.into_iter().map(to_internal).map(Ok)));
     latest_entries(tables).filter_map(|entry| {
         entry
-            .map(|(key, sequence, value)| Some((key, sequence, value?)))
+            .map(|entry| Some(Entry::new(entry.key, entry.sequence, entry.value?)))
             .transpose()
     })
 }

@@ -52,7 +52,7 @@ impl Tables {
     }
 
     pub fn get(&self, key: &[u8]) -> Result<Option<Slice>, EngineError> {
-        Ok(self.latest(key)?.and_then(|(.., value)| value))
+        Ok(self.latest(key)?.and_then(|entry| entry.value))
     }
 
     pub fn latest(&self, key: &[u8]) -> Result<Option<Entry>, EngineError> {

@@ -23,7 +23,7 @@ pub fn new_tree() -> (TempDir, Tree) {
 pub fn add<K: Into<Slice>>(tree: &Tree, keys: impl IntoIterator<Item = K>, batch: u64, value: Option<&[u8]>) {
     let entries = keys
         .into_iter()
-        .map(|key| Ok((key.into(), batch, value.map(Slice::from))));
+        .map(|key| Ok(Entry::new(key.into(), batch, value.map(Slice::from))));
     tree.add(u64::MAX, entries).expect("written");
 }
 
@@ -48,7 +48,7 @@ fn bounds_may_be_longer_than_a_key() {
     let first_bytes = |range| {
         tables
             .range(range)
-            .map(|entry| entry.expect("readable").0[0])
+            .map(|entry| entry.expect("readable").key[0])
             .collect::<Vec<_>>()
     };
     assert_eq!(first_bytes((long(), Bound::Unbounded)), [3]);
@@ -85,7 +85,7 @@ fn the_tables_of_a_failed_change_stay_exactly_while_the_list_on_disk_may_name_th
         fs::create_dir(&blocked).expect("created");
         for _ in 0..3 {
             assert!(
-                tree.add(u64::MAX, std::iter::once(Ok(([1].into(), 1, None))))
+                tree.add(u64::MAX, std::iter::once(Ok(Entry::new([1].into(), 1, None))))
                     .is_err()
             );
             assert_eq!(

@@ -115,10 +115,9 @@ impl<'a> NewTables<'a> {
             let value_bytes = version.value.len();
             self.pacer.before_entry(key_bytes + value_bytes, &file)?;
 
-            let next_bytes = if let Some(Ok((_, _, Some(value)))) = entries.peek() {
-                value.len()
-            } else {
-                0
+            let next_bytes = match entries.peek() {
+                Some(Ok(next)) => next.value.as_ref().map_or(0, |value| value.len()),
+                _ => 0,
             };
             let wanted = BlockSizes::at(key_bytes, next_bytes);
             if wanted != sizes {

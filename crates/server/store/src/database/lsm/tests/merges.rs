@@ -7,7 +7,7 @@ use std::ops::Bound;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{add, new_tree};
-use crate::database::lsm::{Caches, EngineError, Merge, Slice, Table, Tree, table};
+use crate::database::lsm::{Caches, EngineError, Entry, Merge, Slice, Table, Tree, table};
 
 const KEYS: u64 = 200;
 const TABLE_BYTES: u64 = 300;
@@ -61,7 +61,7 @@ fn assert_holds(tree: &Tree, expected: &BTreeMap<Slice, (u64, Slice)>, random: &
         let found = tables
             .latest(&key)
             .expect("readable")
-            .and_then(|(_, batch, value)| Some((batch, value?)));
+            .and_then(|entry| Some((entry.sequence, entry.value?)));
         assert_eq!(found.as_ref(), expected.get(&key), "seed {seed}");
     }
     let first = random.below(KEYS);
@@ -75,7 +75,7 @@ fn assert_holds(tree: &Tree, expected: &BTreeMap<Slice, (u64, Slice)>, random: &
     let entries = tables
         .range((to_vec(&range.0), to_vec(&range.1)))
         .map(|entry| entry.expect("readable"));
-    let values = entries.filter_map(|(.., value)| value);
+    let values = entries.filter_map(|entry| entry.value);
     assert!(
         values.eq(expected.range(range).map(|(_, (_, value))| value.clone())),
         "seed {seed}"
@@ -103,7 +103,7 @@ fn no_step_of_a_merge_changes_what_a_tree_holds() {
                     Some(value) => expected.insert(key(number), (batch, value)),
                     None => expected.remove(&key(number)),
                 };
-                Ok((key(number), batch, value))
+                Ok(Entry::new(key(number), batch, value))
             });
             tree.add(TABLE_BYTES, entries).expect("flushed");
             let mut rest = None;
@@ -136,7 +136,7 @@ fn a_few_deletes_that_span_hundreds_of_tables_need_the_space_of_two() {
     let value = Slice::from([7; TABLE_BYTES as usize]);
     tree.load(
         TABLE_BYTES..=TABLE_BYTES,
-        (1..=300).map(|number| Ok((key(number), 1, Some(value.clone())))),
+        (1..=300).map(|number| Ok(Entry::new(key(number), 1, Some(value.clone())))),
     )
     .expect("loaded");
     assert_eq!(tree.tables().len(), 300);
@@ -183,7 +183,7 @@ fn the_upper_levels_stay_a_small_share_of_the_bottom_one() {
     for batch in 0..90 {
         let entries = (batch % 30..1_500).step_by(30).map(|number| {
             let value = Vec::from_iter((0..250).flat_map(|_| random.below(u64::MAX).to_be_bytes()));
-            Ok((key(number), batch + 1, Some(value.into())))
+            Ok(Entry::new(key(number), batch + 1, Some(value.into())))
         });
         tree.add(TABLE_BYTES, entries).expect("flushed");
         while let Some(merge) = tree.runs().due_merge(2, 200 << 10) {
@@ -197,10 +197,13 @@ fn the_upper_levels_stay_a_small_share_of_the_bottom_one() {
 fn blocks_end_before_large_values_and_grow_with_their_keys() {
     let blocks = |key_bytes: usize, value_bytes: &[usize]| {
         let (_dir, tree) = new_tree();
-        let entries = value_bytes
-            .iter()
-            .zip(0..)
-            .map(|(bytes, number)| Ok((vec![number; key_bytes].into(), 1, Some(vec![0; *bytes].into()))));
+        let entries = value_bytes.iter().zip(0..).map(|(bytes, number)| {
+            Ok(Entry::new(
+                vec![number; key_bytes].into(),
+                1,
+                Some(vec![0; *bytes].into()),
+            ))
+        });
         tree.add(u64::MAX, entries).expect("flushed");
         tree.tables()[0].0.metadata.data_block_count
     };
