@@ -54,20 +54,13 @@ pub struct NodeBackup {
 }
 
 impl From<StoredBackup> for NodeBackup {
-    fn from(
-        StoredBackup {
-            name,
-            began,
-            bytes,
-            is_finished,
-        }: StoredBackup,
-    ) -> Self {
-        let began_ms = began.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
+    fn from(backup: StoredBackup) -> Self {
+        let began = backup.began.duration_since(UNIX_EPOCH).unwrap_or_default();
         Self {
-            name,
-            began_ms,
-            bytes,
-            finished: is_finished,
+            name: backup.name,
+            began_ms: began.as_millis() as u64,
+            bytes: backup.bytes,
+            finished: backup.is_finished,
         }
     }
 }
@@ -88,6 +81,7 @@ pub type LastBackups = BTreeMap<String, Option<u64>>;
 impl ClientApi {
     pub(crate) async fn last_backups(&self) -> Result<LastBackups, AdminError> {
         let directory = self.send_request(NodeRequest::Directory).await?;
+
         let mut times = LastBackups::new();
         let mut of_cluster = 0;
         for (node, summary) in self.survey(&directory, Question::summary()).await {

@@ -43,7 +43,9 @@ impl Holding {
     pub(crate) fn of_all(cluster: &Cluster, ring: &Ring) -> BTreeMap<NodeId, Self> {
         let n = ring.n_of_sets().into_iter().fold(cluster.n, u8::max);
         let mut holdings: BTreeMap<NodeId, Self> = BTreeMap::new();
+
         for partition in (0..ring.partitions()).map(Partition) {
+            // In a change that is in progress, a new home only holds the partition once it has fetched it.
             let present = cluster
                 .ring
                 .partition_placement(partition, cluster.homes_per_key());
@@ -54,21 +56,31 @@ impl Holding {
                     && cluster.has_seen(node, cluster.ring.version())
                     && cluster.members[&node].progress.received.contains(&partition);
                 let holding = holdings.entry(node).or_default();
-                holding.now += u64::from(!is_new || has_fetched);
-                holding.fetched += u64::from(has_fetched);
-                holding.fetching += u64::from(is_new && !has_fetched);
+                if !is_new {
+                    holding.now += 1;
+                } else if has_fetched {
+                    holding.now += 1;
+                    holding.fetched += 1;
+                } else {
+                    holding.fetching += 1;
+                }
             }
+
+            // At the peak, both the old and the new homes hold the partition.
             let placement = ring.partition_placement(partition, n);
-            let new_homes = placement
-                .joint
-                .as_ref()
-                .filter(|_| ring.phase() == Some(Phase::Copying));
+            let final_list = match &placement.joint {
+                Some(new_list) if ring.phase() == Some(Phase::Copying) => new_list,
+                _ => &placement.list,
+            };
             for node in placement.homes() {
                 let holding = holdings.entry(node).or_default();
                 holding.peak += 1;
-                holding.after += u64::from(new_homes.unwrap_or(&placement.list).homes().contains(&node));
+                if final_list.homes().contains(&node) {
+                    holding.after += 1;
+                }
             }
         }
+
         holdings
     }
 }
@@ -109,6 +121,7 @@ pub struct Estimate {
     pub after_bytes: u64,
 }
 
+/// Whether a node's disk has room for its data during a ring change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fit {
     /// The data fits, or does not grow.
@@ -141,6 +154,7 @@ impl SpaceReport {
                 holdings.get(&node).copied().unwrap_or_default(),
             )
         };
+
         let mut reports: Vec<Self> = cluster.participants(plan).into_iter().map(report).collect();
         reports.sort_by(|one, other| one.node.cmp(&other.node));
         reports.dedup();
@@ -149,15 +163,13 @@ impl SpaceReport {
 
     /// Records the node's disk report, or the reason it is missing.
     pub fn set_disk(&mut self, report: Result<Option<DiskReport>, impl Display>) {
-        self.disk = report
-            .as_ref()
-            .ok()
-            .and_then(|report| DiskSpace::of(report.as_ref()?));
+        self.disk = match &report {
+            Ok(Some(report)) => DiskSpace::of(report),
+            Ok(None) | Err(_) => None,
+        };
         self.unknown = match report {
-            Ok(_) => self
-                .disk
-                .is_none()
-                .then(|| "it runs an earlier release, or its disk hangs".to_owned()),
+            Ok(_) if self.disk.is_some() => None,
+            Ok(_) => Some("it runs an earlier release, or its disk hangs".to_owned()),
             Err(error) => Some(error.to_string()),
         };
     }
@@ -172,6 +184,7 @@ impl SpaceReport {
         let Some(estimate) = self.estimate else {
             return Fit::Unknown;
         };
+
         if estimate.peak_bytes > disk.capacity_bytes {
             Fit::TooLarge
         } else if estimate.peak_bytes > disk.capacity_bytes / 100 * NEARLY_FULL_PERCENT {
@@ -181,11 +194,12 @@ impl SpaceReport {
         }
     }
 
+    /// Returns the average size of the node's partitions, unless it has lost data.
     fn partition_bytes(&self) -> Option<u64> {
-        self.disk
-            .filter(|_| !self.recovering)?
-            .data_bytes
-            .checked_div(self.holding.now)
+        if self.recovering {
+            return None;
+        }
+        self.disk?.data_bytes.checked_div(self.holding.now)
     }
 
     /// Returns whether the node holds only complete partitions, none of them from a change that could still
@@ -197,6 +211,7 @@ impl SpaceReport {
     fn estimate(&self, partition_bytes: u64) -> Estimate {
         let Holding { now, peak, after, .. } = self.holding;
         let data_bytes = self.disk.map_or(now * partition_bytes, |disk| disk.data_bytes);
+
         let growth_bytes = if self.recovering {
             (peak * partition_bytes).saturating_sub(data_bytes)
         } else {
@@ -208,6 +223,7 @@ impl SpaceReport {
             peak * partition_bytes
         };
         let after_bytes = (after * partition_bytes).min(peak_bytes);
+
         Estimate {
             partition_bytes,
             growth_bytes,
@@ -233,12 +249,13 @@ impl DiskSpace {
 
 /// Fills in each report's estimate, provided that the partition size can be derived from at least one report.
 pub fn estimate(reports: &mut [SpaceReport]) {
-    // The median stays accurate even if some members missed writes or hold records for other nodes.
     let at_rest = reports.iter().filter(|report| report.is_at_rest());
     let mut sizes: Vec<u64> = at_rest.filter_map(SpaceReport::partition_bytes).collect();
     if sizes.is_empty() {
         sizes.extend(reports.iter().filter_map(SpaceReport::partition_bytes));
     }
+
+    // The median stays accurate even if some members missed writes or hold records for other nodes.
     sizes.sort_unstable();
     let partition_bytes = sizes.get(sizes.len() / 2).copied();
     for report in reports {

@@ -9,6 +9,7 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::Node;
 use cartwheel_core::membership::{Change, Cluster, Departure, Plan, PlanError, Share};
 use cartwheel_core::ring::{Partition, Phase};
+use cartwheel_wire::limits::NAME_BYTES_MAX;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -16,6 +17,7 @@ use crate::admin::capacity::{Holding, SpaceReport};
 use crate::health::verdict::describe_loss;
 use crate::peers::contact::Addresses;
 
+/// What one node knows about its cluster: the response to `GET /cartwheel/cluster`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterReport {
     pub cluster: String,
@@ -103,6 +105,7 @@ pub struct TransferReport {
     pub done: usize,
 }
 
+/// A change to one node's membership, as an operator requests it and as reports list it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ChangeReport {
@@ -257,15 +260,16 @@ pub(crate) fn phase_name(phase: Phase) -> &'static str {
     }
 }
 
+/// Looks up the names of nodes. A node whose name is unknown is shown by its ID.
 #[derive(Clone, Copy)]
 pub(crate) struct Names<'a>(pub &'a Cluster);
 
 impl Names<'_> {
     pub fn of(self, node: NodeId) -> String {
-        let name = self.0.members.get(&node).map(|member| &member.contact.value.name);
-        name.filter(|name| !name.is_empty())
-            .cloned()
-            .unwrap_or_else(|| node.to_string())
+        match self.0.members.get(&node).map(|member| &member.contact.value.name) {
+            Some(name) if !name.is_empty() => name.clone(),
+            _ => node.to_string(),
+        }
     }
 
     pub fn all(self, nodes: &[NodeId]) -> Vec<String> {
@@ -292,51 +296,63 @@ impl ClusterReport {
         let down = status.down();
         let suspected = status.suspected();
         let unheard = status.unheard();
-        let seen = |node: &NodeId| match () {
-            () if *node == me => "self",
-            () if !cluster.members[node].status.is_active() => "-",
-            () if down.contains(node) => "down",
-            () if suspected.contains(node) => "suspected",
-            () if unheard.contains(node) => "unheard",
-            () => "alive",
-        };
-        let names = Names(cluster);
-        let ring = &cluster.ring;
         let transfers = transfers(cluster);
-        let holdings = Holding::of_all(cluster, ring);
-        let report = |node: &NodeId| {
+        let holdings = Holding::of_all(cluster, &cluster.ring);
+
+        let mut members = Vec::new();
+        for (node, member) in cluster.members.iter() {
+            let seen = if *node == me {
+                "self"
+            } else if !member.status.is_active() {
+                "-"
+            } else if down.contains(node) {
+                "down"
+            } else if suspected.contains(node) {
+                "suspected"
+            } else if unheard.contains(node) {
+                "unheard"
+            } else {
+                "alive"
+            };
             let holding = holdings.get(node).copied().unwrap_or_default();
-            member(cluster, *node, seen(node), &transfers, holding)
-        };
-        let mut members: Vec<MemberReport> = cluster.members.keys().map(report).collect();
+            members.push(member_report(cluster, *node, seen, &transfers, holding));
+        }
         members.sort_by(|a, b| a.name.cmp(&b.name));
+
         let (all, done) = cluster.transfers();
-        let homes = |partition| {
-            names.all(
-                ring.partition_preference_list(partition, cluster.homes_per_key())
-                    .homes(),
-            )
-        };
         Self {
             cluster: cluster_name.to_owned(),
             identity: cluster.id().map(|id| id.to_string()),
-            node: names.of(me),
+            node: Names(cluster).of(me),
             serves: status.serves(),
-            ring: RingReport {
-                epoch: ring.epoch().0,
-                fingerprint: format!("{:016x}", ring.version().fingerprint),
-                phase: ring.phase().map_or("settled", phase_name).to_owned(),
-                n: cluster.homes_per_get(),
-                next_n: Some(cluster.wanted_n()).filter(|n| *n != cluster.homes_per_get()),
-                lowest_n_val: lowest_n_val(cluster),
-                owners: names.all(ring.owners()),
-                next_owners: ring.next_owners().map(|owners| names.all(owners)),
-                homes: (0..ring.partitions()).map(Partition).map(homes).collect(),
-            },
+            ring: RingReport::of(cluster),
             members,
             staged: changes(cluster, &cluster.staged.value),
             transfers: TransferReport { all, done },
             lost_partitions: status.serves().then(|| lost_partitions(cluster)),
+        }
+    }
+}
+
+impl RingReport {
+    fn of(cluster: &Cluster) -> Self {
+        let names = Names(cluster);
+        let ring = &cluster.ring;
+        let homes = (0..ring.partitions()).map(|partition| {
+            let list = ring.partition_preference_list(Partition(partition), cluster.homes_per_key());
+            names.all(list.homes())
+        });
+
+        Self {
+            epoch: ring.epoch().0,
+            fingerprint: format!("{:016x}", ring.version().fingerprint),
+            phase: ring.phase().map_or("settled", phase_name).to_owned(),
+            n: cluster.homes_per_get(),
+            next_n: Some(cluster.wanted_n()).filter(|n| *n != cluster.homes_per_get()),
+            lowest_n_val: lowest_n_val(cluster),
+            owners: names.all(ring.owners()),
+            next_owners: ring.next_owners().map(|owners| names.all(owners)),
+            homes: homes.collect(),
         }
     }
 }
@@ -349,6 +365,7 @@ pub(crate) fn lost_partitions(cluster: &Cluster) -> Vec<u32> {
         .collect()
 }
 
+/// Returns the progress of each node that has partitions to fetch in the current ring change.
 fn transfers(cluster: &Cluster) -> BTreeMap<NodeId, TransferReport> {
     let mut transfers: BTreeMap<NodeId, TransferReport> = BTreeMap::new();
     for (partition, nodes) in cluster.fetches(&cluster.ring) {
@@ -375,7 +392,7 @@ fn lowest_n_val(cluster: &Cluster) -> Option<u8> {
         .min()
 }
 
-fn member(
+fn member_report(
     cluster: &Cluster,
     node: NodeId,
     seen: &str,
@@ -385,6 +402,7 @@ fn member(
     let member = &cluster.members[&node];
     let addresses = Addresses::parse(&member.contact.value.address);
     let owned = |owners: &[NodeId]| owners.iter().filter(|owner| **owner == node).count();
+
     MemberReport {
         name: Names(cluster).of(node),
         node_id: format!("{:016x}", node.0),
@@ -408,29 +426,10 @@ fn member(
 }
 
 fn changes(cluster: &Cluster, changes: &BTreeMap<NodeId, Change>) -> Vec<ChangeReport> {
-    let names = Names(cluster);
-    let report = |(node, change): (&NodeId, &Change)| {
-        let (kind, share) = match change {
-            Change::Join(share) => (ChangeKind::Join, Some(share)),
-            Change::Reshare(share) => (ChangeKind::Set, Some(share)),
-            Change::Leave => (ChangeKind::Leave, None),
-            Change::Remove => (ChangeKind::Remove, None),
-            Change::Replace { .. } => (ChangeKind::Replace, None),
-        };
-        let (with, dead) = match change {
-            Change::Replace { with, departure } => (Some(names.of(*with)), *departure == Departure::Dead),
-            _ => (None, false),
-        };
-        ChangeReport {
-            node: names.of(*node),
-            change: kind,
-            weight: share.map(|share| share.weight),
-            zone: share.map(|share| share.zone.clone()),
-            with,
-            dead,
-        }
-    };
-    changes.iter().map(report).collect()
+    changes
+        .iter()
+        .map(|(node, change)| ChangeReport::of(Names(cluster), *node, change))
+        .collect()
 }
 
 impl ChangeReport {
@@ -445,29 +444,32 @@ impl ChangeReport {
         }
     }
 
+    fn of(names: Names<'_>, node: NodeId, change: &Change) -> Self {
+        let (kind, share) = match change {
+            Change::Join(share) => (ChangeKind::Join, Some(share)),
+            Change::Reshare(share) => (ChangeKind::Set, Some(share)),
+            Change::Leave => (ChangeKind::Leave, None),
+            Change::Remove => (ChangeKind::Remove, None),
+            Change::Replace { .. } => (ChangeKind::Replace, None),
+        };
+
+        let mut report = Self::new(names.of(node), kind);
+        if let Some(share) = share {
+            report.weight = Some(share.weight);
+            report.zone = Some(share.zone.clone());
+        }
+        if let Change::Replace { with, departure } = change {
+            report.with = Some(names.of(*with));
+            report.dead = *departure == Departure::Dead;
+        }
+        report
+    }
+
+    /// Validates an operator's request, and converts it for the core.
     pub(crate) fn to_change(&self, cluster: &Cluster) -> Result<(NodeId, Change), AdminError> {
+        self.check_fields()?;
+
         let node = cluster.member_id(&self.node);
-        let has_share = matches!(self.change, ChangeKind::Join | ChangeKind::Set);
-        let is_replace = self.change == ChangeKind::Replace;
-        let misplaced = [
-            ("weight", self.weight.is_some() && !has_share, "join and set"),
-            ("zone", self.zone.is_some() && !has_share, "join and set"),
-            ("with", self.with.is_some() && !is_replace, "replace"),
-            ("dead", self.dead && !is_replace, "replace"),
-        ];
-        if let Some((field, _, allowed_for)) = misplaced.iter().find(|(_, is_misplaced, _)| *is_misplaced) {
-            return Err(AdminError::new(
-                "invalid",
-                format!("{field}: only valid for {allowed_for}"),
-            ));
-        }
-        if self
-            .zone
-            .as_ref()
-            .is_some_and(|zone| zone.len() > cartwheel_wire::limits::NAME_BYTES_MAX)
-        {
-            return Err(AdminError::new("invalid", "zone: the limit is 255 bytes"));
-        }
         let change = match self.change {
             ChangeKind::Join => Change::Join(self.share(Share::default())),
             ChangeKind::Set if self.weight.is_none() && self.zone.is_none() => {
@@ -501,6 +503,28 @@ impl ChangeReport {
         Ok((node, change))
     }
 
+    /// Rejects a field that does not apply to this kind of change, or is too long.
+    fn check_fields(&self) -> Result<(), AdminError> {
+        let has_share = matches!(self.change, ChangeKind::Join | ChangeKind::Set);
+        let is_replace = self.change == ChangeKind::Replace;
+
+        let problem = if self.weight.is_some() && !has_share {
+            "weight: only valid for join and set"
+        } else if self.zone.is_some() && !has_share {
+            "zone: only valid for join and set"
+        } else if self.with.is_some() && !is_replace {
+            "with: only valid for replace"
+        } else if self.dead && !is_replace {
+            "dead: only valid for replace"
+        } else if self.zone.as_ref().is_some_and(|zone| zone.len() > NAME_BYTES_MAX) {
+            "zone: the limit is 255 bytes"
+        } else {
+            return Ok(());
+        };
+        Err(AdminError::new("invalid", problem))
+    }
+
+    /// Returns the requested share, taking omitted values from `present`.
     fn share(&self, present: Share) -> Share {
         Share {
             weight: self.weight.unwrap_or(present.weight),
@@ -546,6 +570,7 @@ pub(crate) fn refusal(cluster: &Cluster, error: &PlanError, requested: Option<&C
         PlanError::NotKept => "not_kept",
         PlanError::NotAMember => "not_a_member",
     };
+
     let is_new = |node| requested.is_some_and(|requested| requested.new_node(cluster) == Some(node));
     let message = match error {
         PlanError::UnknownNode(node) => {
@@ -574,6 +599,7 @@ pub(crate) fn refusal(cluster: &Cluster, error: &PlanError, requested: Option<&C
         PlanError::Departs(node) => format!("{} {}", names.of(*node), PlanError::DEPARTS),
         other => other.to_string(),
     };
+
     AdminError {
         why: Some(Box::new(error.clone())),
         ..AdminError::new(kind, message)
@@ -594,14 +620,14 @@ impl AdminAnswer {
 impl PlanReport {
     pub(crate) fn of(cluster: &Cluster, plan: &Plan) -> Self {
         let names = Names(cluster);
+
         let mut fetches: BTreeMap<NodeId, usize> = BTreeMap::new();
-        for node in cluster
-            .fetches(&plan.ring)
-            .into_iter()
-            .flat_map(|(_, nodes)| nodes)
-        {
-            *fetches.entry(node).or_default() += 1;
+        for (_, nodes) in cluster.fetches(&plan.ring) {
+            for node in nodes {
+                *fetches.entry(node).or_default() += 1;
+            }
         }
+
         let moves = plan.moves();
         let mut balance = Vec::new();
         for share in &moves.shares {
@@ -614,19 +640,16 @@ impl PlanReport {
             });
         }
         balance.sort_by(|a, b| a.node.cmp(&b.node));
-        let move_report = |Partition(partition), from, to| MoveReport {
-            partition,
-            from: names.of(from),
-            to: names.of(to),
-        };
+
+        let moves = moves.moves.iter().map(|moved| MoveReport {
+            partition: moved.partition.0,
+            from: names.of(moved.from),
+            to: names.of(moved.to),
+        });
         Self {
             plan: fingerprint(plan),
             changes: changes(cluster, &plan.changes),
-            moves: moves
-                .moves
-                .iter()
-                .map(|moved| move_report(moved.partition, moved.from, moved.to))
-                .collect(),
+            moves: moves.collect(),
             balance,
             copies: fetches.values().sum(),
             abandoned: cluster.abandoned_partitions(plan),

@@ -42,12 +42,12 @@ enum JsonBytes {
 
 impl From<UserBytes> for JsonBytes {
     fn from(UserBytes(bytes): UserBytes) -> Self {
-        String::from_utf8(bytes).map_or_else(
-            |error| Self::Binary {
+        match String::from_utf8(bytes) {
+            Ok(text) => Self::Text(text),
+            Err(error) => Self::Binary {
                 base64: BASE64_STANDARD.encode(error.as_bytes()),
             },
-            Self::Text,
-        )
+        }
     }
 }
 
@@ -81,6 +81,7 @@ impl fmt::Display for UserBytes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let keeps_backslashes =
             f.alternate() || str::from_utf8(&self.0).is_ok_and(|text| !text.contains(char::is_control));
+
         for chunk in self.0.utf8_chunks() {
             for letter in chunk.valid().chars() {
                 if letter == '\\' && !keeps_backslashes {
@@ -199,14 +200,15 @@ pub enum KeyLineError {
 
 impl KeyLine {
     pub fn encode(key: &Key, siblings: Siblings) -> Result<Self, KeyLineError> {
-        let bytes = encode_record(&Record {
+        let record = Record {
             siblings,
             ..Record::default()
-        });
-        let bytes = bytes.map_err(|error| KeyLineError::Encode {
+        };
+        let bytes = encode_record(&record).map_err(|error| KeyLineError::Encode {
             key: key.clone(),
             error,
         })?;
+
         Ok(Self {
             bucket_type: key.bucket_type().into(),
             bucket: key.bucket().into(),
@@ -222,6 +224,7 @@ impl KeyLine {
         if key.bucket().is_empty() || key.key().is_empty() || !key_fits(&key) {
             return Err(KeyLineError::InvalidKey);
         }
+
         let bytes = BASE64_STANDARD.decode(&self.versions);
         let bytes = bytes.map_err(|error| KeyLineError::Base64 {
             key: key.clone(),
@@ -230,15 +233,17 @@ impl KeyLine {
         if crc32c::crc32c(&bytes) != self.crc32c {
             return Err(KeyLineError::Checksum { key });
         }
+
         let length = bytes.len();
         let record = decode_record(bytes.into()).map_err(|error| KeyLineError::Record {
             key: key.clone(),
             error,
         })?;
-        // The decoder skips unknown fields.
+        // The decoder skips unknown fields, so a record that had any is shorter when it is encoded again.
         if encode_record(&record).is_ok_and(|known| known.len() < length) {
             return Err(KeyLineError::UnknownFields { key });
         }
+
         if !record.siblings.is_found() {
             return Err(KeyLineError::NoValue { key });
         }
@@ -254,6 +259,7 @@ impl KeyLine {
                 return Err(KeyLineError::IndexTooLong { key });
             }
         }
+
         Ok((key, record.siblings))
     }
 }

@@ -81,6 +81,7 @@ impl ClientApi {
         if self.health.report().state(Check::DiskHung) == CheckState::Failed {
             return None;
         }
+
         let inspector = self.inspector.clone();
         let damaged_files = self.damaged_files.load(Ordering::Relaxed);
         let read = move || {

@@ -29,16 +29,17 @@ impl MemberHealth {
         struct Status {
             health: Option<HealthReport>,
         }
+
         let health = summary.and_then(|json| {
             let summary: Summary = serde_json::from_slice(&json)?;
             summary.status.health.ok_or(InquiryError::NoHealth)
         });
-        health.map_or_else(
-            |error| Self::Unknown {
+        match health {
+            Ok(report) => Self::Known(report),
+            Err(error) => Self::Unknown {
                 error: error.to_string(),
             },
-            Self::Known,
-        )
+        }
     }
 }
 

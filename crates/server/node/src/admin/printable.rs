@@ -12,12 +12,11 @@ pub(crate) fn printable(bytes: &[u8], chars_max: usize) -> String {
         other => other.escape_debug().to_string(),
     };
     let mut pieces = bytes.utf8_chunks().flat_map(|chunk| {
-        chunk
-            .valid()
-            .chars()
-            .map(escape)
-            .chain(chunk.invalid().iter().map(|byte| format!("\\x{byte:02x}")))
+        let valid = chunk.valid().chars().map(escape);
+        let invalid = chunk.invalid().iter().map(|byte| format!("\\x{byte:02x}"));
+        valid.chain(invalid)
     });
+
     let text: String = pieces.by_ref().take(chars_max).collect();
     if pieces.next().is_some() {
         text + "…"

@@ -11,6 +11,7 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::Record;
 use cartwheel_core::version::{Dot, Policy, Siblings, Value, Version, VersionVector};
 use cartwheel_riak::content::Content;
+use cartwheel_wire::limits::KEY_BYTES_MAX;
 use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -22,6 +23,8 @@ use crate::peers::inquiry::{Directory, InquiryError, Question};
 use crate::server::NodeRequest;
 
 const PREVIEW_CHARS_MAX: usize = 60;
+/// The end of the year 9999, after which RFC 3339 has no dates, as a time since the Unix epoch.
+const RFC_3339_MAX: Duration = Duration::from_secs(253_402_300_799);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObjectReport {
@@ -101,27 +104,35 @@ pub(crate) fn key_in(query: Option<&str>) -> Result<Key, AdminError> {
             format!("{why}; use ?bucket=B&key=K, and optionally &type=T"),
         )
     };
-    let mut names: [Option<Vec<u8>>; 3] = Default::default();
-    for pair in query
-        .unwrap_or_default()
-        .split('&')
-        .filter(|pair| !pair.is_empty())
-    {
+
+    let mut bucket_type = None;
+    let mut bucket = None;
+    let mut key = None;
+    let pairs = query.unwrap_or_default().split('&');
+    for pair in pairs.filter(|pair| !pair.is_empty()) {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-        let index = ["type", "bucket", "key"].iter().position(|known| *known == name);
-        let index = index.ok_or_else(|| invalid(&format!("{name:?} is not a parameter")))?;
+        let parameter = match name {
+            "type" => &mut bucket_type,
+            "bucket" => &mut bucket,
+            "key" => &mut key,
+            _ => return Err(invalid(&format!("{name:?} is not a parameter"))),
+        };
         let value: Vec<u8> = percent_decode_str(&value.replace('+', " ")).collect();
-        if value.is_empty() || names[index].replace(value).is_some() {
+        if value.is_empty() || parameter.is_some() {
             return Err(invalid(&format!("{name} is empty or given twice")));
         }
+        *parameter = Some(value);
     }
-    let [bucket_type, Some(bucket), Some(key)] = names else {
+
+    let (Some(bucket), Some(key)) = (bucket, key) else {
         return Err(invalid("the bucket or the key is missing"));
     };
     let key = Key::typed(bucket_type.as_deref().unwrap_or(Key::DEFAULT_TYPE), &bucket, &key);
-    let max = cartwheel_wire::limits::KEY_BYTES_MAX;
-    let too_long = || AdminError::new("invalid", format!("type, bucket and key exceed {max} bytes"));
-    Some(key).filter(cartwheel_wire::key_fits).ok_or_else(too_long)
+    if !cartwheel_wire::key_fits(&key) {
+        let message = format!("type, bucket and key exceed {KEY_BYTES_MAX} bytes");
+        return Err(AdminError::new("invalid", message));
+    }
+    Ok(key)
 }
 
 impl ClientApi {
@@ -130,13 +141,7 @@ impl ClientApi {
             .send_request(|answer| NodeRequest::Place(key.clone(), answer))
             .await??;
         let directory = self.send_request(NodeRequest::Directory).await?;
-        let decode = |content: bytes::Bytes| {
-            if content.is_empty() {
-                Ok(Record::default())
-            } else {
-                cartwheel_wire::decode_record(content).map_err(InquiryError::Decode)
-            }
-        };
+
         let contents = self.survey(&directory, Question::record(key)).await;
         let records = contents
             .into_iter()
@@ -146,6 +151,15 @@ impl ClientApi {
     }
 }
 
+/// Decodes a member's response, which is empty if it has no record of the key.
+fn decode(content: bytes::Bytes) -> Result<Record, InquiryError> {
+    if content.is_empty() {
+        return Ok(Record::default());
+    }
+    cartwheel_wire::decode_record(content).map_err(InquiryError::Decode)
+}
+
+/// Compares each member's record with the merged state of all of them.
 fn compare(
     key: &Key,
     place: &KeyPlace,
@@ -155,26 +169,32 @@ fn compare(
     for home in &place.homes {
         records.entry(*home).or_insert(Err(InquiryError::NotAMember));
     }
-    let states = || records.values().flatten().map(|record| &record.siblings);
-    let merged = states().fold(Siblings::default(), |merged, state| {
-        merged.merge(state, place.policy)
-    });
-    let versions: BTreeMap<Dot, &Version> = states()
-        .flat_map(Siblings::versions)
-        .map(|version| (version.dot, version))
-        .collect();
+
+    let mut merged = Siblings::default();
+    let mut versions: BTreeMap<Dot, &Version> = BTreeMap::new();
+    for record in records.values().flatten() {
+        merged = merged.merge(&record.siblings, place.policy);
+        for version in record.siblings.versions() {
+            versions.insert(version.dot, version);
+        }
+    }
     let mut versions: Vec<&Version> = versions.into_values().collect();
     versions.sort_by_key(|version| version.written_at);
-    let is_of_interest = |node: &&NodeId| {
-        !place.homes.contains(node) && records[*node].as_ref().ok() != Some(&Record::default())
-    };
-    let mut others: Vec<&NodeId> = records.keys().filter(is_of_interest).collect();
+
+    let mut others = Vec::new();
+    for (node, record) in &records {
+        let has_nothing = record.as_ref().is_ok_and(|record| *record == Record::default());
+        if !place.homes.contains(node) && !has_nothing {
+            others.push(node);
+        }
+    }
     others.sort_by_key(|node| names.name(**node));
     let report = |node: &NodeId| ReplicaReport {
         is_home: place.homes.contains(node),
         ..ReplicaReport::of(*node, &records[node], &merged, names)
     };
     let replicas: Vec<ReplicaReport> = place.homes.iter().chain(others).map(report).collect();
+
     let (homes_agree, verdict) = verdict(&replicas);
     let versions = versions
         .into_iter()
@@ -190,22 +210,20 @@ fn compare(
     }
 }
 
+/// Returns whether the homes agree, and a summary for the operator.
 fn verdict(replicas: &[ReplicaReport]) -> (bool, String) {
     use ReplicaState::{Behind, Current, Empty, Missing, Unknown};
+
     let homes = || replicas.iter().filter(|replica| replica.is_home);
     let homes_agree = homes().all(|home| matches!(home.state, Current | Empty));
+
     let mut sentences = Vec::new();
-    if homes_agree {
-        let is_empty = homes().all(|home| home.state == Empty);
-        sentences.push(
-            if is_empty {
-                "No home has the key."
-            } else {
-                "All homes agree."
-            }
-            .to_owned(),
-        );
+    if homes().all(|home| home.state == Empty) {
+        sentences.push("No home has the key.".to_owned());
+    } else if homes_agree {
+        sentences.push("All homes agree.".to_owned());
     }
+
     let differing = homes().filter(|home| matches!(home.state, Behind | Missing));
     let silent = replicas.iter().filter(|replica| replica.state == Unknown);
     for (words, nodes) in [
@@ -224,6 +242,7 @@ impl ReplicaReport {
     fn of(node: NodeId, record: &Result<Record, InquiryError>, merged: &Siblings, names: &Directory) -> Self {
         let nothing = Record::default();
         let Record { siblings, hints, .. } = record.as_ref().unwrap_or(&nothing);
+
         let state = match record {
             Err(_) => ReplicaState::Unknown,
             Ok(_) if merged.is_empty() => ReplicaState::Empty,
@@ -235,6 +254,7 @@ impl ReplicaReport {
             .versions()
             .iter()
             .filter(|version| record.is_ok() && !has(siblings, version.dot));
+
         Self {
             node: names.name(node),
             is_home: false,
@@ -257,22 +277,21 @@ impl ReplicaReport {
 
 impl VersionReport {
     fn of(version: &Version, merged: &Siblings, names: &Directory) -> Self {
-        let (kind, bytes, content) = match &version.value {
-            Value::Tombstone => ("tombstone".to_owned(), 0, None),
-            Value::DataType(value) => (
-                format!("{:?}", value.kind()).to_lowercase(),
-                value.value_bytes(),
-                None,
-            ),
+        let content = match &version.value {
+            Value::Data(data) => Content::from_data(data).ok(),
+            Value::Tombstone | Value::DataType(_) => None,
+        };
+        let (kind, bytes) = match &version.value {
+            Value::Tombstone => ("tombstone".to_owned(), 0),
+            Value::DataType(value) => (format!("{:?}", value.kind()).to_lowercase(), value.value_bytes()),
             Value::Data(data) => {
-                let content = Content::from_data(data).ok();
                 let bytes = content.as_ref().map_or(data.len(), |content| content.value.len());
-                ("value".to_owned(), bytes as u64, content)
+                ("value".to_owned(), bytes as u64)
             }
         };
-        // A client's context can claim any time, and RFC 3339 ends with the year 9999.
-        let written_at =
-            Duration::from_micros(version.written_at.0).min(Duration::from_secs(253_402_300_799));
+
+        // A client's context can claim any time.
+        let written_at = Duration::from_micros(version.written_at.0).min(RFC_3339_MAX);
         let show = |bytes: &[u8]| printable(bytes, PREVIEW_CHARS_MAX);
         Self {
             dot: dot_text(version.dot, names),
@@ -296,11 +315,8 @@ fn has(state: &Siblings, dot: Dot) -> bool {
 
 /// Formats a dot for humans, abbreviating the actor's three long numbers to a short hash.
 fn dot_text(Dot { actor, counter }: Dot, names: &Directory) -> String {
-    let hash = xxh3_64(
-        [actor.store.0, actor.boot, actor.sequence]
-            .map(u64::to_le_bytes)
-            .as_flattened(),
-    );
+    let numbers = [actor.store.0, actor.boot, actor.sequence].map(u64::to_le_bytes);
+    let hash = xxh3_64(numbers.as_flattened());
     format!("{}.{:08x}:{counter}", names.name(actor.node), hash >> 32)
 }
 

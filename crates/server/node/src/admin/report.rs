@@ -102,10 +102,14 @@ impl Report {
         })
     }
 
+    /// Explains why the store may be missing data that it should have, if it may.
     pub(crate) fn lack_of_data(self) -> Option<String> {
         let is_fetching = self.recovering + self.fetches > 0;
-        self.held_back
-            .or_else(|| is_fetching.then(|| "the node is still fetching its data".to_owned()))
+        match self.held_back {
+            Some(why) => Some(why),
+            None if is_fetching => Some("the node is still fetching its data".to_owned()),
+            None => None,
+        }
     }
 }
 
@@ -220,28 +224,17 @@ pub struct PartitionReport {
 impl PartitionReport {
     /// Returns a report for each partition that has records.
     pub(crate) fn all(partition_stats: &[PartitionStats]) -> Vec<Self> {
-        let report = |(partition, stats): (u32, &PartitionStats)| {
-            let PartitionStats {
-                records,
-                tombstones,
-                hinted,
-                bytes,
-                root,
-            } = *stats;
-            let root = root.map(|root| format!("{:032x}", root.0));
-            Self {
-                partition,
-                records,
-                tombstones,
-                owed: hinted,
-                bytes,
-                root,
-            }
-        };
         (0..)
             .zip(partition_stats)
             .filter(|(_, stats)| stats.records > 0)
-            .map(report)
+            .map(|(partition, stats)| Self {
+                partition,
+                records: stats.records,
+                tombstones: stats.tombstones,
+                owed: stats.hinted,
+                bytes: stats.bytes,
+                root: stats.root.map(|root| format!("{:032x}", root.0)),
+            })
             .collect()
     }
 }

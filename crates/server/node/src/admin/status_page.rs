@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::admin::cluster::AdminError;
 use crate::clients::api::ClientApi;
-use crate::peers::inquiry::{Content, Question};
+use crate::peers::inquiry::Question;
 use crate::server::NodeRequest;
 
 const STYLE: &str = include_str!("status_page/style.css");
@@ -41,12 +41,14 @@ pub(crate) static PAGE: LazyLock<StatusPage> = LazyLock::new(|| {
     let script: String = lines
         .flat_map(|line| [line.strip_prefix("export ").unwrap_or(line), "\n"])
         .collect();
-    let [script_hash, style_hash] =
-        [&script, STYLE].map(|source| STANDARD.encode(digest(&SHA256, source.as_bytes())));
+
+    let script_hash = STANDARD.encode(digest(&SHA256, script.as_bytes()));
+    let style_hash = STANDARD.encode(digest(&SHA256, STYLE.as_bytes()));
     let policy = format!(
         "default-src 'none'; script-src 'sha256-{script_hash}'; style-src 'sha256-{style_hash}'; \
          connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
     );
+
     StatusPage {
         html: include_str!("status_page/index.html")
             .replace("{{STYLE}}", STYLE)
@@ -66,19 +68,15 @@ impl ClientApi {
     /// different releases.
     pub async fn status_of_all(&self) -> Result<Value, AdminError> {
         let directory = self.send_request(NodeRequest::Directory).await?;
-        let entry = |(node, content): (_, Content)| {
+
+        let mut nodes = serde_json::Map::new();
+        for (node, content) in self.survey(&directory, Question::summary()).await {
             let summary = content.and_then(|json| Ok(serde_json::from_slice(&json)?));
-            (
-                directory.name(node),
-                summary.unwrap_or_else(|error| json!({ "error": error.to_string() })),
-            )
-        };
-        let nodes = self
-            .survey(&directory, Question::summary())
-            .await
-            .into_iter()
-            .map(entry);
-        let nodes: serde_json::Map<String, Value> = nodes.collect();
-        Ok(json!({ "cluster": self.send_request(NodeRequest::Cluster).await?, "nodes": nodes }))
+            let entry = summary.unwrap_or_else(|error| json!({ "error": error.to_string() }));
+            nodes.insert(directory.name(node), entry);
+        }
+
+        let cluster = self.send_request(NodeRequest::Cluster).await?;
+        Ok(json!({ "cluster": cluster, "nodes": nodes }))
     }
 }

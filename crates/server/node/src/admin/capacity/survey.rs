@@ -34,16 +34,17 @@ impl ClientApi {
     /// Commits the staged changes. Fails if they are known not to fit, unless the request forces the commit.
     pub(crate) async fn commit(&self, request: CommitRequest) -> Result<AdminAnswer, AdminError> {
         // If there is no plan, or not the expected one, the commit itself reports the error.
-        let planned = self
-            .change_plan(AdminOp::Plan)
-            .await
-            .ok()
-            .and_then(|answer| answer.plan);
-        let planned = planned.filter(|plan| request.plan.as_ref().is_none_or(|shown| *shown == plan.plan));
-        if !request.force {
-            planned.as_ref().map_or(Ok(()), check_fit)?;
+        let staged = self.change_plan(AdminOp::Plan).await.unwrap_or_default().plan;
+        let planned = staged.filter(|plan| request.plan.as_ref().is_none_or(|shown| *shown == plan.plan));
+        if !request.force
+            && let Some(plan) = &planned
+        {
+            check_fit(plan)?;
         }
+
         let mut answer = self.change(OperatorOp::Commit(request)).await?;
+
+        // The commit's own report has no sizes, so return the one that was measured.
         if let (Some(committed), Some(planned)) = (&mut answer.plan, planned)
             && committed.plan == planned.plan
         {
@@ -52,18 +53,22 @@ impl ClientApi {
         Ok(answer)
     }
 
+    /// Asks the nodes in `reports` about their disks, and fills in the sizes and estimates.
     async fn measure(&self, reports: &mut [SpaceReport]) -> Result<(), AdminError> {
+        // A survey only asks the directory's members, but a plan also involves joining nodes.
         let mut directory = self.send_request(NodeRequest::Directory).await?;
         let mut nodes = std::mem::take(&mut directory.members);
         nodes.append(&mut directory.joining);
         nodes.retain(|(node, _)| reports.iter().any(|report| report.node == directory.name(*node)));
         directory.members = nodes;
+
         for (node, content) in self.survey(&directory, Question::summary()).await {
             let name = directory.name(node);
             if let Some(report) = reports.iter_mut().find(|report| report.node == name) {
                 report.set_disk(disk_in(content));
             }
         }
+
         estimate(reports);
         Ok(())
     }
@@ -80,6 +85,7 @@ fn check_fit(plan: &PlanReport) -> Result<(), AdminError> {
     if names.is_empty() {
         return Ok(());
     }
+
     let message = format!(
         "the data will not fit on the disks of {}; stage more nodes or different weights, free up space, \
          or `clear` the plan; with `cluster commit --force`, the change starts but stalls once these \

@@ -10,31 +10,47 @@ use super::PropsLine;
 
 /// Returns the bucket types, followed by the buckets that have properties. `defaults` are a node's settings.
 pub fn own_props(cluster: &Cluster, defaults: &EffectiveProps) -> Vec<PropsLine> {
-    let set_props = |owner: &Owner, own: &Props| -> Map<String, Value> {
-        let is_set = |(name, value): &(String, Value)| {
-            let one = read(&Map::from_iter([(name.clone(), value.clone())]), cluster.n);
-            one.is_ok_and(|one| one != Props::default() && one.over(own) == *own)
-        };
-        render(owner, &OwnerProps::in_cluster(cluster, defaults, owner))
-            .into_iter()
-            .filter(is_set)
-            .collect()
-    };
-    let types = cluster.types.iter().map(|(name, bucket_type)| PropsLine {
-        bucket_type: name[..].into(),
-        bucket: None,
-        active: Some(bucket_type.is_active),
-        props: set_props(&Owner::Type(name.clone()), &bucket_type.props.value),
-    });
-    let buckets = cluster
-        .props
-        .iter()
-        .filter(|(_, stored)| stored.value != Props::default());
-    let buckets = buckets.map(|(bucket, stored)| PropsLine {
-        bucket_type: bucket.bucket_type[..].into(),
-        bucket: Some(bucket.name[..].into()),
-        active: None,
-        props: set_props(&Owner::Bucket(bucket.clone()), &stored.value),
-    });
-    types.chain(buckets).collect()
+    let mut lines = Vec::new();
+    for (name, bucket_type) in &cluster.types {
+        let owner = Owner::Type(name.clone());
+        lines.push(PropsLine {
+            bucket_type: name[..].into(),
+            bucket: None,
+            active: Some(bucket_type.is_active),
+            props: render_own(cluster, defaults, &owner, &bucket_type.props.value),
+        });
+    }
+
+    for (bucket, stored) in &cluster.props {
+        if stored.value == Props::default() {
+            continue;
+        }
+        let owner = Owner::Bucket(bucket.clone());
+        lines.push(PropsLine {
+            bucket_type: bucket.bucket_type[..].into(),
+            bucket: Some(bucket.name[..].into()),
+            active: None,
+            props: render_own(cluster, defaults, &owner, &stored.value),
+        });
+    }
+    lines
+}
+
+/// Renders those properties of `owner` that `own` sets, under Riak's names.
+fn render_own(
+    cluster: &Cluster,
+    defaults: &EffectiveProps,
+    owner: &Owner,
+    own: &Props,
+) -> Map<String, Value> {
+    render(owner, &OwnerProps::in_cluster(cluster, defaults, owner))
+        .into_iter()
+        .filter(|(name, value)| is_set_in(own, name, value, cluster.n))
+        .collect()
+}
+
+/// Returns whether `own` already has this property, so that setting it again would change nothing.
+fn is_set_in(own: &Props, name: &str, value: &Value, n: u8) -> bool {
+    let json = Map::from_iter([(name.to_owned(), value.clone())]);
+    read(&json, n).is_ok_and(|property| property != Props::default() && property.over(own) == *own)
 }

@@ -1,5 +1,12 @@
 //! Decides which writes give a key the values of a file, for rollbacks and imports of plain data. This module
 //! has no side effects.
+//!
+//! Merging an export cannot undo a bad write, because that write's vector clock supersedes the exported
+//! versions. So the node reads the key, and writes the file's values as new versions that supersede what it
+//! has read. A rollback can name a [`Window`], and then only changes keys that were last written within it.
+//!
+//! For example, the file has `old`, and a faulty application ran from time 100 to 200. A key that was last
+//! overwritten at 150 gets `old` back. One that was last overwritten at 50 or at 300 keeps its value.
 
 #[cfg(test)]
 mod tests;
@@ -67,6 +74,7 @@ pub enum ReplaceOutcome {
 /// One key of a request.
 pub(crate) struct Replacement<'a> {
     pub request: &'a ReplaceRequest,
+    /// The key's versions in the file.
     pub file: &'a Siblings,
     /// The response to a get of the key.
     pub held: &'a Answer,
@@ -79,35 +87,30 @@ impl Replacement<'_> {
     pub fn plan(&self) -> (ReplaceOutcome, Vec<ClientOp>) {
         let file = self.file.expired(self.now);
         if !file.is_found() {
-            let is_bad = self.held.siblings.is_found() && self.outside_window(&[]).is_none();
-            let why = "its value in the file has expired, so you may want to delete it";
-            return (
-                if is_bad {
-                    ReplaceOutcome::Failed(why.into())
-                } else {
-                    ReplaceOutcome::Expired
-                },
-                Vec::new(),
-            );
+            let needs_replacing = self.held.siblings.is_found() && self.outside_window(&[]).is_none();
+            if needs_replacing {
+                let why = "its value in the file has expired, so you may want to delete it";
+                return (ReplaceOutcome::Failed(why.into()), Vec::new());
+            }
+            return (ReplaceOutcome::Expired, Vec::new());
         }
+
         let held = shown(self.held.clone());
         let state = self.wanted_state(&file, &held);
         let wanted = shown(Answer::new(&state, Policy::KeepSiblings, None, Vec::new()));
         if self.is_same(&held, &wanted) {
             let is_from_file = self.request.plain || state.is_same_set(&file);
-            let is_unchanged = is_from_file || self.is_same(&held, file.versions());
-            return (
-                if is_unchanged {
-                    ReplaceOutcome::Unchanged
-                } else {
-                    ReplaceOutcome::Earlier
-                },
-                Vec::new(),
-            );
+            if is_from_file || self.is_same(&held, file.versions()) {
+                return (ReplaceOutcome::Unchanged, Vec::new());
+            }
+            // The key differs from the file only by writes from before the window.
+            return (ReplaceOutcome::Earlier, Vec::new());
         }
+
         if let Some(outcome) = self.outside_window(&wanted) {
             return (outcome, Vec::new());
         }
+
         match self.writes(&state, &held, &wanted) {
             Ok(writes) if self.held.siblings.is_found() => (ReplaceOutcome::Replaced, writes),
             Ok(writes) => (ReplaceOutcome::Created, writes),
@@ -115,8 +118,10 @@ impl Replacement<'_> {
         }
     }
 
+    /// Returns the state that the key should have. `held` are the values that clients see now.
     fn wanted_state(&self, file: &Siblings, held: &[Version]) -> Siblings {
         if self.request.plain {
+            // Each value inherits its details from the sibling that it equals, or else from the latest one.
             let latest = held.iter().max_by_key(|version| version.written_at);
             let versions = file.versions().iter().map(|version| {
                 let same = held
@@ -126,6 +131,7 @@ impl Replacement<'_> {
             });
             return Siblings::from_versions(versions.collect());
         }
+
         // A sibling from between the export and the window is a good write, which must stay.
         let since_us = self.request.window.map_or(0, |window| window.since_us);
         let earlier = self
@@ -139,19 +145,18 @@ impl Replacement<'_> {
             .visible(policy)
     }
 
+    /// Returns whether clients already see exactly the `wanted` values.
     fn is_same(&self, held: &[Version], wanted: &[Version]) -> bool {
         let all_within =
             |some: &[Version], others: &[Version]| some.iter().all(|version| contains(others, version));
+
         // Clients see a delete that is concurrent with a value as a sibling.
+        let stored = self.held.siblings.versions();
         let has_new_delete = !wanted.is_empty()
             && self.props.datatype.is_none()
             && held.iter().all(|version| matches!(version.value, Value::Data(_)))
-            && self
-                .held
-                .siblings
-                .versions()
-                .iter()
-                .any(|version| self.is_delete_in_window(version));
+            && stored.iter().any(|version| self.is_delete_in_window(version));
+
         held.len() == wanted.len() && all_within(held, wanted) && all_within(wanted, held) && !has_new_delete
     }
 
@@ -162,26 +167,38 @@ impl Replacement<'_> {
             && self.request.window.is_some_and(is_within)
     }
 
+    /// Returns the outcome for a key that the window excludes, or `None` if the key may be replaced.
     fn outside_window(&self, wanted: &[Version]) -> Option<ReplaceOutcome> {
         let window = self.request.window?;
         let versions = self.held.siblings.versions();
-        // The wanted values may come from a run that was interrupted between two siblings.
-        let unwanted = versions.iter().filter(|version| !contains(wanted, version));
-        let written_at = |version: &Version| version.written_at.0;
-        match unwanted.map(written_at).max().or_else(|| {
-            versions
-                .iter()
-                .map(written_at)
-                .filter(|time| *time >= window.since_us)
-                .min()
-        }) {
-            None if versions.is_empty() => (!self.request.undelete).then_some(ReplaceOutcome::Missing),
+        if versions.is_empty() {
+            return if self.request.undelete {
+                None
+            } else {
+                Some(ReplaceOutcome::Missing)
+            };
+        }
+
+        // The wanted values may come from a run that was interrupted between two siblings, so their times
+        // only count if the key has no other version.
+        let last_unwanted = versions
+            .iter()
+            .filter(|version| !contains(wanted, version))
+            .map(|version| version.written_at.0)
+            .max();
+        let written_at = last_unwanted.or_else(|| {
+            let times = versions.iter().map(|version| version.written_at.0);
+            times.filter(|time| *time >= window.since_us).min()
+        });
+
+        match written_at {
             Some(time) if time > window.until_us => Some(ReplaceOutcome::Later),
             Some(time) if time >= window.since_us => None,
             _ => Some(ReplaceOutcome::Earlier),
         }
     }
 
+    /// Returns the writes that turn `held` into `wanted`, the values of `state`, or why that is impossible.
     fn writes(
         &self,
         state: &Siblings,
@@ -189,72 +206,63 @@ impl Replacement<'_> {
         wanted: &[Version],
     ) -> Result<Vec<ClientOp>, String> {
         let context = self.held.context();
-        // These versions replace exactly the context, and are dated just after it.
-        let backdated = || {
-            vec![ClientOp::Merge {
-                siblings: state.undeleted(&context),
-                options: WriteOptions::default(),
-            }]
-        };
-        if let [
-            version @ Version {
-                value: Value::DataType(value),
-                ..
-            },
-        ] = wanted
+
+        // A data type is changed by an operation.
+        if let [version] = wanted
+            && let Value::DataType(value) = &version.value
         {
+            // No operation can rebuild a HyperLogLog, which does not keep its elements.
             if value.kind() == Kind::Hll && held.is_empty() && !self.request.plain {
-                return Ok(backdated());
+                return Ok(vec![backdated_merge(state, &context)]);
             }
             let op = self.operation(held, value).map_err(|why| why.to_string())?;
-            let context =
-                (!held.is_empty() && matches!(value.kind(), Kind::Set | Kind::Map)).then_some(context);
+            let needs_context = !held.is_empty() && matches!(value.kind(), Kind::Set | Kind::Map);
             return Ok(vec![ClientOp::Update {
                 op,
-                context,
+                context: needs_context.then_some(context),
                 options: self.options(version, held),
             }]);
         }
-        let has_data_type = |versions: &[Version]| {
-            versions
-                .iter()
-                .any(|version| matches!(version.value, Value::DataType(_)))
-        };
+
         if has_data_type(wanted) || (self.request.plain && has_data_type(held)) {
             return Err(Unreachable::Kind.to_string());
         }
         let Some((last, others)) = wanted.split_last() else {
             return Err("it was deleted before the window, and written again within it".into());
         };
+
         if self.props.policy != Policy::KeepSiblings {
             if !others.is_empty() {
                 return Err("it has siblings, but its bucket would keep only one".into());
             }
             // In such a bucket, a put would also replace a write that has arrived since the get.
             if self.request.window.is_some() && !self.held.siblings.is_empty() {
-                return Ok(backdated());
+                return Ok(vec![backdated_merge(state, &context)]);
             }
         }
+
         let put = |version: &Version, context| ClientOp::Put {
             context,
             value: version.value.clone(),
             options: self.options(version, held),
         };
         // The context comes last, so that an interruption leaves the key within the window.
-        Ok(others
+        let mut puts: Vec<_> = others
             .iter()
             .map(|version| put(version, Context::default()))
-            .chain([put(last, context.clone())])
-            .collect())
+            .collect();
+        puts.push(put(last, context));
+        Ok(puts)
     }
 
+    /// Returns the operation that turns the held value of a data type into `wanted`.
     fn operation(&self, held: &[Version], wanted: &DataType) -> Result<Op, Unreachable> {
         // Buckets without a data type can have legacy counters.
-        if self.props.datatype.map_or(Kind::Counter, kind_of) != wanted.kind()
-            || self.props.policy != Policy::KeepSiblings
-        {
+        let bucket_kind = self.props.datatype.map_or(Kind::Counter, kind_of);
+        if bucket_kind != wanted.kind() || self.props.policy != Policy::KeepSiblings {
             return Err(Unreachable::Kind);
         }
+
         match held {
             [] => edit::between(DataType::new(wanted.kind()).state(), &wanted.to_state()),
             [
@@ -267,16 +275,37 @@ impl Replacement<'_> {
         }
     }
 
+    /// Returns the options that give a write the expiry of `wanted`.
     fn options(&self, wanted: &Version, held: &[Version]) -> WriteOptions {
-        let seconds = wanted.expiry.time().map_or(0, |end| {
-            end.0.saturating_sub(self.now.0).div_ceil(1_000_000).max(1)
-        });
-        let is_new = self.request.plain && held.is_empty();
+        // A plain file states no expiry, so a new key gets that of its bucket.
+        if self.request.plain && held.is_empty() {
+            return WriteOptions::default();
+        }
+
+        // A time to live of 0 means no expiry.
+        let seconds = match wanted.expiry.time() {
+            Some(end) => end.0.saturating_sub(self.now.0).div_ceil(1_000_000).max(1),
+            None => 0,
+        };
         WriteOptions {
-            ttl: (!is_new).then(|| u32::try_from(seconds).unwrap_or(u32::MAX)),
+            ttl: Some(u32::try_from(seconds).unwrap_or(u32::MAX)),
             ..WriteOptions::default()
         }
     }
+}
+
+/// Returns a write of `state` whose versions replace exactly `context`, and are dated just after it.
+fn backdated_merge(state: &Siblings, context: &Context) -> ClientOp {
+    ClientOp::Merge {
+        siblings: state.undeleted(context),
+        options: WriteOptions::default(),
+    }
+}
+
+fn has_data_type(versions: &[Version]) -> bool {
+    versions
+        .iter()
+        .any(|version| matches!(version.value, Value::DataType(_)))
 }
 
 /// Returns the values that a client sees.
@@ -306,38 +335,43 @@ fn contains(versions: &[Version], version: &Version) -> bool {
 /// Gives a value from a plain file everything that such a file cannot state: the metadata, index entries and
 /// expiry of the version that it replaces.
 fn with_details_of(plain: &Version, replaced: Option<&Version>) -> Version {
-    let content_of = |version: &Version| match &version.value {
-        Value::Data(data) => Content::from_data(data).ok(),
-        _ => None,
-    };
     let mut version = Version {
         expiry: replaced.map_or(Expiry::NEVER, |replaced| replaced.expiry),
         ..plain.clone()
     };
-    if let Some(new) = content_of(plain) {
-        let text = || Content {
-            content_type: Some("text/plain".into()),
-            ..Content::default()
-        };
-        let mut content = replaced.and_then(content_of).unwrap_or_else(text);
-        // JSON Lines cannot have the line breaks of a document.
-        let on_one_line = content
-            .value
-            .trim_ascii()
-            .iter()
-            .filter(|byte| !b"\r\n".contains(byte));
-        let is_same_json =
-            new.content_type.as_deref() == Some(b"application/json") && on_one_line.eq(&new.value);
-        if content.value != new.value && !is_same_json {
-            content = Content {
-                value: new.value,
-                charset: None,
-                content_encoding: None,
-                ..content
-            };
-        }
-        content.content_type = new.content_type.or(content.content_type);
-        version.value = content.to_value();
+    let Some(new) = content_of(plain) else {
+        return version;
+    };
+
+    let mut content = replaced.and_then(content_of).unwrap_or_else(|| Content {
+        content_type: Some("text/plain".into()),
+        ..Content::default()
+    });
+    if content.value != new.value && !is_same_json(&content, &new) {
+        // The charset and the encoding describe the old bytes.
+        content.charset = None;
+        content.content_encoding = None;
+        content.value = new.value;
     }
+    content.content_type = new.content_type.or(content.content_type);
+
+    version.value = content.to_value();
     version
+}
+
+fn content_of(version: &Version) -> Option<Content> {
+    match &version.value {
+        Value::Data(data) => Content::from_data(data).ok(),
+        _ => None,
+    }
+}
+
+/// Returns whether `new` is the JSON document `old` without its line breaks, which JSON Lines cannot have.
+fn is_same_json(old: &Content, new: &Content) -> bool {
+    let on_one_line = old
+        .value
+        .trim_ascii()
+        .iter()
+        .filter(|byte| !b"\r\n".contains(byte));
+    new.content_type.as_deref() == Some(b"application/json") && on_one_line.eq(&new.value)
 }
