@@ -99,31 +99,35 @@ pub(crate) async fn serve_connection(stream: Stream, client: ClientConnection) {
     let client = Arc::new(client);
     let api = &client.api;
     let mut stream = WriteTimeoutStream::new(stream, api.bodies.timeout);
+
     let Some(result) = serve_requests(&mut stream, &client).await else {
-        return api.log_rejection(client.from, "evicted", EVICTED);
+        api.log_rejection(client.from, "evicted", EVICTED);
+        return;
     };
+
     match &result {
         Ok(()) => {}
         Err(error) if error.is_parse() => {
-            api.log_rejection(
-                client.from,
-                "invalid",
-                &format!("the request is not valid HTTP: {error}"),
-            );
+            let reason = format!("the request is not valid HTTP: {error}");
+            api.log_rejection(client.from, "invalid", &reason);
         }
         Err(error) if error.is_timeout() && client.permit.state() == ConnectionState::Pending => {
-            return api.log_rejection(client.from, "timeout", "no complete request arrived in time");
+            api.log_rejection(client.from, "timeout", "no complete request arrived in time");
+            return;
         }
         Err(error) => {
             let cause = error
                 .source()
                 .and_then(|source| source.downcast_ref::<io::Error>());
-            return match cause.and_then(WriteTimeout::of) {
+            match cause.and_then(WriteTimeout::of) {
                 Some(write_timeout) => api.log_rejection(client.from, "timeout", &write_timeout.to_string()),
                 None => tracing::debug!(%error, "client connection broke"),
-            };
+            }
+            return;
         }
     }
+
+    // Closing a socket with unread input resets the connection, and the client could lose its last response.
     discard_input(&mut stream, &client.permit, &mut stop, api.bodies.timeout).await;
 }
 
@@ -154,6 +158,7 @@ async fn serve_requests(
             Ok::<http::Response<ResponseBody>, Infallible>(response)
         }
     });
+
     let connection = http1::Builder::new()
         .timer(runtime::Timer)
         .header_read_timeout(client.api.header_timeout)
@@ -164,6 +169,7 @@ async fn serve_requests(
             service,
         );
     let mut connection = std::pin::pin!(connection);
+
     let mut stop = client.stop.clone();
     tokio::select! {
         result = connection.as_mut() => return Some(result),
@@ -178,6 +184,7 @@ async fn serve_requests(
         },
         () = stop.wait() => {}
     }
+
     // An idle connection may still have to send its last response.
     connection.as_mut().graceful_shutdown();
     Some(connection.await)
@@ -199,6 +206,7 @@ impl ClientApi {
         {
             self.rejections.count_request(code);
         }
+
         // A rejected request may leave its body unread. If it cannot be drained, tell the client not to reuse
         // the connection.
         if !self.bodies.discard(&mut body).await {
@@ -207,6 +215,7 @@ impl ClientApi {
         (response, state)
     }
 
+    /// Authenticates the client, unless the page is open to everybody, and runs its request.
     async fn respond(
         &self,
         head: &Parts,
@@ -217,11 +226,13 @@ impl ClientApi {
         if pages::action(head).is_some_and(Action::is_for_everybody) {
             return (self.page(head).await.into(), ConnectionState::Pending);
         }
+
         let principal = match self.gate.admit(origin, &head.headers).await {
             Ok(principal) => principal,
             Err(denial) => return (self.deny(origin, &denial).into(), ConnectionState::Pending),
         };
         permit.set_state(ConnectionState::Busy);
+
         let response = match self.run_request(head, body, &principal, client).await {
             Ok(response) => response,
             Err(RequestFailure::Refused(response)) => (*response).into(),
@@ -247,11 +258,10 @@ impl ClientApi {
         let origin = &client.origin;
         web_pages::check(head, &origin.proof, &self.web_origins)?;
         recipient::check(&head.headers, &self.node)?;
+
         if let Some(path) = head.uri.path().strip_prefix("/cartwheel/data/") {
-            return Ok(client
-                .handle_data_request(head, path, body, principal)
-                .await?
-                .into());
+            let response = client.handle_data_request(head, path, body, principal).await?;
+            return Ok(response.into());
         }
         if let Some(path) = head.uri.path().strip_prefix("/cartwheel/") {
             let action = match (head.method.as_str(), path) {
@@ -261,14 +271,18 @@ impl ClientApi {
             principal.authorize(&Access::to(action))?;
             return Ok(self.handle_admin_request(head, path, body).await.into());
         }
+
         if let Some(action) = pages::action(head) {
             principal.authorize(&pages::access(head, action))?;
             return Ok(self.page(head).await.into());
         }
+
+        // All other paths belong to Riak's API.
         let id = request_id(&head.headers)?;
         let call = Call::parse(head, &self.defaults)?;
         let access = Access::of_http(&call);
         principal.authorize(&access)?;
+
         let id = id.unwrap_or_else(new_request_id);
         let reauthorization = || Reauthorization::new(&self.gate, origin, principal, access);
         let response = match call {

@@ -20,6 +20,8 @@ use tokio::time::timeout;
 use crate::admin::cluster::{AdminAnswer, AdminError};
 use crate::admin::report::Report;
 use crate::clients::connection::ClientConnection;
+use crate::clients::current_defaults::CurrentDefaults;
+use crate::clients::ignored_props;
 use crate::config::web_origin::WebOrigin;
 use crate::health::Health;
 use crate::health::settings::CommonSettings;
@@ -40,7 +42,7 @@ pub(crate) struct ClientApi {
     pub inspector: Inspector,
     /// Allows only one full scan of the store at a time.
     pub inspecting: Arc<Semaphore>,
-    pub defaults: crate::clients::current_defaults::CurrentDefaults,
+    pub defaults: CurrentDefaults,
     pub node: String,
     pub bodies: BodyLimits,
     pub metrics: Metrics,
@@ -86,6 +88,7 @@ impl BodyLimits {
         if held_bytes.saturating_add(bytes) > limit {
             return Err(NoMemory::Ever { limit });
         }
+
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
         Arc::clone(&self.memory)
             .try_acquire_many_owned(bytes)
@@ -129,6 +132,7 @@ impl ClientApi {
             .send(request(answer))
             .await
             .map_err(|_| stopping())?;
+
         let Ok(response) = timeout(RESPONSE_TIMEOUT, response).await else {
             let message = format!(
                 "no answer within {} s; check the status",
@@ -161,11 +165,11 @@ impl ClientApi {
     /// Applies an operator's change, and returns once it is on this node's disk.
     pub async fn change(&self, op: impl Into<OperatorOp>) -> Result<AdminAnswer, AdminError> {
         let op = op.into();
-        let warning = if let OperatorOp::Core(op) = &op {
-            crate::clients::ignored_props::warning(op)
-        } else {
-            None
+        let warning = match &op {
+            OperatorOp::Core(op) => ignored_props::warning(op),
+            _ => None,
         };
+
         let answer = self
             .send_request(|answer| NodeRequest::Admin(op, answer))
             .await??;
@@ -207,6 +211,7 @@ impl serve::Node for ClientConnection {
             ClientOp::Update { op, .. } => usize::try_from(op.value_bytes()).ok(),
             _ => None,
         };
+
         // If the client disconnects, the HTTP server drops this future.
         let running = self.api.metrics.begin_request(operation, value_bytes);
         let (answer, response) = oneshot::channel();
@@ -216,6 +221,7 @@ impl serve::Node for ClientConnection {
             answer,
             received_at: running.began,
         };
+
         // If the node is stopping, a timeout tells the client that a put may or may not have happened.
         let stopping = Err(ClientError::Timeout { needed: 1, got: 0 }.into());
         let result = match self.api.client_calls.try_send(call) {
@@ -226,18 +232,21 @@ impl serve::Node for ClientConnection {
                 Err(ClientError::Overloaded { limit }.into())
             }
         };
+
         let homes = result.as_ref().map_or(0, |reply| reply.homes);
         let is_not_applied = result.as_ref().is_err_and(|failure| failure.is_not_applied);
         let result = result
             .map(|reply| reply.answer.shown_to_client(request))
             .map_err(|failure| failure.error);
         running.finish(&result);
-        result
-            .map(|answer| Reply { answer, homes })
-            .map_err(|error| serve::Failure {
+
+        match result {
+            Ok(answer) => Ok(Reply { answer, homes }),
+            Err(error) => Err(serve::Failure {
                 error,
                 is_not_applied,
-            })
+            }),
+        }
     }
 
     async fn change_props(&self, _: &Owner, op: AdminOp) -> Result<(), serve::ChangeError> {

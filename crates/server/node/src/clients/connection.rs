@@ -54,6 +54,7 @@ impl ClientConnection {
             () = self.permit.evicted() => return Err(ConnectionEnd::Rejected("evicted", EVICTED.to_owned())),
             result = timeout(self.api.header_timeout, tls.accept(stream)) => result,
         };
+
         match result {
             Ok(Ok((stream, proof))) => {
                 self.origin.proof = proof;

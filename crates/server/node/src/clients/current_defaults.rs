@@ -14,6 +14,7 @@ use cartwheel_wire::ContextFormat;
 /// packed contexts.
 const PACKED: usize = 256;
 
+/// Every possible value of the defaults, so that an atomic index can share the current one without a lock.
 static ALL: [Defaults; 2 * PACKED] = {
     let mut all = [Defaults::new(0); 2 * PACKED];
     let mut n = 0;
@@ -31,7 +32,9 @@ static ALL: [Defaults; 2 * PACKED] = {
 /// A handle to the defaults, shared by all its clones.
 #[derive(Clone, Debug)]
 pub(crate) struct CurrentDefaults {
+    /// The position of the current defaults in [`ALL`].
     index: Arc<AtomicUsize>,
+    /// The digest of the cluster state that [`Self::follow`] last saw.
     followed: Option<ClusterDigest>,
 }
 
@@ -45,16 +48,18 @@ impl CurrentDefaults {
 
     /// Updates the defaults from the cluster state. Cheap if that state has not changed.
     pub fn follow(&mut self, status: Status<'_>) {
-        if self.followed.replace(status.cluster_digest()) != Some(status.cluster_digest()) {
-            let first = match ContextFormat::of(status.cluster()) {
-                ContextFormat::Plain => 0,
-                ContextFormat::Packed => PACKED,
-            };
-            self.index.store(
-                first + usize::from(status.cluster().homes_per_key()),
-                Ordering::Relaxed,
-            );
+        let digest = status.cluster_digest();
+        if self.followed == Some(digest) {
+            return;
         }
+        self.followed = Some(digest);
+
+        let first = match ContextFormat::of(status.cluster()) {
+            ContextFormat::Plain => 0,
+            ContextFormat::Packed => PACKED,
+        };
+        let n = usize::from(status.cluster().homes_per_key());
+        self.index.store(first + n, Ordering::Relaxed);
     }
 }
 

@@ -58,18 +58,25 @@ pub(crate) fn with_warning(mut response: Response, props: &Props) -> Response {
 
 /// Names the properties that have no effect, if any, and what may have been meant.
 pub fn describe_ignored_props(props: &Props) -> Option<String> {
-    let names = props.others.iter().map(|(name, _)| String::from_utf8_lossy(name));
-    let describe = |name: &str| match nearest(name) {
-        Some(nearest) => format!("{name:?} (did you mean {nearest}?)"),
-        None => format!("{name:?}"),
-    };
-    let names: Vec<String> = names
-        .filter(|name| !SHOWN.contains(&&**name))
-        .map(|name| describe(&name))
-        .collect();
-    (!names.is_empty()).then(|| format!("stored, but ignored: {}", names.join(", ")))
+    let mut ignored = Vec::new();
+    for (name, _) in props.others.iter() {
+        let name = String::from_utf8_lossy(name);
+        if SHOWN.contains(&name.as_ref()) {
+            continue;
+        }
+        ignored.push(match nearest(&name) {
+            Some(nearest) => format!("{name:?} (did you mean {nearest}?)"),
+            None => format!("{name:?}"),
+        });
+    }
+
+    if ignored.is_empty() {
+        return None;
+    }
+    Some(format!("stored, but ignored: {}", ignored.join(", ")))
 }
 
+/// Returns the effective property that `name` most resembles, if it is close enough to be a typo.
 fn nearest(name: &str) -> Option<&'static str> {
     let name = name.to_lowercase();
     let similarity = |known: &str| strsim::normalized_damerau_levenshtein(&name, known);

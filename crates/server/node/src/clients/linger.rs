@@ -41,9 +41,13 @@ pub(crate) async fn discard(stream: &mut (impl AsyncRead + Unpin), time_max: Dur
     let mut chunk = vec![0; CHUNK_BYTES];
     let mut discarded = 0;
     let mut pace = Pace::new(time_max);
-    while discarded < DISCARD_BYTES_MAX
-        && let Ok(Ok(Ok(bytes @ 1..))) = pace.wait(timeout(SILENCE_MAX, stream.read(&mut chunk))).await
-    {
+
+    while discarded < DISCARD_BYTES_MAX {
+        let read = timeout(SILENCE_MAX, stream.read(&mut chunk));
+        let Ok(Ok(Ok(bytes @ 1..))) = pace.wait(read).await else {
+            // The client is too slow or silent, or the connection is broken or closed.
+            return;
+        };
         pace.count(bytes);
         discarded += bytes;
     }

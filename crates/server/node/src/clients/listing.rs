@@ -21,7 +21,7 @@ pub(crate) struct ListingParts {
     filter: Option<TermFilter>,
     entries_left: usize,
     /// Whether the caller has consumed a part and the next one has not been requested yet.
-    is_taken: bool,
+    must_request_next: bool,
     has_ended: bool,
 }
 
@@ -40,6 +40,7 @@ impl ListingParts {
             // The node cannot know how many entries it has to read to find enough matches.
             listing.limit = None;
         }
+
         let node_requests = api.node_requests.clone();
         let (sender, part_receiver) = mpsc::channel(1);
         let (id_sender, id_receiver) = oneshot::channel();
@@ -49,8 +50,7 @@ impl ListingParts {
             .await
             .map_err(|_| ListingError::NotAMember)?;
         let call = id_receiver.await.map_err(|_| ListingError::NotAMember)?;
-        let is_taken = false;
-        let has_ended = false;
+
         Ok(Self {
             reauthorization,
             node_requests,
@@ -59,8 +59,8 @@ impl ListingParts {
             metrics,
             filter,
             entries_left,
-            is_taken,
-            has_ended,
+            must_request_next: false,
+            has_ended: false,
         })
     }
 
@@ -70,7 +70,9 @@ impl ListingParts {
         if self.has_ended || self.entries_left == 0 {
             return Ok(None);
         }
-        if std::mem::take(&mut self.is_taken) {
+
+        if self.must_request_next {
+            self.must_request_next = false;
             let next = NodeRequest::List(ListingCall::Next(self.call));
             // If this fails, the node is stopping, and `part_receiver` is closed.
             _ = self.node_requests.send(next).await;
@@ -81,11 +83,14 @@ impl ListingParts {
             .await
             .unwrap_or(Err(ListingError::NotAMember));
         self.reauthorization.check()?;
+
         self.has_ended = part.as_ref().map_or(true, |part| part.is_last);
-        self.is_taken = !self.has_ended;
+        self.must_request_next = !self.has_ended;
         if self.has_ended {
             self.metrics.finish(part.as_ref().err());
         }
+
+        // The core does not know the limit of a filtered listing, so it can be reached before the last part.
         let entries = part.map(|part| self.select(part.entries));
         if self.entries_left == 0 && !self.has_ended {
             self.metrics.finish(None);
@@ -93,6 +98,7 @@ impl ListingParts {
         Ok(Some(entries))
     }
 
+    /// Applies the filter and the limit to a part.
     fn select(&mut self, mut entries: Vec<Entry>) -> Vec<Entry> {
         if let Some(filter) = &self.filter {
             entries.retain(|entry| filter.admits(entry));
@@ -127,9 +133,8 @@ impl Drop for ListingParts {
     fn drop(&mut self) {
         if !self.has_ended {
             // If the channel is full, the listing times out in the core instead.
-            _ = self
-                .node_requests
-                .try_send(NodeRequest::List(ListingCall::Cancel(self.call)));
+            let cancel = NodeRequest::List(ListingCall::Cancel(self.call));
+            _ = self.node_requests.try_send(cancel);
         }
     }
 }

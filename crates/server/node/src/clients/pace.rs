@@ -27,11 +27,13 @@ impl Pace {
         }
     }
 
+    /// Waits for `read`, but only for what remains of the timeout.
     pub async fn wait<T>(&self, read: impl Future<Output = T>) -> Result<T, TooSlow> {
         let time_left = self.timeout.saturating_sub(self.step_began.elapsed());
         timeout(time_left, read).await.map_err(|_| TooSlow(self.timeout))
     }
 
+    /// Counts received bytes towards the next restart of the timeout.
     pub fn count(&mut self, bytes: usize) {
         self.step_bytes += bytes;
         if self.step_bytes >= STEP_BYTES {

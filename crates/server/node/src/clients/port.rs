@@ -1,3 +1,5 @@
+//! A listening port for clients. It accepts connections, and serves each in a task once it has a permit.
+
 use std::sync::Arc;
 
 use tokio::net::{TcpListener, TcpStream};
@@ -43,40 +45,50 @@ impl ClientPort {
             has_probes: matches!(self.protocol, Protocol::Http) && !self.tls.has_tls(),
             probes: ConnectionLimiter::new(PROBES_MAX, PROBES_MAX as usize),
         });
+
         loop {
             let accepted = async {
                 let slot = Arc::clone(&waiting).acquire_owned().await;
                 (accept(&self.listener).await, slot)
             };
-            tokio::select! {
-                ((mut stream, from), slot) = accepted => {
-                    let accepted_at = tokio::time::Instant::now();
-                    let mut permit = self.limiter.try_acquire();
-                    let api = Arc::clone(&api);
-                    let stop = stop.clone();
-                    let queue = Arc::clone(&queue);
-                    let protocol = self.protocol;
-                    let tls = self.tls.clone();
-                    tokio::spawn(async move {
-                        if permit.is_none() {
-                            permit = queue.wait(&mut stream, stop.clone()).await;
-                        }
-                        let Some(permit) = permit else { return };
-                        drop(slot);
-                        let origin = Origin { address: from.ip(), proof: Proof::NoTls };
-                        let stream = ClientSocket::new(stream, accepted_at);
-                        let socket = stream.view();
-                        let permit = Arc::new(permit);
-                        let client = ClientConnection { api, from, origin, socket, permit, stop };
-                        match protocol {
-                            Protocol::Http => http::serve(stream, client, &tls).await,
-                            Protocol::ProtocolBuffers => pb::serve(Box::new(stream), client, &tls).await,
-                        }
-                    });
-                }
+            let ((mut stream, from), slot) = tokio::select! {
+                accepted = accepted => accepted,
                 () = stop.wait() => break,
-            }
+            };
+            let accepted_at = tokio::time::Instant::now();
+            let mut permit = self.limiter.try_acquire();
+
+            let api = Arc::clone(&api);
+            let stop = stop.clone();
+            let queue = Arc::clone(&queue);
+            let protocol = self.protocol;
+            let tls = self.tls.clone();
+            tokio::spawn(async move {
+                if permit.is_none() {
+                    permit = queue.wait(&mut stream, stop.clone()).await;
+                }
+                let Some(permit) = permit else { return };
+                drop(slot);
+
+                let stream = ClientSocket::new(stream, accepted_at);
+                let client = ClientConnection {
+                    api,
+                    from,
+                    origin: Origin {
+                        address: from.ip(),
+                        proof: Proof::NoTls,
+                    },
+                    socket: stream.view(),
+                    permit: Arc::new(permit),
+                    stop,
+                };
+                match protocol {
+                    Protocol::Http => http::serve(stream, client, &tls).await,
+                    Protocol::ProtocolBuffers => pb::serve(Box::new(stream), client, &tls).await,
+                }
+            });
         }
+
         drop(self.listener);
         self.limiter.wait_until_empty().await;
     }
@@ -121,6 +133,7 @@ async fn asks_for_probe(stream: &mut TcpStream) {
         b"HEAD /health/checks ",
         b"HEAD /ready ",
     ];
+
     let mut start = [0; 20];
     match runtime::peek(stream, &mut start).await {
         Ok(length) if PROBES.iter().any(|probe| start[..length].starts_with(probe)) => {}

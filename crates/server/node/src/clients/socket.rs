@@ -12,6 +12,9 @@ use tokio::time::Instant;
 use crate::runtime;
 use crate::sync::lock;
 
+/// The limit on unsent data in the kernel's buffer, which hides a slow client's progress from the node.
+const UNSENT_BYTES_MAX: u32 = 128 << 10;
+
 pub(crate) struct ClientSocket(Arc<Mutex<State>>);
 
 /// A weak handle to a socket. The default value behaves like a closed socket.
@@ -28,7 +31,7 @@ struct State {
 
 impl ClientSocket {
     pub fn new(stream: TcpStream, accepted_at: Instant) -> Self {
-        runtime::limit_unsent(&stream, 128 << 10);
+        runtime::limit_unsent(&stream, UNSENT_BYTES_MAX);
         Self(Arc::new(Mutex::new(State {
             stream,
             input_at: accepted_at,
@@ -45,10 +48,11 @@ impl SocketView {
     /// Returns whether the client has hung up and its last request arrived before `time`. If the socket's
     /// state is unknown, assumes that it has hung up.
     pub fn is_abandoned_with_input_before(&self, time: Instant) -> bool {
-        self.0.upgrade().is_none_or(|state| {
-            let state = lock(&state);
-            state.input_at < time && runtime::has_input_ended(&state.stream).unwrap_or(true)
-        })
+        let Some(state) = self.0.upgrade() else {
+            return true;
+        };
+        let state = lock(&state);
+        state.input_at < time && runtime::has_input_ended(&state.stream).unwrap_or(true)
     }
 }
 
@@ -61,6 +65,7 @@ impl AsyncRead for ClientSocket {
         let mut state = lock(&self.0);
         let before = buffer.filled().len();
         let result = Pin::new(&mut state.stream).poll_read(cx, buffer);
+
         if state.is_waiting && buffer.filled().len() > before {
             state.input_at = Instant::now();
         }

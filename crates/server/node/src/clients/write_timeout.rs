@@ -45,6 +45,7 @@ impl WriteTimeoutStream {
         self.stream
     }
 
+    /// Polls a write, flush or shutdown, and fails it once it has been pending for the timeout.
     fn write_step<T>(
         &mut self,
         cx: &mut Context<'_>,
@@ -55,6 +56,7 @@ impl WriteTimeoutStream {
             self.deadline = None;
             return done;
         }
+
         let write_timeout = self.write_timeout;
         let deadline = self
             .deadline

@@ -92,6 +92,7 @@ impl ClientApi {
         if !allowed.is_empty() && !allowed.contains(&head.method.as_str()) {
             return not_allowed(&allowed.join(", "));
         }
+
         let answer = self.run_admin_request(head, path, body).await;
         answer.unwrap_or_else(|refused| render(status_of(&refused), &refused))
     }
@@ -108,49 +109,48 @@ impl ClientApi {
             ("GET", "cluster") => json(&self.send_request(NodeRequest::Cluster).await?),
             ("GET", "cluster/health") => json(&self.health_of_all().await?),
             ("GET", "cluster/plan") => json(&self.change_plan(AdminOp::Plan).await?),
-            ("POST", "cluster/stage") => json(
-                &self
-                    .change_plan(OperatorOp::Stage(parse(bodies, head, body).await?))
-                    .await?,
-            ),
+            ("POST", "cluster/stage") => {
+                let change = parse(bodies, head, body).await?;
+                json(&self.change_plan(OperatorOp::Stage(change)).await?)
+            }
             ("POST", "cluster/clear") => json(&self.change(AdminOp::Clear).await?),
             ("POST", "cluster/commit") => json(&self.commit(parse(bodies, head, body).await?).await?),
             ("POST", "cluster/raise-n") => {
                 let RaiseRequest { n } = parse(bodies, head, body).await?;
                 json(&self.change_plan(AdminOp::StageN { n }).await?)
             }
-            ("POST", "cluster/cancel") => json(
-                &self
-                    .change(OperatorOp::Cancel(parse(bodies, head, body).await?))
-                    .await?,
-            ),
+            ("POST", "cluster/cancel") => {
+                let request = parse(bodies, head, body).await?;
+                json(&self.change(OperatorOp::Cancel(request)).await?)
+            }
             ("POST", "cluster/accept-loss") => self.accept_loss(parse(bodies, head, body).await?).await,
+
             ("POST", "backup") => {
-                self.back_up(parse(bodies, head, body).await?, head.uri.query())
-                    .await
+                let request = parse(bodies, head, body).await?;
+                self.back_up(request, head.uri.query()).await
             }
             ("GET", "backups") => self.list_backups().await,
             ("POST", "backups/prune") => self.prune_backups(parse(bodies, head, body).await?).await,
             ("POST", "backups/record") => self.record_backup(parse(bodies, head, body).await?).await,
             ("GET", "cluster/backups") => json(&self.last_backups().await?),
+
             ("POST", "scrub") => started(self.inspector.scrub()),
             ("POST", "compact") => started(self.inspector.compact()),
+
             ("GET", "types") => json(&self.send_request(NodeRequest::Types).await?),
             ("POST", "types/create") => self.create_type(parse(bodies, head, body).await?).await,
             ("POST", "types/activate") => self.activate_type(parse(bodies, head, body).await?).await,
             ("POST", "types/update") => self.update_type(parse(bodies, head, body).await?).await,
             ("GET", "props") => json(&self.send_request(NodeRequest::OwnProps).await?),
+
             ("GET", "security") => {
                 let metadata = self.send_request(NodeRequest::Metadata).await?;
-                json(&SecurityReport::of(
-                    &metadata,
-                    &self.gate.policy(),
-                    self.gate.file.is_some(),
-                ))
+                let report = SecurityReport::of(&metadata, &self.gate.policy(), self.gate.file.is_some());
+                json(&report)
             }
             ("POST", "security") => {
-                self.change(OperatorOp::Security(parse(bodies, head, body).await?))
-                    .await?;
+                let request = parse(bodies, head, body).await?;
+                self.change(OperatorOp::Security(request)).await?;
                 json(&serde_json::json!({}))
             }
             ("GET", "partitions") => self.partitions().await,
@@ -205,10 +205,10 @@ pub(super) fn no_such_page(path: &str) -> AdminError {
     AdminError::new("not_found", format!("/cartwheel/{path}: there is no such page"))
 }
 
+/// Responds with the sequence number of a scrub or compaction that was requested.
 fn started(number: Option<u64>) -> Result<Response, AdminError> {
-    json(&RoundReport {
-        number: number.ok_or_else(|| AdminError::new("stopping", "the node is stopping"))?,
-    })
+    let number = number.ok_or_else(|| AdminError::new("stopping", "the node is stopping"))?;
+    json(&RoundReport { number })
 }
 
 async fn parse<T: DeserializeOwned>(
@@ -219,7 +219,7 @@ async fn parse<T: DeserializeOwned>(
     Ok(parse_up_to(bodies, head, body, BODY_BYTES_MAX).await?.0)
 }
 
-/// Also returns the body, which holds its memory reservation until dropped.
+/// Parses a JSON body. Also returns the body, which holds its memory reservation until dropped.
 pub(super) async fn parse_up_to<T: DeserializeOwned>(
     bodies: &BodyLimits,
     head: &request::Parts,
@@ -237,6 +237,7 @@ pub(super) async fn parse_up_to<T: DeserializeOwned>(
             "content-type {content_type:?}; expected application/json"
         )));
     }
+
     let body = bodies.read_up_to(body, bytes_max).await;
     let body = body.map_err(|refusal| match refusal {
         // The standard message mentions a setting that only applies to client requests.
@@ -244,11 +245,11 @@ pub(super) async fn parse_up_to<T: DeserializeOwned>(
         Refusal::BodiesTooLarge { .. } => AdminError::new("overloaded", refusal.to_string().trim_end()),
         refusal => invalid(refusal.to_string().trim_end().to_owned()),
     })?;
-    let parsed = serde_json::from_slice(&body.bytes);
-    Ok((
-        parsed.map_err(|error| invalid(format!("invalid request body: {error}")))?,
-        body,
-    ))
+
+    match serde_json::from_slice(&body.bytes) {
+        Ok(parsed) => Ok((parsed, body)),
+        Err(error) => Err(invalid(format!("invalid request body: {error}"))),
+    }
 }
 
 pub(super) fn status_of(refused: &AdminError) -> StatusCode {
@@ -296,8 +297,8 @@ pub(super) fn not_allowed(allow: &str) -> Response {
     let refused = AdminError::new("method_not_allowed", format!("method not allowed; use {allow}"));
     let mut response = render(StatusCode::METHOD_NOT_ALLOWED, &refused);
     // A method name is always a valid header value.
-    response
-        .headers_mut()
-        .extend(HeaderValue::from_str(allow).ok().map(|allow| (ALLOW, allow)));
+    if let Ok(allow) = HeaderValue::from_str(allow) {
+        response.headers_mut().insert(ALLOW, allow);
+    }
     response
 }

@@ -1,6 +1,7 @@
 //! The requests that make, send, list and delete backups.
 
 use std::fmt::Display;
+use std::io::ErrorKind;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use cartwheel_core::{Key, Quorum};
@@ -26,11 +27,11 @@ impl ClientApi {
     /// matter to a backup of all members, because the former homes still have that.
     async fn check_has_lost_nothing(&self) -> Result<(), AdminError> {
         let report = self.send_request(NodeRequest::Status).await?;
-        refuse_if(if report.recovering > 0 {
-            report.lack_of_data()
+        if report.recovering > 0 {
+            refuse_if(report.lack_of_data())
         } else {
-            report.held_back
-        })
+            refuse_if(report.held_back)
+        }
     }
 
     pub(super) async fn back_up(
@@ -38,14 +39,14 @@ impl ClientApi {
         BackupRequest { name }: BackupRequest,
         query: Option<&str>,
     ) -> Result<Response, AdminError> {
-        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
-        if name.is_empty() || name.len() > 128 || name.starts_with('.') || !name.bytes().all(is_plain) {
+        if !is_valid_name(&name) {
             let message =
                 format!("name {name:?}; expected 1 to 128 letters, digits, -, _ and ., not starting with .");
             return Err(AdminError::new("invalid", message));
         }
         let permit = self.inspect()?;
         self.check_has_its_data().await?;
+
         let inspector = self.inspector.clone();
         let to = self.backups.join(name);
         let path = to.display().to_string();
@@ -54,6 +55,7 @@ impl ClientApi {
             let _permit = permit;
             inspector.back_up(&to)
         };
+
         match runtime::blocking(back_up).await {
             Ok(Ok(Backup { records, bytes })) => {
                 tracing::info!(path, records, bytes, "backup complete");
@@ -63,7 +65,7 @@ impl ClientApi {
             Ok(Err(BackupError::Exists { is_own: true, .. })) if query == Some("keep=true") => json(&()),
             Ok(Err(error @ BackupError::Exists { .. })) => Err(AdminError::new("exists", error.to_string())),
             Ok(Err(error)) => {
-                let hint = if is_refused(&error) {
+                let hint = if is_unwritable(&error) {
                     "; set `backups` in the node's configuration to a directory that it can write to"
                 } else {
                     ""
@@ -92,19 +94,12 @@ impl ClientApi {
 
     pub(super) async fn backup_page(&self, request: PageRequest) -> Result<Response, AdminError> {
         self.check_has_lost_nothing().await?;
-        let PageRequest {
-            source,
-            tokens,
-            after,
-        } = request;
-        let page = self
-            .on_disk(move |store| store.backup_page(&source, &tokens, after.0))
-            .await?;
-        Ok(pages::render(
-            StatusCode::OK,
-            HeaderValue::from_static("application/octet-stream"),
-            page,
-        ))
+
+        let read =
+            move |store: &Inspector| store.backup_page(&request.source, &request.tokens, request.after.0);
+        let page = self.on_disk(read).await?;
+        let content_type = HeaderValue::from_static("application/octet-stream");
+        Ok(pages::render(StatusCode::OK, content_type, page))
     }
 
     pub(super) async fn list_backups(&self) -> Result<Response, AdminError> {
@@ -125,14 +120,12 @@ impl ClientApi {
     }
 
     pub(super) async fn record_backup(&self, request: RecordRequest) -> Result<Response, AdminError> {
-        let began = SystemTime::now().checked_sub(Duration::from_secs(request.age_seconds));
-        json(
-            &self
-                .on_disk(move |store| store.record_backup(began.unwrap_or(UNIX_EPOCH)))
-                .await?,
-        )
+        let age = Duration::from_secs(request.age_seconds);
+        let began = SystemTime::now().checked_sub(age).unwrap_or(UNIX_EPOCH);
+        json(&self.on_disk(move |store| store.record_backup(began)).await?)
     }
 
+    /// Runs `work` on a thread that may block on the disk.
     async fn on_disk<T: Send + 'static, E: Display + Send + 'static>(
         &self,
         work: impl FnOnce(&Inspector) -> Result<T, E> + Send + 'static,
@@ -150,7 +143,18 @@ fn refuse_if(lack_of_data: Option<String>) -> Result<(), AdminError> {
     Err(AdminError::new("incomplete", message))
 }
 
-fn is_refused(error: &BackupError) -> bool {
-    use std::io::ErrorKind::{PermissionDenied, ReadOnlyFilesystem};
-    matches!(error, BackupError::Io { source, .. } if matches!(source.kind(), PermissionDenied | ReadOnlyFilesystem))
+/// Returns whether `name` is a plain file name, which cannot lead out of the directory of backups.
+fn is_valid_name(name: &str) -> bool {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
+    (1..=128).contains(&name.len()) && !name.starts_with('.') && name.bytes().all(is_plain)
+}
+
+fn is_unwritable(error: &BackupError) -> bool {
+    let BackupError::Io { source, .. } = error else {
+        return false;
+    };
+    matches!(
+        source.kind(),
+        ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem
+    )
 }

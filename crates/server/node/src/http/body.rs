@@ -55,8 +55,8 @@ impl BodyLimits {
     /// be far larger than their text.
     pub(super) async fn read_json(&self, body: &mut RequestBody) -> Result<BufferedBody, Refusal> {
         let mut body = self.read(body).await?;
-        body.reserved
-            .merge(self.reserve_body(json_memory(&body.bytes), body.bytes.len())?);
+        let for_values = self.reserve_body(json_memory(&body.bytes), body.bytes.len())?;
+        body.reserved.merge(for_values);
         Ok(body)
     }
 
@@ -81,18 +81,17 @@ impl BodyLimits {
         if body.awaits_reader || body.incoming.size_hint().lower() > DISCARD_BYTES_MAX as u64 {
             return false;
         }
+
         let read = async {
             let mut left = DISCARD_BYTES_MAX;
             while let Some(frame) = body.incoming.frame().await {
-                let data = frame.ok()?.into_data().map_or(0, |data| data.len());
-                left = left.checked_sub(data)?;
+                let length = frame.ok()?.into_data().map_or(0, |data| data.len());
+                left = left.checked_sub(length)?;
             }
             Some(())
         };
-        matches!(
-            timeout(DISCARD_TIMEOUT.min(self.timeout), read).await,
-            Ok(Some(()))
-        )
+        let time_max = DISCARD_TIMEOUT.min(self.timeout);
+        matches!(timeout(time_max, read).await, Ok(Some(())))
     }
 
     /// Reads a body, reserving memory as bytes arrive, so a client that announces a large body but sends
@@ -102,6 +101,7 @@ impl BodyLimits {
         let mut reserved = self.reserve_body(0, 0)?;
         let mut pace = Pace::new(self.timeout);
         let too_slow = |why: TooSlow| Refusal::Body(why.to_string());
+
         while let Some(frame) = pace.wait(body.incoming.frame()).await.map_err(too_slow)? {
             let frame = frame.map_err(|error| Refusal::Body(error.to_string()))?;
             let Ok(data) = frame.into_data() else { continue };
@@ -112,6 +112,7 @@ impl BodyLimits {
             pace.count(data.len());
             bytes.extend_from_slice(&data);
         }
+
         Ok(BufferedBody {
             bytes: bytes.freeze(),
             reserved,
@@ -132,10 +133,8 @@ const JSON_VALUE_BYTES: usize = 128;
 /// Estimates the memory needed to parse a JSON text. May overestimate, because commas and brackets inside
 /// strings count too.
 fn json_memory(text: &[u8]) -> usize {
-    text.iter()
-        .filter(|byte| matches!(byte, b',' | b'[' | b'{'))
-        .count()
-        * JSON_VALUE_BYTES
+    let delimiters = text.iter().filter(|byte| matches!(byte, b',' | b'[' | b'{'));
+    delimiters.count() * JSON_VALUE_BYTES
 }
 
 #[cfg(test)]

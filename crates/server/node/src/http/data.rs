@@ -59,6 +59,7 @@ impl ClientConnection {
         if head.method != Method::POST {
             return Ok(not_allowed("POST"));
         }
+
         let bodies = &self.api.bodies;
         match path {
             "import" => {
@@ -67,12 +68,15 @@ impl ClientConnection {
                 let (request, _memory): (ImportRequest, _) =
                     parse_up_to(bodies, head, body, LINE_BYTES_MAX).await?;
                 admit_lines(principal, action, &request.lines)?;
+
                 let mut outcomes = self.import(request).await?;
+                // A caller that does not ask for `Expired` may not understand it.
                 if head.uri.query() != Some("expired=true") {
-                    let expired = outcomes
-                        .iter_mut()
-                        .filter(|outcome| **outcome == ImportOutcome::Expired);
-                    expired.for_each(|outcome| *outcome = ImportOutcome::Deleted);
+                    for outcome in &mut outcomes {
+                        if *outcome == ImportOutcome::Expired {
+                            *outcome = ImportOutcome::Deleted;
+                        }
+                    }
                 }
                 Ok(json(&outcomes)?)
             }
@@ -99,6 +103,7 @@ impl ClientConnection {
         }
     }
 
+    /// Lists a page of names, and then exports, measures or deletes those keys if the request asks for that.
     async fn handle_page_request(
         &self,
         request: PageRequest,
@@ -110,17 +115,19 @@ impl ClientConnection {
             (None, Action::ListBuckets) => Access::to_type(action, request.bucket_type.0.clone()),
             (Some(bucket), _) if action != Action::ListBuckets => Access::to_bucket(action, bucket),
             _ => {
-                return Err(
-                    AdminError::new("invalid", "every request except `buckets` needs a bucket").into(),
-                );
+                let why = "every request except `buckets` needs a bucket";
+                return Err(AdminError::new("invalid", why).into());
             }
         };
         principal.authorize(&access)?;
+
         let reauthorization = Reauthorization::new(&self.api.gate, &self.origin, principal, access);
-        let names = self.names(&request, reauthorization).await?;
-        let Some(bucket) = bucket_of(&request).filter(|_| action != Action::ListKeys) else {
-            return Ok(json(&names)?);
+        let names = self.list_names(&request, reauthorization).await?;
+        let bucket = match bucket_of(&request) {
+            Some(bucket) if action != Action::ListKeys => bucket,
+            _ => return Ok(json(&names)?),
         };
+
         let Page { found, next } = self.read_page(&bucket, names).await?;
         if path == "export" {
             let lines = found
@@ -130,21 +137,25 @@ impl ClientConnection {
             let found = lines.map_err(|error| AdminError::new("invalid", error.to_string()))?;
             return Ok(json(&Page { found, next })?);
         }
+
         if action == Action::DeleteKeys {
             self.delete_all(&found).await?;
         }
         let mut size = BucketSize::default();
-        found
-            .into_iter()
-            .for_each(|(_, answer)| size += size_of_key(answer));
+        for (_, answer) in found {
+            size += size_of_key(answer);
+        }
         Ok(json(&Page { found: size, next })?)
     }
 
-    async fn names(
+    /// Lists a page of a bucket's keys, or of a type's buckets.
+    async fn list_names(
         &self,
         request: &PageRequest,
         reauthorization: Reauthorization,
     ) -> Result<Page<Vec<UserBytes>>, RequestFailure> {
+        check_name_lengths(request)?;
+
         let prefix = request.prefix.clone().map_or_else(Vec::new, |prefix| prefix.0);
         let query = match bucket_of(request) {
             Some(bucket) => Query::Keys {
@@ -162,22 +173,13 @@ impl ClientConnection {
             term: Vec::new().into(),
             key: after.0.into(),
         });
-        let is_too_long = |name: &[u8]| name.len() > cartwheel_wire::limits::KEY_BYTES_MAX;
-        let names = [
-            Some(&request.bucket_type),
-            request.bucket.as_ref(),
-            request.prefix.as_ref(),
-            request.after.as_ref(),
-        ];
-        if names.into_iter().flatten().any(|name| is_too_long(&name.0)) {
-            return Err(AdminError::new("invalid", "a name is longer than any key can be").into());
-        }
         let listing = Listing {
             query,
             after,
             limit: Some(KEYS_PER_REQUEST_MAX as u32),
             timeout: None,
         };
+
         let failed = |error| -> RequestFailure {
             match error {
                 ListingError::NoType => AdminError::new("not_found", no_type(&request.bucket_type.0)).into(),
@@ -191,10 +193,13 @@ impl ClientConnection {
         while let Some(part) = parts.next().await? {
             found.extend(part.map_err(failed)?.iter().map(|entry| entry.key[..].into()));
         }
-        let next = found
-            .last()
-            .filter(|last| found.len() == KEYS_PER_REQUEST_MAX && may_follow(last, &prefix));
-        let next = next.cloned();
+
+        // The listing runs past the prefix, so a full page is still the last if no more names can match.
+        let is_full = found.len() == KEYS_PER_REQUEST_MAX;
+        let next = match found.last() {
+            Some(last) if is_full && may_follow(last, &prefix) => Some(last.clone()),
+            _ => None,
+        };
         found.retain(|name| name.0.starts_with(&prefix));
         Ok(Page { found, next })
     }
@@ -210,6 +215,7 @@ impl ClientConnection {
         let mut found = Vec::new();
         let mut done = 0;
         let mut bytes = 0;
+
         while done < keys.len() {
             if bytes >= PAGE_BYTES_MAX {
                 return Ok(Page {
@@ -217,53 +223,55 @@ impl ClientConnection {
                     next: Some(keys[done - 1].key().into()),
                 });
             }
-            // Value sizes are unknown until they are read, so start with small batches and ramp up.
-            let room = ((PAGE_BYTES_MAX - bytes) * done as u64 / bytes.max(1)) as usize;
-            let batch = &keys[done..keys.len().min(done + room.min(3 * done).clamp(1, CALLS_MAX))];
+
+            let batch = &keys[done..keys.len().min(done + next_batch_size(done, bytes))];
             for (key, mut answer) in batch.iter().zip(self.read_all(batch).await?) {
                 if answer.siblings.is_empty() {
                     // The home that listed the key may be the only one that has it so far.
-                    let any_copy = ReadOptions {
-                        r: Quorum::One,
-                        notfound_ok: Some(false),
-                        ..Homes::Majority.read_options()
-                    };
-                    let any_copy = ClientOp::Get(ReadOptions { pr: None, ..any_copy });
-                    answer = self.run_all(vec![(key.clone(), any_copy)]).await?.remove(0);
+                    answer = self.read_any_copy(key).await?;
                 }
                 bytes += answer.siblings.value_bytes();
-                found.extend(answer.siblings.is_found().then(|| (key.clone(), answer)));
+                if answer.siblings.is_found() {
+                    found.push((key.clone(), answer));
+                }
             }
             done += batch.len();
         }
+
         Ok(Page {
             found,
             next: names.next,
         })
     }
 
+    /// Reads each key from at least a majority of its homes.
     async fn read_all(&self, keys: &[Key]) -> Result<Vec<Answer>, AdminError> {
-        self.run_all(
-            keys.iter()
-                .map(|key| (key.clone(), ClientOp::Get(Homes::Majority.read_options())))
-                .collect(),
-        )
-        .await
+        let gets = keys
+            .iter()
+            .map(|key| (key.clone(), ClientOp::Get(Homes::Majority.read_options())));
+        self.run_all(gets.collect()).await
+    }
+
+    /// Reads a key from the first replica that has it.
+    async fn read_any_copy(&self, key: &Key) -> Result<Answer, AdminError> {
+        let get = ClientOp::Get(ReadOptions {
+            r: Quorum::One,
+            pr: None,
+            notfound_ok: Some(false),
+            ..Homes::Majority.read_options()
+        });
+        Ok(self.run_all(vec![(key.clone(), get)]).await?.remove(0))
     }
 
     /// Deletes each key with the context of its read, so later writes survive.
     async fn delete_all(&self, found: &[(Key, Answer)]) -> Result<(), AdminError> {
         let delete = |(key, answer): &(Key, Answer)| {
-            let context = answer.context();
-            let options = WriteOptions::default();
-            (
-                key.clone(),
-                ClientOp::Put {
-                    context,
-                    value: Value::Tombstone,
-                    options,
-                },
-            )
+            let put = ClientOp::Put {
+                context: answer.context(),
+                value: Value::Tombstone,
+                options: WriteOptions::default(),
+            };
+            (key.clone(), put)
         };
         for batch in found.chunks(CALLS_MAX) {
             self.run_all(batch.iter().map(delete).collect()).await?;
@@ -284,6 +292,7 @@ impl ClientConnection {
     /// Like [`Self::run_all`], but returns the result of each step.
     async fn run_each(&self, steps: Vec<Step>) -> Result<Vec<Result<Answer, AdminError>>, AdminError> {
         let stopping = || AdminError::new("stopping", "the node is stopping");
+
         let mut responses = Vec::new();
         for step in steps {
             let (answer, response) = oneshot::channel();
@@ -297,32 +306,54 @@ impl ClientConnection {
             };
             self.api.client_calls.send(call).await.map_err(|_| stopping())?;
         }
+
         let mut answers = Vec::new();
         for (key, response) in responses {
-            let failed = |Failure { error, .. }| AdminError::new(kind_of(&error), format!("{key}: {error}"));
-            answers.push(
-                response
-                    .await
-                    .map_err(|_| stopping())?
-                    .map(|reply| reply.answer)
-                    .map_err(failed),
-            );
+            let answer = match response.await.map_err(|_| stopping())? {
+                Ok(reply) => Ok(reply.answer),
+                Err(Failure { error, .. }) => {
+                    Err(AdminError::new(kind_of(&error), format!("{key}: {error}")))
+                }
+            };
+            answers.push(answer);
         }
         Ok(answers)
     }
 }
 
+/// Returns how many keys to read next for a page that is not full yet. Value sizes are unknown until they are
+/// read, so batches start small and ramp up.
+fn next_batch_size(keys_read: usize, bytes_read: u64) -> usize {
+    // Assume that the remaining values have the average size of those so far.
+    let keys_that_fit = ((PAGE_BYTES_MAX - bytes_read) * keys_read as u64 / bytes_read.max(1)) as usize;
+    keys_that_fit.min(3 * keys_read).clamp(1, CALLS_MAX)
+}
+
+fn check_name_lengths(request: &PageRequest) -> Result<(), AdminError> {
+    let names = [
+        Some(&request.bucket_type),
+        request.bucket.as_ref(),
+        request.prefix.as_ref(),
+        request.after.as_ref(),
+    ];
+    for name in names.into_iter().flatten() {
+        if name.0.len() > cartwheel_wire::limits::KEY_BYTES_MAX {
+            return Err(AdminError::new("invalid", "a name is longer than any key can be"));
+        }
+    }
+    Ok(())
+}
+
+/// Checks that `principal` may perform `action` on each line's bucket, and that the lines are not too many.
 fn admit_lines(principal: &Principal, action: Action, lines: &[KeyLine]) -> Result<(), RequestFailure> {
-    for KeyLine {
-        bucket_type, bucket, ..
-    } in lines
-    {
+    for line in lines {
         let bucket = Bucket {
-            bucket_type: bucket_type.0.clone(),
-            name: bucket.0.clone(),
+            bucket_type: line.bucket_type.0.clone(),
+            name: line.bucket.0.clone(),
         };
         principal.authorize(&Access::to_bucket(action, bucket))?;
     }
+
     if lines.len() > KEYS_PER_REQUEST_MAX {
         let why = format!("{} lines; the limit is {KEYS_PER_REQUEST_MAX}", lines.len());
         return Err(AdminError::new("invalid", why).into());
@@ -348,6 +379,7 @@ fn size_of_key(answer: Answer) -> BucketSize {
         Value::DataType(value) => value.value_bytes(),
         Value::Tombstone => 0,
     });
+
     BucketSize {
         keys: 1,
         keys_with_siblings: (shown.versions().len() > 1).into(),

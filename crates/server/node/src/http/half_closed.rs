@@ -45,9 +45,12 @@ impl AsyncRead for HalfClosedStream<'_> {
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
         ready!(Pin::new(&mut *self.stream).poll_read(cx, buffer))?;
-        if buffer.filled().len() > before || buffer.remaining() == 0 {
+
+        let is_end_of_input = buffer.filled().len() == before && buffer.remaining() > 0;
+        if !is_end_of_input {
             self.has_received = true;
         } else if self.has_received && self.permit.state() != ConnectionState::Idle {
+            // The client may still be waiting for a response.
             let deadline = self
                 .deadline
                 .get_or_insert_with(|| Box::pin(tokio::time::sleep(RESPONSE_TIME_MAX)));

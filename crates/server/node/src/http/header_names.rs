@@ -13,7 +13,7 @@ use std::task::{Context, Waker};
 
 use bytes::Bytes;
 use cartwheel_riak::http::spell_header_name;
-use http::{Extensions, Request, Response};
+use http::{Extensions, HeaderMap, Request, Response};
 use http_body_util::Empty;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -52,27 +52,30 @@ static SPELLINGS: LazyLock<[(usize, Extensions); 3]> = LazyLock::new(|| {
     [5, 11, NAMES.len()].map(|count| (count, parse(NAMES.into_iter().take(count)).unwrap_or_default()))
 });
 
+/// Makes hyper send the response's header names as Riak spells them.
 pub(super) fn spell<B>(mut response: Response<B>) -> Response<B> {
+    *response.extensions_mut() = spellings_of(response.headers()).unwrap_or_default();
+    response
+}
+
+fn spellings_of(headers: &HeaderMap) -> Option<Extensions> {
     // hyper needs a spelling for each value of a header.
-    let names = || response.headers().iter().map(|(name, _)| name.as_str());
+    let names = || headers.iter().map(|(name, _)| name.as_str());
+
+    // Clients choose the names of metadata fields, so their spellings cannot be prepared.
+    let mut fields = names().filter(|name| name.starts_with("x-riak-meta-")).peekable();
+    if fields.peek().is_some()
+        && let Some(spellings) = parse(NAMES.into_iter().chain(fields))
+    {
+        return Some(spellings);
+    }
+
     let last = names()
         .filter_map(|name| NAMES.iter().position(|known| *known == name))
         .max()
         .unwrap_or(0);
-    let mut fields = names().filter(|name| name.starts_with("x-riak-meta-")).peekable();
-    let spellings = fields
-        .peek()
-        .is_some()
-        .then(|| parse(NAMES.into_iter().chain(fields)))
-        .flatten();
-    let fixed = || {
-        SPELLINGS
-            .iter()
-            .find(|(count, _)| last < *count)
-            .map(|(_, spellings)| spellings.clone())
-    };
-    *response.extensions_mut() = spellings.or_else(fixed).unwrap_or_default();
-    response
+    let (_, spellings) = SPELLINGS.iter().find(|(count, _)| last < *count)?;
+    Some(spellings.clone())
 }
 
 /// Has hyper parse a request with these names, and returns its extensions, or `None` if there are too many
@@ -87,6 +90,7 @@ fn parse<'a>(names: impl Iterator<Item = &'a str>) -> Option<Extensions> {
         };
         head += &format!("{}: {value}\r\n", spell_header_name(name));
     }
+
     let parsed = Mutex::new(None);
     let service = service_fn(|request: Request<Incoming>| {
         *lock(&parsed) = Some(request.into_parts().0.extensions);
@@ -97,6 +101,7 @@ fn parse<'a>(names: impl Iterator<Item = &'a str>) -> Option<Extensions> {
     builder
         .preserve_header_case(true)
         .max_headers(HEADERS_MAX + NAMES.len());
+
     // The whole request is in memory, so hyper never has to wait.
     _ = pin!(builder.serve_connection(stream, service)).poll(&mut Context::from_waker(Waker::noop()));
     parsed.into_inner().unwrap_or_else(PoisonError::into_inner)

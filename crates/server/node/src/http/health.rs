@@ -11,17 +11,13 @@ use crate::health::HealthReport;
 pub(crate) fn liveness(health: &HealthReport) -> Response {
     let mut text = String::new();
     for check in health.failed() {
-        text += &format!(
-            "{}: {}\n",
-            check.name,
-            check.message.as_deref().unwrap_or_default()
-        );
+        let message = check.message.as_deref().unwrap_or_default();
+        text += &format!("{}: {message}\n", check.name);
     }
-    render(
-        StatusCode::OK,
-        TEXT,
-        if text.is_empty() { "ok\n".to_owned() } else { text },
-    )
+    if text.is_empty() {
+        text += "ok\n";
+    }
+    render(StatusCode::OK, TEXT, text)
 }
 
 /// Returns the response to `GET /health/checks`, whose status code is meant for load balancers.

@@ -22,6 +22,7 @@ impl ClientApi {
         if list.form == ResponseForm::Nothing {
             return Ok(list.nothing().into());
         }
+
         let props = match &list.props {
             Some(call) => {
                 let props = self.props_of(&call.owner).await;
@@ -29,6 +30,7 @@ impl ClientApi {
             }
             None => None,
         };
+
         let failed = |error: ListingError| -> RequestFailure {
             list.refusal(&error)
                 .unwrap_or_else(|| list.whole(list.error(&error)))
@@ -41,6 +43,7 @@ impl ClientApi {
             let all = parts.collect(failed, too_long).await?;
             return Ok(list.whole(list.all(props.as_ref(), all.iter())).into());
         }
+
         // Wait for the first part before responding, because the status cannot change once the response head
         // is sent.
         let first = parts.next().await?;
@@ -49,6 +52,7 @@ impl ClientApi {
         {
             return Ok(refused.into());
         }
+
         let (chunk_sender, body) = chunk_channel();
         let response = list.head().map(|()| body);
         chunk_sender
@@ -66,6 +70,7 @@ impl ClientApi {
         if index.is_head {
             return Ok(index.whole(&[]).into());
         }
+
         let failed = |error: ListingError| RequestFailure::from(index.failed(&error));
         let mut parts = ListingParts::begin(self, reauthorization, index.listing.clone(), filter)
             .await
@@ -74,12 +79,13 @@ impl ClientApi {
             let all = parts.collect(failed, too_long).await?;
             return Ok(index.whole(&all).into());
         }
-        let first = parts
-            .next()
-            .await?
-            .transpose()
-            .map_err(failed)?
-            .unwrap_or_default();
+
+        // As in `list`, an error in the first part can still decide the status.
+        let first = match parts.next().await? {
+            Some(part) => part.map_err(failed)?,
+            None => Vec::new(),
+        };
+
         let boundary = boundary();
         let (chunk_sender, body) = chunk_channel();
         let response = index.head(&boundary).map(|()| body);
@@ -97,6 +103,7 @@ fn too_long() -> RequestFailure {
     .into()
 }
 
+/// Streams a listing of keys or buckets, with a chunk for each part.
 async fn send_list(
     list: ListRequest,
     props: Option<OwnerProps>,
@@ -107,6 +114,7 @@ async fn send_list(
     if let Some(opening) = list.opening(props.as_ref()) {
         chunk_sender.send(opening).await;
     }
+
     let mut next = first;
     while let Some(part) = next {
         let chunk = match &part {
@@ -119,6 +127,7 @@ async fn send_list(
     Ok(())
 }
 
+/// Streams the results of an index query as a multipart body.
 async fn send_index(
     index: Index,
     boundary: String,
@@ -145,6 +154,7 @@ async fn send_index(
         }
         next = parts.next().await?;
     }
+
     if let Some(continuation) = index.continuation(count, last.as_ref()) {
         chunk_sender
             .send(index.continuation_part(&boundary, &continuation))

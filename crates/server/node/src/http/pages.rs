@@ -8,7 +8,7 @@
 //! | `GET /metrics` | metrics for Prometheus |
 //! | `GET /stats` | statistics in JSON, under Riak's names |
 //! | `GET /status`, `GET /status.json` | the status page, and its data |
-//! | `GET /replicas?bucket=B&key=K` | a key on its replicas: [`ObjectReport`](crate::ObjectReport) |
+//! | `GET /replicas?bucket=B&key=K` | a key on its replicas: [`ObjectReport`] |
 //!
 //! The three probes never require credentials. The other endpoints do if security is enabled.
 
@@ -22,7 +22,7 @@ use http::{HeaderValue, Method, StatusCode};
 
 use super::{Response, admin, health};
 use crate::admin::cluster::AdminError;
-use crate::admin::replicas::key_in;
+use crate::admin::replicas::{ObjectReport, key_in};
 use crate::admin::status_page::PAGE;
 use crate::clients::api::ClientApi;
 use crate::metrics::{self, OPEN_METRICS};
@@ -64,12 +64,10 @@ fn is_read(head: &Parts) -> bool {
 impl ClientApi {
     pub(super) async fn page(&self, head: &Parts) -> Response {
         if !is_read(head) {
-            return ErrorCode::Invalid.add_to(render(
-                StatusCode::METHOD_NOT_ALLOWED,
-                TEXT,
-                "only GET is allowed\n",
-            ));
+            let response = render(StatusCode::METHOD_NOT_ALLOWED, TEXT, "only GET is allowed\n");
+            return ErrorCode::Invalid.add_to(response);
         }
+
         let page = match head.uri.path() {
             "/health" => Ok(health::liveness(&self.public_health())),
             "/health/checks" => Ok(health::checks(&self.public_health())),
@@ -77,18 +75,14 @@ impl ClientApi {
             "/metrics" => self.metrics_text().await,
             "/status" => Ok(status_page()),
             "/status.json" => Ok(live_json(self.status_of_all().await)),
-            "/replicas" => Ok(live_json(
-                async { self.replicas_of(&key_in(head.uri.query())?).await }.await,
-            )),
+            "/replicas" => Ok(live_json(self.replicas(head).await)),
             _ => self.riak_stats().await,
         };
+
         page.unwrap_or_else(|refused| {
             let Unavailable { code, message, .. } = refused.into();
-            code.add_to(render(
-                StatusCode::SERVICE_UNAVAILABLE,
-                TEXT,
-                format!("{message}\n"),
-            ))
+            let response = render(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{message}\n"));
+            code.add_to(response)
         })
     }
 
@@ -97,6 +91,7 @@ impl ClientApi {
         if report.serves {
             return Ok(render(StatusCode::OK, TEXT, "ready\n"));
         }
+
         let code = if report.is_starting {
             ErrorCode::Starting
         } else {
@@ -106,6 +101,12 @@ impl ClientApi {
         Ok(code.add_to(render(StatusCode::SERVICE_UNAVAILABLE, TEXT, why)))
     }
 
+    async fn replicas(&self, head: &Parts) -> Result<ObjectReport, AdminError> {
+        let key = key_in(head.uri.query())?;
+        self.replicas_of(&key).await
+    }
+
+    /// Returns as much of the health report as a client without credentials may see.
     fn public_health(&self) -> crate::HealthReport {
         let report = self.health.report();
         if self.gate.is_on() {
@@ -117,11 +118,8 @@ impl ClientApi {
 
     async fn metrics_text(&self) -> Result<Response, AdminError> {
         let text = self.metrics.text(self.full_report().await?);
-        Ok(render(
-            StatusCode::OK,
-            OPEN_METRICS,
-            self.rejections.metrics_text() + &text,
-        ))
+        let text = self.rejections.metrics_text() + &text;
+        Ok(render(StatusCode::OK, OPEN_METRICS, text))
     }
 
     async fn riak_stats(&self) -> Result<Response, AdminError> {

@@ -31,11 +31,16 @@ pub(super) enum ApiResponse {
 
 pub(super) type ResponseBody = Either<Full<Bytes>, StreamedBody>;
 
-/// The chunks of a streamed body, terminated by `None`.
-pub(super) struct ChunkReceiver(mpsc::Receiver<Option<Bytes>>);
+enum Chunk {
+    Data(Bytes),
+    /// The end of a complete body. If the channel closes without it, the body was cut off.
+    End,
+}
+
+pub(super) struct ChunkReceiver(mpsc::Receiver<Chunk>);
 
 #[derive(Clone)]
-pub(super) struct ChunkSender(mpsc::Sender<Option<Bytes>>);
+pub(super) struct ChunkSender(mpsc::Sender<Chunk>);
 
 pub(super) fn chunk_channel() -> (ChunkSender, ChunkReceiver) {
     let (sender, chunks) = mpsc::channel(CHUNKS_MAX);
@@ -45,7 +50,7 @@ pub(super) fn chunk_channel() -> (ChunkSender, ChunkReceiver) {
 impl ChunkSender {
     /// Sends a chunk, waiting while the channel is full. Drops the chunk if the client has disconnected.
     pub async fn send(&self, chunk: Bytes) {
-        _ = self.0.send(Some(chunk)).await;
+        _ = self.0.send(Chunk::Data(chunk)).await;
     }
 
     /// Spawns `work`, which sends the chunks, and cancels it if the client disconnects. Completes the
@@ -58,7 +63,7 @@ impl ChunkSender {
                 () = self.0.closed() => return,
             };
             match result {
-                Ok(()) => _ = self.0.send(None).await,
+                Ok(()) => _ = self.0.send(Chunk::End).await,
                 Err(Denial { reason, .. }) => {
                     tracing::warn!(
                         reason = reason.to_string(),
@@ -137,11 +142,12 @@ impl Body for StreamedBody {
         if self.has_ended {
             return Poll::Ready(None);
         }
+
         let chunk = std::task::ready!(self.chunks.0.poll_recv(cx));
-        self.has_ended = !matches!(chunk, Some(Some(_)));
+        self.has_ended = !matches!(chunk, Some(Chunk::Data(_)));
         Poll::Ready(match chunk {
-            Some(Some(chunk)) => Some(Ok(Frame::data(chunk))),
-            Some(None) => None,
+            Some(Chunk::Data(bytes)) => Some(Ok(Frame::data(bytes))),
+            Some(Chunk::End) => None,
             None => Some(Err(io::Error::other("the answer was cut off"))),
         })
     }

@@ -19,6 +19,7 @@ impl ClientApi {
             let why = format!("The name '{}' may not be used for bucket types", request.name);
             return Err(AdminError::new("invalid", why));
         }
+
         let props = self.read_props(&request)?;
         let op = AdminOp::CreateType {
             name: request.name.into_bytes(),
@@ -43,10 +44,9 @@ impl ClientApi {
                 "props: must be set when the type is created",
             ));
         }
-        self.change_type(AdminOp::ActivateType {
-            name: request.name.into_bytes(),
-        })
-        .await
+
+        let name = request.name.into_bytes();
+        self.change_type(AdminOp::ActivateType { name }).await
     }
 
     fn read_props(&self, request: &TypeRequest) -> Result<Props, AdminError> {
@@ -66,6 +66,7 @@ fn with_riak_error_name(refused: AdminError) -> AdminError {
     let Some(PlanError::Type(error)) = refused.why.as_deref() else {
         return refused;
     };
+
     let (kind, message) = match error {
         TypeError::Default => ("default_type", None),
         TypeError::Undefined => ("undefined", None),
@@ -77,6 +78,7 @@ fn with_riak_error_name(refused: AdminError) -> AdminError {
             props::PropertyError::of(error).map(|error| error.to_string()),
         ),
     };
+
     let message = message.unwrap_or_else(|| error.to_string());
     let message = if kind.starts_with("invalid") {
         message

@@ -22,10 +22,10 @@ pub(super) fn check(head: &Parts, proof: &Proof, allowed_origins: &[WebOrigin]) 
     if [Method::GET, Method::HEAD, Method::OPTIONS].contains(&head.method) {
         return Ok(());
     }
-    for page in [ORIGIN, REFERER]
-        .iter()
-        .flat_map(|name| head.headers.get_all(name))
-    {
+
+    let origins = head.headers.get_all(ORIGIN);
+    let referers = head.headers.get_all(REFERER);
+    for page in origins.iter().chain(referers) {
         let own_origin = own_origin(head, proof);
         let page = String::from_utf8_lossy(page.as_bytes());
         let is_allowed =
@@ -50,7 +50,7 @@ fn own_origin(head: &Parts, proof: &Proof) -> Option<WebOrigin> {
     let scheme = if *proof == Proof::NoTls { "http" } else { "https" };
     let host = head.headers.get(HOST)?.to_str().ok()?;
     let origin: WebOrigin = format!("{scheme}://{host}").parse().ok()?;
-    Some(origin).filter(WebOrigin::is_trustworthy)
+    origin.is_trustworthy().then_some(origin)
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use crate::admin::data::{ImportOutcome, ImportRequest, KeyLine};
 use crate::clients::connection::ClientConnection;
 use crate::server::NodeRequest;
 
+/// A decoded line, with the properties that its bucket has in this cluster.
 pub(super) struct Incoming {
     pub key: Key,
     pub state: Siblings,
@@ -26,57 +27,70 @@ impl ClientConnection {
         } else {
             Deletes::Keep
         };
+
         let mut outcomes = Vec::new();
         for batch in incoming.chunks(CALLS_MAX) {
-            let keys: Vec<Key> = batch.iter().map(|line| line.key.clone()).collect();
-            let mut merges = Vec::new();
-            let mut is_refused = false;
-            let targets = self
-                .api
-                .send_request(|answer| NodeRequest::ImportTargets(keys.clone(), answer))
-                .await?;
-            let reads = self.read_targets(&keys, &targets).await?;
-            for ((incoming, target), (held, homes)) in batch.iter().zip(targets).zip(reads) {
-                let (outcome, state) = target.decide(&incoming.state, (&held, homes), deletes);
-                let outcome = report(&incoming.key, outcome);
-                let merge = |siblings| ClientOp::Merge {
-                    siblings,
-                    options: WriteOptions::default(),
-                };
-                merges.extend(state.map(|state| (incoming.key.clone(), merge(state))));
-                is_refused = matches!(outcome, ImportOutcome::Refused(_));
-                outcomes.push(outcome);
-                if is_refused {
-                    break;
-                }
-            }
-            self.run_all(merges).await?;
-            if is_refused {
+            outcomes.extend(self.import_batch(batch, deletes).await?);
+            if ends_with_refusal(&outcomes) {
                 return Ok(outcomes);
             }
         }
-        outcomes.extend(refusal.map(ImportOutcome::Refused));
+
+        if let Some(why) = refusal {
+            outcomes.push(ImportOutcome::Refused(why));
+        }
         Ok(outcomes)
     }
 
+    /// Imports keys up to the first one that is refused.
+    async fn import_batch(
+        &self,
+        batch: &[Incoming],
+        deletes: Deletes,
+    ) -> Result<Vec<ImportOutcome>, AdminError> {
+        let keys: Vec<Key> = batch.iter().map(|line| line.key.clone()).collect();
+        let targets = self
+            .api
+            .send_request(|answer| NodeRequest::ImportTargets(keys.clone(), answer))
+            .await?;
+        let reads = self.read_targets(&keys, &targets).await?;
+
+        let mut outcomes = Vec::new();
+        let mut merges = Vec::new();
+        for ((incoming, target), (held, homes)) in batch.iter().zip(targets).zip(reads) {
+            let (outcome, state) = target.decide(&incoming.state, (&held, homes), deletes);
+            if let Some(siblings) = state {
+                let options = WriteOptions::default();
+                merges.push((incoming.key.clone(), ClientOp::Merge { siblings, options }));
+            }
+            outcomes.push(report(&incoming.key, outcome));
+            if ends_with_refusal(&outcomes) {
+                break;
+            }
+        }
+
+        self.run_all(merges).await?;
+        Ok(outcomes)
+    }
+
+    /// Reads the keys, and returns with each answer whether it is from all homes or from a majority.
     async fn read_targets(
         &self,
         keys: &[Key],
         targets: &[Target],
     ) -> Result<Vec<(Answer, Homes)>, AdminError> {
-        let get = |target: &Target| ClientOp::Get(target.homes_to_read().read_options());
         let homes = targets.iter().map(Target::homes_to_read);
-        match self
-            .run_all(keys.iter().cloned().zip(targets.iter().map(get)).collect())
-            .await
-        {
-            Err(_) if homes.clone().any(|homes| homes == Homes::All) => Ok(self
-                .read_all(keys)
-                .await?
-                .into_iter()
-                .map(|held| (held, Homes::Majority))
-                .collect()),
-            answers => Ok(answers?.into_iter().zip(homes).collect()),
+        let get = |target: &Target| ClientOp::Get(target.homes_to_read().read_options());
+        let gets = keys.iter().cloned().zip(targets.iter().map(get)).collect();
+
+        match self.run_all(gets).await {
+            Ok(answers) => Ok(answers.into_iter().zip(homes).collect()),
+            // If not all homes reply, a majority will do.
+            Err(_) if homes.clone().any(|homes| homes == Homes::All) => {
+                let answers = self.read_all(keys).await?;
+                Ok(answers.into_iter().map(|held| (held, Homes::Majority)).collect())
+            }
+            Err(error) => Err(error),
         }
     }
 
@@ -91,6 +105,8 @@ impl ClientConnection {
                 Ok(decoded) => decoded,
                 Err(error) => return Ok((all, Some(error.to_string()))),
             };
+
+            // Ask the server task only once for each bucket.
             let bucket = Bucket::of(&key);
             let props = match all.iter().rfind(|earlier| bucket.contains(&earlier.key)) {
                 Some(earlier) => earlier.props,
@@ -103,6 +119,10 @@ impl ClientConnection {
         }
         Ok((all, None))
     }
+}
+
+fn ends_with_refusal(outcomes: &[ImportOutcome]) -> bool {
+    matches!(outcomes.last(), Some(ImportOutcome::Refused(_)))
 }
 
 fn report(key: &Key, outcome: Outcome) -> ImportOutcome {

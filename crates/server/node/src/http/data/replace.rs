@@ -26,11 +26,14 @@ impl ClientConnection {
             incoming.truncate(index);
             refusal = Some(format!("the value is too large: body_bytes_max is {limit}"));
         }
+
         let mut outcomes = Vec::new();
         for batch in incoming.chunks(CALLS_MAX) {
             outcomes.extend(self.replace_batch(request, batch).await?);
         }
-        outcomes.extend(refusal.map(ReplaceOutcome::Refused));
+        if let Some(why) = refusal {
+            outcomes.push(ReplaceOutcome::Refused(why));
+        }
         Ok(outcomes)
     }
 
@@ -41,6 +44,7 @@ impl ClientConnection {
     ) -> Result<Vec<ReplaceOutcome>, AdminError> {
         let keys: Vec<_> = batch.iter().map(|line| line.key.clone()).collect();
         let answers = self.read_all(&keys).await?;
+
         let now = WallTime(UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64);
         let plans = batch.iter().zip(&answers).map(|(line, held)| {
             Replacement {
@@ -56,7 +60,10 @@ impl ClientConnection {
         if request.dry_run {
             return Ok(outcomes);
         }
-        for round in 0..writes.iter().map(Vec::len).max().unwrap_or(0) {
+
+        // The writes of one key must run in order, so each round runs the next write of every key.
+        let rounds = writes.iter().map(Vec::len).max().unwrap_or(0);
+        for round in 0..rounds {
             let due: Vec<usize> = (0..batch.len())
                 .filter(|index| round < writes[*index].len())
                 .collect();
@@ -65,9 +72,11 @@ impl ClientConnection {
                 Step::new(id, &keys[index], writes[index][round].clone(), None)
             });
             let results = self.run_each(steps.collect()).await?;
+
             for (index, result) in due.into_iter().zip(results) {
                 match result {
                     Ok(_) => {}
+                    // A retry cannot succeed, so give up on this key alone.
                     Err(error) if error.error == "invalid" => {
                         outcomes[index] = ReplaceOutcome::Failed(error.message);
                         writes[index].clear();
