@@ -1,4 +1,8 @@
 //! The server task, which owns the [`Node`]. It feeds the node one input at a time, and executes its outputs.
+//!
+//! The task works in rounds. Each waits for an input, takes what else has queued up, and passes all of it to
+//! the core: storage completions, then messages from peers, then calls from clients. The storage requests
+//! that result are submitted together, so that they can share a sync.
 
 mod admin;
 pub(crate) mod events;
@@ -24,9 +28,8 @@ use cartwheel_core::internal::{
 };
 use cartwheel_core::membership::{Metadata, NotReadyReason};
 use cartwheel_core::message::LivenessMessage;
-use cartwheel_core::replica::HintTotal;
 use cartwheel_core::time::{Instant, Now};
-use cartwheel_core::{ClientError, ClientRequest, Key};
+use cartwheel_core::{ClientError, ClientReply, ClientRequest, Key};
 use cartwheel_link::Priority;
 use cartwheel_riak::pb::message::RpbBucketKeyPreflistItem;
 use cartwheel_riak::props::{Owner, OwnerProps};
@@ -72,6 +75,7 @@ const DRAIN_MAX: Duration = Duration::from_secs(3);
 
 type ReplySender = oneshot::Sender<Result<Reply, Failure>>;
 
+/// A client's read or write of one key, on its way to the server task.
 #[derive(Debug)]
 pub(crate) struct ClientCall {
     pub step: Step,
@@ -88,6 +92,7 @@ impl ClientCall {
     }
 }
 
+/// Any other request to the server task, with the channel for its response.
 #[derive(Debug)]
 pub(crate) enum NodeRequest {
     Status(oneshot::Sender<Report>),
@@ -116,6 +121,27 @@ pub(crate) struct Inputs {
     pub completions: mpsc::UnboundedReceiver<Vec<StorageCompletion>>,
     pub requests: mpsc::Receiver<NodeRequest>,
     pub stop: StopSignal,
+}
+
+/// The inputs of one round. The buffers are reused for the next.
+#[derive(Default)]
+struct Round {
+    completions: Vec<Vec<StorageCompletion>>,
+    peer_inputs: Vec<PeerInput>,
+    client_calls: Vec<ClientCall>,
+}
+
+impl Round {
+    /// Adds the inputs that are already queued, up to [`BATCH_MAX`] of each kind.
+    fn fill(&mut self, inputs: &mut Inputs) {
+        take_queued(&mut self.completions, || inputs.completions.try_recv().ok());
+        take_queued(&mut self.peer_inputs, || inputs.peer.try_recv().ok());
+        take_queued(&mut self.client_calls, || inputs.client_calls.try_recv().ok());
+    }
+
+    fn len(&self) -> usize {
+        self.completions.len() + self.peer_inputs.len() + self.client_calls.len()
+    }
 }
 
 pub(crate) struct Server {
@@ -162,45 +188,35 @@ impl Server {
     pub async fn run(mut self, mut inputs: Inputs) -> Result<StoreHandle, RunError> {
         self.execute_outputs();
         self.check_members();
+
         // The store's first completion reports how much data it holds. It must be the first input, because
         // the core checks peer messages against it.
         for completion in inputs.completions.try_recv().unwrap_or_default() {
             self.input(Input::Storage(completion));
         }
-        let mut drained_by = None;
-        let mut client_calls = Vec::new();
-        let mut peer_inputs = Vec::new();
-        let mut completions = Vec::new();
+
+        let mut drain_deadline = None;
+        let mut round = Round::default();
         let mut alarm = Alarm::new(self.clock);
         let mut was_busy = false;
         loop {
-            self.now = self.clock.now();
-            self.fire_if_due();
-            if !self.storage_requests.is_empty() {
-                self.store.submit_all(self.storage_requests.drain(..));
-            }
-            self.log_when_ready();
-            self.peers.on_clock_jumps(self.node.status().clock_jumps());
-            self.flight
-                .flush_if_due(self.now.monotonic, || self.store.free_min());
-            if drained_by.is_some_and(|at| self.is_drained(at)) {
+            self.finish_round();
+            if drain_deadline.is_some_and(|at| self.is_drained(at)) {
                 return Ok(self.store);
             }
+
             self.pauses.note_running(self.clock.instant(self.now.monotonic));
-            let pulse = Some(self.now.monotonic + pause::PULSE);
-            let wake = [pulse, self.node.next_timeout(), self.flight.due(), drained_by]
-                .into_iter()
-                .flatten()
-                .min();
+            let wake = self.next_wakeup(drain_deadline);
             let mut node_request = None;
             tokio::select! {
-                _ = inputs.completions.recv_many(&mut completions, BATCH_MAX) => {}
-                _ = inputs.peer.recv_many(&mut peer_inputs, BATCH_MAX), if is_open(&inputs.peer) => {}
-                _ = inputs.client_calls.recv_many(&mut client_calls, BATCH_MAX), if is_open(&inputs.client_calls) => {}
+                _ = inputs.completions.recv_many(&mut round.completions, BATCH_MAX) => {}
+                _ = inputs.peer.recv_many(&mut round.peer_inputs, BATCH_MAX), if is_open(&inputs.peer) => {}
+                _ = inputs.client_calls.recv_many(&mut round.client_calls, BATCH_MAX),
+                    if is_open(&inputs.client_calls) => {}
                 Some(request) = inputs.requests.recv() => node_request = Some(request),
                 () = alarm.ring_by(wake) => {}
-                () = inputs.stop.wait(), if drained_by.is_none() => {
-                    drained_by = Some(self.clock.now().monotonic + DRAIN_MAX);
+                () = inputs.stop.wait(), if drain_deadline.is_none() => {
+                    drain_deadline = Some(self.clock.now().monotonic + DRAIN_MAX);
                 }
             }
             if was_busy {
@@ -208,44 +224,71 @@ impl Server {
                 // calls per request.
                 tokio::task::yield_now().await;
             }
+
             self.now = self.clock.now();
             if let Some(request) = node_request {
                 self.on_node_request(request);
             }
-            take_queued(&mut completions, || inputs.completions.try_recv().ok());
-            take_queued(&mut peer_inputs, || inputs.peer.try_recv().ok());
-            take_queued(&mut client_calls, || inputs.client_calls.try_recv().ok());
-            was_busy = client_calls.len() + peer_inputs.len() + completions.len() > QUIET_ROUND_MAX
-                || self.calls.len() > 1;
-            let failed = completions
-                .iter()
-                .flatten()
-                .any(|completion| *completion == StorageCompletion::SyncFailed);
-            completions
-                .drain(..)
-                .flatten()
-                .for_each(|completion| self.input(Input::Storage(completion)));
-            if failed || self.store.displaced_path().is_some() {
-                return Err(self.store_error());
-            }
-            peer_inputs.drain(..).for_each(|input| self.on_peer_input(input));
-            client_calls
-                .drain(..)
-                .for_each(|client_call| self.on_client_call(client_call));
+            round.fill(&mut inputs);
+            was_busy = round.len() > QUIET_ROUND_MAX || self.calls.len() > 1;
+            self.handle_round(&mut round)?;
             if let Some(reason) = self.stop_reason {
                 return Err(reason);
             }
         }
     }
 
+    /// Passes a round's inputs to the core. If the store has failed, stops before those of peers and clients.
+    fn handle_round(&mut self, round: &mut Round) -> Result<(), RunError> {
+        let mut has_sync_failed = false;
+        for completion in round.completions.drain(..).flatten() {
+            has_sync_failed |= completion == StorageCompletion::SyncFailed;
+            self.input(Input::Storage(completion));
+        }
+        if has_sync_failed || self.store.displaced_path().is_some() {
+            return Err(self.store_error());
+        }
+
+        for input in round.peer_inputs.drain(..) {
+            self.on_peer_input(input);
+        }
+        for client_call in round.client_calls.drain(..) {
+            self.on_client_call(client_call);
+        }
+        Ok(())
+    }
+
+    /// Does the work that is due before the task waits for more inputs.
+    fn finish_round(&mut self) {
+        self.now = self.clock.now();
+        self.fire_if_due();
+        if !self.storage_requests.is_empty() {
+            self.store.submit_all(self.storage_requests.drain(..));
+        }
+
+        self.log_when_ready();
+        self.peers.on_clock_jumps(self.node.status().clock_jumps());
+        self.flight
+            .flush_if_due(self.now.monotonic, || self.store.free_min());
+    }
+
+    /// Returns when the task must run again, even if no input arrives.
+    fn next_wakeup(&self, drain_deadline: Option<Instant>) -> Option<Instant> {
+        let pulse = Some(self.now.monotonic + pause::PULSE);
+        let deadlines = [pulse, self.node.next_timeout(), self.flight.due(), drain_deadline];
+        deadlines.into_iter().flatten().min()
+    }
+
     /// Returns why the store has failed. May block on the disk, as dropping the store does.
     fn store_error(&self) -> RunError {
         // A flush or a read can fail on a missing file before any check has run.
         self.store.inspector().check_in_place();
-        let displaced = self.store.displaced_path();
-        displaced.map_or(RunError::StoreFailed, |path| RunError::Displaced {
-            path: path.to_owned(),
-        })
+        match self.store.displaced_path() {
+            Some(path) => RunError::Displaced {
+                path: path.to_owned(),
+            },
+            None => RunError::StoreFailed,
+        }
     }
 
     fn is_drained(&self, deadline: Instant) -> bool {
@@ -255,10 +298,8 @@ impl Server {
     }
 
     fn fire_if_due(&mut self) {
-        if self
-            .node
-            .next_timeout()
-            .is_some_and(|at| at <= self.now.monotonic)
+        if let Some(at) = self.node.next_timeout()
+            && at <= self.now.monotonic
         {
             self.input(Input::Timeout);
         }
@@ -289,11 +330,8 @@ impl Server {
             }
             PeerInput::Clock(reading) => self.input(Input::Clock(reading)),
             PeerInput::Contested { node } => {
-                self.peers.send(
-                    node,
-                    Message::Liveness(LivenessMessage::Ping),
-                    Priority::Foreground,
-                );
+                let ping = Message::Liveness(LivenessMessage::Ping);
+                self.peers.send(node, ping, Priority::Foreground);
             }
         }
     }
@@ -321,13 +359,8 @@ impl Server {
             }
             NodeRequest::ImportTargets(keys, answer) => {
                 let status = self.node.status();
-                drop(
-                    answer.send(
-                        keys.iter()
-                            .map(|key| status.import_target(key, self.now))
-                            .collect(),
-                    ),
-                );
+                let targets = keys.iter().map(|key| status.import_target(key, self.now));
+                drop(answer.send(targets.collect()));
             }
             NodeRequest::List(request) => self.on_listing_request(request),
         }
@@ -338,25 +371,25 @@ impl Server {
         CallId(self.next_call)
     }
 
-    fn on_client_call(
-        &mut self,
-        ClientCall {
+    fn on_client_call(&mut self, client_call: ClientCall) {
+        let ClientCall {
             step,
             socket,
             received_at,
             answer,
-        }: ClientCall,
-    ) {
+        } = client_call;
         if answer.is_closed() {
             return;
         }
+
         // The node may have been paused since the round started.
-        let Some(step) = self
-            .pauses
-            .admit(step, &socket, received_at, tokio::time::Instant::now())
-        else {
-            return drop(answer.send(Err(ClientError::Overloaded { limit: 0 }.into())));
+        let now = tokio::time::Instant::now();
+        let Some(step) = self.pauses.admit(step, &socket, received_at, now) else {
+            // A limit of 0 means that the request has waited too long.
+            drop(answer.send(Err(ClientError::Overloaded { limit: 0 }.into())));
+            return;
         };
+
         let Step {
             request,
             key,
@@ -376,6 +409,7 @@ impl Server {
                 self.now.monotonic,
             );
         }
+
         let request = ClientRequest {
             call,
             request,
@@ -383,18 +417,19 @@ impl Server {
             op,
             timeout,
         };
-        self.input(if is_get_for_write {
-            Input::GetForWrite(request)
+        if is_get_for_write {
+            self.input(Input::GetForWrite(request));
         } else {
-            Input::Client(request)
-        });
+            self.input(Input::Client(request));
+        }
     }
 
     fn input(&mut self, input: Input) {
         self.input_from(input, None);
     }
 
-    /// `bytes` is the encoded message, if the input came from a peer.
+    /// Passes an input to the core, followed by the cached reads that it causes. `bytes` is the encoded
+    /// message, if the input came from a peer.
     fn input_from(&mut self, input: Input, bytes: Option<&Bytes>) {
         self.handle(input, bytes);
         while let Some(completion) = self.cached_reads.pop_front() {
@@ -407,6 +442,7 @@ impl Server {
         if let Some(input) = input.traced() {
             self.slow.traces.on_input(&input, self.now.monotonic);
         }
+
         self.node.handle(self.now, input, &mut self.out);
         self.flight
             .record_outputs(self.out.outputs(), self.node.next_timeout());
@@ -415,32 +451,12 @@ impl Server {
 
     fn execute_outputs(&mut self) {
         self.current_defaults.follow(self.node.status());
+
         let mut out = std::mem::take(&mut self.out);
         let mut not_applied = None;
         for output in out.drain() {
             match output {
-                Output::Reply(reply) => {
-                    if let Some(trace) = self.slow.traces.end(reply.call) {
-                        let outcome = outcome(trace.operation, &reply.result);
-                        self.slow
-                            .on_end(&trace, outcome, self.now, |node| self.peers.name(node));
-                    }
-                    if let Some((key, client)) = self.calls.remove(&reply.call) {
-                        let status = self.node.status();
-                        let result = reply
-                            .result
-                            .map(|answer| Reply {
-                                homes: status.homes_among(&key, &answer.by),
-                                answer,
-                            })
-                            .map_err(|error| Failure {
-                                error,
-                                is_not_applied: not_applied == Some(reply.call),
-                            });
-                        // The client may have disconnected.
-                        drop(client.send(result));
-                    }
-                }
+                Output::Reply(reply) => self.on_client_reply(reply, not_applied),
                 Output::AdminReply(reply) => self.on_admin_reply(reply),
                 Output::Coverage(reply) => self.on_listing_part(reply),
                 Output::Contact { node, contact } => self.peers.on_contact(node, &contact),
@@ -449,17 +465,8 @@ impl Server {
                     let priority = Priority::of(&message, |op| self.node.status().purpose_of(op));
                     self.peers.send(to, message, priority);
                 }
-                Output::Storage(request) => {
-                    if let StorageOp::SaveCluster { cluster } = &request.op {
-                        self.peers.on_cluster_saved(cluster);
-                    }
-                    self.counters.count_storage(&request.op, self.now.monotonic);
-                    self.slow.traces.on_storage(&request, self.now.monotonic);
-                    match self.store.read_cached(&request) {
-                        Some(completion) => self.cached_reads.push_back(completion),
-                        None => self.storage_requests.push(request),
-                    }
-                }
+                Output::Storage(request) => self.on_storage_request(request),
+                // The reply to this call is the next output.
                 Output::Event(Event::NotApplied { call }) => not_applied = Some(call),
                 Output::Event(event) => self.on_event(&event),
                 Output::StartOver { seen, number } => {
@@ -470,8 +477,48 @@ impl Server {
         self.out = out;
     }
 
+    /// Sends a reply to its client. `not_applied` is a call whose write is known to have had no effect.
+    fn on_client_reply(&mut self, reply: ClientReply, not_applied: Option<CallId>) {
+        if let Some(trace) = self.slow.traces.end(reply.call) {
+            let outcome = outcome(trace.operation, &reply.result);
+            self.slow
+                .on_end(&trace, outcome, self.now, |node| self.peers.name(node));
+        }
+
+        let Some((key, client)) = self.calls.remove(&reply.call) else {
+            return;
+        };
+        let result = match reply.result {
+            Ok(answer) => Ok(Reply {
+                homes: self.node.status().homes_among(&key, &answer.by),
+                answer,
+            }),
+            Err(error) => Err(Failure {
+                error,
+                is_not_applied: not_applied == Some(reply.call),
+            }),
+        };
+        // The client may have disconnected.
+        drop(client.send(result));
+    }
+
+    /// Serves a read from the cache if possible, and otherwise queues the request until the round ends.
+    fn on_storage_request(&mut self, request: StorageRequest) {
+        if let StorageOp::SaveCluster { cluster } = &request.op {
+            self.peers.on_cluster_saved(cluster);
+        }
+        self.counters.count_storage(&request.op, self.now.monotonic);
+        self.slow.traces.on_storage(&request, self.now.monotonic);
+
+        match self.store.read_cached(&request) {
+            Some(completion) => self.cached_reads.push_back(completion),
+            None => self.storage_requests.push(request),
+        }
+    }
+
     fn on_event(&mut self, event: &Event) {
         self.counters.count_event(event, self.now.monotonic);
+
         match event {
             Event::Suspected { node } => self.on_suspected(*node),
             Event::Alive { node } => self.peers.retry_now(*node),
@@ -483,6 +530,7 @@ impl Server {
             Event::MetadataChanged => self.security.publish(self.node.status().cluster(), &self.data),
             _ => {}
         }
+
         self.events.log(event, |node| self.peers.name(node));
     }
 
@@ -496,20 +544,23 @@ impl Server {
         let suspected = status.suspected();
         let mut fallbacks = list.fallbacks().iter().filter(|node| !suspected.contains(node));
         let owners = ring.owners();
-        let item = |(position, home): (usize, &NodeId)| {
+
+        let mut items = Vec::new();
+        for (position, home) in list.homes().iter().enumerate() {
+            let is_home = !suspected.contains(home);
+            let node = if is_home { Some(home) } else { fallbacks.next() };
+            let Some(&node) = node else { continue };
+
             // Find the first partition that `home` owns, starting from the key's partition.
             let steps = (0..owners.len()).find(|step| owners[(first + step) % owners.len()] == *home);
-            let steps = steps.unwrap_or(position);
-            let is_home = !suspected.contains(home);
-            let node = if is_home { *home } else { *fallbacks.next()? };
-            let partition = i64::try_from((first + steps) % owners.len()).ok()?;
-            Some(RpbBucketKeyPreflistItem {
-                partition,
+            let partition = (first + steps.unwrap_or(position)) % owners.len();
+            items.push(RpbBucketKeyPreflistItem {
+                partition: partition as i64,
                 node: self.riak_name(node).into(),
                 primary: is_home,
-            })
-        };
-        list.homes().iter().enumerate().filter_map(item).collect()
+            });
+        }
+        items
     }
 
     /// Returns a node's name for Riak clients, as `riak@HOST`, since they use the part after `@` as the host.
@@ -526,15 +577,14 @@ impl Server {
 
     fn on_suspected(&mut self, node: NodeId) {
         self.peers.on_suspected(node);
-        if self.planted_bug == Some(PlantedBug::CallsRenumbered) {
-            self.next_call = self
-                .calls
-                .keys()
-                .next()
-                .map_or(self.next_call, |oldest| oldest.0 - 1);
+        if self.planted_bug == Some(PlantedBug::CallsRenumbered)
+            && let Some(oldest) = self.calls.keys().next()
+        {
+            self.next_call = oldest.0 - 1;
         }
     }
 
+    /// Explains to an operator why the node is held back.
     fn explain(&self, why: NotReadyReason) -> String {
         match why {
             NotReadyReason::Occupied { peer } => format!(
@@ -553,6 +603,7 @@ impl Server {
         }
     }
 
+    /// Describes which peers a starting node is waiting for.
     fn awaited_peers(&self) -> String {
         let members = &self.node.status().cluster().members;
         let silent = members
@@ -565,20 +616,21 @@ impl Server {
                 silent.join(", ")
             );
         }
+
         let peers: Vec<&str> = self.peers.iter().map(|peer| peer.name.as_str()).collect();
         format!("has not heard enough from its peers yet ({})", peers.join(", "))
     }
 
     fn report(&self) -> Report {
         let status = self.node.status();
-        let name = |node: NodeId| self.peers.name(node);
-        let names = |nodes: Vec<NodeId>| nodes.into_iter().map(name).collect();
+        let names = |nodes: Vec<NodeId>| nodes.into_iter().map(|node| self.peers.name(node)).collect();
         let member = status.cluster().status(status.node());
-        let hint_report = |(home, HintTotal { keys, bytes })| HintReport {
-            home: name(home),
-            keys,
-            bytes,
-        };
+        let hints = status.hints().into_iter().map(|(home, total)| HintReport {
+            home: self.peers.name(home),
+            keys: total.keys,
+            bytes: total.bytes,
+        });
+
         Report {
             about: self.about.clone(),
             serves: status.serves(),
@@ -591,7 +643,7 @@ impl Server {
             storage_in_flight: status.storage_in_flight(),
             suspected: names(status.suspected()),
             down: names(status.down()),
-            hints: status.hints().into_iter().map(hint_report).collect(),
+            hints: hints.collect(),
             hints_idle: status.hints_idle(),
             anti_entropy_idle: status.anti_entropy_idle(),
             keys_repaired: status.keys_repaired(),

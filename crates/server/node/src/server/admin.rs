@@ -1,3 +1,5 @@
+//! Operators' changes: their validation and conversion for the core, and the responses to them.
+
 use cartwheel_core::internal::Input;
 use cartwheel_core::membership::{Cluster, PlanError};
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest};
@@ -34,8 +36,10 @@ impl From<AdminOp> for OperatorOp {
     }
 }
 
+/// An operator's request that awaits the core's reply.
 pub(crate) struct AdminCall {
     answer: AdminSender,
+    /// The change that the request stages, for the wording of an error.
     staged: Option<ChangeReport>,
 }
 
@@ -51,11 +55,13 @@ impl Server {
         }
     }
 
+    /// Validates `op`, and converts it for the core. Also returns the change that it stages, if any.
     fn to_admin_op(&self, op: OperatorOp) -> Result<(AdminOp, Option<ChangeReport>), AdminError> {
         if self.admin_calls.len() >= CALLS_MAX {
             let message = format!("{CALLS_MAX} admin requests are in progress; try again later");
             return Err(AdminError::new("overloaded", message));
         }
+
         let status = self.node.status();
         let cluster = status.cluster();
         Ok(match op {
@@ -73,51 +79,61 @@ impl Server {
             OperatorOp::Commit(_) | OperatorOp::Cancel(_) | OperatorOp::AcceptLoss(_) if !status.serves() => {
                 (AdminOp::Plan, None)
             }
-            OperatorOp::Commit(CommitRequest { plan: shown, force }) => {
-                let refused = |error: PlanError| refusal(cluster, &error, None);
-                let plan = cluster.plan().map_err(refused)?;
-                if shown.is_some_and(|shown| fingerprint(&plan) != shown) {
-                    return Err(refused(PlanError::Changed));
-                }
-                self.check_commit(&plan, force)?;
-                (AdminOp::Commit { shown: Some(plan) }, None)
-            }
+            OperatorOp::Commit(request) => (self.commit_op(request)?, None),
             OperatorOp::AcceptLoss(partitions) => (accept_loss(cluster, &partitions)?, None),
-            OperatorOp::Cancel(CancelRequest { dead }) => {
-                let ids: Vec<_> = dead.iter().map(|name| cluster.member_id(name)).collect();
-                if let Some((name, _)) = dead
-                    .iter()
-                    .zip(&ids)
-                    .find(|(_, node)| !cluster.members.contains_key(node))
-                {
-                    return Err(AdminError::new(
-                        "unknown_node",
-                        format!("{name} is not a node of this cluster"),
-                    ));
-                }
-                cluster
-                    .clone()
-                    .cancel(&ids)
-                    .map_err(|error| refusal(cluster, &error, None))?;
-                self.check_cancel(&ids)?;
-                (AdminOp::Cancel { dead: ids }, None)
-            }
+            OperatorOp::Cancel(request) => (self.cancel_op(&request)?, None),
         })
+    }
+
+    fn commit_op(&self, request: CommitRequest) -> Result<AdminOp, AdminError> {
+        let cluster = self.node.status().cluster();
+        let plan = cluster.plan().map_err(|error| refusal(cluster, &error, None))?;
+        if request.plan.is_some_and(|shown| fingerprint(&plan) != shown) {
+            return Err(refusal(cluster, &PlanError::Changed, None));
+        }
+
+        self.check_commit(&plan, request.force)?;
+        Ok(AdminOp::Commit { shown: Some(plan) })
+    }
+
+    fn cancel_op(&self, request: &CancelRequest) -> Result<AdminOp, AdminError> {
+        let cluster = self.node.status().cluster();
+        let mut dead = Vec::new();
+        for name in &request.dead {
+            let node = cluster.member_id(name);
+            if !cluster.members.contains_key(&node) {
+                let message = format!("{name} is not a node of this cluster");
+                return Err(AdminError::new("unknown_node", message));
+            }
+            dead.push(node);
+        }
+
+        // Try it on a copy first, so that an impossible cancellation is not reported as a risky one.
+        if let Err(error) = cluster.clone().cancel(&dead) {
+            return Err(refusal(cluster, &error, None));
+        }
+        self.check_cancel(&dead)?;
+        Ok(AdminOp::Cancel { dead })
     }
 
     pub(super) fn on_admin_reply(&mut self, AdminReply { call, result }: AdminReply) {
         let Some(AdminCall { answer, staged }) = self.admin_calls.remove(&call) else {
             return;
         };
+
         let status = self.node.status();
         let cluster = status.cluster();
         let refused = |error: PlanError| refusal(cluster, &error, staged.as_ref());
-        let response = result.map_err(refused).map(|plan| {
-            let is_possible =
-                plan.is_some() || (cluster.staged.value.is_empty() && cluster.staged_n().is_none());
-            let problem = if is_possible { None } else { cluster.plan().err() };
-            AdminAnswer::of(cluster, plan.as_ref(), problem.map(refused))
-        });
+        let has_staged_changes = !cluster.staged.value.is_empty() || cluster.staged_n().is_some();
+        let response = match result {
+            // Tell the operator if something keeps the staged changes from being committed.
+            Ok(None) if has_staged_changes => {
+                let problem = cluster.plan().err().map(refused);
+                Ok(AdminAnswer::of(cluster, None, problem))
+            }
+            Ok(plan) => Ok(AdminAnswer::of(cluster, plan.as_ref(), None)),
+            Err(error) => Err(refused(error)),
+        };
         drop(answer.send(response));
     }
 }

@@ -1,3 +1,5 @@
+//! The log messages for the core's events.
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -10,6 +12,9 @@ use cartwheel_core::version::SIBLINGS_MAX;
 use tokio::time::Instant;
 
 use crate::error::REJOIN_ADVICE;
+
+/// The maximum number of nodes from other clusters that are logged.
+const FOREIGN_NODES_MAX: usize = 1_024;
 
 /// The logger for the core's events. Per-request events are only logged at the `debug` and `trace` levels.
 pub(crate) struct EventLog {
@@ -32,6 +37,7 @@ impl LargeKeys {
     /// merged and grown back.
     const FORGOTTEN_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
 
+    /// Remembers `key`, and returns whether it was not known yet.
     fn is_new(&mut self, key: &Key, now: Instant) -> bool {
         if now - self.since >= Self::FORGOTTEN_AFTER || self.tokens.len() >= Self::TOKENS_MAX {
             *self = Self {
@@ -111,25 +117,32 @@ impl EventLog {
                 tracing::warn!(%bucket, "last_write_wins: concurrent writes are resolved by timestamp, \
                     so acknowledged ones are lost");
             }
-            Event::SiblingsLarge { key, bytes } => {
-                if self.large_keys.is_new(key, Instant::now()) {
-                    tracing::warn!(
-                        %key,
-                        bytes,
-                        "siblings pile up: clients write without the context of a read; at \
-                         siblings_bytes_max or {SIBLINGS_MAX} siblings, such writes are refused"
-                    );
-                }
-            }
-            Event::Foreign { node } => {
-                if self.foreign_nodes.len() < 1_024 && self.foreign_nodes.insert(*node) {
-                    tracing::warn!(
-                        node = name(*node),
-                        "ignoring a node of a cluster that was bootstrapped differently"
-                    );
-                }
-            }
+            Event::SiblingsLarge { key, bytes } => self.log_large_siblings(key, *bytes),
+            Event::Foreign { node } => self.log_foreign_node(*node, name),
             other => log_request(other, name),
+        }
+    }
+
+    fn log_large_siblings(&mut self, key: &Key, bytes: u64) {
+        if self.large_keys.is_new(key, Instant::now()) {
+            tracing::warn!(
+                %key,
+                bytes,
+                "siblings pile up: clients write without the context of a read; at \
+                 siblings_bytes_max or {SIBLINGS_MAX} siblings, such writes are refused"
+            );
+        }
+    }
+
+    fn log_foreign_node(&mut self, node: NodeId, name: impl Fn(NodeId) -> String) {
+        if self.foreign_nodes.len() >= FOREIGN_NODES_MAX {
+            return;
+        }
+        if self.foreign_nodes.insert(node) {
+            tracing::warn!(
+                node = name(node),
+                "ignoring a node of a cluster that was bootstrapped differently"
+            );
         }
     }
 

@@ -46,6 +46,7 @@ impl Flight {
         if bytes_max == 0 {
             return Self::default();
         }
+
         let values = match settings.file.flight_values {
             FlightValues::Whole => Values::Whole,
             FlightValues::Hashes => Values::Hashes,
@@ -70,12 +71,16 @@ impl Flight {
             now,
             digest: 0,
         };
-        let recorder = Recorder::begin(&dir, limits, origin, start, outputs)
-            .inspect_err(|error| tracing::warn!(dir = %dir.display(), %error, "no flight recorder"))
-            .ok();
-        Self {
-            recorder,
-            ..Self::default()
+
+        match Recorder::begin(&dir, limits, origin, start, outputs) {
+            Ok(recorder) => Self {
+                recorder: Some(recorder),
+                ..Self::default()
+            },
+            Err(error) => {
+                tracing::warn!(dir = %dir.display(), %error, "no flight recorder");
+                Self::default()
+            }
         }
     }
 
@@ -106,6 +111,7 @@ impl Flight {
         if recorder.due().is_none_or(|due| due > now) {
             return;
         }
+
         recorder.keep_free(free_min());
         match recorder.flush() {
             RecordOutcome::Dropped(inputs) if !self.has_logged_drops => {
@@ -138,7 +144,10 @@ impl Flight {
             bytes: gauges.bytes.load(Ordering::Relaxed),
             failed: gauges.failed.get().cloned(),
             replayable: Some(recorder.is_replayable()),
-            lasts_seconds: recorder.lasts_seconds().filter(|_| gauges.failed.get().is_none()),
+            lasts_seconds: match gauges.failed.get() {
+                Some(_) => None,
+                None => recorder.lasts_seconds(),
+            },
         })
     }
 }

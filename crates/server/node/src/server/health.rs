@@ -14,6 +14,7 @@ impl Server {
     pub(super) fn health_facts(&mut self, settings: &CommonSettings) -> NodeFacts {
         let store_failures = self.counters.take_new_storage_failures();
         self.ping_all_if_alone();
+
         let status = self.node.status();
         let silent = [status.suspected(), status.unheard()].concat();
         let peer_facts = |node: NodeId| PeerFacts {
@@ -25,6 +26,7 @@ impl Server {
         let others = status.cluster().active().filter(|node| *node != status.node());
         let mut peers: Vec<PeerFacts> = others.map(peer_facts).collect();
         peers.sort_by(|one, other| one.name.cmp(&other.name));
+
         let props = status.effective_props_of_type(Key::DEFAULT_TYPE);
         let count = |quorum: Quorum| quorum.resolve(Quorum::Majority, props.n).unwrap_or(props.n);
         let store_wait = status
@@ -43,9 +45,14 @@ impl Server {
         }
     }
 
+    /// Returns how a peer's settings differ from `ours`, or `None` if they cannot be compared yet.
     fn compare_settings(&self, node: NodeId, ours: &CommonSettings) -> Option<Vec<String>> {
         // Until it serves, a node may not know whether the cluster has security on.
-        let peer = self.peers.get(node).filter(|_| self.node.status().serves())?;
+        if !self.node.status().serves() {
+            return None;
+        }
+
+        let peer = self.peers.get(node)?;
         let differences = ours.differences(&peer.name, &peer.settings()?);
         if !differences.is_empty() {
             // The peer may have changed too. Its settings arrive with its clock, before the check fails.
@@ -54,18 +61,20 @@ impl Server {
         Some(differences)
     }
 
+    /// Pings all members if no message has arrived since the last health check.
+    ///
     /// The failure detector probes one member at a time, so an idle node in a large cluster would otherwise
     /// be slow to notice that it is cut off.
     fn ping_all_if_alone(&mut self) {
-        if !std::mem::take(&mut self.has_heard_peer) && self.node.status().serves() {
-            let status = self.node.status();
-            for member in status.cluster().active() {
-                self.peers.send(
-                    member,
-                    Message::Liveness(LivenessMessage::Ping),
-                    Priority::Foreground,
-                );
-            }
+        let has_heard_peer = std::mem::take(&mut self.has_heard_peer);
+        let status = self.node.status();
+        if has_heard_peer || !status.serves() {
+            return;
+        }
+
+        for member in status.cluster().active() {
+            let ping = Message::Liveness(LivenessMessage::Ping);
+            self.peers.send(member, ping, Priority::Foreground);
         }
     }
 }

@@ -11,19 +11,17 @@ use crate::peers::inquiry::Directory;
 impl Server {
     pub(super) fn directory(&self) -> Directory {
         let status = self.node.status();
-        let members = &status.cluster().members;
-        let names = members
+        let cluster = status.cluster();
+        let names = cluster
+            .members
             .iter()
             .map(|(node, member)| (*node, member.contact.value.name.clone()));
-        let joining = status
-            .cluster()
-            .remaining_nodes()
-            .filter(|node| !status.cluster().is_active(*node));
+        let joining = cluster.remaining_nodes().filter(|node| !cluster.is_active(*node));
+
         Directory {
             me: status.node(),
             names: names.filter(|(_, name)| !name.is_empty()).collect(),
-            members: status
-                .cluster()
+            members: cluster
                 .active()
                 .map(|node| (node, self.peers.get(node)))
                 .collect(),
@@ -47,6 +45,7 @@ impl Server {
                 format!("there is no active bucket type \"{name}\""),
             ));
         }
+
         let ring = &status.cluster().ring;
         let props = status.effective_props_of_key(key);
         let homes = ring.placement(key.token(), props.n).homes();

@@ -1,3 +1,5 @@
+//! Relays listings between the core and the tasks that serve their clients.
+
 use cartwheel_core::id::CallId;
 use cartwheel_core::internal::Input;
 use cartwheel_core::listing::{Listing, ListingError, ListingOp, ListingReply, ListingRequest, Part};
@@ -42,6 +44,7 @@ impl Server {
         let Some(parts) = self.listings.get(&call) else {
             return;
         };
+
         // A caller that has gone away has sent a `Cancel`. If it could not, the listing times out in the
         // core.
         let is_received = parts.try_send(result).is_ok();

@@ -37,8 +37,10 @@ impl PauseDetector {
         }
     }
 
+    /// Records that the server task is running, and detects whether a pause has just ended.
     pub fn note_running(&mut self, now: Instant) {
-        let gap = now.duration_since(std::mem::replace(&mut self.ran_at, now));
+        let gap = now.duration_since(self.ran_at);
+        self.ran_at = now;
         if gap >= PAUSE_MIN {
             self.backlog_until = self.backlog_until.max(Some(now + gap.min(BACKLOG_TIME_MAX)));
         }
@@ -53,23 +55,31 @@ impl PauseDetector {
         now: Instant,
     ) -> Option<Step> {
         self.note_running(now);
+
         let waited = now.duration_since(received_at);
         // Timeouts have millisecond resolution. Only a request without a timeout gets extra time for a large
         // value, so an ordinary wait must not set one.
-        let notable = if step.timeout.is_some() {
+        let deducted_wait_min = if step.timeout.is_some() {
             Duration::from_millis(1)
         } else {
             PAUSE_MIN
         };
-        if waited >= notable.min(self.request_timeout) {
-            step.timeout = Some(step.timeout.unwrap_or(self.request_timeout).checked_sub(waited)?);
+        if waited >= deducted_wait_min.min(self.request_timeout) {
+            let timeout = step.timeout.unwrap_or(self.request_timeout);
+            step.timeout = Some(timeout.checked_sub(waited)?);
         }
+
         let is_harmless = matches!(step.op, ClientOp::Get(_)) && !step.is_get_for_write;
-        let is_abandoned = || {
-            self.backlog_until
-                .is_some_and(|until| socket.is_abandoned_with_input_before(until))
-        };
-        (is_harmless || !is_abandoned()).then_some(step)
+        if !is_harmless && self.is_abandoned(socket) {
+            return None;
+        }
+        Some(step)
+    }
+
+    /// Returns whether the client has hung up on a request that may have waited during a pause.
+    fn is_abandoned(&self, socket: &SocketView) -> bool {
+        self.backlog_until
+            .is_some_and(|until| socket.is_abandoned_with_input_before(until))
     }
 }
 

@@ -14,19 +14,18 @@ impl Server {
     pub(super) fn check_members(&mut self) {
         let status = self.node.status();
         let cluster = status.cluster();
+
         // A node with a stale copy may still have writes to hand off. The core decides when its data can be
         // quarantined.
-        let is_yielding = matches!(
+        let has_stale_copy = matches!(
             status.held_back(self.now.monotonic),
             Some(NotReadyReason::OldCopy { .. })
         );
-        if self.may_rejoin && cluster.is_gone(status.node()) && !is_yielding {
+        if self.may_rejoin && cluster.is_gone(status.node()) && !has_stale_copy {
             let contacts = cluster.active().map(|node| &cluster.members[&node].contact.value);
             let members = contacts.filter_map(|contact| {
-                Some(Member::new(
-                    contact.name.clone(),
-                    Addresses::parse(&contact.address)?.peer,
-                ))
+                let addresses = Addresses::parse(&contact.address)?;
+                Some(Member::new(contact.name.clone(), addresses.peer))
             });
             let name = cluster.next_name(&self.about.node);
             self.stop_reason = Some(RunError::Gone {
@@ -34,6 +33,7 @@ impl Server {
                 members: members.collect(),
             });
         }
+
         if self.lists_only_itself && cluster.active().count() > 1 {
             self.lists_only_itself = false;
             tracing::warn!(
@@ -43,12 +43,16 @@ impl Server {
         }
     }
 
+    /// Rejects a plan that a node's release does not support. Unless forced, also rejects one that may remove
+    /// the last copy of some data, or that must wait for an unreachable node.
     pub(super) fn check_commit(&self, plan: &Plan, is_forced: bool) -> Result<(), AdminError> {
         let status = self.node.status();
         let cluster = status.cluster();
-        if plan.ring.n_of_sets()[1] > cluster.n {
+        let [_, next_n] = plan.ring.n_of_sets();
+        if next_n > cluster.n {
             check_releases(cluster, &cluster.participants(plan))?;
         }
+
         let PlanRisks {
             last_copies, awaited, ..
         } = cluster.risks_of_commit(plan, &self.unreachable());
@@ -60,6 +64,7 @@ impl Server {
             );
             return Err(AdminError::new("last_copy", message));
         }
+
         let stopped = Names(cluster).all(&awaited).join(", ");
         if stopped.is_empty() || is_forced {
             return Ok(());
@@ -72,21 +77,20 @@ impl Server {
         Err(AdminError::new("stopped", message))
     }
 
+    /// Rejects a cancellation that must wait for an unreachable node.
     pub(super) fn check_cancel(&self, dead: &[NodeId]) -> Result<(), AdminError> {
         let cluster = self.node.status().cluster();
-        match Names(cluster)
-            .all(&cluster.risks_of_cancel(dead, &self.unreachable()).awaited)
-            .join(", ")
-        {
-            stopped if stopped.is_empty() => Ok(()),
-            stopped => Err(AdminError::new(
-                "stopped",
-                format!(
-                    "{stopped} would have to hand over its copies, but this node cannot reach it; \
-                     start it, or name it with --dead, which loses any writes that only it has"
-                ),
-            )),
+        let risks = cluster.risks_of_cancel(dead, &self.unreachable());
+        let stopped = Names(cluster).all(&risks.awaited).join(", ");
+        if stopped.is_empty() {
+            return Ok(());
         }
+
+        let message = format!(
+            "{stopped} would have to hand over its copies, but this node cannot reach it; \
+             start it, or name it with --dead, which loses any writes that only it has"
+        );
+        Err(AdminError::new("stopped", message))
     }
 
     fn unreachable(&self) -> Vec<NodeId> {
@@ -94,8 +98,8 @@ impl Server {
     }
 }
 
-/// An earlier release would keep using the original N, so its quorums would not overlap with the other
-/// nodes'.
+/// Checks that all `nodes` support a raised N. An earlier release would keep using the original N, so its
+/// quorums would not overlap with the other nodes'.
 fn check_releases(cluster: &Cluster, nodes: &[NodeId]) -> Result<(), AdminError> {
     let Some(old) = nodes
         .iter()
@@ -103,6 +107,7 @@ fn check_releases(cluster: &Cluster, nodes: &[NodeId]) -> Result<(), AdminError>
     else {
         return Ok(());
     };
+
     let message = format!(
         "{} runs an earlier release, which only supports the original n; upgrade it first",
         Names(cluster).of(*old)

@@ -24,34 +24,30 @@ impl Server {
         }
     }
 
+    /// Reports on all bucket types, starting with the default one.
     pub(super) fn type_reports(&self) -> Vec<TypeReport> {
-        let status = self.node.status();
-        let created = status
-            .cluster()
-            .types
+        let types = &self.node.status().cluster().types;
+        let created = types
             .iter()
             .map(|(name, bucket_type)| (name.as_slice(), bucket_type.is_active));
-        let report = |(name, active): (&[u8], bool)| {
+
+        let mut reports = Vec::new();
+        for (name, is_active) in std::iter::once((Key::DEFAULT_TYPE, true)).chain(created) {
             let owner = Owner::Type(name.to_vec());
-            let props = render(
-                &owner,
-                &OwnerProps {
-                    is_active: active,
-                    ..self.props_of_any(&owner)
-                },
-            );
-            TypeReport {
+            let props = OwnerProps {
+                is_active,
+                ..self.props_of_any(&owner)
+            };
+            reports.push(TypeReport {
                 name: String::from_utf8_lossy(name).into_owned(),
-                active,
-                props,
-            }
-        };
-        std::iter::once((Key::DEFAULT_TYPE, true))
-            .chain(created)
-            .map(report)
-            .collect()
+                active: is_active,
+                props: render(&owner, &props),
+            });
+        }
+        reports
     }
 
+    /// Returns the properties of `owner`, whether or not its type is active.
     fn props_of_any(&self, owner: &Owner) -> OwnerProps {
         let status = self.node.status();
         // In Riak, one member (the claimant) is responsible for types. Here any member will do, as long as
