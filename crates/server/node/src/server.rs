@@ -12,6 +12,8 @@ mod inquiries;
 mod listings;
 mod pause;
 mod plans;
+mod preference_list;
+mod report;
 mod types;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -20,13 +22,12 @@ use std::time::Duration;
 
 pub(crate) use admin::{AdminCall, AdminSender, OperatorOp};
 use bytes::Bytes;
-use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::import::Target;
 use cartwheel_core::internal::{
     Event, Input, Message, Node, Outbox, Output, StorageCompletion, StorageOp, StorageRequest,
 };
-use cartwheel_core::membership::{Metadata, NotReadyReason};
+use cartwheel_core::membership::Metadata;
 use cartwheel_core::message::LivenessMessage;
 use cartwheel_core::time::{Instant, Now};
 use cartwheel_core::{ClientError, ClientReply, ClientRequest, Key};
@@ -44,7 +45,7 @@ use self::flight::Flight;
 use crate::admin::cluster::{AdminError, ClusterReport};
 use crate::admin::data::PropsLine;
 use crate::admin::replicas::KeyPlace;
-use crate::admin::report::{BackgroundReport, HintReport, NodeInfo, PeerReport, Report};
+use crate::admin::report::{NodeInfo, Report};
 use crate::admin::types::TypeReport;
 use crate::clients::current_defaults::CurrentDefaults;
 use crate::clients::socket::SocketView;
@@ -53,11 +54,9 @@ use crate::health::verdict::NodeFacts;
 use crate::lifecycle::start::RunError;
 use crate::lifecycle::stop::StopSignal;
 use crate::metrics::counters::CounterHistory;
-use crate::metrics::rejections::RejectionReport;
 use crate::metrics::slow_requests::SlowRequests;
 use crate::metrics::{Operation, outcome};
 use crate::peers::Peers;
-use crate::peers::contact::Addresses;
 use crate::peers::inquiry::Directory;
 use crate::peers::listener::PeerInput;
 use crate::planted_bugs::PlantedBug;
@@ -534,139 +533,12 @@ impl Server {
         self.events.log(event, |node| self.peers.name(node));
     }
 
-    /// Returns the preference list for `key`: its homes in order, with fallbacks in place of suspected ones.
-    fn preference_list_of(&self, key: &Key) -> Vec<RpbBucketKeyPreflistItem> {
-        let status = self.node.status();
-        let ring = &status.cluster().ring;
-        let n = status.effective_props(&Bucket::of(key)).n;
-        let first = ring.partition(key.token()).index();
-        let list = ring.preference_list(key.token(), n);
-        let suspected = status.suspected();
-        let mut fallbacks = list.fallbacks().iter().filter(|node| !suspected.contains(node));
-        let owners = ring.owners();
-
-        let mut items = Vec::new();
-        for (position, home) in list.homes().iter().enumerate() {
-            let is_home = !suspected.contains(home);
-            let node = if is_home { Some(home) } else { fallbacks.next() };
-            let Some(&node) = node else { continue };
-
-            // Find the first partition that `home` owns, starting from the key's partition.
-            let steps = (0..owners.len()).find(|step| owners[(first + step) % owners.len()] == *home);
-            let partition = (first + steps.unwrap_or(position)) % owners.len();
-            items.push(RpbBucketKeyPreflistItem {
-                partition: partition as i64,
-                node: self.riak_name(node).into(),
-                primary: is_home,
-            });
-        }
-        items
-    }
-
-    /// Returns a node's name for Riak clients, as `riak@HOST`, since they use the part after `@` as the host.
-    /// A name that already contains `@` is returned unchanged.
-    fn riak_name(&self, node: NodeId) -> String {
-        let name = self.peers.name(node);
-        let status = self.node.status();
-        let member = status.cluster().members.get(&node);
-        match member.and_then(|member| Addresses::parse(&member.contact.value.address)) {
-            Some(Addresses { peer, .. }) if !name.contains('@') => format!("riak@{}", peer.host_and_port().0),
-            _ => name,
-        }
-    }
-
     fn on_suspected(&mut self, node: NodeId) {
         self.peers.on_suspected(node);
         if self.planted_bug == Some(PlantedBug::CallsRenumbered)
             && let Some(oldest) = self.calls.keys().next()
         {
             self.next_call = oldest.0 - 1;
-        }
-    }
-
-    /// Explains to an operator why the node is held back.
-    fn explain(&self, why: NotReadyReason) -> String {
-        match why {
-            NotReadyReason::Occupied { peer } => format!(
-                "it is turned away by {}, which has accepted another process under the same name; stop \
-                 one of the two",
-                self.peers.name(peer)
-            ),
-            NotReadyReason::Starting if self.lists_only_itself && self.may_rejoin => {
-                format!(
-                    "{why}, and is listening for former peers before it bootstraps a cluster \
-                     (founding_wait_ms)"
-                )
-            }
-            NotReadyReason::Starting => format!("{why}, and {}", self.awaited_peers()),
-            other @ NotReadyReason::OldCopy { .. } => other.to_string(),
-        }
-    }
-
-    /// Describes which peers a starting node is waiting for.
-    fn awaited_peers(&self) -> String {
-        let members = &self.node.status().cluster().members;
-        let silent = members
-            .iter()
-            .filter(|(_, member)| member.status.is_active() && member.boots.is_empty());
-        let silent: Vec<String> = silent.map(|(node, _)| self.peers.name(*node)).collect();
-        if !silent.is_empty() {
-            return format!(
-                "is waiting for most founding members to start; it has not heard from {} yet",
-                silent.join(", ")
-            );
-        }
-
-        let peers: Vec<&str> = self.peers.iter().map(|peer| peer.name.as_str()).collect();
-        format!("has not heard enough from its peers yet ({})", peers.join(", "))
-    }
-
-    fn report(&self) -> Report {
-        let status = self.node.status();
-        let names = |nodes: Vec<NodeId>| nodes.into_iter().map(|node| self.peers.name(node)).collect();
-        let member = status.cluster().status(status.node());
-        let hints = status.hints().into_iter().map(|(home, total)| HintReport {
-            home: self.peers.name(home),
-            keys: total.keys,
-            bytes: total.bytes,
-        });
-
-        Report {
-            about: self.about.clone(),
-            serves: status.serves(),
-            is_starting: status.held_back(self.now.monotonic) == Some(NotReadyReason::Starting),
-            held_back: status.held_back(self.now.monotonic).map(|why| self.explain(why)),
-            member: member.map_or_else(|| "unknown".to_owned(), |status| status.to_string()),
-            ring: status.cluster().ring.version().to_string(),
-            membership_idle: status.membership_idle(),
-            requests_running: status.requests_running(),
-            storage_in_flight: status.storage_in_flight(),
-            suspected: names(status.suspected()),
-            down: names(status.down()),
-            hints: hints.collect(),
-            hints_idle: status.hints_idle(),
-            anti_entropy_idle: status.anti_entropy_idle(),
-            keys_repaired: status.keys_repaired(),
-            fetches: status.fetches(),
-            records_fetched: Some(status.records_fetched()),
-            recovering: status.recovering(),
-            trees_missing: self.store.trees_missing(),
-            handoff_open: status.handoff_open(),
-            records_given: status.records_given(),
-            reaped: status.reaped(),
-            background: status.background().map(BackgroundReport::of),
-            counters: self.counters.total,
-            minute_ago: self.counters.minute_ago(self.now.monotonic),
-            flight: self.flight.report(),
-            peers: self.peers.iter().map(PeerReport::of).collect(),
-            slow_requests: self.slow.report(),
-            // The HTTP API fills in these fields, because only its tasks have the information or may block on
-            // the disk.
-            health: None,
-            disk: None,
-            memory: None,
-            certificates: Vec::new(),
-            strangers: RejectionReport::default(),
         }
     }
 }

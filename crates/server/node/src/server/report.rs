@@ -1,0 +1,96 @@
+//! The server task's part of the node's status report.
+
+use cartwheel_core::id::NodeId;
+use cartwheel_core::membership::NotReadyReason;
+
+use super::Server;
+use crate::admin::report::{BackgroundReport, HintReport, PeerReport, Report};
+use crate::metrics::rejections::RejectionReport;
+
+impl Server {
+    pub(super) fn report(&self) -> Report {
+        let status = self.node.status();
+        let names = |nodes: Vec<NodeId>| nodes.into_iter().map(|node| self.peers.name(node)).collect();
+        let member = status.cluster().status(status.node());
+        let hints = status.hints().into_iter().map(|(home, total)| HintReport {
+            home: self.peers.name(home),
+            keys: total.keys,
+            bytes: total.bytes,
+        });
+
+        Report {
+            about: self.about.clone(),
+            serves: status.serves(),
+            is_starting: status.held_back(self.now.monotonic) == Some(NotReadyReason::Starting),
+            held_back: status.held_back(self.now.monotonic).map(|why| self.explain(why)),
+            member: member.map_or_else(|| "unknown".to_owned(), |status| status.to_string()),
+            ring: status.cluster().ring.version().to_string(),
+            membership_idle: status.membership_idle(),
+            requests_running: status.requests_running(),
+            storage_in_flight: status.storage_in_flight(),
+            suspected: names(status.suspected()),
+            down: names(status.down()),
+            hints: hints.collect(),
+            hints_idle: status.hints_idle(),
+            anti_entropy_idle: status.anti_entropy_idle(),
+            keys_repaired: status.keys_repaired(),
+            fetches: status.fetches(),
+            records_fetched: Some(status.records_fetched()),
+            recovering: status.recovering(),
+            trees_missing: self.store.trees_missing(),
+            handoff_open: status.handoff_open(),
+            records_given: status.records_given(),
+            reaped: status.reaped(),
+            background: status.background().map(BackgroundReport::of),
+            counters: self.counters.total,
+            minute_ago: self.counters.minute_ago(self.now.monotonic),
+            flight: self.flight.report(),
+            peers: self.peers.iter().map(PeerReport::of).collect(),
+            slow_requests: self.slow.report(),
+            // The HTTP API fills in these fields, because only its tasks have the information or may block on
+            // the disk.
+            health: None,
+            disk: None,
+            memory: None,
+            certificates: Vec::new(),
+            strangers: RejectionReport::default(),
+        }
+    }
+
+    /// Explains to an operator why the node is held back.
+    fn explain(&self, why: NotReadyReason) -> String {
+        match why {
+            NotReadyReason::Occupied { peer } => format!(
+                "it is turned away by {}, which has accepted another process under the same name; stop \
+                 one of the two",
+                self.peers.name(peer)
+            ),
+            NotReadyReason::Starting if self.lists_only_itself && self.may_rejoin => {
+                format!(
+                    "{why}, and is listening for former peers before it bootstraps a cluster \
+                     (founding_wait_ms)"
+                )
+            }
+            NotReadyReason::Starting => format!("{why}, and {}", self.awaited_peers()),
+            other @ NotReadyReason::OldCopy { .. } => other.to_string(),
+        }
+    }
+
+    /// Describes which peers a starting node is waiting for.
+    fn awaited_peers(&self) -> String {
+        let members = &self.node.status().cluster().members;
+        let silent = members
+            .iter()
+            .filter(|(_, member)| member.status.is_active() && member.boots.is_empty());
+        let silent: Vec<String> = silent.map(|(node, _)| self.peers.name(*node)).collect();
+        if !silent.is_empty() {
+            return format!(
+                "is waiting for most founding members to start; it has not heard from {} yet",
+                silent.join(", ")
+            );
+        }
+
+        let peers: Vec<&str> = self.peers.iter().map(|peer| peer.name.as_str()).collect();
+        format!("has not heard enough from its peers yet ({})", peers.join(", "))
+    }
+}
