@@ -8,6 +8,7 @@ mod environment;
 mod error;
 mod first_ring;
 mod notation;
+mod paths;
 mod quorum;
 pub(crate) mod reload;
 mod tls;
@@ -200,10 +201,12 @@ fn default_n() -> u8 {
     3
 }
 
+/// Returns `DEFAULT`. Serde takes a default only as the path of a function.
 fn number<const DEFAULT: u32, T: From<u32>>() -> T {
     DEFAULT.into()
 }
 
+/// A validated configuration, and the core's settings that follow from it.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// The configuration, with paths relative to the process's working directory.
@@ -247,6 +250,7 @@ impl Settings {
                 error: Box::new(error),
             }
         };
+
         let text = std::fs::read_to_string(path).map_err(|error| FileError::Unreadable {
             path: path.to_owned(),
             error,
@@ -261,6 +265,7 @@ impl Settings {
         let ring = file.first_ring()?;
         let core = file.core(ring)?;
         core.validate()?;
+
         Ok(Self {
             file,
             core,
@@ -311,20 +316,25 @@ impl ConfigFile {
 
     /// Returns `true` if the configuration lists this node as a member. Otherwise, the node has to join.
     pub fn is_founder(&self) -> bool {
-        self.members.iter().any(|member| member.name == self.node)
+        self.own_entry().is_some()
+    }
+
+    /// Returns this node's entry in the list of members.
+    fn own_entry(&self) -> Option<&Member> {
+        self.members.iter().find(|member| member.name == self.node)
     }
 
     /// Returns the addresses at which other nodes and clients reach this node.
     pub(crate) fn addresses(&self) -> Result<Addresses, ConfigError> {
-        let own_entry = self.members.iter().find(|member| member.name == self.node);
-        let peer = self
-            .advertise
-            .clone()
-            .or(own_entry.map(|member| member.peer.clone()));
-        let peer = peer.unwrap_or_else(|| self.peer.into());
+        let peer = match (&self.advertise, self.own_entry()) {
+            (Some(advertise), _) => advertise.clone(),
+            (None, Some(member)) => member.peer.clone(),
+            (None, None) => self.peer.into(),
+        };
         if peer.ip().is_some_and(|ip| ip.is_unspecified()) {
             return Err(ConfigError::Unreachable { peer });
         }
+
         let public_address = |address: SocketAddr| {
             if address.ip().is_unspecified() {
                 peer.with_port(address.port())
@@ -343,6 +353,7 @@ impl ConfigFile {
         (2 * u64::from(self.body_bytes_max)).min(48 << 20)
     }
 
+    /// Returns the core's settings: its production defaults, overridden by whatever the file sets.
     fn core(&self, ring: Ring) -> Result<NodeConfig, ConfigError> {
         let mut core = Config::new(NodeId::from_name(&self.node), ring);
         core.founders = self.members.iter().map(Member::id).collect();
@@ -358,15 +369,20 @@ impl ConfigFile {
         if self.riak_defaults {
             core.policy = Policy::OneValue;
         }
+
         // The defaults of `reap_after` and `storage_wait_max` depend on this timeout.
-        core.request_timeout = self
-            .request_timeout_ms
-            .map_or(core.request_timeout, Duration::from_millis);
+        if let Some(ms) = self.request_timeout_ms {
+            core.request_timeout = Duration::from_millis(ms);
+        }
         let mut core = NodeConfig::for_production(core);
         core.keeps_inventory = true;
-        core.tombstone_retention.take_if(|_| self.reap_after_ms.is_some());
+        if self.reap_after_ms.is_some() {
+            core.tombstone_retention = None;
+        }
         core.siblings_bytes_max = core.siblings_bytes_max.max(Some(self.bytes_of_two_siblings()));
+
         self.copy_to(&mut core);
+
         if self.read_policy == Some(ReadPolicySetting::Hedged) {
             let after = self
                 .hedge_after_ms
@@ -396,13 +412,14 @@ fn syntax_error(text: &str, line: usize, message: String) -> ConfigError {
         .unwrap_or_default();
     let key = key.trim();
     let value = value.split('#').next().unwrap_or_default().trim();
-    let is_bare_text = !value.is_empty() && !value.contains(['"', '\'', '[', ']', '{', '}', '=']);
-    let quoted = format!("{key} = {}", toml::Value::from(value));
     let error = TomlError {
         line: Some(line),
         key: key.to_owned(),
         message,
     };
+
+    let is_bare_text = !value.is_empty() && !value.contains(['"', '\'', '[', ']', '{', '}', '=']);
+    let quoted = format!("{key} = {}", toml::Value::from(value));
     if is_bare_text && is_fixed_by(text, line, &quoted) {
         ConfigError::Unquoted {
             error,
@@ -664,10 +681,6 @@ mod tests {
             ),
             (GOOD.replace("n = 1", "n = 2"), "n = 2: must be in 1..=1"),
             (
-                GOOD.replace("n = 1", "pb = \"127.0.0.1:8098\"\nn = 1"),
-                "pb: 127.0.0.1:8098 is already used by http; choose another address",
-            ),
-            (
                 GOOD.replace("n = 1", "reap_after_ms = 5\nn = 1"),
                 "reap_after_ms: 5 is not allowed; expected 0 (never)",
             ),
@@ -687,22 +700,6 @@ mod tests {
                 format!("{GOOD}\nweight = 0"),
                 "member.weight: 0 is not allowed; expected 1..=65535",
             ),
-            (
-                GOOD.replace("node = \"n1\"", "node = \"n9\""),
-                "peer: 127.0.0.1:8099 belongs to member \"n1\"",
-            ),
-            (
-                GOOD.replace("n = 1", "advertise = \"10.0.0.1:8099\"\nn = 1"),
-                "advertise: 10.0.0.1:8099 is not the address that members use for this node; use \
-                 127.0.0.1:8099",
-            ),
-            (
-                GOOD.replace("node = \"n1\"", "node = \"n9\"").replace(
-                    "peer = \"127.0.0.1:8099\"\n        n",
-                    "peer = \"0.0.0.0:1\"\n        n",
-                ),
-                "peer: 0.0.0.0:1 is not an address that other nodes can reach; set advertise",
-            ),
             (GOOD.replace("data = \"data\"", ""), "missing field `data`"),
             (
                 GOOD.replace("n = 1", "partitions = 100\nn = 1"),
@@ -721,12 +718,39 @@ mod tests {
                 "hint_interval_ms: 0 is not allowed; expected 1..=",
             ),
             (
-                GOOD.replace("8098", "port"),
-                "http: cannot listen on \"127.0.0.1:port\"",
-            ),
-            (
                 format!("{GOOD}\n[[member]]\nname = \"n1\"\npeer = \"127.0.0.1:1\""),
                 "member.name: \"n1\" is listed twice",
+            ),
+        ];
+        assert_refused(&cases);
+    }
+
+    #[test]
+    fn an_unusable_address_is_refused_with_its_key() {
+        let cases = [
+            (
+                GOOD.replace("n = 1", "pb = \"127.0.0.1:8098\"\nn = 1"),
+                "pb: 127.0.0.1:8098 is already used by http; choose another address",
+            ),
+            (
+                GOOD.replace("node = \"n1\"", "node = \"n9\""),
+                "peer: 127.0.0.1:8099 belongs to member \"n1\"",
+            ),
+            (
+                GOOD.replace("n = 1", "advertise = \"10.0.0.1:8099\"\nn = 1"),
+                "advertise: 10.0.0.1:8099 is not the address that members use for this node; use \
+                 127.0.0.1:8099",
+            ),
+            (
+                GOOD.replace("node = \"n1\"", "node = \"n9\"").replace(
+                    "peer = \"127.0.0.1:8099\"\n        n",
+                    "peer = \"0.0.0.0:1\"\n        n",
+                ),
+                "peer: 0.0.0.0:1 is not an address that other nodes can reach; set advertise",
+            ),
+            (
+                GOOD.replace("8098", "port"),
+                "http: cannot listen on \"127.0.0.1:port\"",
             ),
         ];
         assert_refused(&cases);

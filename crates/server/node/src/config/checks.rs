@@ -1,3 +1,5 @@
+//! Validation of a parsed configuration file, and the allowed range of each numeric setting.
+
 use std::ops::RangeInclusive;
 
 use cartwheel_core::Quorum;
@@ -10,20 +12,38 @@ use super::{ConfigError, ConfigFile, Member, QuorumSetting};
 
 /// The upper limit for durations in milliseconds. Anything over an hour was probably meant in another unit.
 const TIME_LIMIT_MS: u64 = 3_600_000;
+const TIME_MS: RangeInclusive<u64> = 1..=TIME_LIMIT_MS;
+const TIME_MS_OR_ZERO: RangeInclusive<u64> = 0..=TIME_LIMIT_MS;
 const RETENTION_LIMIT_MS: u64 = 3_650 * 86_400_000;
 pub(super) const REAP_LIMIT_MS: u64 = 31 * 24 * 3_600_000;
 pub(super) const FLIGHT_BYTES_MIN: u64 = 1 << 20;
 pub(super) const FLIGHT_BYTES_MAX: u64 = u64::MAX >> 1;
+/// A peer message carrying a value and all its siblings must fit into one frame, and the store rejects larger
+/// records.
+const BODY_BYTES_LIMIT: u64 = 32 << 20;
+/// Far below what records and contexts can hold.
+const PAST_ENTRIES_LIMIT: u64 = 1_000;
+/// A record can hold eight times this much, because coordinators that are unaware of each other may each
+/// accept the limit.
+const KEY_BYTES_LIMIT: u64 = 63 << 20;
+const RATE_LIMIT: u64 = 1_000_000_000;
+/// The smallest head buffer that hyper accepts.
+const HEADER_BYTES_MIN: u64 = 8_192;
 
 impl ConfigFile {
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         self.check_names()?;
         self.check_addresses()?;
-        self.members.iter().try_for_each(Member::check)?;
+        for member in &self.members {
+            member.check()?;
+        }
         self.check_quorums()?;
         self.check_tls()?;
         self.check_web_origins()?;
-        self.check_limits()?;
+
+        self.check_node_limits()?;
+        self.check_core_limits()?;
+        self.check_bodies()?;
         self.check_flight()?;
         self.check_reaping()
     }
@@ -34,6 +54,7 @@ impl ConfigFile {
         if self.members.is_empty() {
             return Err(ConfigError::NoMembers);
         }
+
         let mut names: Vec<&str> = self.members.iter().map(|member| member.name.as_str()).collect();
         names.sort_unstable();
         match names.windows(2).find(|pair| pair[0] == pair[1]) {
@@ -68,6 +89,7 @@ impl ConfigFile {
 
     fn check_addresses(&self) -> Result<(), ConfigError> {
         self.check_listeners()?;
+
         let mut addresses: Vec<&Endpoint> = self.members.iter().map(|member| &member.peer).collect();
         addresses.sort_unstable();
         if let Some(pair) = addresses.windows(2).find(|pair| pair[0] == pair[1]) {
@@ -75,8 +97,8 @@ impl ConfigFile {
                 address: pair[0].clone(),
             });
         }
-        let own = self.members.iter().find(|member| member.name == self.node);
-        match (own.map(|own| &own.peer), &self.advertise) {
+
+        match (self.own_entry().map(|own| &own.peer), &self.advertise) {
             (Some(own), Some(advertise)) if advertise != own => Err(ConfigError::WrongAdvertise {
                 advertise: advertise.clone(),
                 listed: own.clone(),
@@ -104,11 +126,10 @@ impl ConfigFile {
     }
 
     fn check_web_origins(&self) -> Result<(), ConfigError> {
-        let check = |origin: &String| origin.parse::<WebOrigin>().map(drop);
-        self.web_origins
-            .iter()
-            .try_for_each(check)
-            .map_err(ConfigError::WebOrigin)
+        for origin in &self.web_origins {
+            origin.parse::<WebOrigin>().map_err(ConfigError::WebOrigin)?;
+        }
+        Ok(())
     }
 
     fn check_quorums(&self) -> Result<(), ConfigError> {
@@ -126,111 +147,75 @@ impl ConfigFile {
         Ok(())
     }
 
-    fn check_limits(&self) -> Result<(), ConfigError> {
-        // A peer message carrying a value and all its siblings must fit into one frame, and the store rejects
-        // larger records.
-        const BODY_BYTES_LIMIT: u64 = 32 << 20;
-        // Far below what records and contexts can hold.
-        const PAST_ENTRIES_LIMIT: u64 = 1_000;
-        // A record can hold eight times this much, because coordinators that are unaware of each other may
-        // each accept the limit.
-        const KEY_BYTES_LIMIT: u64 = 63 << 20;
-        const RATE_LIMIT: u64 = 1_000_000_000;
-        // The smallest head buffer that hyper accepts.
-        const HEADER_BYTES_MIN: u64 = 8_192;
-        const TIME_MS: RangeInclusive<u64> = 1..=TIME_LIMIT_MS;
-        let count = |value: Option<u32>| value.map(u64::from);
-        for (key, value, allowed) in [
-            ("connections_max", count(Some(self.connections_max)), 1..=1 << 20),
-            (
-                "header_bytes_max",
-                count(Some(self.header_bytes_max)),
-                HEADER_BYTES_MIN..=1 << 20,
-            ),
-            (
-                "body_bytes_max",
-                count(Some(self.body_bytes_max)),
-                1..=BODY_BYTES_LIMIT,
-            ),
-            (
-                "bodies_bytes_max",
-                count(Some(self.bodies_bytes_max)),
-                1..=1 << 31,
-            ),
-            ("header_timeout_ms", Some(self.header_timeout_ms), TIME_MS),
-            ("body_timeout_ms", Some(self.body_timeout_ms), TIME_MS),
-            ("slow_request_ms", Some(self.slow_request_ms), 0..=TIME_LIMIT_MS),
-            ("peer_queue_max", count(Some(self.peer_queue_max)), 1..=1 << 24),
-            (
-                "scrub_interval_ms",
-                Some(self.scrub_interval_ms),
-                0..=REAP_LIMIT_MS,
-            ),
-            (
-                "scrub_bytes_per_second",
-                Some(self.scrub_bytes_per_second),
-                1 << 10..=1 << 40,
-            ),
-            ("requests_max", count(self.requests_max), 1..=1 << 24),
-            (
-                "tombstone_retention_ms",
-                self.tombstone_retention_ms,
-                0..=RETENTION_LIMIT_MS,
-            ),
-            ("storage_wait_max_ms", self.storage_wait_max_ms, 0..=TIME_LIMIT_MS),
-            ("suspect_after", count(self.suspect_after), 1..=1 << 20),
-            ("hedge_after_ms", self.hedge_after_ms, 0..=TIME_LIMIT_MS),
-            ("request_timeout_ms", self.request_timeout_ms, TIME_MS),
-            ("replica_timeout_ms", self.replica_timeout_ms, TIME_MS),
-            ("forward_timeout_ms", self.forward_timeout_ms, TIME_MS),
-            ("probe_interval_ms", self.probe_interval_ms, TIME_MS),
-            ("hint_interval_ms", self.hint_interval_ms, TIME_MS),
-            ("anti_entropy_interval_ms", self.anti_entropy_interval_ms, TIME_MS),
-            ("gossip_interval_ms", self.gossip_interval_ms, TIME_MS),
-            ("swim_interval_ms", self.swim_interval_ms, 10..=TIME_LIMIT_MS),
-            ("start_wait_ms", self.start_wait_ms, 0..=TIME_LIMIT_MS),
-            ("founding_wait_ms", self.founding_wait_ms, 0..=TIME_LIMIT_MS),
-            ("handoff_interval_ms", self.handoff_interval_ms, TIME_MS),
-            ("handoff_batch_max", count(self.handoff_batch_max), 1..=1 << 16),
-            ("hint_bytes_max", self.hint_bytes_max, 1..=u64::MAX >> 1),
-            ("siblings_bytes_max", self.siblings_bytes_max, 1..=KEY_BYTES_LIMIT),
-            (
-                "data_type_bytes_max",
-                self.data_type_bytes_max,
-                1..=KEY_BYTES_LIMIT,
-            ),
-            (
-                "background_latency_target_ms",
-                self.background_latency_target_ms,
-                0..=TIME_LIMIT_MS,
-            ),
-            ("background_window_ms", self.background_window_ms, TIME_MS),
-            (
-                "background_rate_min",
-                count(self.background_rate_min),
-                1..=RATE_LIMIT,
-            ),
-            (
-                "background_rate_max",
-                count(self.background_rate_max),
-                1..=RATE_LIMIT,
-            ),
-            (
-                "background_pause_factor",
-                count(self.background_pause_factor),
-                0..=100,
-            ),
-            (
-                "past_entries_max",
-                count(self.past_entries_max),
-                1..=PAST_ENTRIES_LIMIT,
-            ),
-        ] {
-            if let Some(value) = value.filter(|value| !allowed.contains(value)) {
-                let (min, max) = allowed.into_inner();
-                return Err(ConfigError::OutOfRange { key, value, min, max });
-            }
-        }
+    fn check_node_limits(&self) -> Result<(), ConfigError> {
+        check_range("connections_max", self.connections_max, 1..=1 << 20)?;
+        check_range(
+            "header_bytes_max",
+            self.header_bytes_max,
+            HEADER_BYTES_MIN..=1 << 20,
+        )?;
+        check_range("body_bytes_max", self.body_bytes_max, 1..=BODY_BYTES_LIMIT)?;
+        check_range("bodies_bytes_max", self.bodies_bytes_max, 1..=1 << 31)?;
+        check_range("header_timeout_ms", self.header_timeout_ms, TIME_MS)?;
+        check_range("body_timeout_ms", self.body_timeout_ms, TIME_MS)?;
+        check_range("slow_request_ms", self.slow_request_ms, TIME_MS_OR_ZERO)?;
+
+        check_range("peer_queue_max", self.peer_queue_max, 1..=1 << 24)?;
+        check_range("scrub_interval_ms", self.scrub_interval_ms, 0..=REAP_LIMIT_MS)?;
+        check_range(
+            "scrub_bytes_per_second",
+            self.scrub_bytes_per_second,
+            1 << 10..=1 << 40,
+        )
+    }
+
+    fn check_core_limits(&self) -> Result<(), ConfigError> {
+        check_if_set("requests_max", self.requests_max, 1..=1 << 24)?;
+        check_if_set(
+            "tombstone_retention_ms",
+            self.tombstone_retention_ms,
+            0..=RETENTION_LIMIT_MS,
+        )?;
+        check_if_set("storage_wait_max_ms", self.storage_wait_max_ms, TIME_MS_OR_ZERO)?;
+        check_if_set("suspect_after", self.suspect_after, 1..=1 << 20)?;
+
+        check_if_set("hedge_after_ms", self.hedge_after_ms, TIME_MS_OR_ZERO)?;
+        check_if_set("request_timeout_ms", self.request_timeout_ms, TIME_MS)?;
+        check_if_set("replica_timeout_ms", self.replica_timeout_ms, TIME_MS)?;
+        check_if_set("forward_timeout_ms", self.forward_timeout_ms, TIME_MS)?;
+        check_if_set("probe_interval_ms", self.probe_interval_ms, TIME_MS)?;
+        check_if_set("hint_interval_ms", self.hint_interval_ms, TIME_MS)?;
+        check_if_set("anti_entropy_interval_ms", self.anti_entropy_interval_ms, TIME_MS)?;
+        check_if_set("gossip_interval_ms", self.gossip_interval_ms, TIME_MS)?;
+        check_if_set("swim_interval_ms", self.swim_interval_ms, 10..=TIME_LIMIT_MS)?;
+        check_if_set("start_wait_ms", self.start_wait_ms, TIME_MS_OR_ZERO)?;
+        check_if_set("founding_wait_ms", self.founding_wait_ms, TIME_MS_OR_ZERO)?;
+        check_if_set("handoff_interval_ms", self.handoff_interval_ms, TIME_MS)?;
+
+        check_if_set("handoff_batch_max", self.handoff_batch_max, 1..=1 << 16)?;
+        check_if_set("hint_bytes_max", self.hint_bytes_max, 1..=u64::MAX >> 1)?;
+        check_if_set("siblings_bytes_max", self.siblings_bytes_max, 1..=KEY_BYTES_LIMIT)?;
+        check_if_set(
+            "data_type_bytes_max",
+            self.data_type_bytes_max,
+            1..=KEY_BYTES_LIMIT,
+        )?;
+
+        check_if_set(
+            "background_latency_target_ms",
+            self.background_latency_target_ms,
+            TIME_MS_OR_ZERO,
+        )?;
+        check_if_set("background_window_ms", self.background_window_ms, TIME_MS)?;
+        check_if_set("background_rate_min", self.background_rate_min, 1..=RATE_LIMIT)?;
+        check_if_set("background_rate_max", self.background_rate_max, 1..=RATE_LIMIT)?;
+        check_if_set("background_pause_factor", self.background_pause_factor, 0..=100)?;
+
+        check_if_set("past_entries_max", self.past_entries_max, 1..=PAST_ENTRIES_LIMIT)
+    }
+
+    /// Checks that the memory for all request bodies has room for the largest one.
+    fn check_bodies(&self) -> Result<(), ConfigError> {
         if self.bodies_bytes_max < self.body_bytes_max {
             return Err(ConfigError::BodiesBytes {
                 value: self.bodies_bytes_max,
@@ -265,27 +250,48 @@ impl ConfigFile {
 impl Member {
     fn check(&self) -> Result<(), ConfigError> {
         check_name("member.name", &self.name)?;
-        if self.weight == Some(0) {
-            return Err(ConfigError::OutOfRange {
-                key: "member.weight",
-                value: 0,
-                min: 1,
-                max: u16::MAX.into(),
-            });
+        check_if_set("member.weight", self.weight, 1..=u16::MAX.into())?;
+        if let Some(zone) = &self.zone {
+            check_name("member.zone", zone)?;
         }
-        self.zone
-            .iter()
-            .try_for_each(|zone| check_name("member.zone", zone))
+        Ok(())
+    }
+}
+
+fn check_range(
+    key: &'static str,
+    value: impl Into<u64>,
+    allowed: RangeInclusive<u64>,
+) -> Result<(), ConfigError> {
+    let value = value.into();
+    if allowed.contains(&value) {
+        return Ok(());
+    }
+    let (min, max) = allowed.into_inner();
+    Err(ConfigError::OutOfRange { key, value, min, max })
+}
+
+/// Checks the range of a setting that the file may omit.
+fn check_if_set(
+    key: &'static str,
+    value: Option<impl Into<u64>>,
+    allowed: RangeInclusive<u64>,
+) -> Result<(), ConfigError> {
+    match value {
+        Some(value) => check_range(key, value, allowed),
+        None => Ok(()),
     }
 }
 
 fn check_name(key: &'static str, name: &str) -> Result<(), ConfigError> {
-    match name {
-        "" => Err(ConfigError::EmptyName { key }),
-        _ if name.len() > NAME_BYTES_MAX => Err(ConfigError::NameTooLong {
+    if name.is_empty() {
+        return Err(ConfigError::EmptyName { key });
+    }
+    if name.len() > NAME_BYTES_MAX {
+        return Err(ConfigError::NameTooLong {
             key,
             bytes: name.len(),
-        }),
-        _ => Ok(()),
+        });
     }
+    Ok(())
 }

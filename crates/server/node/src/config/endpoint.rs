@@ -22,6 +22,7 @@ enum Host {
 }
 
 const NAME_BYTES_MAX: usize = 253;
+const LABEL_BYTES_MAX: usize = 63;
 
 impl Endpoint {
     pub fn ip(&self) -> Option<IpAddr> {
@@ -75,28 +76,36 @@ impl FromStr for Endpoint {
         if let Ok(address) = text.parse::<SocketAddr>() {
             return Ok(address.into());
         }
+
         let invalid = || InvalidEndpoint {
             text: text.to_owned(),
         };
         let (name, port) = text.rsplit_once(':').ok_or_else(invalid)?;
         let port = port.parse().ok().filter(|port| *port != 0).ok_or_else(invalid)?;
-        let is_label = |label: &str| {
-            let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
-            !label.is_empty() && label.len() < 64 && label.bytes().all(is_plain) && !label.starts_with('-')
-        };
-        // A host made only of digits and dots is a mistyped IP address.
-        let is_address = name.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
-        let is_name =
-            name.len() <= NAME_BYTES_MAX && name.strip_suffix('.').unwrap_or(name).split('.').all(is_label);
-        if is_name && !is_address {
-            Ok(Self {
-                host: Host::Name(name.to_owned()),
-                port,
-            })
-        } else {
-            Err(invalid())
+        if !is_host_name(name) {
+            return Err(invalid());
         }
+
+        Ok(Self {
+            host: Host::Name(name.to_owned()),
+            port,
+        })
     }
+}
+
+/// Returns whether `name` is a DNS name, with or without the trailing dot.
+fn is_host_name(name: &str) -> bool {
+    // A host made only of digits and dots is a mistyped IP address.
+    if name.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') {
+        return false;
+    }
+    name.len() <= NAME_BYTES_MAX && name.strip_suffix('.').unwrap_or(name).split('.').all(is_label)
+}
+
+/// Returns whether `label` may appear between the dots of a host name.
+fn is_label(label: &str) -> bool {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
+    (1..=LABEL_BYTES_MAX).contains(&label.len()) && label.bytes().all(is_plain) && !label.starts_with('-')
 }
 
 impl TryFrom<String> for Endpoint {

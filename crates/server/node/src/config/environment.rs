@@ -22,32 +22,40 @@ pub(super) fn parse_with(
         .filter_map(|(name, value)| Some((name.strip_prefix(PREFIX)?.to_owned(), value)))
         .collect();
     variables.sort();
+
     // Prefer `parse`, whose errors include a line number.
-    let Some(table) = toml::from_str::<Table>(text)
-        .ok()
-        .filter(|_| !variables.is_empty())
-    else {
+    if variables.is_empty() {
+        return parse(text);
+    }
+    let Ok(table) = toml::from_str::<Table>(text) else {
         return parse(text);
     };
+
     // Apply all variables together, because a single one may leave a table incomplete.
-    merge(&table, &variables).map_err(|why| {
-        let has_same_error = |count: &usize| merge(&table, &variables[..*count]).as_ref() == Err(&why);
-        match (0..variables.len())
-            .find(has_same_error)
-            .unwrap_or(variables.len())
-            .checked_sub(1)
-        {
-            None => parse(text).err().unwrap_or(why),
-            Some(culprit) => {
-                let (name, value) = variables[culprit].clone();
-                ConfigError::Variable {
-                    name,
-                    value,
-                    error: Box::new(why),
-                }
-            }
+    let error = match merge(&table, &variables) {
+        Ok(file) => return Ok(file),
+        Err(error) => error,
+    };
+    match culprit(&table, &variables, &error) {
+        Some((name, value)) => Err(ConfigError::Variable {
+            name: name.clone(),
+            value: value.clone(),
+            error: Box::new(error),
+        }),
+        None => Err(parse(text).err().unwrap_or(error)),
+    }
+}
+
+/// Returns the variable with which `error` first appears when they are added one by one, or `None` if the
+/// file alone has that error.
+fn culprit<'a>(file: &Table, variables: &'a [Variable], error: &ConfigError) -> Option<&'a Variable> {
+    for count in 0..variables.len() {
+        let applied = &variables[..count];
+        if merge(file, applied).as_ref() == Err(error) {
+            return applied.last();
         }
-    })
+    }
+    variables.last()
 }
 
 /// A variable's name, without the prefix, and its value.
@@ -61,7 +69,9 @@ fn merge(file: &Table, variables: &[Variable]) -> Result<ConfigFile, ConfigError
         .map(|(_, value)| parse_value(value).unwrap_or_else(|| text(value)))
         .collect();
     let mut errors = vec![None; variables.len()];
+
     loop {
+        // A variable also replaces the other spelling of its setting, because having both is an error.
         let mut table = file.clone();
         for (name, _) in variables {
             table.remove(&notation::other_spelling(&name.to_ascii_lowercase()));
@@ -69,6 +79,7 @@ fn merge(file: &Table, variables: &[Variable]) -> Result<ConfigFile, ConfigError
         for ((name, _), value) in variables.iter().zip(&values) {
             override_setting(&mut table, name, value.clone())?;
         }
+
         let (path, message) = match notation::parse(&table.to_string()) {
             Ok(file) => return Ok(file),
             Err(Mistake::Value { path, message }) => (path, message),
@@ -79,7 +90,9 @@ fn merge(file: &Table, variables: &[Variable]) -> Result<ConfigFile, ConfigError
             key: path.clone(),
             message,
         });
-        // A value such as `7` may have been meant as a string.
+
+        // A value such as `7` may have been meant as a string, so retry it as one. If that fails too, report
+        // the first error.
         match variables.iter().rposition(|(name, _)| is_within(&path, name)) {
             Some(index) if errors[index].is_none() && !values[index].is_str() => {
                 values[index] = text(&variables[index].1);
@@ -92,8 +105,12 @@ fn merge(file: &Table, variables: &[Variable]) -> Result<ConfigFile, ConfigError
 }
 
 fn parse_value(text: &str) -> Option<Value> {
-    let table: Table = toml::from_str(&format!("v = {text}")).ok()?;
-    Some(table).filter(|table| table.len() == 1)?.remove("v")
+    let mut table: Table = toml::from_str(&format!("v = {text}")).ok()?;
+    // Text with a line break can define further keys, and is then not a single value.
+    if table.len() != 1 {
+        return None;
+    }
+    table.remove("v")
 }
 
 /// Returns whether `path`, such as `member[0].name`, is the setting that the variable `name` overrides, or
@@ -104,11 +121,12 @@ fn is_within(path: &str, name: &str) -> bool {
         .is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
 }
 
-/// `name` is the variable's name without the prefix.
+/// Sets the setting that the variable `name`, without its prefix, refers to. Creates missing tables.
 fn override_setting(table: &mut Table, name: &str, value: Value) -> Result<(), ConfigError> {
     let name = name.to_ascii_lowercase();
     let mut tables: Vec<&str> = name.split("__").collect();
     let key = tables.pop().unwrap_or_default();
+
     let mut inner = table;
     for name in tables {
         let entry = inner.entry(name).or_insert_with(|| Value::Table(Table::new()));

@@ -21,12 +21,15 @@ pub enum FirstHomesError {
 
 impl ConfigFile {
     pub(super) fn first_ring(&self) -> Result<Ring, ConfigError> {
+        // This ring is only built for its errors, on which `Ring::founded` would panic.
         let members: Vec<NodeId> = self.members.iter().map(Member::id).collect();
         Ring::new(&members, self.partitions, self.n).map_err(ConfigError::Partitions)?;
+
         // A joining node may list only some of the members, and learns the ring from them.
         if !self.first_homes.is_empty() && self.is_founder() {
             return self.listed_ring().map_err(ConfigError::FirstHomes);
         }
+
         let claimants: Vec<Claimant> = self
             .members
             .iter()
@@ -35,6 +38,7 @@ impl ConfigFile {
         Ok(Ring::founded(&claimants, self.partitions, self.n))
     }
 
+    /// Builds the ring from `first_homes`, whose lists repeat until every partition has one.
     fn listed_ring(&self) -> Result<Ring, FirstHomesError> {
         let lists = &self.first_homes;
         let partitions = self.partitions as usize;
@@ -44,6 +48,7 @@ impl ConfigFile {
         } else {
             usize::from(self.n)
         };
+
         let is_valid = |list: &&Vec<String>| {
             list.len() == length && founders.iter().filter(|name| list.contains(name)).count() == length
         };
@@ -63,6 +68,7 @@ impl ConfigFile {
         if length > length_max {
             return Err(FirstHomesError::ListTooLong { length, length_max });
         }
+
         let homes = lists
             .iter()
             .cycle()

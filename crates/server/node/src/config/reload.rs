@@ -42,6 +42,7 @@ impl FileContent {
 
 type Parser<T, E> = Box<dyn Fn(&[FileContent], Option<&T>) -> Result<T, FileError<E>> + Send + Sync>;
 
+/// A value that is parsed from a set of files, and replaced when they change.
 pub(crate) struct ReloadedFiles<T, E> {
     /// What the files contain, for the log, such as `certificates`.
     subject: &'static str,
@@ -55,8 +56,13 @@ pub(crate) struct ReloadedFiles<T, E> {
 
 struct ContentHashes {
     valid: u64,
-    /// The hash of the last invalid content, and whether its error was logged.
-    invalid: Option<(u64, bool)>,
+    /// The last invalid content, until the files are valid again.
+    invalid: Option<InvalidContent>,
+}
+
+struct InvalidContent {
+    hash: u64,
+    is_logged: bool,
 }
 
 impl<T, E> std::fmt::Debug for ReloadedFiles<T, E> {
@@ -107,15 +113,16 @@ impl<T: Send + Sync + 'static, E: Display + 'static> ReloadedFiles<T, E> {
         let mut hashes = lock(&self.hashes);
         let files = read::<E>(&self.paths);
         // Treat a read error like any other invalid content.
-        let hash = files.as_ref().map_or_else(
-            |why| xxh3_64(why.to_string().as_bytes()),
-            |files| fingerprint(files),
-        );
+        let hash = match &files {
+            Ok(files) => fingerprint(files),
+            Err(why) => xxh3_64(why.to_string().as_bytes()),
+        };
         if hash == hashes.valid {
             hashes.invalid = None;
             *lock(&self.error) = None;
             return;
         }
+
         match files.and_then(|files| (self.parse)(&files, Some(&self.present()))) {
             Ok(new) => {
                 *self.present.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(new);
@@ -129,21 +136,30 @@ impl<T: Send + Sync + 'static, E: Display + 'static> ReloadedFiles<T, E> {
                     "files have changed; their new content is used"
                 );
             }
-            Err(why) => match hashes.invalid {
-                Some((last_hash, true)) if last_hash == hash => {}
-                Some((last_hash, false)) if last_hash == hash => {
-                    tracing::error!(
-                        what = self.subject,
-                        error = why.to_string(),
-                        "files have changed and are invalid; their previous content is still used"
-                    );
-                    hashes.invalid = Some((hash, true));
-                    *lock(&self.error) =
-                        Some(format!("the previous {} are still in use: {why}", self.subject));
-                }
-                _ => hashes.invalid = Some((hash, false)),
-            },
+            Err(why) => self.on_invalid(&mut hashes, hash, &why),
         }
+    }
+
+    /// Records invalid content, and reports it when it is seen for the second time in a row.
+    fn on_invalid(&self, hashes: &mut ContentHashes, hash: u64, why: &FileError<E>) {
+        let Some(seen) = hashes.invalid.as_mut().filter(|seen| seen.hash == hash) else {
+            hashes.invalid = Some(InvalidContent {
+                hash,
+                is_logged: false,
+            });
+            return;
+        };
+        if seen.is_logged {
+            return;
+        }
+
+        tracing::error!(
+            what = self.subject,
+            error = why.to_string(),
+            "files have changed and are invalid; their previous content is still used"
+        );
+        seen.is_logged = true;
+        *lock(&self.error) = Some(format!("the previous {} are still in use: {why}", self.subject));
     }
 
     pub async fn watch(self: Arc<Self>) {

@@ -27,6 +27,7 @@ impl FromStr for WebOrigin {
             text: text.to_owned(),
         };
         let uri: Uri = text.parse().map_err(|_| invalid())?;
+
         let is_tls = match uri.scheme_str() {
             Some("http") => false,
             Some("https") => true,
