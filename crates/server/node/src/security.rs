@@ -5,7 +5,7 @@
 //!
 //! - `policy` makes the decisions, without I/O.
 //! - `file` reads the file, and `shared` reads the cluster state.
-//! - `operators` runs operator commands.
+//! - `operators` runs operator commands, and `report` shows their result.
 //! - `password` creates and verifies password hashes, and `checks` limits concurrent verifications.
 //! - `required_permissions` lists the permissions for each kind of request, and `access` classifies requests.
 //! - `gate` authenticates clients before the API serves them.
@@ -20,6 +20,7 @@ mod operators;
 mod password;
 mod policy;
 mod reauthorization;
+mod report;
 mod required_permissions;
 mod shared;
 
@@ -29,8 +30,9 @@ pub(crate) mod in_process;
 mod laws;
 
 pub use file::SecurityFileError;
-pub use operators::{Grant, GrantReport, Role, RoleReport, SecurityReport, SecurityRequest, SourceReport};
+pub use operators::{Grant, Role, SecurityRequest};
 pub use password::{PasswordHash, hash_password};
+pub use report::{GrantReport, RoleReport, SecurityReport, SourceReport};
 
 pub(crate) use access::Access;
 pub(crate) use file::read;

@@ -91,11 +91,13 @@ impl Access {
         // Some requests ask for the object in the response, which requires an additional permission.
         let either =
             |shows: bool, with_object, without_object| if shows { with_object } else { without_object };
+
         match request {
             Request::Auth(_) | Request::StartTls => Self::to(Action::LogIn),
             Request::Ping | Request::GetClientId | Request::SetClientId(_) | Request::GetServerInfo => {
                 Self::to(Action::GetNodeInfo)
             }
+
             Request::Get(req) => bucket(Action::ReadObject, req.bucket_type.as_deref(), &req.bucket),
             Request::Put(req) => {
                 let shows = req.return_body == Some(true) || req.return_head == Some(true);
@@ -103,6 +105,7 @@ impl Access {
                 bucket(action, req.bucket_type.as_deref(), &req.bucket)
             }
             Request::Del(req) => bucket(Action::DeleteObject, req.bucket_type.as_deref(), &req.bucket),
+
             Request::DtFetch(req) => bucket(Action::ReadDataType, Some(&req.bucket_type), &req.bucket),
             Request::DtUpdate(req) => {
                 let shows = req.return_body == Some(true);
@@ -115,6 +118,7 @@ impl Access {
                 let action = either(shows, Action::ChangeAndReadDataType, Action::ChangeDataType);
                 bucket(action, None, &req.bucket)
             }
+
             Request::ListKeys(req) => bucket(Action::ListKeys, req.bucket_type.as_deref(), &req.bucket),
             Request::ListBuckets(req) => {
                 let bucket_type = req.bucket_type.as_deref().unwrap_or(Key::DEFAULT_TYPE);
@@ -128,6 +132,7 @@ impl Access {
             Request::Coverage(req) => bucket(Action::QueryIndex, req.bucket_type.as_deref(), &req.bucket),
             Request::MapRed(_) => Self::to(Action::MapReduce),
             Request::Preflist(req) => bucket(Action::ShowPreflist, req.bucket_type.as_deref(), &req.bucket),
+
             Request::GetBucket(req) => bucket(Action::ShowBucket, req.bucket_type.as_deref(), &req.bucket),
             Request::SetBucket(req) => bucket(Action::ChangeBucket, req.bucket_type.as_deref(), &req.bucket),
             Request::ResetBucket(req) => {

@@ -35,6 +35,7 @@ pub(super) enum QueuedCheck {
     Shared(CheckResult),
 }
 
+/// A check's place in the queue, which it gives up when dropped.
 pub(super) struct QueueSlot {
     queue: Arc<Mutex<Queue>>,
     code: Vec<u8>,
@@ -55,10 +56,12 @@ impl PasswordChecks {
         if let Some((_, result)) = queue.get(code) {
             return Some(QueuedCheck::Shared(result.clone()));
         }
+
         let of_address = queue.values().filter(|(from, _)| *from == address).count();
         if queue.len() >= QUEUED_MAX || of_address >= PER_ADDRESS_MAX {
             return None;
         }
+
         let (result, receiver) = watch::channel(None);
         queue.insert(code.to_vec(), (address, receiver));
         Some(QueuedCheck::New(QueueSlot {

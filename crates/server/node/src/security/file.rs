@@ -134,6 +134,7 @@ impl SecurityFile {
             enabled: self.enabled,
             ..Policy::default()
         };
+
         for UserEntry {
             name,
             password,
@@ -153,6 +154,7 @@ impl SecurityFile {
             policy.groups.insert(name, groups);
         }
         check_groups(&policy)?;
+
         for SourceEntry { users, cidr, method } in self.sources {
             for user in users {
                 let grantee = parse_grantee(user, "source.users", |name| policy.users.contains_key(name))?;
@@ -166,20 +168,24 @@ impl SecurityFile {
         for grant in self.grants {
             grant.add_to(&mut policy)?;
         }
-        // Grants that allow less than they appear to are only warnings, because earlier releases accepted
-        // them.
-        for ((_, scope), permissions) in &policy.grants {
-            for mistake in permissions
-                .iter()
-                .filter_map(|permission| permission.mistake_in(scope))
-            {
+
+        warn_of_ineffective_grants(&policy);
+        Ok(policy)
+    }
+}
+
+/// Logs the grants that allow less than they appear to. They are not errors, because earlier releases
+/// accepted them.
+fn warn_of_ineffective_grants(policy: &Policy) {
+    for ((_, scope), permissions) in &policy.grants {
+        for permission in permissions {
+            if let Some(mistake) = permission.mistake_in(scope) {
                 tracing::warn!(
                     mistake = mistake.to_string(),
                     "a grant in the security file allows less than it seems to"
                 );
             }
         }
-        Ok(policy)
     }
 }
 
@@ -193,6 +199,7 @@ impl GrantEntry {
         } = self;
         let scope = Scope::new(bucket_type.as_deref(), bucket.as_deref());
         let scope = scope.map_err(SecurityFileError::Scope)?;
+
         for name in to {
             let known = |name: &str| policy.users.contains_key(name) || policy.groups.contains_key(name);
             let grantee = parse_grantee(name, "grant.to", known)?;
@@ -206,23 +213,18 @@ impl GrantEntry {
 }
 
 pub(super) fn check_new_name(kind: &'static str, name: &str, policy: &Policy) -> Result<(), NameError> {
-    match name {
-        "" | ALL | "any" => Err(NameError::Reserved {
-            kind,
-            name: name.to_owned(),
-        }),
-        _ if name.contains(':') => Err(NameError::Colon {
-            kind,
-            name: name.to_owned(),
-        }),
-        _ if policy.users.contains_key(name) || policy.groups.contains_key(name) => {
-            Err(NameError::Duplicate {
-                kind,
-                name: name.to_owned(),
-            })
-        }
-        _ => Ok(()),
+    let name = name.to_owned();
+    if matches!(name.as_str(), "" | ALL | "any") {
+        return Err(NameError::Reserved { kind, name });
     }
+    // In HTTP Basic credentials, the first colon ends the name.
+    if name.contains(':') {
+        return Err(NameError::Colon { kind, name });
+    }
+    if policy.users.contains_key(&name) || policy.groups.contains_key(&name) {
+        return Err(NameError::Duplicate { kind, name });
+    }
+    Ok(())
 }
 
 fn check_groups(policy: &Policy) -> Result<(), SecurityFileError> {

@@ -31,6 +31,7 @@ use crate::tls::Proof;
 
 const REMEMBERED_PASSWORDS_MAX: usize = 1024;
 
+/// Where a client connects from, and what TLS has established about it.
 #[derive(Clone, Debug)]
 pub(crate) struct Origin {
     pub address: IpAddr,
@@ -126,6 +127,7 @@ pub(crate) struct Login {
     checked_policy: Weak<Policy>,
 }
 
+/// The cached result of merging two policies, which is valid until either is replaced.
 struct MergedPolicy {
     file: Arc<Policy>,
     shared: Arc<Policy>,
@@ -137,7 +139,7 @@ pub(crate) struct Gate {
     pub shared: SharedPolicy,
     merged: Mutex<Option<MergedPolicy>>,
     checks: PasswordChecks,
-    code: hmac::Key,
+    hmac_key: hmac::Key,
     remembered_passwords: Arc<RememberedPasswords>,
     /// A hash that no password matches, checked when a login is bound to fail for another reason, such as an
     /// unknown name. All failures then take equally long, so a client cannot discover which names exist.
@@ -156,17 +158,19 @@ impl Gate {
             shared: SharedPolicy::default(),
             merged: Mutex::default(),
             checks: PasswordChecks::new(),
-            code: hmac::Key::new(hmac::HMAC_SHA256, &random::<32>()),
+            hmac_key: hmac::Key::new(hmac::HMAC_SHA256, &random::<32>()),
             remembered_passwords: Arc::default(),
             dummy_hash: PasswordHash::dummy(),
         })
     }
 
+    /// Returns the policy in effect: that of the file, if there is one, merged over the cluster's.
     pub fn policy(&self) -> Arc<Policy> {
         let shared = self.shared.load();
         let Some(file) = self.file.as_ref().map(|file| file.present()) else {
             return shared;
         };
+
         let mut merged = lock(&self.merged);
         if let Some(merged) = merged.as_ref()
             && Arc::ptr_eq(&merged.file, &file)
@@ -174,6 +178,7 @@ impl Gate {
         {
             return Arc::clone(&merged.policy);
         }
+
         let policy = Arc::new(file.merged_over(&shared));
         *merged = Some(MergedPolicy {
             file,
@@ -183,6 +188,7 @@ impl Gate {
         policy
     }
 
+    /// Authenticates an HTTP request.
     pub async fn admit(&self, origin: &Origin, headers: &HeaderMap) -> Result<Principal, Denial> {
         let Some(policy) = self.active_policy() else {
             return Ok(Principal::Anybody);
@@ -193,6 +199,7 @@ impl Gate {
                 reason: DenialReason::NoTls,
             });
         }
+
         match self.identify(&policy, origin, headers).await {
             Ok(name) => Ok(Principal::User { name, policy }),
             Err(reason @ DenialReason::TooManyChecks) => Err(Denial {
@@ -208,7 +215,12 @@ impl Gate {
     }
 
     fn active_policy(&self) -> Option<Arc<Policy>> {
-        Some(self.policy()).filter(|policy| policy.enabled == Some(true))
+        let policy = self.policy();
+        if policy.enabled == Some(true) {
+            Some(policy)
+        } else {
+            None
+        }
     }
 
     /// Logs a user in. The connection's client certificate can stand in for `password`.
@@ -222,6 +234,7 @@ impl Gate {
                 checked_policy: Weak::new(),
             });
         };
+
         let name = self
             .authenticate(&policy, origin, name.to_owned(), password.to_owned())
             .await?;
@@ -234,6 +247,7 @@ impl Gate {
         let Some(policy) = self.active_policy() else {
             return Ok(Principal::Anybody);
         };
+
         // The weak reference keeps the old policy's allocation alive, so a new policy cannot have the same
         // address.
         if !std::ptr::eq(login.checked_policy.as_ptr(), Arc::as_ptr(&policy)) {
@@ -246,6 +260,7 @@ impl Gate {
         })
     }
 
+    /// Authenticates the user named in the `Authorization` header or, without one, in the client certificate.
     async fn identify(
         &self,
         policy: &Policy,
@@ -254,14 +269,10 @@ impl Gate {
     ) -> Result<String, DenialReason> {
         let (name, password) = match headers.get(AUTHORIZATION) {
             Some(header) => parse_basic(header.as_bytes()).ok_or(DenialReason::NotBasic)?,
-            None => (
-                origin
-                    .proof
-                    .common_name()
-                    .ok_or(DenialReason::NoCredentials)?
-                    .to_owned(),
-                String::new(),
-            ),
+            None => {
+                let name = origin.proof.common_name().ok_or(DenialReason::NoCredentials)?;
+                (name.to_owned(), String::new())
+            }
         };
         self.authenticate(policy, origin, name, password).await
     }
@@ -277,15 +288,16 @@ impl Gate {
         match required_hash(policy, origin, &name) {
             Ok(None) => Ok(name),
             Ok(Some(hash)) => {
-                if self.check(address, &name, &password, hash).await? {
+                if self.check_password(address, &name, &password, hash).await? {
                     Ok(name)
                 } else {
                     Err(DenialReason::WrongPassword { user: name })
                 }
             }
             Err(reason) => {
-                self.check(address, &name, &password, &self.dummy_hash_for(policy, &name))
-                    .await?;
+                // Take as long as for a wrong password, so that the delay does not reveal which names exist.
+                let dummy = self.dummy_hash_for(policy, &name);
+                self.check_password(address, &name, &password, &dummy).await?;
                 Err(reason)
             }
         }
@@ -296,39 +308,42 @@ impl Gate {
     /// Hashes can differ in their iteration counts, so the dummy takes the count of some real user. A given
     /// name always gets the same count, so trying it repeatedly does not reveal that it does not exist.
     fn dummy_hash_for(&self, policy: &Policy, name: &str) -> PasswordHash {
-        let seed = hmac::sign(&self.code, name.as_bytes());
+        let seed = hmac::sign(&self.hmac_key, name.as_bytes());
         let seed = seed
             .as_ref()
             .first_chunk()
             .map_or(0, |bytes| usize::from_le_bytes(*bytes));
+
         let hashes = || policy.users.values().filter_map(|user| user.password.as_ref());
         let template = seed
             .checked_rem(hashes().count())
             .and_then(|seed| hashes().nth(seed));
-        template.map_or_else(
-            || self.dummy_hash.clone(),
-            |hash| self.dummy_hash.with_cost_of(hash),
-        )
+        match template {
+            Some(hash) => self.dummy_hash.with_cost_of(hash),
+            None => self.dummy_hash.clone(),
+        }
     }
 
-    async fn check(
+    /// Returns whether `password` matches `hash`, using a cached or concurrent check if there is one.
+    async fn check_password(
         &self,
         address: IpAddr,
         name: &str,
         password: &str,
         hash: &PasswordHash,
     ) -> Result<bool, DenialReason> {
+        // The code covers the hash, so a cached success does not survive a change of the password.
         let text = format!("{name}\0{password}\0{hash}");
-        let code = hmac::sign(&self.code, text.as_bytes()).as_ref().to_vec();
+        let code = hmac::sign(&self.hmac_key, text.as_bytes()).as_ref().to_vec();
+
         loop {
             if self.remembered_passwords.contains(&code) {
                 return Ok(true);
             }
-            match self
-                .checks
-                .enqueue(address, &code)
-                .ok_or(DenialReason::TooManyChecks)?
-            {
+            let Some(check) = self.checks.enqueue(address, &code) else {
+                return Err(DenialReason::TooManyChecks);
+            };
+            match check {
                 QueuedCheck::New(queue_slot) => {
                     return Ok(self.run_check(queue_slot, code, password, hash).await);
                 }
@@ -357,6 +372,7 @@ impl Gate {
         if self.remembered_passwords.contains(&code) {
             return true;
         }
+
         let hash = hash.clone();
         let password = password.to_owned();
         let remembered_passwords = Arc::clone(&self.remembered_passwords);
@@ -395,9 +411,10 @@ impl RememberedPasswords {
 
 impl Login {
     pub(super) fn new(policy: &Arc<Policy>, origin: &Origin, name: String) -> Self {
-        let by_password = policy.method(&name, origin.address) == Some(Method::Password);
-        let user = policy.users.get(&name).filter(|_| by_password);
-        let password = user.and_then(|user| user.password.clone());
+        let password = match policy.method(&name, origin.address) {
+            Some(Method::Password) => policy.users.get(&name).and_then(|user| user.password.clone()),
+            Some(Method::Trust | Method::Certificate) | None => None,
+        };
         Self {
             name,
             password,
@@ -405,12 +422,14 @@ impl Login {
         }
     }
 
+    /// Checks that the same login would succeed under `policy`, without hashing the password again.
     fn check_again(&self, policy: &Policy, origin: &Origin) -> Result<(), DenialReason> {
         let Self { name, password, .. } = self;
         let user = policy
             .users
             .get(name)
             .ok_or_else(|| DenialReason::UserDeleted { user: name.clone() })?;
+
         let address = origin.address;
         match policy.method(name, address) {
             None => Err(DenialReason::SourceDeleted {
@@ -431,9 +450,12 @@ impl Principal {
     pub fn authorize(&self, Access { action, scope }: &Access) -> Result<(), Denial> {
         match action.requirement() {
             Requirement::Everybody | Requirement::Users => Ok(()),
-            Requirement::Granted(permissions) => permissions
-                .iter()
-                .try_for_each(|permission| self.check_permission(*permission, scope)),
+            Requirement::Granted(permissions) => {
+                for permission in permissions {
+                    self.check_permission(*permission, scope)?;
+                }
+                Ok(())
+            }
         }
     }
 
@@ -444,6 +466,7 @@ impl Principal {
         if policy.allows(name, permission, scope) {
             return Ok(());
         }
+
         let reason = DenialReason::NotGranted {
             user: name.clone(),
             permission,
@@ -466,6 +489,7 @@ fn required_hash<'a>(
     let user = policy.users.get(name).ok_or_else(|| DenialReason::UnknownUser {
         user: name.to_owned(),
     })?;
+
     let Origin { address, proof } = origin;
     match policy.method(name, *address) {
         None => Err(DenialReason::NoSource {
@@ -483,27 +507,27 @@ fn required_hash<'a>(
                 user: name.to_owned(),
             }),
         },
-        Some(Method::Password) => user
-            .password
-            .as_ref()
-            .map(Some)
-            .ok_or_else(|| DenialReason::NoPassword {
+        Some(Method::Password) => match &user.password {
+            Some(hash) => Ok(Some(hash)),
+            None => Err(DenialReason::NoPassword {
                 user: name.to_owned(),
             }),
+        },
     }
 }
 
+/// Returns the name and the password in an `Authorization` header of the Basic scheme.
 fn parse_basic(header: &[u8]) -> Option<(String, String)> {
     let text = std::str::from_utf8(header).ok()?;
     let (scheme, credentials) = text.split_once(' ')?;
-    let credentials = STANDARD
-        .decode(credentials.trim())
-        .ok()
-        .filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+    if !scheme.eq_ignore_ascii_case("basic") {
+        return None;
+    }
+
+    let credentials = STANDARD.decode(credentials.trim()).ok()?;
     let credentials = String::from_utf8(credentials).ok()?;
-    credentials
-        .split_once(':')
-        .map(|(name, password)| (name.to_owned(), password.to_owned()))
+    let (name, password) = credentials.split_once(':')?;
+    Some((name.to_owned(), password.to_owned()))
 }
 
 #[cfg(test)]
@@ -714,7 +738,7 @@ mod tests {
         let local = from([127, 0, 0, 1], Proof::NoCertificate);
         let other_address = from([10, 0, 0, 1], Proof::NoCertificate);
         let no_password = with_change(&gate, |policy| {
-            policy.sources.retain(|source| source.grantee == Grantee::All)
+            policy.sources.retain(|source| source.grantee == Grantee::All);
         });
         for (gate, origin, credentials, what) in [
             (&gate, &local, "alice:bread", "a wrong password"),
@@ -833,7 +857,7 @@ mod tests {
         assert_eq!(reason.to_string(), "user \"alice\" no longer exists");
 
         let no_source = with_change(&gate, |policy| {
-            policy.sources.retain(|source| source.grantee != Grantee::All)
+            policy.sources.retain(|source| source.grantee != Grantee::All);
         });
         let reason = no_source.principal(&local, &mut alice).expect_err("deleted");
         assert_eq!(
@@ -846,7 +870,7 @@ mod tests {
         );
 
         let by_password = with_change(&gate, |policy| {
-            policy.sources.retain(|source| source.grantee == Grantee::All)
+            policy.sources.retain(|source| source.grantee == Grantee::All);
         });
         assert!(
             by_password.principal(&with_certificate, &mut bob).is_err(),
@@ -855,6 +879,12 @@ mod tests {
         assert!(
             gate.principal(&local, &mut alice).is_ok() && gate.principal(&with_certificate, &mut bob).is_ok()
         );
+    }
+
+    #[tokio::test]
+    async fn a_login_made_while_security_was_off_ends_when_it_is_turned_on() {
+        let gate = gate();
+        let local = from([127, 0, 0, 1], Proof::NoCertificate);
         let off = with_change(&gate, |policy| policy.enabled = Some(false));
         let mut anybody = off
             .log_in(&local, "alice", "")

@@ -17,15 +17,18 @@ pub(super) fn reconcile(data: &Path, policy: &mut Policy) {
         (Some(false), true) => fs::remove_file(&path),
         (None, true) => {
             policy.enabled = Some(true);
-            return tracing::error!(
+            tracing::error!(
                 marker = %path.display(),
                 "security was on, but this node has lost the cluster's users, and admits none of them \
                  until a peer supplies them. If no node has them, list users in a file (`security`), or \
                  delete the marker and restart the node, which then admits everybody"
             );
+            return;
         }
         _ => return,
     };
+
+    // Creating or deleting a file is only durable once its directory is synced.
     if let Err(error) = changed.and_then(|()| File::open(data)?.sync_all()) {
         tracing::warn!(marker = %path.display(), error = error.to_string(), "cannot update the security marker");
     }

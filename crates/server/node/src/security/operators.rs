@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::file::{NameError, check_new_name};
 use super::password::{HashError, PasswordHash};
-use super::policy::{GrantMistake, MissingType, Permission, Policy, Scope, User, means_any_type};
-use super::shared::{ALL, Entry, RoleValue, SourceValue, entries, method, policy_of};
+use super::policy::{GrantMistake, MissingType, Permission, Policy, Scope, means_any_type};
+use super::shared::{ALL, Entry, RoleValue, SourceValue, entries, method};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "op", deny_unknown_fields)]
@@ -68,52 +68,6 @@ pub struct Grant {
     pub roles: Vec<String>,
 }
 
-/// The users and grants in the cluster state, without password hashes.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SecurityReport {
-    /// Whether security is enabled in the cluster state.
-    pub enabled: bool,
-    /// Whether security is enabled on the reporting node, whose security file takes precedence.
-    pub enabled_here: bool,
-    pub has_file: bool,
-    /// The users who may administer the cluster, including those in the reporting node's file.
-    pub admins: Vec<String>,
-    pub users: Vec<RoleReport>,
-    pub groups: Vec<RoleReport>,
-    pub sources: Vec<SourceReport>,
-    pub grants: Vec<GrantReport>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RoleReport {
-    pub name: String,
-    pub groups: BTreeSet<String>,
-    pub has_password: bool,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SourceReport {
-    /// A user, or `all`.
-    pub user: String,
-    pub cidr: String,
-    /// One of `trust`, `password` and `certificate`.
-    pub method: String,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct GrantReport {
-    /// A user, a group or `all`.
-    pub role: String,
-    /// `None` if the grant applies everywhere.
-    pub bucket_type: Option<String>,
-    /// `None` if the grant applies to all buckets of the type.
-    pub bucket: Option<String>,
-    pub permissions: BTreeSet<String>,
-    /// Warnings about permissions that allow less than they appear to, with what to write instead.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub mistakes: Vec<String>,
-}
-
 /// The changed entries of the cluster's metadata, with their new values. `None` deletes an entry.
 pub(crate) type Changes = Vec<(Vec<u8>, Option<MetadataValue>)>;
 
@@ -162,6 +116,7 @@ pub(crate) fn changes(metadata: &Metadata, request: SecurityRequest) -> Result<C
         before: entries(metadata),
         changes: Changes::new(),
     };
+
     match request {
         SecurityRequest::Enable => draft.set(&Entry::Enabled, &true),
         SecurityRequest::Disable => draft.set(&Entry::Enabled, &false),
@@ -179,6 +134,7 @@ pub(crate) fn changes(metadata: &Metadata, request: SecurityRequest) -> Result<C
     Ok(draft.changes)
 }
 
+/// The changes that one command makes, and the entries that it started from.
 struct Draft {
     before: BTreeMap<Entry, Vec<u8>>,
     changes: Changes,
@@ -206,6 +162,7 @@ impl Draft {
         self.before.contains_key(&Entry::Group(name.to_owned()))
     }
 
+    /// Adds or alters a user or a group. `check_name` decides whether the name must be new or must exist.
     fn set_role(
         &mut self,
         kind: fn(String) -> Entry,
@@ -222,19 +179,24 @@ impl Draft {
         }
         check_name(self, &entry)?;
         check_known("Group(s)", groups.iter().flatten(), |group| self.has_group(group))?;
+
         let mut value = self.value_of(&entry);
         if let Some(hash) = password_hash {
             hash.parse::<PasswordHash>()?;
             value.password = Some(hash);
         }
-        value.groups = groups.unwrap_or(value.groups);
+        if let Some(groups) = groups {
+            value.groups = groups;
+        }
         self.set(&entry, &value);
         Ok(())
     }
 
     fn check_exists(&self, role: &Entry) -> Result<(), CommandError> {
+        if self.before.contains_key(role) {
+            return Ok(());
+        }
         match role {
-            _ if self.before.contains_key(role) => Ok(()),
             Entry::Group(name) => Err(CommandError::unknown("Group", name)),
             Entry::User(name) => Err(CommandError::unknown("User", name)),
             _ => Err(CommandError::Unknown {
@@ -250,6 +212,7 @@ impl Draft {
             Entry::User(name) => ("user", name),
             _ => return Ok(()),
         };
+
         if self.has_user(name) || self.has_group(name) {
             return Err(CommandError::NameInUse);
         }
@@ -269,6 +232,7 @@ impl Draft {
         let (Entry::User(role) | Entry::Group(role)) = role_entry else {
             return Ok(());
         };
+
         let mut members = Vec::new();
         for entry in self.before.keys() {
             match entry {
@@ -279,6 +243,7 @@ impl Draft {
                 _ => {}
             }
         }
+
         for member in members {
             let mut value = self.value_of(&member);
             if value.groups.remove(role) {
@@ -296,6 +261,7 @@ impl Draft {
         }
         check_known("User(s)", users, |name| name == ALL || self.has_user(name))?;
         let network = network(cidr)?;
+
         for user in users {
             let value = SourceValue {
                 method: method_name.to_owned(),
@@ -327,6 +293,7 @@ impl Draft {
 
     fn grant(&mut self, grant: &Grant) -> Result<(), CommandError> {
         self.check_roles(&grant.roles)?;
+
         let is_all = grant.permissions == [ALL];
         for entry in grant.entries()? {
             match mistake(&entry) {
@@ -380,6 +347,7 @@ impl Grant {
                 |permission: &Permission| !matches!(permission, Permission::Admin | Permission::Monitor);
             return Ok(Permission::ALL.into_iter().filter(of_riak).collect());
         }
+
         let read = |name: &String| {
             name.parse()
                 .map_err(|_| CommandError::unknown("Permission", name))
@@ -411,65 +379,6 @@ fn network(cidr: &str) -> Result<IpNet, CommandError> {
         .map_err(|_| CommandError::InvalidNetwork {
             cidr: cidr.to_owned(),
         })
-}
-
-impl SecurityReport {
-    /// `effective` is the policy in effect on this node.
-    pub(crate) fn of(metadata: &Metadata, effective: &Policy, has_file: bool) -> Self {
-        let policy = policy_of(metadata);
-        let role = |name: &String, groups: &BTreeSet<String>, has_password| RoleReport {
-            name: name.clone(),
-            groups: groups.clone(),
-            has_password,
-        };
-        let user_report = |(name, user): (&String, &User)| role(name, &user.groups, user.password.is_some());
-        let mut sources = Vec::new();
-        let mut grants: BTreeMap<(String, Scope), (BTreeSet<String>, Vec<String>)> = BTreeMap::new();
-        for (entry, value) in entries(metadata) {
-            match entry {
-                Entry::Source(user, cidr) => {
-                    if let Ok(SourceValue { method }) = serde_json::from_slice(&value) {
-                        sources.push(SourceReport {
-                            user,
-                            cidr: cidr.to_string(),
-                            method,
-                        });
-                    }
-                }
-                Entry::Grant(role, permission, scope) => {
-                    let mistake = permission.mistake_in(&scope);
-                    let (permissions, mistakes) = grants.entry((role, scope)).or_default();
-                    permissions.insert(permission.name().to_owned());
-                    mistakes.extend(mistake.as_ref().map(GrantMistake::to_string));
-                }
-                Entry::Enabled | Entry::User(_) | Entry::Group(_) => {}
-            }
-        }
-        let grant_report = |((role, scope), (permissions, mistakes)): ((String, Scope), _)| {
-            let (bucket_type, bucket) = scope.names();
-            GrantReport {
-                role,
-                bucket_type,
-                bucket,
-                permissions,
-                mistakes,
-            }
-        };
-        Self {
-            enabled: policy.enabled == Some(true),
-            enabled_here: effective.enabled == Some(true),
-            has_file,
-            admins: effective.users_allowed(Permission::Admin, &Scope::Any),
-            users: policy.users.iter().map(user_report).collect(),
-            groups: policy
-                .groups
-                .iter()
-                .map(|(name, groups)| role(name, groups, false))
-                .collect(),
-            sources,
-            grants: grants.into_iter().map(grant_report).collect(),
-        }
-    }
 }
 
 #[cfg(test)]

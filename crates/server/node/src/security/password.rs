@@ -48,11 +48,10 @@ impl PasswordHash {
 
     /// Returns a hash that no password matches, and that takes as long to check as a new hash.
     pub(super) fn dummy() -> Self {
-        let [salt, hash] = [random::<SALT_BYTES>().to_vec(), random::<HASH_BYTES>().to_vec()];
         Self {
             iterations: ITERATIONS,
-            salt,
-            hash,
+            salt: random::<SALT_BYTES>().to_vec(),
+            hash: random::<HASH_BYTES>().to_vec(),
         }
     }
 
@@ -83,7 +82,8 @@ impl PasswordHash {
 
 impl fmt::Display for PasswordHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let [salt, hash] = [&self.salt, &self.hash].map(|bytes| STANDARD_NO_PAD.encode(bytes));
+        let salt = STANDARD_NO_PAD.encode(&self.salt);
+        let hash = STANDARD_NO_PAD.encode(&self.hash);
         write!(f, "$pbkdf2-sha256$i={}${salt}${hash}", self.iterations)
     }
 }
@@ -118,23 +118,29 @@ impl FromStr for PasswordHash {
         let ["", "pbkdf2-sha256", iterations, salt, hash] = parts.as_slice() else {
             return Err(HashError::NotAHash);
         };
-        let iterations = iterations
-            .strip_prefix("i=")
-            .and_then(|count| count.parse::<u32>().ok());
-        let iterations = iterations
-            .filter(|count| ITERATIONS_ALLOWED.contains(count))
-            .and_then(NonZeroU32::new);
-        let iterations = iterations.ok_or(HashError::Iterations)?;
-        let [salt, hash] = [salt, hash].map(|part| STANDARD_NO_PAD.decode(part).unwrap_or_default());
+
+        let iterations = parse_iterations(iterations).ok_or(HashError::Iterations)?;
+        let salt = STANDARD_NO_PAD.decode(salt).unwrap_or_default();
+        let hash = STANDARD_NO_PAD.decode(hash).unwrap_or_default();
         if salt.is_empty() || hash.len() != HASH_BYTES {
             return Err(HashError::Truncated);
         }
+
         Ok(Self {
             iterations,
             salt,
             hash,
         })
     }
+}
+
+/// Parses a field such as `i=600000`. Returns `None` if it is malformed or out of range.
+fn parse_iterations(field: &str) -> Option<NonZeroU32> {
+    let count: u32 = field.strip_prefix("i=")?.parse().ok()?;
+    if !ITERATIONS_ALLOWED.contains(&count) {
+        return None;
+    }
+    NonZeroU32::new(count)
 }
 
 #[cfg(test)]

@@ -121,6 +121,7 @@ impl Permission {
     pub fn mistake_in(self, scope: &Scope) -> Option<GrantMistake> {
         let permission = self.name();
         let text = |name: &[u8]| String::from_utf8_lossy(name).into_owned();
+
         Some(match (self, scope) {
             (_, Scope::Any) => return None,
             (Self::Admin | Self::Monitor, _) => GrantMistake::ClusterWide {
@@ -212,6 +213,7 @@ impl Scope {
         }
     }
 
+    /// Returns the names of the bucket type and of the bucket, as far as the scope has them.
     pub fn names(&self) -> (Option<String>, Option<String>) {
         let text = |name: &[u8]| Some(String::from_utf8_lossy(name).into_owned());
         match self {
@@ -242,16 +244,12 @@ impl Scope {
 impl fmt::Display for Scope {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (bucket_type, bucket) = self.names();
-        f.write_str(
-            &bucket_type
-                .into_iter()
-                .chain(bucket)
-                .collect::<Vec<_>>()
-                .join("/"),
-        )
+        let names: Vec<String> = bucket_type.into_iter().chain(bucket).collect();
+        f.write_str(&names.join("/"))
     }
 }
 
+/// How a user authenticates. Ordered from the weakest to the strictest, which [`Policy::method`] relies on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Method {
@@ -300,11 +298,13 @@ impl Policy {
     pub fn merged_over(&self, other: &Self) -> Self {
         let mut merged = other.clone();
         merged.enabled = self.enabled.or(other.enabled);
+
         // A user and a group cannot have the same name.
         merged.groups.retain(|name, _| !self.users.contains_key(name));
         merged.users.retain(|name, _| !self.groups.contains_key(name));
         merged.users.extend(self.users.clone());
         merged.groups.extend(self.groups.clone());
+
         merged.sources.extend(self.sources.iter().cloned());
         for ((grantee, scope), permissions) in &self.grants {
             merged
@@ -322,21 +322,15 @@ impl Policy {
         let mut lines = BTreeSet::new();
         let users = self.users.iter().map(|(name, user)| (name, &user.groups));
         lines.extend(users.chain(&self.groups).map(|role| json!(role).to_string()));
-        for Source {
-            grantee,
-            network,
-            method,
-        } in &self.sources
-        {
-            lines.insert(json!([grantee, network, method]).to_string());
+        for source in &self.sources {
+            lines.insert(json!([source.grantee, source.network, source.method]).to_string());
         }
         for ((grantee, scope), permissions) in &self.grants {
-            lines.extend(
-                permissions
-                    .iter()
-                    .map(|granted| json!([grantee, scope.names(), granted.name()]).to_string()),
-            );
+            for permission in permissions {
+                lines.insert(json!([grantee, scope.names(), permission.name()]).to_string());
+            }
         }
+
         crc32c::crc32c(String::from_iter(lines).as_bytes())
     }
 
@@ -349,6 +343,7 @@ impl Policy {
     /// Returns whether `user` could log in from some address, given the right password or certificate.
     fn can_log_in(&self, user: &str) -> bool {
         let has_password = self.users.get(user).is_some_and(|user| user.password.is_some());
+
         // The set of matching sources only changes at these addresses.
         let mut borders = self.sources.iter().flat_map(|source| match source.network {
             IpNet::V4(network) => [network.network(), network.broadcast().saturating_add(1)].map(IpAddr::V4),
@@ -370,13 +365,17 @@ impl Policy {
         if permission == Permission::Monitor && self.allows(user, Permission::Admin, scope) {
             return true;
         }
+
         let scopes = scope.enclosing();
-        self.roles(user).into_iter().any(|grantee| {
-            scopes.iter().any(|scope| {
+        for grantee in self.roles(user) {
+            for scope in &scopes {
                 let granted = self.grants.get(&(grantee.clone(), scope.clone()));
-                granted.is_some_and(|permissions| permissions.contains(&permission))
-            })
-        })
+                if granted.is_some_and(|permissions| permissions.contains(&permission)) {
+                    return true;
+                }
+            }
+        }
+        false
     }
 
     /// Returns how `user` must authenticate when connecting from `address`, or `None` if they may not connect
@@ -392,6 +391,7 @@ impl Policy {
             (source.grantee == same_user || source.grantee == Grantee::All)
                 && source.network.contains(&address)
         });
+
         let strictest = matching.max_by_key(|source| {
             (
                 source.grantee == same_user,
@@ -411,6 +411,8 @@ impl Policy {
             .iter()
             .flat_map(|user| &user.groups)
             .collect();
+
+        // Groups can be members of each other, so each is expanded only once.
         while let Some(group) = groups_left.pop() {
             if roles.insert(Grantee::Role(group.clone())) {
                 groups_left.extend(self.groups.get(group).into_iter().flatten());

@@ -40,6 +40,7 @@ impl SharedPolicy {
     }
 }
 
+/// The parsed name of an entry in the cluster's metadata.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Entry {
     Enabled,
@@ -86,6 +87,7 @@ impl Entry {
     pub fn of_name(name: &[u8]) -> Option<Self> {
         let list: Vec<String> = serde_json::from_slice(name).ok()?;
         let list: Vec<&str> = list.iter().map(String::as_str).collect();
+
         match list.as_slice() {
             ["enabled"] => Some(Self::Enabled),
             ["user", name] => Some(Self::User((*name).to_owned())),
@@ -104,11 +106,12 @@ impl Entry {
     }
 }
 
+/// Returns the entries that this release knows and that are not deleted, with their values.
 pub(super) fn entries(metadata: &Metadata) -> BTreeMap<Entry, Vec<u8>> {
-    let value = metadata
+    metadata
         .iter()
-        .filter_map(|(name, entry)| Some((Entry::of_name(name)?, entry.value.as_ref()?.0.clone())));
-    value.collect()
+        .filter_map(|(name, entry)| Some((Entry::of_name(name)?, entry.value.as_ref()?.0.clone())))
+        .collect()
 }
 
 pub(super) fn grantee(name: &str) -> Grantee {

@@ -34,6 +34,7 @@ impl CallerTls {
             .with_safe_default_protocol_versions()
             .map_err(failed)?
             .with_root_certificates(authorities(&ca)?);
+
         let config = match identity {
             None => builder.with_no_client_auth(),
             Some((certificate, own_key)) => {

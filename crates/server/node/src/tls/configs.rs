@@ -1,3 +1,5 @@
+//! The rustls configurations that are built from the certificate files.
+
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -35,6 +37,7 @@ impl Configs {
         let [ca, certificate, own_key] = files else {
             unreachable!("`Transport` passes three files")
         };
+
         let roots = authorities(ca)?;
         let no_verifier = |error: VerifierBuilderError| ca.invalid(TlsFileError::Verifier(error));
         let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider());
@@ -47,6 +50,7 @@ impl Configs {
             called: Arc::clone(&verifier),
             calling: calling.build().map_err(no_verifier)?,
         };
+
         let unusable = |error: rustls::Error| mismatch(certificate, own_key, error);
         let server = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&TLS13])
@@ -54,6 +58,7 @@ impl Configs {
             .with_client_cert_verifier(verifier)
             .with_single_cert(chain(certificate)?, key(own_key)?)
             .map_err(unusable)?;
+
         let mut client = ClientConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&TLS13])
             .map_err(unusable)?
@@ -61,14 +66,11 @@ impl Configs {
             .with_client_auth_cert(chain(certificate)?, key(own_key)?)
             .map_err(unusable)?;
         client.resumption = Resumption::disabled();
-        let configs = Self::new(
-            server,
-            Some(client),
-            Expiry::read(certificate, Some(ca), "peers")?,
-        );
+
+        let expiry = Expiry::read(certificate, Some(ca), "peers")?;
         Ok(Self {
             own_certificate: Some(own_certificate),
-            ..configs
+            ..Self::new(server, Some(client), expiry)
         })
     }
 
@@ -78,6 +80,7 @@ impl Configs {
             unreachable!("`Transport` passes at least two files")
         };
         let unusable = |error: rustls::Error| mismatch(certificate, own_key, error);
+
         let builder = ServerConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .map_err(unusable)?;
@@ -91,15 +94,14 @@ impl Configs {
                 builder.with_client_cert_verifier(verifier)
             }
         };
+
         let mut server = builder
             .with_single_cert(chain(certificate)?, key(own_key)?)
             .map_err(unusable)?;
         server.alpn_protocols = vec![b"http/1.1".to_vec()];
-        Ok(Self::new(
-            server,
-            None,
-            Expiry::read(certificate, client_ca.first(), "clients")?,
-        ))
+
+        let expiry = Expiry::read(certificate, client_ca.first(), "clients")?;
+        Ok(Self::new(server, None, expiry))
     }
 
     /// Disables session resumption, so that every connection is verified against the current certificates.
@@ -153,9 +155,11 @@ impl OwnCertificate {
         };
         let name = ServerName::try_from(self.node.as_str());
         let now = UnixTime::now();
+
         self.called.verify_client_cert(own, intermediates, now)?;
         self.calling
             .verify_server_cert(own, intermediates, &name.map_err(|_| wrong_name())?, &[], now)?;
+
         // The peer handshake does not accept wildcard names.
         if Proof::of(Some(&self.chain)).proves_name(&self.node) {
             Ok(())

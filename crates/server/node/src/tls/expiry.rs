@@ -21,6 +21,7 @@ const WARNING_DAYS: i64 = 30;
 const REMIND_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
 const SUBJECT_CHARS_MAX: usize = 200;
 const OWN: &str = "own";
+const INTERMEDIATE: &str = "intermediate";
 const AUTHORITY: &str = "authority";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,9 +54,12 @@ impl CertificateReport {
     fn problem(&self) -> Option<TlsFileError> {
         let now = unix_seconds();
         if now < self.valid_from {
-            return Some(TlsFileError::NotValidYet);
+            Some(TlsFileError::NotValidYet)
+        } else if self.expires < now {
+            Some(TlsFileError::Expired)
+        } else {
+            None
         }
-        (self.expires < now).then_some(TlsFileError::Expired)
     }
 
     fn describe(&self) -> String {
@@ -66,9 +70,10 @@ impl CertificateReport {
             days_left,
             ..
         } = self;
-        let state = self
-            .problem()
-            .map_or(format!("days left: {days_left}"), |problem| problem.to_string());
+        let state = match self.problem() {
+            Some(problem) => problem.to_string(),
+            None => format!("days left: {days_left}"),
+        };
         format!("{file}, certificate {position} ({role}): {state}")
     }
 }
@@ -84,40 +89,50 @@ impl Expiry {
         authorities: Option<&FileContent>,
         shown_to: &str,
     ) -> Result<Self, FileError<TlsFileError>> {
-        let files = [
-            (Some(own), OWN, "intermediate"),
-            (authorities, AUTHORITY, AUTHORITY),
-        ];
-        let mut reports = Vec::new();
-        for (file, first_role, later_role) in files {
-            let Some(file) = file else { continue };
-            for (position, der) in (1..).zip(chain(file)?) {
-                let role = if position == 1 { first_role } else { later_role };
-                let certificate = match X509Certificate::from_der(&der) {
-                    Ok((_, certificate)) => certificate,
-                    Err(error) if role == OWN => {
-                        return Err(file.invalid(TlsFileError::Malformed(error)));
-                    }
-                    // TLS may still work.
-                    Err(error) => {
-                        let file = file.path.display();
-                        tracing::warn!(%file, position, %error, "cannot tell when this certificate expires");
-                        continue;
-                    }
-                };
-                reports.push(CertificateReport {
-                    file: file.path.display().to_string(),
-                    shown_to: shown_to.to_owned(),
-                    role: role.to_owned(),
-                    position,
-                    subject: printable(certificate.subject().to_string().as_bytes(), SUBJECT_CHARS_MAX),
-                    valid_from: certificate.validity().not_before.timestamp(),
-                    expires: certificate.validity().not_after.timestamp(),
-                    days_left: 0,
-                });
-            }
+        let mut expiry = Self(Vec::new());
+        expiry.add_file(own, OWN, INTERMEDIATE, shown_to)?;
+        if let Some(authorities) = authorities {
+            expiry.add_file(authorities, AUTHORITY, AUTHORITY, shown_to)?;
         }
-        Ok(Self(reports))
+        Ok(expiry)
+    }
+
+    /// Adds the certificates in `file`: the first with `first_role`, and all others with `later_role`.
+    fn add_file(
+        &mut self,
+        file: &FileContent,
+        first_role: &str,
+        later_role: &str,
+        shown_to: &str,
+    ) -> Result<(), FileError<TlsFileError>> {
+        for (position, der) in (1..).zip(chain(file)?) {
+            let role = if position == 1 { first_role } else { later_role };
+            let certificate = match X509Certificate::from_der(&der) {
+                Ok((_, certificate)) => certificate,
+                Err(error) if role == OWN => {
+                    return Err(file.invalid(TlsFileError::Malformed(error)));
+                }
+                // TLS may still work.
+                Err(error) => {
+                    let file = file.path.display();
+                    tracing::warn!(%file, position, %error, "cannot tell when this certificate expires");
+                    continue;
+                }
+            };
+
+            self.0.push(CertificateReport {
+                file: file.path.display().to_string(),
+                shown_to: shown_to.to_owned(),
+                role: role.to_owned(),
+                position,
+                subject: printable(certificate.subject().to_string().as_bytes(), SUBJECT_CHARS_MAX),
+                valid_from: certificate.validity().not_before.timestamp(),
+                expires: certificate.validity().not_after.timestamp(),
+                // `report` computes this for the current time.
+                days_left: 0,
+            });
+        }
+        Ok(())
     }
 
     /// Only the node's own certificate counts, because the other side may have another path to its CA.
@@ -158,18 +173,21 @@ impl Expiry {
 pub(super) struct Reminder(Mutex<Option<(Vec<i64>, tokio::time::Instant)>>);
 
 impl Reminder {
+    /// Logs the certificates that are near or past their expiry: once a day, and whenever that set changes.
     pub fn remind(&self, expiry: &Expiry) {
         let mut expiring = expiry.report();
         expiring.retain(|certificate| certificate.days_left <= WARNING_DAYS);
+
         let times: Vec<i64> = expiring.iter().map(|certificate| certificate.expires).collect();
         let mut last = lock(&self.0);
-        if last
-            .as_ref()
-            .is_some_and(|(logged, logged_at)| *logged == times && logged_at.elapsed() < REMIND_INTERVAL)
+        if let Some((logged, logged_at)) = &*last
+            && *logged == times
+            && logged_at.elapsed() < REMIND_INTERVAL
         {
             return;
         }
         *last = Some((times, tokio::time::Instant::now()));
+
         for CertificateReport {
             file,
             shown_to,

@@ -27,8 +27,10 @@ impl Proof {
         let Ok((_, certificate)) = X509Certificate::from_der(first) else {
             return Self::NoCertificate;
         };
+
         let common_name = certificate.subject().iter_common_name().next();
         let common_name = common_name.and_then(|name| name.as_str().ok()).map(str::to_owned);
+
         let alternatives = certificate.subject_alternative_name().ok().flatten();
         let names = alternatives
             .iter()
@@ -37,6 +39,7 @@ impl Proof {
             GeneralName::DNSName(name) => Some((*name).to_owned()),
             _ => None,
         });
+
         Self::Certificate {
             common_name,
             names: names.collect(),

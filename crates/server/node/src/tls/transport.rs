@@ -4,6 +4,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use cartwheel_core::membership::base_name;
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
@@ -69,24 +70,12 @@ impl Transport {
         paths: Vec<PathBuf>,
         read: impl Fn(&[FileContent]) -> Result<Configs, FileError<TlsFileError>> + Send + Sync + 'static,
     ) -> Result<Self, FileError<TlsFileError>> {
-        let read = move |files: &[FileContent], present: Option<&Configs>| {
+        let files = ReloadedFiles::open(subject, paths, move |files, present| {
             let new = read(files)?;
-            let Some(problem) = new.problem() else {
-                return Ok(new);
-            };
-            // Reject a bad replacement, because open connections would hide the problem until they close. If
-            // the current certificate has a problem too, the new one is no worse, and peers may trust more
-            // authorities than this node does.
-            if present.is_some_and(|present| present.problem().is_none()) {
-                return Err(problem);
-            }
-            tracing::error!(
-                error = problem.to_string(),
-                "this certificate is used, but the other side will refuse it: replace it"
-            );
+            check_replacement(&new, present)?;
             Ok(new)
-        };
-        let files = ReloadedFiles::open(subject, paths, read)?;
+        })?;
+
         let reminder = Reminder::default();
         reminder.remind(&files.present().expiry);
         Ok(Self(Some(Arc::new(NodeTls { files, reminder }))))
@@ -101,17 +90,17 @@ impl Transport {
         let Some(tls) = &self.0 else {
             return Ok(Box::new(stream));
         };
+
         let client = tls.files.present().client.clone();
         let client = client.ok_or(TlsError::NotForPeers)?;
-        let server =
-            ServerName::try_from(cartwheel_core::membership::base_name(name).to_owned()).map_err(|_| {
-                TlsError::NotADnsName {
-                    name: name.to_owned(),
-                }
-            })?;
-        Ok(Box::new(
-            TlsConnector::from(client).connect(server, stream).await?,
-        ))
+        let Ok(server) = ServerName::try_from(base_name(name).to_owned()) else {
+            return Err(TlsError::NotADnsName {
+                name: name.to_owned(),
+            });
+        };
+
+        let stream = TlsConnector::from(client).connect(server, stream).await?;
+        Ok(Box::new(stream))
     }
 
     /// Performs the TLS handshake on an incoming connection, if TLS is configured. Also returns the caller's
@@ -120,6 +109,7 @@ impl Transport {
         let Some(tls) = &self.0 else {
             return Ok((Box::new(stream), Proof::NoTls));
         };
+
         let acceptor = TlsAcceptor::from(Arc::clone(&tls.files.present().server));
         let stream = acceptor.accept(stream).await?;
         let proof = Proof::of(stream.get_ref().1.peer_certificates());
@@ -136,24 +126,30 @@ impl Transport {
         let Some(tls) = &self.0 else { return };
         let configs = tls.files.present();
         configs.expiry.check(facts);
-        if configs.expiry.problem().is_none() {
-            facts
-                .invalid
-                .extend(configs.problem().map(|problem| problem.to_string()));
+
+        // If the node's own certificate is outside its validity period, that has just been reported.
+        if configs.expiry.problem().is_none()
+            && let Some(problem) = configs.problem()
+        {
+            facts.invalid.insert(problem.to_string());
         }
-        facts.not_reloaded.extend(tls.files.error());
+        if let Some(error) = tls.files.error() {
+            facts.not_reloaded.insert(error);
+        }
     }
 
     pub fn report(&self) -> Vec<CertificateReport> {
-        self.0
-            .iter()
-            .flat_map(|tls| tls.files.present().expiry.report())
-            .collect()
+        match &self.0 {
+            Some(tls) => tls.files.present().expiry.report(),
+            None => Vec::new(),
+        }
     }
 
     #[cfg(test)]
     pub fn reload(&self) {
-        self.0.iter().for_each(|tls| tls.files.reload());
+        if let Some(tls) = &self.0 {
+            tls.files.reload();
+        }
     }
 
     /// Reloads the files when they change, and logs a warning before a certificate expires.
@@ -167,4 +163,24 @@ impl Transport {
         };
         tokio::join!(Arc::clone(&tls.files).watch(), remind);
     }
+}
+
+/// Checks that the `new` certificate may replace the `present` one, which is `None` at startup.
+///
+/// A bad replacement is rejected, because open connections would hide the problem until they close. If the
+/// current certificate has a problem too, the new one is no worse, and peers may trust more authorities than
+/// this node does.
+fn check_replacement(new: &Configs, present: Option<&Configs>) -> Result<(), FileError<TlsFileError>> {
+    let Some(problem) = new.problem() else {
+        return Ok(());
+    };
+    if present.is_some_and(|present| present.problem().is_none()) {
+        return Err(problem);
+    }
+
+    tracing::error!(
+        error = problem.to_string(),
+        "this certificate is used, but the other side will refuse it: replace it"
+    );
+    Ok(())
 }

@@ -8,6 +8,8 @@ use cartwheel_core::ring::Ring;
 
 use super::super::hash_password;
 use super::super::policy::Method;
+use super::super::report::{RoleReport, SecurityReport};
+use super::super::shared::policy_of;
 use super::*;
 
 struct TestCluster(Cluster);
