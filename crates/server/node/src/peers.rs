@@ -90,24 +90,26 @@ impl Peers {
             clock_jumps: 0,
             planted_bug: settings.planted_bug,
         };
-        for member in file
-            .members
-            .iter()
-            .filter(|member| member.name != base_name(&file.node))
-        {
-            peers.link(&member.name, member.peer.clone());
-            peers.roster.add(NodeId::from_name(&member.name));
+
+        for member in &file.members {
+            if member.name != base_name(&file.node) {
+                peers.link(&member.name, member.peer.clone());
+                peers.roster.add(member.id());
+            }
         }
         peers
     }
 
+    /// Records that the cluster knows `node`, and links to the address in its `contact`.
     pub fn on_contact(&mut self, node: NodeId, contact: &Contact) {
         if node == self.me {
             return;
         }
         if NodeId::from_name(&contact.name) != node {
-            return tracing::warn!(%node, name = contact.name, "ignored a node whose name does not match its id");
+            tracing::warn!(%node, name = contact.name, "ignored a node whose name does not match its id");
+            return;
         }
+
         match Addresses::parse(&contact.address) {
             Some(addresses) => self.link(&contact.name, addresses.peer),
             // After a restore, the address is unknown until the member reports it. Members that have left
@@ -134,16 +136,20 @@ impl Peers {
         }
     }
 
+    /// Creates the link to the node `name`, or updates its address if the link exists.
     fn link(&mut self, name: &str, address: Endpoint) {
         let node = NodeId::from_name(name);
         if let Some(link) = self.links.get(&node) {
-            return link.peer.set_address(address);
+            link.peer.set_address(address);
+            return;
         }
+
         let mut peer = Peer::new(name.to_owned(), address, self.queue_max);
         peer.planted_bug = self.planted_bug;
         let configured = |name| self.configured.get(&NodeId::from_name(name));
         peer.configured = configured(name).or_else(|| configured(base_name(name))).cloned();
         let peer = Arc::new(peer);
+
         let run = outgoing::run(
             Arc::clone(&peer),
             Arc::clone(&self.credentials),
@@ -156,6 +162,7 @@ impl Peers {
             self.peer_inputs.clone(),
         );
         let task = tokio::spawn(async move { tokio::join!(run, watch).0 });
+
         self.links_made += 1;
         self.links.insert(
             node,
@@ -170,11 +177,11 @@ impl Peers {
     /// Drops the oldest link to a node that the cluster does not know, if there are too many such links.
     fn drop_excess_unknown(&mut self) {
         let unknown_links = || self.links.iter().filter(|(node, _)| !self.roster.knows(**node));
-        if unknown_links().count() > UNKNOWN_CALLERS_MAX {
-            let oldest = unknown_links()
-                .min_by_key(|(_, link)| link.order)
-                .map(|(node, _)| *node);
-            oldest.map(|node| self.links.remove(&node));
+        if unknown_links().count() <= UNKNOWN_CALLERS_MAX {
+            return;
+        }
+        if let Some((&oldest, _)) = unknown_links().min_by_key(|(_, link)| link.order) {
+            self.links.remove(&oldest);
         }
     }
 
@@ -186,7 +193,9 @@ impl Peers {
     /// Disconnects from a member that has left or been removed. If that node reconnects, it is told its
     /// status.
     pub fn on_status(&self, node: NodeId, status: MemberStatus) {
-        if let Some(link) = self.links.get(&node).filter(|_| status.is_gone()) {
+        if status.is_gone()
+            && let Some(link) = self.links.get(&node)
+        {
             link.peer.disconnect();
         }
     }
@@ -217,8 +226,12 @@ impl Peers {
 
     /// Measures all peers' clocks again if the core has detected another jump of this node's clock.
     pub fn on_clock_jumps(&mut self, jumps: u64) {
-        if std::mem::replace(&mut self.clock_jumps, jumps) != jumps {
-            self.iter().for_each(Peer::doubt_clock);
+        if jumps == self.clock_jumps {
+            return;
+        }
+        self.clock_jumps = jumps;
+        for peer in self.iter() {
+            peer.doubt_clock();
         }
     }
 
@@ -229,8 +242,10 @@ impl Peers {
     }
 
     pub fn name(&self, node: NodeId) -> String {
+        if node == self.me {
+            return self.credentials.node.clone();
+        }
         match self.links.get(&node) {
-            _ if node == self.me => self.credentials.node.clone(),
             Some(link) => link.peer.name.clone(),
             None => node.to_string(),
         }

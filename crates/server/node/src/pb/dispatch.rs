@@ -1,3 +1,5 @@
+//! Routing of each protocol buffers request to its handler.
+
 use bytes::Bytes;
 use cartwheel_riak::pb::message::{
     RpbGetBucketKeyPreflistReq, RpbGetBucketKeyPreflistResp, RpbGetServerInfoResp,
@@ -25,6 +27,7 @@ pub(super) async fn run(
     let access = Access::of_pb(&request);
     principal.authorize(&access)?;
     let reauthorization = || Reauthorization::new(&api.gate, origin, principal, access);
+
     match request {
         Request::Ping => out.send_bare(code::PING_RESP),
         Request::GetServerInfo => out.send(&server_info(api)).await?,
@@ -35,10 +38,12 @@ pub(super) async fn run(
             out.send_bare(code::DEL_RESP);
         }
         Request::Preflist(request) => out.send(&preflist(api, &request).await?).await?,
+
         Request::ListBuckets(request) => listings::buckets(api, reauthorization(), &request, out).await?,
         Request::ListKeys(request) => listings::keys(api, reauthorization(), &request, out).await?,
         Request::Index(request) => listings::index(client, reauthorization(), &request, out).await?,
         Request::Coverage(_) => return Err(unsupported("a coverage plan")),
+
         Request::GetBucket(request) => {
             let bucket = bucket_of(request.bucket_type.as_deref(), &request.bucket);
             out.send(&serve::get_props(client, &Owner::Bucket(bucket)).await?)
@@ -62,12 +67,14 @@ pub(super) async fn run(
             serve::set_props(client, &Owner::Type(request.bucket_type.to_vec()), &request.props).await?;
             out.send_bare(code::SET_BUCKET_RESP);
         }
+
         Request::DtFetch(request) => out.send(&serve::fetch(client, &request).await?).await?,
         Request::DtUpdate(request) => out.send(&serve::update(client, *request).await?).await?,
         Request::CounterGet(request) => out.send(&serve::get_counter(client, &request).await?).await?,
         Request::CounterUpdate(request) => {
             out.send(&serve::update_counter(client, &request).await?).await?;
         }
+
         Request::MapRed(_) => return Err(unsupported("MapReduce")),
         // The session handles these messages, so they never get here.
         Request::GetClientId | Request::SetClientId(_) | Request::Auth(_) | Request::StartTls => {

@@ -17,6 +17,7 @@ const CHUNK_BYTES: usize = 16 << 10;
 pub(super) struct FrameReceiver<'a> {
     bodies: &'a BodyLimits,
     buffer: BytesMut,
+    /// The memory reserved for the bytes in `buffer`.
     reserved: OwnedSemaphorePermit,
     /// `None` between frames.
     pace: Option<Pace>,
@@ -70,11 +71,13 @@ impl<'a> FrameReceiver<'a> {
             if let Some(received) = self.take(max)? {
                 return Ok(received);
             }
+
             let read = stream.read_buf(&mut self.buffer);
             let read = match &self.pace {
                 None => read.await,
                 Some(pace) => pace.wait(read).await.map_err(ReceiveError::TimedOut)?,
             };
+
             match read {
                 Ok(0) if self.buffer.is_empty() => return Err(ReceiveError::Closed),
                 Ok(0) => return Err(ReceiveError::Broken("closed in the middle of a frame".to_owned())),
@@ -90,6 +93,7 @@ impl<'a> FrameReceiver<'a> {
         }
     }
 
+    /// Takes a complete frame from the buffer, or else makes room for more of it.
     fn take(&mut self, max: usize) -> Result<Option<ReceivedFrame>, Refusal> {
         let missing = match frame::announced(&self.buffer, max)? {
             None => CHUNK_BYTES,
@@ -102,7 +106,15 @@ impl<'a> FrameReceiver<'a> {
                 .reserve(missing.min(self.buffer.len().max(CHUNK_BYTES)));
             return Ok(None);
         };
-        self.pace = (!self.buffer.is_empty()).then(|| Pace::new(self.bodies.timeout));
+
+        // Any bytes that are left belong to the next frame, whose time starts now.
+        self.pace = if self.buffer.is_empty() {
+            None
+        } else {
+            Some(Pace::new(self.bodies.timeout))
+        };
+
+        // The frame takes over the reservation for its bytes: the length, the code and the body.
         let size = LENGTH_BYTES + 1 + frame.body.len();
         let mut reserved = self.reserve(list_memory(&frame))?;
         if let Some(read) = self.reserved.split(size) {

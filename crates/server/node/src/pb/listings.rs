@@ -42,20 +42,18 @@ pub(super) async fn buckets(
     let query = listing.query.clone();
     let parts = ListingParts::begin(api, reauthorization, listing, None).await;
     let mut parts = parts.map_err(|error| listing_refusal(&query, &error))?;
+
     if request.stream == Some(true) {
-        return send_names(parts, &query, out, |buckets, done| RpbListBucketsResp {
-            buckets,
-            done,
-        })
-        .await;
+        let message = |buckets, done| RpbListBucketsResp { buckets, done };
+        return send_names(parts, &query, out, message).await;
     }
+
     let all = collect(&mut parts, &query).await?;
-    Ok(out
-        .send(&RpbListBucketsResp {
-            buckets: names(all),
-            done: None,
-        })
-        .await?)
+    let response = RpbListBucketsResp {
+        buckets: names(all),
+        done: None,
+    };
+    Ok(out.send(&response).await?)
 }
 
 /// Sends keys or buckets as they are found, using `message` to build each batch. The last message is marked
@@ -81,6 +79,7 @@ async fn collect(parts: &mut ListingParts, query: &Query) -> Result<Vec<Entry>, 
     parts.collect(failed, || list_too_long().into()).await
 }
 
+/// Answers an index query. The response is streamed if the client asks for that, or for the objects.
 pub(super) async fn index(
     client: &ClientConnection,
     reauthorization: Reauthorization,
@@ -95,22 +94,25 @@ pub(super) async fn index(
     let mut parts = ListingParts::begin(&client.api, reauthorization, listing, filter)
         .await
         .map_err(failed)?;
+
     if !index.is_streamed && !index.has_bodies {
         let all = collect(&mut parts, query).await?;
         let continuation = index.continuation(all.len(), all.last());
-        return Ok(out
-            .send(&RpbIndexResp {
-                continuation,
-                ..index.found(&all)
-            })
-            .await?);
+        let response = RpbIndexResp {
+            continuation,
+            ..index.found(&all)
+        };
+        return Ok(out.send(&response).await?);
     }
+
     let mut count = 0;
     let mut last = None;
     while let Some(part) = parts.next().await? {
         let entries = part.map_err(failed)?;
         count += entries.len();
-        last = entries.last().cloned().or(last);
+        if let Some(entry) = entries.last() {
+            last = Some(entry.clone());
+        }
         if index.has_bodies {
             send_bodies(client, &mut parts, &index, &entries, out).await?;
         } else if !entries.is_empty() {
@@ -118,24 +120,25 @@ pub(super) async fn index(
         }
         flush_unless_interrupted(out).await?;
     }
+
     let continuation = index.continuation(count, last.as_ref());
     let done = Some(true);
     if index.has_bodies {
-        return Ok(out
-            .send(&RpbIndexBodyResp {
-                objects: Vec::new(),
-                continuation,
-                done,
-            })
-            .await?);
-    }
-    Ok(out
-        .send(&RpbIndexResp {
+        let end = RpbIndexBodyResp {
+            objects: Vec::new(),
+            continuation,
+            done,
+        };
+        out.send(&end).await?;
+    } else {
+        let end = RpbIndexResp {
             continuation,
             done,
             ..index.found(&[])
-        })
-        .await?)
+        };
+        out.send(&end).await?;
+    }
+    Ok(())
 }
 
 /// Reads and sends the objects for these index entries, skipping those that have since been deleted. Sloppy

@@ -27,6 +27,8 @@ use crate::security::{Denial, DenialReason, Login, Principal};
 use crate::tls::{Proof, Stream, Transport};
 
 const FAILED_LOGINS_MAX: u8 = 3;
+/// Riak's client IDs are four bytes long.
+const CLIENT_ID_BYTES_MAX: usize = 1_024;
 /// The timeout for shutting down the write side. With TLS, that sends a message, which the client has to
 /// read.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -63,6 +65,7 @@ impl<'a> Session<'a> {
         let api = Arc::clone(&self.client.api);
         let mut stream = WriteTimeoutStream::new(stream, api.bodies.timeout);
         let mut incoming = FrameReceiver::new(&api.bodies);
+
         loop {
             let next = match self.next_frame(&mut incoming, &mut stream).await {
                 Ok(received) => {
@@ -76,6 +79,7 @@ impl<'a> Session<'a> {
                 }
                 Err(end) => NextAction::End(end),
             };
+
             match next {
                 NextAction::Request => {}
                 NextAction::End(end) => return end,
@@ -104,6 +108,7 @@ impl<'a> Session<'a> {
         // A client that still has to log in gets the same timeout as an HTTP request head.
         let is_admitted = self.is_admitted();
         let login_timeout = (!is_admitted).then_some(self.client.api.header_timeout);
+
         let refusal = tokio::select! {
             biased;
             () = self.client.stop.wait() => return Err(ConnectionEnd::Closed),
@@ -130,6 +135,7 @@ impl<'a> Session<'a> {
                 }
             },
         };
+
         let why = refusal.to_string();
         // Riak closes the connection without an error message if a frame has no code.
         if !matches!(refusal, Refusal::Frame(FrameError::Empty)) {
@@ -150,12 +156,11 @@ impl<'a> Session<'a> {
     /// password.
     fn frame_bytes_max(&self) -> usize {
         let api = &self.client.api;
-        api.header_bytes_max
-            + if self.is_admitted() {
-                api.bodies.body_bytes_max
-            } else {
-                0
-            }
+        if self.is_admitted() {
+            api.header_bytes_max + api.bodies.body_bytes_max
+        } else {
+            api.header_bytes_max
+        }
     }
 
     fn state_between_requests(&self) -> ConnectionState {
@@ -166,6 +171,7 @@ impl<'a> Session<'a> {
         }
     }
 
+    /// Responds to one frame, and shuts the connection down if that response was the last.
     async fn serve(&mut self, received: ReceivedFrame, stream: &mut WriteTimeoutStream) -> NextAction {
         let next = self
             .respond(&received.frame, &mut ResponseWriter::new(stream))
@@ -186,6 +192,7 @@ impl<'a> Session<'a> {
         Ok(next)
     }
 
+    /// Sends the error response for `failure`, and decides whether the connection stays open.
     async fn report_failure(
         &self,
         failure: RequestFailure,
@@ -210,6 +217,7 @@ impl<'a> Session<'a> {
             }
             RequestFailure::Refused(refusal) => refusal,
         };
+
         let next = if refusal.closes() {
             NextAction::End(ConnectionEnd::Broken(refusal.to_string()))
         } else if self.failed_logins >= FAILED_LOGINS_MAX {
@@ -220,8 +228,8 @@ impl<'a> Session<'a> {
         } else {
             NextAction::Request
         };
-        out.send(&self.refuse(&refusal, matches!(next, NextAction::End(_))))
-            .await?;
+        let is_last = matches!(next, NextAction::End(_));
+        out.send(&self.refuse(&refusal, is_last)).await?;
         Ok(next)
     }
 
@@ -235,27 +243,34 @@ impl<'a> Session<'a> {
         }
     }
 
+    /// Handles the messages that concern the session itself, and passes all others to [`dispatch`].
     async fn answer(
         &mut self,
         frame: &Frame,
         out: &mut ResponseWriter<'_>,
     ) -> Result<NextAction, RequestFailure> {
         let ClientConnection { api, origin, .. } = &self.client;
-        let principal = match (&mut self.user, frame.code) {
-            _ if !api.gate.is_on() => Principal::Anybody,
-            _ if origin.proof == Proof::NoTls => return Ok(self.answer_before_tls(frame, out)?),
-            (None, code::AUTH_REQ) => return self.log_in(frame, out).await,
-            (None, _) => return Err(Refusal::Unauthenticated.into()),
-            (Some(user), _) => api
-                .gate
+        let principal = if !api.gate.is_on() {
+            Principal::Anybody
+        } else if origin.proof == Proof::NoTls {
+            return Ok(self.answer_before_tls(frame, out)?);
+        } else if let Some(user) = &mut self.user {
+            api.gate
                 .principal(origin, user)
-                .map_err(Denial::unauthenticated)?,
+                .map_err(Denial::unauthenticated)?
+        } else if frame.code == code::AUTH_REQ {
+            return self.log_in(frame, out).await;
+        } else {
+            return Err(Refusal::Unauthenticated.into());
         };
+
+        // Security is off or the client has logged in, so these two messages are out of place.
         match frame.code {
             code::START_TLS => return Err(Refusal::NoSecurity.into()),
             code::AUTH_REQ => return Err(Refusal::UnknownCode(code::AUTH_REQ).into()),
             _ => {}
         }
+
         match Request::read(frame.clone())? {
             Request::GetClientId => {
                 out.send(&RpbGetClientIdResp {
@@ -302,6 +317,7 @@ impl<'a> Session<'a> {
         let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
         let user = text(&user);
         let password = text(&password);
+
         let result = tokio::select! {
             biased;
             () = self.client.permit.evicted() => {
@@ -309,6 +325,7 @@ impl<'a> Session<'a> {
             }
             result = self.client.api.gate.log_in(&self.client.origin, &user, &password) => result,
         };
+
         match result {
             Ok(login) => {
                 self.user = Some(login);
@@ -346,6 +363,3 @@ async fn with_timeout<T>(limit: Option<Duration>, work: impl Future<Output = T>)
         None => Ok(work.await),
     }
 }
-
-/// Riak's client IDs are four bytes long.
-const CLIENT_ID_BYTES_MAX: usize = 1_024;

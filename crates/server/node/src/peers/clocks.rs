@@ -67,6 +67,7 @@ pub(crate) async fn watch(
             pause = RETRY_MAX;
             continue;
         }
+
         let Ok((settings, measurement)) = inquiry::ask(&peer, &credentials, &Question::default()).await
         else {
             peer.set_clock(None);
@@ -75,16 +76,15 @@ pub(crate) async fn watch(
             backoff = (backoff * 2).min(RETRY_MAX);
             continue;
         };
+
         let Measurement {
             asked_at,
             asked_us,
             answered_us,
         } = measurement;
-        peer.set_clock(Some(ClockReport::measure(
-            asked_us,
-            answered_us,
-            asked_at.elapsed(),
-        )));
+        let clock = ClockReport::measure(asked_us, answered_us, asked_at.elapsed());
+        peer.set_clock(Some(clock));
+
         let asked = Now {
             monotonic: own_clock.monotonic(asked_at),
             wall: WallTime(asked_us),

@@ -34,30 +34,25 @@ pub(crate) async fn connect(
 ) -> Result<(Connection, u32), HandshakeError> {
     // An inquiry has no time for a slow name server.
     let linked = *lock(&peer.link_address);
-    if let Some(address) = linked.filter(|_| intent == Intent::Inquiry && peer.is_connected()) {
+    if let Some(address) = linked
+        && intent == Intent::Inquiry
+        && peer.is_connected()
+    {
         return connect_to(&address.into(), peer, credentials, intent).await;
     }
+
     let reported = peer.address();
-    match connect_to_first(
-        &reported,
-        peer.address_of_last_call(&reported),
-        peer,
-        credentials,
-        intent,
-    )
-    .await
-    {
-        Ok(connection) => Ok(connection),
-        Err(error) => match peer
-            .configured
-            .as_ref()
-            .filter(|configured| **configured != reported)
-        {
-            Some(configured) => connect_to(configured, peer, credentials, intent)
-                .await
-                .map_err(|_| error),
-            None => Err(error),
-        },
+    let last_call = peer.address_of_last_call(&reported);
+    let error = match connect_to_first(&reported, last_call, peer, credentials, intent).await {
+        Ok(connection) => return Ok(connection),
+        Err(error) => error,
+    };
+
+    match &peer.configured {
+        Some(configured) if *configured != reported => connect_to(configured, peer, credentials, intent)
+            .await
+            .map_err(|_| error),
+        _ => Err(error),
     }
 }
 
@@ -76,6 +71,7 @@ async fn connect_to_first(
         tokio::time::sleep(HEAD_START).await;
         connect_to(&other, peer, credentials, intent).await
     };
+
     let mut first = pin!(first);
     let mut second = pin!(second);
     tokio::select! {
@@ -102,6 +98,7 @@ async fn connect_to(
     let reached = stream.peer_addr().ok();
     stream.set_nodelay(true).map_err(FrameError::Io)?;
     runtime::limit_unsent(&stream, cartwheel_link::UNSENT_BYTES_MAX);
+
     let handshake = async {
         let stream = credentials
             .tls

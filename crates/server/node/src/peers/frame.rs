@@ -56,6 +56,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 Some((kind, _)) => return Err(LinkError::from(frame::FrameError::Kind(kind as u8)).into()),
                 None => {}
             }
+
             self.buffer.reserve(READ_BYTES);
             if self.io.read_buf(&mut self.buffer).await? == 0 {
                 return if self.buffer.is_empty() {

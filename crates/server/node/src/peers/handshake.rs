@@ -101,6 +101,16 @@ struct Answer {
     takes_inquiry: bool,
 }
 
+impl Answer {
+    fn refusing(rejection: &Rejection, conflict: Option<BootConflict>) -> Self {
+        Self {
+            refusal: rejection.to_string(),
+            occupied: conflict.map(ActiveBoot::from),
+            ..Self::default()
+        }
+    }
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 struct ActiveBoot {
     #[prost(fixed64, tag = "1")]
@@ -109,6 +119,28 @@ struct ActiveBoot {
     life: u64,
     #[prost(bool, tag = "3")]
     is_proven: bool,
+}
+
+impl From<BootConflict> for ActiveBoot {
+    fn from(BootConflict { by, is_proven }: BootConflict) -> Self {
+        Self {
+            store: by.store.0,
+            life: by.life,
+            is_proven,
+        }
+    }
+}
+
+impl ActiveBoot {
+    fn conflict(self) -> BootConflict {
+        BootConflict {
+            by: BootId {
+                store: StoreId(self.store),
+                life: self.life,
+            },
+            is_proven: self.is_proven,
+        }
+    }
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -237,31 +269,16 @@ impl Credentials {
             is_inquiry: intent == Intent::Inquiry,
         };
         send(writer, &hello).await?;
+
         let answer: Answer = receive(reader).await?;
         match (answer.version, answer.occupied) {
             (Some(_), _) if hello.is_inquiry && !answer.takes_inquiry => Err(HandshakeError::NoInquiries),
             (Some(version), _) if VERSIONS.contains(&version) => Ok(version),
             (Some(version), _) => Err(HandshakeError::Version(version)),
-            (
-                None,
-                Some(ActiveBoot {
-                    store,
-                    life,
-                    is_proven,
-                }),
-            ) => {
-                let occupied = BootConflict {
-                    by: BootId {
-                        store: StoreId(store),
-                        life,
-                    },
-                    is_proven,
-                };
-                Err(HandshakeError::OwnNameInUse {
-                    occupied,
-                    text: answer.refusal,
-                })
-            }
+            (None, Some(active)) => Err(HandshakeError::OwnNameInUse {
+                occupied: active.conflict(),
+                text: answer.refusal,
+            }),
             (None, None) => Err(HandshakeError::RefusedByPeer(answer.refusal)),
         }
     }
@@ -277,48 +294,30 @@ impl Credentials {
         let (version, callee) = match self.admit(&hello, proof) {
             Ok(admitted) => admitted,
             Err(rejection) => {
-                send(
-                    writer,
-                    &Answer {
-                        refusal: rejection.to_string(),
-                        ..Answer::default()
-                    },
-                )
-                .await?;
+                send(writer, &Answer::refusing(&rejection, None)).await?;
                 return Err(HandshakeError::Refused(rejection));
             }
         };
+
         // Reject the caller if another process has already been accepted under the same name. Older releases
         // send no boot ID, so they are not checked. An inquiry must not affect which process is accepted.
         let node = NodeId::from_name(&hello.node);
-        let boot = hello.boot().filter(|_| !hello.is_inquiry);
-        if let Some(Err(BootConflict { by, is_proven })) = boot.map(|boot| self.callers.admit(node, boot)) {
+        let boot = if hello.is_inquiry { None } else { hello.boot() };
+        if let Some(boot) = boot
+            && let Err(conflict) = self.callers.admit(node, boot)
+        {
             let rejection = Rejection::NameInUse { caller: hello.node };
-            let occupied = Some(ActiveBoot {
-                store: by.store.0,
-                life: by.life,
-                is_proven,
-            });
-            send(
-                writer,
-                &Answer {
-                    refusal: rejection.to_string(),
-                    occupied,
-                    ..Answer::default()
-                },
-            )
-            .await?;
+            send(writer, &Answer::refusing(&rejection, Some(conflict))).await?;
             return Err(HandshakeError::CallerNameInUse { node, rejection });
         }
-        send(
-            writer,
-            &Answer {
-                version: Some(version),
-                takes_inquiry: hello.is_inquiry,
-                ..Answer::default()
-            },
-        )
-        .await?;
+
+        let answer = Answer {
+            version: Some(version),
+            takes_inquiry: hello.is_inquiry,
+            ..Answer::default()
+        };
+        send(writer, &answer).await?;
+
         let intent = if hello.is_inquiry {
             Intent::Inquiry
         } else {
@@ -344,13 +343,18 @@ impl Credentials {
                 ours: cluster.clone(),
             });
         }
-        let is_asked = |callee: &Callee| *callee == Callee::Intended || !hello.is_inquiry;
-        let Some(callee) = Callee::of(&hello.callee, node).filter(is_asked) else {
-            return Err(Rejection::WrongCallee {
-                callee: hello.callee.clone(),
-                node: node.clone(),
-            });
+
+        // A link may reach another generation of the node that it asked for, but an inquiry may not.
+        let callee = match Callee::of(&hello.callee, node) {
+            Some(callee) if callee == Callee::Intended || !hello.is_inquiry => callee,
+            _ => {
+                return Err(Rejection::WrongCallee {
+                    callee: hello.callee.clone(),
+                    node: node.clone(),
+                });
+            }
         };
+
         if hello.node == *node || hello.node.is_empty() || hello.node.len() > NAME_BYTES_MAX {
             return Err(Rejection::InvalidName {
                 caller: hello.node.clone(),
@@ -362,6 +366,7 @@ impl Credentials {
                 caller: hello.node.clone(),
             });
         }
+
         if hello.shape != *shape {
             return Err(Rejection::OtherShape {
                 theirs: hello.shape.clone(),
@@ -369,6 +374,7 @@ impl Credentials {
             });
         }
         self.check_cluster_id(hello)?;
+
         let version = hello.version_max.min(*VERSIONS.end());
         if version < hello.version_min || !VERSIONS.contains(&version) {
             return Err(Rejection::Version {
@@ -418,6 +424,7 @@ async fn receive<M: Message + Default>(
     if first != MAGIC[0] || reader.raw::<7>().await? != MAGIC[1..] {
         return Err(HandshakeError::OtherProtocol);
     }
+
     let payload = reader.next().await?.ok_or(HandshakeError::Closed)?;
     Ok(M::decode(payload)?)
 }

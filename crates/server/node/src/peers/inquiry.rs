@@ -129,31 +129,41 @@ impl Directory {
     }
 }
 
+/// Sends `question` to `peer`, and returns the content of its reply with a measurement of its clock.
 pub(crate) async fn ask(
     peer: &Peer,
     credentials: &Credentials,
     question: &Question,
 ) -> Result<(Bytes, Measurement), InquiryError> {
-    let exchange = async {
-        let ((mut reader, mut writer), _) = dial::connect(peer, credentials, Intent::Inquiry).await?;
-        reader.payload_max = REPLY_BYTES_MAX + QUESTION_BYTES_MAX;
-        let asked_us = runtime::unix_micros();
-        let asked_at = tokio::time::Instant::now();
-        send(&mut writer, question).await?;
-        let reply = Reply::decode(reader.next().await?.ok_or(HandshakeError::Closed)?)?;
-        Ok::<_, HandshakeError>((
-            Measurement {
-                asked_at,
-                asked_us,
-                answered_us: reply.clock_us,
-            },
-            reply,
-        ))
-    };
-    let (clock, Reply { content, error, .. }) = timeout(INQUIRY_TIMEOUT, exchange)
+    let (reply, clock) = timeout(INQUIRY_TIMEOUT, exchange(peer, credentials, question))
         .await
         .map_err(|_| InquiryError::TimedOut)??;
-    error.map_or(Ok((content, clock)), |message| Err(InquiryError::Remote(message)))
+    match reply.error {
+        Some(message) => Err(InquiryError::Remote(message)),
+        None => Ok((reply.content, clock)),
+    }
+}
+
+async fn exchange(
+    peer: &Peer,
+    credentials: &Credentials,
+    question: &Question,
+) -> Result<(Reply, Measurement), HandshakeError> {
+    let ((mut reader, mut writer), _) = dial::connect(peer, credentials, Intent::Inquiry).await?;
+    reader.payload_max = REPLY_BYTES_MAX + QUESTION_BYTES_MAX;
+
+    // The measurement starts after the handshake, whose round trips would add to its error.
+    let asked_us = runtime::unix_micros();
+    let asked_at = tokio::time::Instant::now();
+    send(&mut writer, question).await?;
+    let reply = Reply::decode(reader.next().await?.ok_or(HandshakeError::Closed)?)?;
+
+    let clock = Measurement {
+        asked_at,
+        asked_us,
+        answered_us: reply.clock_us,
+    };
+    Ok((reply, clock))
 }
 
 /// Reads a caller's question, and replies with the result of `respond`.
@@ -163,19 +173,17 @@ pub(crate) async fn answer<F: Future<Output = Content>>(
 ) -> Result<(), HandshakeError> {
     reader.payload_max = QUESTION_BYTES_MAX;
     let question = Question::decode(reader.next().await?.ok_or(HandshakeError::Closed)?)?;
+
     let (content, error) = match respond(question).await {
         Ok(content) => (content, None),
         Err(error) => (Bytes::new(), Some(error.to_string())),
     };
-    Ok(send(
-        &mut writer,
-        &Reply {
-            clock_us: runtime::unix_micros(),
-            content,
-            error,
-        },
-    )
-    .await?)
+    let reply = Reply {
+        clock_us: runtime::unix_micros(),
+        content,
+        error,
+    };
+    Ok(send(&mut writer, &reply).await?)
 }
 
 async fn send(writer: &mut (impl AsyncWrite + Unpin), message: &impl Message) -> Result<(), FrameError> {
@@ -189,6 +197,7 @@ impl ClientApi {
     /// Asks all active members concurrently, including this node. The result has an entry for each.
     pub async fn survey(&self, directory: &Directory, question: Question) -> BTreeMap<NodeId, Content> {
         let _permit = self.surveys.acquire().await;
+
         let mut contents = BTreeMap::new();
         let mut inquiries = JoinSet::new();
         for (node, peer) in directory.members.iter().cloned() {
@@ -198,10 +207,14 @@ impl ClientApi {
             let question = question.clone();
             inquiries.spawn(async move { (node, ask(&peer, &credentials, &question).await) });
         }
+
         let own = timeout(INQUIRY_TIMEOUT, self.reply_to(question)).await;
         contents.insert(directory.me, own.unwrap_or(Err(InquiryError::TimedOut)));
+
         while let Some(joined) = inquiries.join_next().await {
-            contents.extend(joined.map(|(node, result)| (node, result.map(|(content, _)| content))));
+            if let Ok((node, result)) = joined {
+                contents.insert(node, result.map(|(content, _)| content));
+            }
         }
         contents
     }
@@ -209,12 +222,10 @@ impl ClientApi {
     pub async fn reply_to(&self, question: Question) -> Content {
         match question.key {
             Some(key) => self.own_record(&key).await,
-            None if question.wants_summary => Ok(self
-                .summary()
-                .await
-                .map_err(InquiryError::Status)?
-                .to_string()
-                .into()),
+            None if question.wants_summary => {
+                let summary = self.summary().await.map_err(InquiryError::Status)?;
+                Ok(summary.to_string().into())
+            }
             None => Ok(serde_json::to_vec(&self.settings.with_security(&self.gate))?.into()),
         }
     }
@@ -228,6 +239,7 @@ impl ClientApi {
             Ok(Err(StorageError::Corrupt)) => return Err(InquiryError::CorruptRecord),
             _ => return Err(InquiryError::UnreadableStore),
         };
+
         let bytes = record.siblings.value_bytes();
         if bytes > REPLY_BYTES_MAX as u64 {
             return Err(InquiryError::TooLarge { bytes });

@@ -9,7 +9,7 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::Message;
 use cartwheel_core::membership::Callee;
 use cartwheel_link::{HANDSHAKE_TIMEOUT, Priority, Received, Receiver};
-use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::timeout;
@@ -24,7 +24,6 @@ use crate::peers::handshake::{Caller, Credentials, HELLO_BYTES_MAX, HandshakeErr
 use crate::peers::inquiry::{self, INQUIRY_TIMEOUT, InquiryError};
 use crate::peers::roster::{Roster, UNKNOWN_CALLERS_MAX};
 use crate::runtime::Clock;
-use crate::tls::Stream;
 
 /// Each peer needs one connection.
 const PEER_CONNECTIONS_MAX: u32 = 1024;
@@ -62,6 +61,7 @@ impl PeerInput {
     }
 }
 
+/// What every incoming peer connection needs from the node.
 #[derive(Clone)]
 pub(crate) struct Inbox {
     pub credentials: Arc<Credentials>,
@@ -89,6 +89,7 @@ pub(crate) async fn run(listener: TcpListener, inbox: Inbox) {
     }
 }
 
+/// Serves one connection until it ends. Only fails if the caller is not accepted.
 async fn serve_peer(
     stream: TcpStream,
     address: SocketAddr,
@@ -104,11 +105,14 @@ async fn serve_peer(
     if let Err(HandshakeError::CallerNameInUse { node, .. }) = &result {
         drop(inbox.peer_inputs.send(PeerInput::Contested { node: *node }).await);
     }
-    let (caller, reader, writer) = result?;
+    let (caller, connection) = result?;
+
     if caller.intent == Intent::Inquiry {
-        answer_inquiry(&caller, (reader, writer), inbox).await;
+        answer_inquiry(&caller, connection, inbox).await;
         return Ok(());
     }
+
+    // A link stays busy for as long as it is open, so it is never evicted.
     permit.set_state(ConnectionState::Busy);
     let peer = caller.name.clone();
     let from = NodeId::from_name(&caller.name);
@@ -120,26 +124,27 @@ async fn serve_peer(
     let connected = caller
         .boot
         .map(|boot| inbox.credentials.callers.open_connection(from, boot));
+
     let callee = caller.callee;
-    let reason = match inbox
-        .peer_inputs
-        .send(PeerInput::Caller {
-            caller,
-            ip: address.ip(),
-        })
-        .await
-    {
-        Ok(()) => read_messages(
-            (reader, writer),
-            from,
-            connected.as_ref(),
-            callee,
-            inbox,
-            unknown_permit,
-        )
-        .await
-        .map_or_else(|error| error.to_string(), str::to_owned),
-        Err(_) => STOPPING.to_owned(),
+    let ip = address.ip();
+    let ended = match inbox.peer_inputs.send(PeerInput::Caller { caller, ip }).await {
+        Ok(()) => {
+            read_messages(
+                connection,
+                from,
+                connected.as_ref(),
+                callee,
+                inbox,
+                unknown_permit,
+            )
+            .await
+        }
+        Err(_) => Ok(STOPPING),
+    };
+
+    let reason = match ended {
+        Ok(reason) => reason.to_owned(),
+        Err(error) => error.to_string(),
     };
     tracing::info!(peer, from = %address, reason, "peer disconnected");
     Ok(())
@@ -159,9 +164,7 @@ async fn answer_inquiry(caller: &Caller, connection: Connection, inbox: &Inbox) 
     drop(timeout(INQUIRY_TIMEOUT, answer).await);
 }
 
-type Handshake = (Caller, FrameReader<ReadHalf<Stream>>, WriteHalf<Stream>);
-
-async fn handshake(stream: TcpStream, inbox: &Inbox) -> Result<Handshake, HandshakeError> {
+async fn handshake(stream: TcpStream, inbox: &Inbox) -> Result<(Caller, Connection), HandshakeError> {
     stream.set_nodelay(true).map_err(FrameError::Io)?;
     let (stream, proof) = inbox
         .credentials
@@ -169,10 +172,11 @@ async fn handshake(stream: TcpStream, inbox: &Inbox) -> Result<Handshake, Handsh
         .accept(stream)
         .await
         .map_err(HandshakeError::Tls)?;
+
     let (reader, mut writer) = tokio::io::split(stream);
     let mut reader = FrameReader::new(reader, HELLO_BYTES_MAX);
     let caller = inbox.credentials.answer(&proof, &mut reader, &mut writer).await?;
-    Ok((caller, reader, writer))
+    Ok((caller, (reader, writer)))
 }
 
 const STOPPING: &str = "this node is stopping";
@@ -191,6 +195,7 @@ async fn read_messages(
     let clock = Clock::start();
     let mut inputs = Vec::new();
     let mut acknowledgement = BytesMut::new();
+
     loop {
         while let Some(Received {
             message,
@@ -214,26 +219,33 @@ async fn read_messages(
             }
         }
         let report = receiver.report(clock.monotonic(tokio::time::Instant::now()));
-        inputs.extend(
-            report
-                .filter(|report| callee.accepts(report))
-                .map(|report| PeerInput::on_behalf_of(from, report)),
-        );
+        if let Some(report) = report
+            && callee.accepts(&report)
+        {
+            inputs.push(PeerInput::on_behalf_of(from, report));
+        }
+
         receiver.acknowledge(&mut acknowledgement);
         if !acknowledgement.is_empty() {
             writer.write_all_buf(&mut acknowledgement).await?;
             writer.flush().await?;
         }
+
         if !inputs.is_empty() {
-            connected.inspect(|connected| connected.record_message());
+            if let Some(connected) = connected {
+                connected.record_message();
+            }
             // If the cluster now knows the node, make room for another unknown node.
-            unknown_permit = unknown_permit.filter(|_| !inbox.roster.knows(from));
+            if unknown_permit.is_some() && inbox.roster.knows(from) {
+                unknown_permit = None;
+            }
         }
         for input in inputs.drain(..) {
             if inbox.peer_inputs.send(input).await.is_err() {
                 return Ok(STOPPING);
             }
         }
+
         if reader.read_buf(receiver.buffer()).await? == 0 {
             return Ok("closed");
         }

@@ -37,6 +37,7 @@ use crate::sync::lock;
 /// releases, which send no acknowledgements.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The state of the link to one peer, shared between the server task and the task that sends to the peer.
 #[derive(Debug)]
 pub(crate) struct Peer {
     pub name: String,
@@ -107,9 +108,11 @@ impl Peer {
         self.with_sender(|sender| sender.on_background_request(message));
     }
 
+    /// Runs `act` on the sender, and then handles the events that it has produced.
     fn with_sender<R>(&self, act: impl FnOnce(&mut Sender) -> R) -> R {
         let mut link = lock(&self.link);
         let result = act(&mut link.sender);
+
         while let Some(event) = link.sender.poll_event() {
             match event {
                 Event::Report(report) => link.reports.push(Message::Link(report)),
@@ -161,9 +164,11 @@ impl Peer {
     /// Returns the address that the peer last connected from, if it advertises a host name. DNS can keep
     /// returning a restarted container's old address for a while.
     pub(super) fn address_of_last_call(&self, reported: &Endpoint) -> Option<Endpoint> {
-        let ip = *lock(&self.last_call_from);
-        ip.filter(|_| reported.ip().is_none())
-            .map(|ip| SocketAddr::new(ip, reported.port()).into())
+        let ip = (*lock(&self.last_call_from))?;
+        if reported.ip().is_some() {
+            return None;
+        }
+        Some(SocketAddr::new(ip, reported.port()).into())
     }
 
     /// Cuts the reconnect backoff short. Call this when the peer has connected to this node or responded
@@ -209,7 +214,8 @@ impl Peer {
 
     /// Returns the last measurement of the peer's clock, unless the connection is gone.
     pub fn clock(&self) -> Option<ClockReport> {
-        lock(&self.clock).filter(|_| self.is_connected())
+        let clock = lock(&self.clock);
+        if self.is_connected() { *clock } else { None }
     }
 
     pub fn set_clock(&self, clock: Option<ClockReport>) {
@@ -218,7 +224,12 @@ impl Peer {
 
     /// Returns the settings that the peer sent with its clock, unless the connection is gone.
     pub fn settings(&self) -> Option<CommonSettings> {
-        lock(&self.settings).clone().filter(|_| self.is_connected())
+        let settings = lock(&self.settings);
+        if self.is_connected() {
+            settings.clone()
+        } else {
+            None
+        }
     }
 
     pub fn set_settings(&self, settings: Option<CommonSettings>) {
@@ -242,8 +253,9 @@ impl Peer {
     /// Passes reports to the core, dropping them if it is far behind. Waiting would stall the link, and the
     /// next report follows soon.
     fn pass_reports(&self, peer_inputs: &mpsc::Sender<PeerInput>) {
-        self.take_reports()
-            .for_each(|report| drop(peer_inputs.try_send(report)));
+        for report in self.take_reports() {
+            drop(peer_inputs.try_send(report));
+        }
     }
 
     /// Passes reports to the core, waiting if necessary: the result of a connection attempt is reported only
@@ -286,25 +298,28 @@ pub(crate) async fn run(
             }
             Err(error) => error,
         };
-        let record = if reason.is_refused_connection() {
-            Sender::on_refused
-        } else {
-            Sender::on_failed
-        };
-        peer.with_sender(|sender| record(sender, peer.now(), u64::from_le_bytes(runtime::random())));
+
+        peer.with_sender(|sender| {
+            let now = peer.now();
+            let random = u64::from_le_bytes(runtime::random());
+            if reason.is_refused_connection() {
+                sender.on_refused(now, random);
+            } else {
+                sender.on_failed(now, random);
+            }
+        });
         peer.has_failed.store(true, Ordering::Relaxed);
         peer.report_attempt(&peer_inputs).await;
+
         if let HandshakeError::OwnNameInUse { occupied, .. } = reason {
             let message = Message::Membership(MembershipMessage::Occupied(occupied));
-            drop(
-                peer_inputs
-                    .send(PeerInput::on_behalf_of(NodeId::from_name(&peer.name), message))
-                    .await,
-            );
+            let input = PeerInput::on_behalf_of(NodeId::from_name(&peer.name), message);
+            drop(peer_inputs.send(input).await);
         }
         if peer.planted_bug == Some(PlantedBug::RefusedPeerForgotten) && reason.is_refused_connection() {
             return;
         }
+
         // Log a repeated failure only once, because a peer may be down for days.
         let failure = reason.to_string();
         if failure != last_failure {
@@ -368,9 +383,11 @@ async fn write_messages(
         while !peer.with_sender(|sender| sender.can_transmit()) {
             peer.has_work.notified().await;
         }
+
         let mut messages = 0;
         peer.with_sender(|sender| sender.transmit(peer.now(), &mut out, |_| messages += 1));
         peer.pass_reports(peer_inputs);
+
         if peer.planted_bug == Some(PlantedBug::LoneFrameUnflushed) && messages == 1 {
             drop(writer.write_all(&out).await);
         } else {
