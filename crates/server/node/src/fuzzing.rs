@@ -40,8 +40,11 @@ pub const TARGETS: [Target; 8] = [
 pub fn peer_frames(bytes: &[u8]) {
     let mut receiver = Receiver::with_buffer(BytesMut::from(bytes));
     while let Ok(Some(received)) = receiver.next_message() {
-        received.encoding.inspect(|encoding| message(encoding));
+        if let Some(encoding) = &received.encoding {
+            message(encoding);
+        }
     }
+
     let mut sender = Sender::new(Limits::default());
     sender.on_connected(Instant(0), CHUNKS_VERSION);
     sender.push(Message::Swim(vec![0; 100_000].into()), Priority::Foreground);
@@ -85,6 +88,7 @@ pub fn hello(bytes: &[u8]) {
     let Poll::Ready(result) = result else {
         panic!("the read is pending although all bytes have arrived")
     };
+
     if let Ok(caller) = result {
         assert!(
             !caller.name.is_empty() && caller.name != "n2",
@@ -102,6 +106,7 @@ pub fn http(bytes: &[u8]) {
     let Ok(call) = Call::parse(&head, &Defaults::new(3)) else {
         return;
     };
+
     drop(crate::security::Access::of_http(&call));
     match call {
         Call::Ping => {}
@@ -148,6 +153,7 @@ pub fn pb(bytes: &[u8]) {
                 continue;
             }
         };
+
         drop(crate::security::Access::of_pb(&request));
         match request {
             Request::Get(request) => drop(pb::Get::new(&request, &defaults).map(|get| get.op())),
@@ -173,6 +179,7 @@ pub fn pb(bytes: &[u8]) {
     }
 }
 
+/// Splits the input of [`http()`] into the head and the body of a request.
 fn request(bytes: &[u8]) -> Option<(Parts, &[u8])> {
     let end = bytes
         .windows(2)
@@ -180,6 +187,7 @@ fn request(bytes: &[u8]) -> Option<(Parts, &[u8])> {
         .unwrap_or(bytes.len());
     let head = &bytes[..end];
     let body = bytes.get(end + 2..).unwrap_or_default();
+
     let mut lines = head.split(|byte| *byte == b'\n');
     let mut first = lines.next()?.splitn(2, |byte| *byte == b' ');
     let mut request = http::Request::builder().method(first.next()?).uri(first.next()?);

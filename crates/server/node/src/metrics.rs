@@ -11,6 +11,7 @@ mod riak;
 pub(crate) mod slow_requests;
 
 use std::sync::{Mutex, MutexGuard, OnceLock};
+use std::time::Duration;
 
 use cartwheel_core::listing::ListingError;
 use cartwheel_core::version::Value;
@@ -32,6 +33,7 @@ use crate::admin::report::Report;
 use crate::health::HealthReport;
 use crate::sync::lock;
 
+const PREFIX: &str = "cartwheel";
 pub(crate) const OPEN_METRICS: HeaderValue =
     HeaderValue::from_static("application/openmetrics-text; version=1.0.0; charset=utf-8");
 
@@ -126,6 +128,7 @@ impl Metrics {
             riak: Mutex::default(),
             successes: Default::default(),
         };
+
         let registry = &mut metrics.registry;
         registry.register(
             "requests",
@@ -154,6 +157,7 @@ impl Metrics {
             "Requests that failed because a quorum was not met, by quorum",
             metrics.quorums_unmet.clone(),
         );
+
         registry.register(
             "pb_connects",
             "Client connections made to the protocol buffers port",
@@ -211,7 +215,11 @@ impl Metrics {
     pub fn text(&self, report: Report) -> String {
         let mut text = String::new();
         let mut report_registry = Registry::with_prefix(PREFIX);
-        report_registry.register_collector(Box::new(ReportCollector(report, self.commit)));
+        report_registry.register_collector(Box::new(ReportCollector {
+            report,
+            commit: self.commit,
+        }));
+
         // Writing to a string cannot fail.
         _ = encode_registry(&mut text, &self.registry);
         _ = encode(&mut text, &report_registry);
@@ -254,42 +262,20 @@ pub(crate) struct RunningRequest<'a> {
 impl RunningRequest<'_> {
     pub fn finish(mut self, result: &Result<Answer, ClientError>) {
         self.is_finished = true;
-        let Self {
-            metrics,
-            operation,
-            written,
-            began,
-            ..
-        } = self;
-        let duration = began.elapsed();
-        let labels = [("operation", operation.name())];
-        let series = &metrics.successes[operation as usize];
-        match outcome(operation, result) {
-            "ok" => _ = series.ok.get_or_init(|| metrics.counter(operation, "ok")).inc(),
-            outcome => _ = metrics.counter(operation, outcome).inc(),
+        let metrics = self.metrics;
+        let operation = self.operation;
+        let duration = self.began.elapsed();
+
+        let outcome = outcome(operation, result);
+        if outcome == "ok" {
+            let series = &metrics.successes[operation as usize];
+            series.ok.get_or_init(|| metrics.counter(operation, "ok")).inc();
+        } else {
+            metrics.counter(operation, outcome).inc();
         }
+
         match result {
-            Ok(answer) => {
-                let durations = series
-                    .durations
-                    .get_or_init(|| metrics.durations.get_or_create_owned(&labels));
-                durations.observe(duration.as_secs_f64());
-                let versions = answer.siblings.versions().len();
-                if operation == Operation::Get && answer.siblings.is_found() {
-                    metrics.siblings.observe(versions as f64);
-                }
-                let bytes =
-                    written.unwrap_or_else(|| usize::try_from(answer.siblings.value_bytes()).unwrap_or(0));
-                if operation != Operation::Delete {
-                    let sizes = series
-                        .value_bytes
-                        .get_or_init(|| metrics.value_bytes.get_or_create_owned(&labels));
-                    sizes.observe(bytes as f64);
-                }
-                metrics
-                    .riak()
-                    .record(operation, duration, versions as u64, bytes as u64);
-            }
+            Ok(answer) => self.observe_success(answer, duration),
             Err(ClientError::QuorumUnmet { quorum, .. }) => {
                 let quorum = match quorum {
                     QuorumKind::R => "r",
@@ -301,6 +287,39 @@ impl RunningRequest<'_> {
             }
             Err(_) => {}
         }
+    }
+
+    /// Adds a successful request to the histograms and to Riak's statistics.
+    fn observe_success(&self, answer: &Answer, duration: Duration) {
+        let metrics = self.metrics;
+        let operation = self.operation;
+        let labels = [("operation", operation.name())];
+        let series = &metrics.successes[operation as usize];
+
+        let durations = series
+            .durations
+            .get_or_init(|| metrics.durations.get_or_create_owned(&labels));
+        durations.observe(duration.as_secs_f64());
+
+        let versions = answer.siblings.versions().len();
+        if operation == Operation::Get && answer.siblings.is_found() {
+            metrics.siblings.observe(versions as f64);
+        }
+
+        let bytes = match self.written {
+            Some(bytes) => bytes,
+            None => usize::try_from(answer.siblings.value_bytes()).unwrap_or(0),
+        };
+        if operation != Operation::Delete {
+            let sizes = series
+                .value_bytes
+                .get_or_init(|| metrics.value_bytes.get_or_create_owned(&labels));
+            sizes.observe(bytes as f64);
+        }
+
+        metrics
+            .riak()
+            .record(operation, duration, versions as u64, bytes as u64);
     }
 }
 
@@ -332,6 +351,7 @@ impl ListingMetrics {
             Some(ListingError::NotAMember) => "not_a_member",
             Some(ListingError::NoType) => "invalid",
         };
+
         self.requests
             .get_or_create(&[labels[0], ("outcome", outcome)])
             .inc();
@@ -351,8 +371,7 @@ impl Drop for OpenConnection {
     }
 }
 
-const PREFIX: &str = "cartwheel";
-
+/// Returns the value of the `outcome` label.
 pub(crate) fn outcome(operation: Operation, result: &Result<Answer, ClientError>) -> &'static str {
     match result {
         Ok(answer) if operation == Operation::Get && !answer.siblings.is_found() => "not_found",

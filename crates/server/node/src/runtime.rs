@@ -73,6 +73,7 @@ impl Alarm {
             let deadline = self.clock.instant(at);
             self.timer = Some((at, Box::pin(tokio::time::sleep_until(deadline))));
         }
+
         match &mut self.timer {
             Some((_, timer)) => timer.await,
             None => std::future::pending().await,

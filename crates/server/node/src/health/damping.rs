@@ -32,9 +32,13 @@ impl DampedOutcome {
     /// Records the latest outcome. Returns `true` if the check starts or stops failing as a result.
     pub fn update(&mut self, outcome: Outcome, now: Instant) -> bool {
         let is_change = outcome.is_failed() != self.shown.is_failed();
-        if is_change && now - *self.contradicted_since.get_or_insert(now) < self.delay() {
-            return false;
+        if is_change {
+            let since = *self.contradicted_since.get_or_insert(now);
+            if now - since < self.delay() {
+                return false;
+            }
         }
+
         self.shown = outcome;
         self.contradicted_since = None;
         is_change

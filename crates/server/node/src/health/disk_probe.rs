@@ -66,6 +66,7 @@ impl DiskProbe {
             let Ok((written, space)) = runtime::blocking(probe).await else {
                 return;
             };
+
             let write = written.as_ref().map(drop).map_err(classify);
             *lock(&self.state) = State {
                 running_since: None,
@@ -80,7 +81,10 @@ impl DiskProbe {
 
 /// Writes and syncs one byte, and returns the file for the next probe. Overwriting it needs no free space.
 fn write(file: Option<File>, path: &Path) -> io::Result<File> {
-    let file = file.map_or_else(|| create_unlinked(path), Ok)?;
+    let file = match file {
+        Some(file) => file,
+        None => create_unlinked(path)?,
+    };
     file.write_all_at(&[0], 0)?;
     file.sync_data()?;
     Ok(file)
@@ -103,7 +107,10 @@ fn classify(error: &io::Error) -> WriteError {
 fn measure_space(inspector: &Inspector) -> Option<Space> {
     let (usage, _) = inspector.health()?;
     // The store reports `u64::MAX` if the operating system does not report a size.
-    (usage.disk_bytes != u64::MAX).then_some(Space {
+    if usage.disk_bytes == u64::MAX {
+        return None;
+    }
+    Some(Space {
         disk_bytes: usage.disk_bytes,
         free_bytes: usage.free_bytes,
         needed_bytes: usage.needed_bytes,

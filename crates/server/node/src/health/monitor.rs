@@ -32,20 +32,25 @@ pub(crate) async fn watch_node(api: Arc<ClientApi>, data: PathBuf) {
 async fn update_regularly(api: &ClientApi, probe: &DiskProbe) {
     loop {
         let request = |answer| NodeRequest::Health(api.settings.with_security(&api.gate), answer);
-        let answer = timeout(SERVER_TIMEOUT, api.send_request(request)).await;
-        let Ok(node) = answer.ok().transpose() else { return };
+        let node = match timeout(SERVER_TIMEOUT, api.send_request(request)).await {
+            Ok(Ok(node)) => Some(node),
+            Ok(Err(_stopped)) => return,
+            Err(_timed_out) => None,
+        };
+
         let is_serving = node.as_ref().is_some_and(|node| node.not_serving.is_none());
         api.health.update(&Facts::Running {
             node,
             disk: probe.facts(),
             files: file_facts(api),
         });
-        sleep(if is_serving {
+
+        let interval = if is_serving {
             INTERVAL
         } else {
             INTERVAL_UNTIL_SERVING
-        })
-        .await;
+        };
+        sleep(interval).await;
     }
 }
 
@@ -53,9 +58,11 @@ fn file_facts(api: &ClientApi) -> Box<FileFacts> {
     let mut facts = Box::<FileFacts>::default();
     api.certificates.peers.check(&mut facts);
     api.certificates.clients.check(&mut facts);
-    facts
-        .not_reloaded
-        .extend(api.gate.file.as_ref().and_then(|users| users.error()));
+    if let Some(users) = &api.gate.file
+        && let Some(error) = users.error()
+    {
+        facts.not_reloaded.insert(error);
+    }
     facts
 }
 

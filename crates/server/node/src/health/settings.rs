@@ -19,6 +19,7 @@ impl CommonSettings {
         let file = settings.with_defaults();
         // Compared as counts, because 2 and "quorum" can mean the same.
         let count = |quorum: Quorum| quorum.resolve(Quorum::Majority, file.n).unwrap_or(file.n);
+
         let values = [
             ("riak_defaults", json!(file.riak_defaults)),
             ("r", json!(count(settings.core.r))),
@@ -49,10 +50,14 @@ impl CommonSettings {
 
     /// Describes each difference from the settings of `peer`. Skips settings that only one side reports.
     pub fn differences(&self, peer: &str, other: &Self) -> Vec<String> {
-        let describe = |(name, ours)| {
-            let theirs = other.0.get(name).filter(|theirs| *theirs != ours)?;
-            Some(format!("{name} is {ours} here, but {theirs} on {peer}"))
-        };
-        self.0.iter().filter_map(describe).collect()
+        let mut differences = Vec::new();
+        for (name, ours) in &self.0 {
+            if let Some(theirs) = other.0.get(name)
+                && theirs != ours
+            {
+                differences.push(format!("{name} is {ours} here, but {theirs} on {peer}"));
+            }
+        }
+        differences
     }
 }

@@ -114,6 +114,7 @@ impl Space {
     }
 }
 
+/// Returns the outcome of `check`. Without an open store or an answer from the server task, most are unknown.
 pub(super) fn verdict(check: Check, facts: &Facts) -> Outcome {
     let (node, disk, files) = match (facts, check) {
         (Facts::Running { node, disk, files }, _) => (node.as_ref(), disk, files),
@@ -123,6 +124,7 @@ pub(super) fn verdict(check: Check, facts: &Facts) -> Outcome {
         }
         _ => return Outcome::Unknown("the store is not open"),
     };
+
     let store_failures = node.map_or(0, |node| node.store_failures);
     match (check, node) {
         (Check::DiskHung, _) => disk_hung(disk, node),
@@ -154,6 +156,7 @@ fn disk_hung(disk: &DiskFacts, node: Option<&NodeFacts>) -> Outcome {
         .filter(|node| node.store_failures == 0)
         .map(|node| node.store_wait);
     let wait = disk.probe_wait.max(store_wait.unwrap_or_default());
+
     if wait >= DISK_WAIT_MAX {
         Outcome::Failed(format!("a write has waited {} s for the disk", wait.as_secs()))
     } else if disk.write.is_none() {
@@ -178,6 +181,7 @@ fn disk_full(disk: &DiskFacts, store_failures: u64) -> Outcome {
     if matches!(disk.write, Some(Err(WriteError::NoSpace))) {
         return Outcome::Failed("the disk is full, or its quota is used up".to_owned());
     }
+
     let Some(space) = disk.space else { return NO_SIZE };
     let free = mebibytes(space.free_bytes);
     if space.left_for_writes() == 0 {
@@ -218,12 +222,14 @@ fn no_quorum(node: &NodeFacts) -> Outcome {
     if node.not_serving.is_some() {
         return NOT_SERVING;
     }
+
     let unreachable = node.peers.iter().filter(|peer| !peer.is_reachable);
     let unreachable: Vec<&str> = unreachable.map(|peer| peer.name.as_str()).collect();
     let reachable = 1 + node.peers.len() - unreachable.len();
     if reachable >= node.quorum {
         return Outcome::Passed;
     }
+
     Outcome::Failed(format!(
         "requests need {} nodes, but it can only reach {reachable}, including itself; no answer from {}",
         node.quorum,
@@ -241,6 +247,7 @@ fn clock_off(peers: &[PeerFacts]) -> Outcome {
     if clocks.is_empty() {
         return Outcome::Unknown("no other member has reported its time");
     }
+
     let differing = clocks.iter().filter(|(_, clock)| differs(*clock));
     let differences: Vec<String> = differing.map(|(name, clock)| difference(name, *clock)).collect();
     if 2 * differences.len() <= clocks.len() {

@@ -45,6 +45,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long clients of a starting node are kept waiting before their requests are rejected.
 const OPENING_PATIENCE: Duration = Duration::from_secs(1);
 
+/// The exponential backoff between attempts to restart the node.
 #[derive(Debug, Default)]
 pub struct Retries {
     /// The length and end time of the last backoff.
@@ -55,13 +56,16 @@ impl Retries {
     /// Returns the backoff after a failure at `now`. It grows with each failure, unless the node has run for
     /// a while in between.
     pub fn pause(&mut self, now: Instant) -> Duration {
-        let recent = self.last.filter(|(_, end)| now - *end <= RECOVERED_AFTER);
-        let pause = recent.map_or(RETRY_MIN, |(length, _)| (length * 2).min(RETRY_MAX));
+        let pause = match self.last {
+            Some((length, end)) if now - end <= RECOVERED_AFTER => (length * 2).min(RETRY_MAX),
+            _ => RETRY_MIN,
+        };
         self.last = Some((pause, now + pause));
         pause
     }
 }
 
+/// Everything that the responses of a node without a store are built from.
 #[derive(Clone)]
 struct Pages {
     code: ErrorCode,
@@ -112,6 +116,7 @@ pub(crate) async fn serve_while_opening<T>(
     if let Ok(result) = tokio::time::timeout(OPENING_PATIENCE, opening.as_mut()).await {
         return result;
     }
+
     let why = format!(
         "takes no requests: {}, and opens its store\n",
         NotReadyReason::Starting
@@ -161,34 +166,39 @@ async fn answer_once(mut stream: TcpStream, pages: Pages) {
         .timer(runtime::Timer)
         .header_read_timeout(REQUEST_TIMEOUT)
         .keep_alive(false);
+
     _ = server.serve_connection(TokioIo::new(&mut stream), service).await;
     _ = tokio::time::timeout(REQUEST_TIMEOUT, discard(&mut stream, REQUEST_TIMEOUT)).await;
 }
 
 fn respond(path: &str, pages: &Pages) -> Response<Full<Bytes>> {
-    let ok = |text: Bytes| Response::new(Full::new(text));
     match path {
         "/health" => crate::http::health::liveness(&pages.health.report()).map(Full::new),
         "/health/checks" => crate::http::health::checks(&pages.health.report()).map(Full::new),
         "/metrics" => {
             let text = metrics::degraded_text(pages.storage_failures, pages.health.report());
-            let mut response = ok((pages.rejections.metrics_text() + &text).into());
+            let text = pages.rejections.metrics_text() + &text;
+            let mut response = Response::new(Full::new(text.into()));
             response.headers_mut().insert(CONTENT_TYPE, OPEN_METRICS);
             response
         }
+        "/ready" => unavailable(pages),
         _ => {
-            if path != "/ready" {
-                pages.rejections.count_request(pages.code);
-            }
-            let mut response = ok(pages.why.clone());
-            *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
-            let error = HeaderValue::try_from(ClientError::StorageFailed.to_string());
-            response
-                .headers_mut()
-                .extend(error.map(|value| (HeaderName::from_static("x-cartwheel-error"), value)));
-            pages.code.add_to(response)
+            pages.rejections.count_request(pages.code);
+            unavailable(pages)
         }
     }
+}
+
+fn unavailable(pages: &Pages) -> Response<Full<Bytes>> {
+    let mut response = Response::new(Full::new(pages.why.clone()));
+    *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+    if let Ok(error) = HeaderValue::try_from(ClientError::StorageFailed.to_string()) {
+        response
+            .headers_mut()
+            .insert(HeaderName::from_static("x-cartwheel-error"), error);
+    }
+    pages.code.add_to(response)
 }
 
 #[cfg(test)]

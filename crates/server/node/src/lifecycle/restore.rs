@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 
 use cartwheel_core::Key;
-use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::membership::base_name;
 use cartwheel_core::version::Policy;
@@ -81,6 +80,8 @@ pub fn restore(settings: &Settings, backup: &Path, target: RestoreTarget) -> Res
     let owner = Store::owner(backup)?.ok_or_else(|| RestoreError::NoIdentity {
         backup: backup.to_owned(),
     })?;
+
+    // A node that has rejoined is named like `n4~2` in its backup, but still `n4` in its configuration.
     let mut settings = settings.clone();
     if base_name(&owner.node) == settings.file.node {
         settings.rename(&owner.node);
@@ -90,7 +91,7 @@ pub fn restore(settings: &Settings, backup: &Path, target: RestoreTarget) -> Res
         backup: backup.to_owned(),
         mismatch: Box::new(mismatch),
     })?;
-    let configured: Vec<NodeId> = file.members.iter().map(crate::config::Member::id).collect();
+
     let own = settings.core.node;
     let change = |before: Cluster| {
         let mut cluster = before.restored(own);
@@ -98,10 +99,9 @@ pub fn restore(settings: &Settings, backup: &Path, target: RestoreTarget) -> Res
             RestoreTarget::Another(name) => cluster.rename(name),
             // The addresses in the backup may be stale, so rely on the configuration instead.
             RestoreTarget::Itself => {
-                configured
-                    .iter()
-                    .filter(|node| **node != own)
-                    .for_each(|node| cluster.forget_address(*node));
+                for member in file.members.iter().filter(|member| member.id() != own) {
+                    cluster.forget_address(member.id());
+                }
             }
         }
         cluster
@@ -132,6 +132,7 @@ pub fn restore_as_empty(
             mismatch: Box::new(mismatch),
         });
     }
+
     Ok(Store::restore_as_empty(&file.data)?)
 }
 
@@ -172,6 +173,7 @@ fn stopped_node(settings: &Settings) -> Result<(Identity, impl Fn(&Key) -> Polic
         error => error.into(),
     })?;
     let cluster = cluster.ok_or_else(unstarted)?;
+
     let defaults = settings.core.effective_props();
     Ok((owner, move |key: &Key| {
         cluster.effective_props(key, &defaults).policy
@@ -197,6 +199,7 @@ fn check_names(
             });
         }
     }
+
     let is_right_cluster = owner.cluster == cluster || target != RestoreTarget::Itself;
     if is_right_cluster && owner.node == node {
         return Ok(());

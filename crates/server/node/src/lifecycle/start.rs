@@ -1,3 +1,5 @@
+//! Starting a node and shutting it down: binding its ports, opening its store, and connecting its tasks.
+
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::net::SocketAddr;
@@ -43,7 +45,7 @@ use crate::runtime::{self, JoinSet};
 use crate::security::{Gate, SecurityFileError, SharedPolicy};
 use crate::server::events::EventLog;
 use crate::server::flight::Flight;
-use crate::server::{ClientCall, Inputs, MESSAGES_MAX, PauseDetector, Server};
+use crate::server::{ClientCall, Inputs, MESSAGES_MAX, NodeRequest, PauseDetector, Server};
 use crate::tls::{Certificates, TlsFileError, Transport};
 
 const NODE_REQUESTS_MAX: usize = 16;
@@ -139,6 +141,7 @@ pub enum RunError {
     ClosePanicked(JoinError),
 }
 
+/// A started node: the addresses that it has bound, and its tasks.
 pub struct RunningNode {
     pub http: SocketAddr,
     pub https: Option<SocketAddr>,
@@ -169,64 +172,40 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     let https = listen_if_set("https", settings.file.https).await?;
     let pb = listen_if_set("pb", settings.file.pb).await?;
     let pauses = PauseDetector::new(settings.core.request_timeout);
+
     let (tls, gate) = open_security(&settings)?;
     let mut watchers = watch(&tls, &gate);
+
     let (completion_sender, completions) = mpsc::unbounded_channel();
     let opening = open_in_background(settings.clone(), completion_sender);
     let (boot, store) = degraded::serve_while_opening(&http, &settings, opening).await?;
+
     let credentials = Arc::new(credentials(&settings, &boot, tls.peers.clone()));
-    let rejections = Arc::clone(&settings.rejections);
     let (client_calls, calls) = ClientCall::channel(settings.core.requests_max);
     let (peer_inputs, messages) = mpsc::channel(MESSAGES_MAX);
     let peers = Peers::of(&settings, Arc::clone(&credentials), peer_inputs.clone());
     let (node_requests, requests) = mpsc::channel(NODE_REQUESTS_MAX);
     let (stop, stop_signal) = StopSignal::channel();
     let (server_stop, server_signal) = StopSignal::channel();
+
     let file = &settings.file;
-    let body_timeout = Duration::from_millis(file.body_timeout_ms);
-    let defaults = CurrentDefaults::new(
-        boot.cluster
-            .as_ref()
-            .map_or(file.n, |cluster| cluster.homes_per_key()),
-    );
-    let api = Arc::new(ClientApi {
+    let api = Arc::new(client_api(
+        &settings,
+        &boot,
+        &store,
+        gate,
+        &tls,
         client_calls,
         node_requests,
-        inspector: store.inspector(),
-        damaged_files: Arc::clone(&settings.damaged_files),
-        inspecting: Arc::new(Semaphore::new(1)),
-        defaults: defaults.clone(),
-        node: file.node.clone(),
-        metrics: Metrics::new(settings.commit),
-        health: settings.health.clone(),
-        settings: CommonSettings::of(&settings),
-        surveys: Semaphore::new(SURVEYS_MAX),
-        backups: file.backups.clone(),
-        bodies: BodyLimits::new(
-            file.body_bytes_max as usize,
-            file.bodies_bytes_max as usize,
-            body_timeout,
-        ),
-        gate: Arc::new(gate),
-        web_origins: file
-            .web_origins
-            .iter()
-            .filter_map(|origin| origin.parse().ok())
-            .collect(),
-        rejections: Arc::clone(&rejections),
-        certificates: tls.clone(),
-        header_bytes_max: file.header_bytes_max as usize,
-        header_timeout: Duration::from_millis(file.header_timeout_ms),
-    });
+    ));
     watchers.spawn(monitor::watch_node(Arc::clone(&api), file.data.clone()));
-    let roster = peers.roster.clone();
-    let weak_api = Arc::downgrade(&api);
+
     let inbox = Inbox {
         credentials,
-        roster,
-        rejections,
+        roster: peers.roster.clone(),
+        rejections: Arc::clone(&settings.rejections),
         peer_inputs,
-        api: weak_api,
+        api: Arc::downgrade(&api),
     };
     let inputs = Inputs {
         client_calls: calls,
@@ -235,19 +214,12 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
         requests,
         stop: server_signal,
     };
-    let server = server(
-        &settings,
-        boot,
-        store,
-        peers,
-        api.gate.shared.clone(),
-        defaults,
-        pauses,
-    );
-    let address_of =
-        |listener: &Option<TcpListener>| listener.as_ref().and_then(|bound| bound.local_addr().ok());
-    let https_address = address_of(&https);
-    let pb_address = address_of(&pb);
+    let security = api.gate.shared.clone();
+    let defaults = api.defaults.clone();
+    let server = server(&settings, boot, store, peers, security, defaults, pauses);
+
+    let https_address = https.as_ref().and_then(|bound| bound.local_addr().ok());
+    let pb_address = pb.as_ref().and_then(|bound| bound.local_addr().ok());
     let http_address = http.local_addr().unwrap_or(file.http);
     let ports = client_ports(http, https, pb, tls.clients, file.connections_max);
     Ok(RunningNode {
@@ -262,6 +234,54 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
         server_stop,
         _watchers: watchers,
     })
+}
+
+/// Creates the state that all client connections share.
+fn client_api(
+    settings: &Settings,
+    boot: &Boot,
+    store: &StoreHandle,
+    gate: Gate,
+    certificates: &Certificates,
+    client_calls: mpsc::Sender<ClientCall>,
+    node_requests: mpsc::Sender<NodeRequest>,
+) -> ClientApi {
+    let file = &settings.file;
+    // `cluster raise-n` may have raised N above the configured value.
+    let n = match &boot.cluster {
+        Some(cluster) => cluster.homes_per_key(),
+        None => file.n,
+    };
+
+    ClientApi {
+        client_calls,
+        node_requests,
+        inspector: store.inspector(),
+        damaged_files: Arc::clone(&settings.damaged_files),
+        inspecting: Arc::new(Semaphore::new(1)),
+        defaults: CurrentDefaults::new(n),
+        node: file.node.clone(),
+        metrics: Metrics::new(settings.commit),
+        health: settings.health.clone(),
+        settings: CommonSettings::of(settings),
+        surveys: Semaphore::new(SURVEYS_MAX),
+        backups: file.backups.clone(),
+        bodies: BodyLimits::new(
+            file.body_bytes_max as usize,
+            file.bodies_bytes_max as usize,
+            Duration::from_millis(file.body_timeout_ms),
+        ),
+        gate: Arc::new(gate),
+        web_origins: file
+            .web_origins
+            .iter()
+            .filter_map(|origin| origin.parse().ok())
+            .collect(),
+        rejections: Arc::clone(&settings.rejections),
+        certificates: certificates.clone(),
+        header_bytes_max: file.header_bytes_max as usize,
+        header_timeout: Duration::from_millis(file.header_timeout_ms),
+    }
 }
 
 /// Creates the client ports, which share one connection limit.
@@ -316,10 +336,13 @@ async fn serve(ports: [Option<ClientPort>; 3], api: Arc<ClientApi>, stop: StopSi
 /// Unlike startup, this also fails if a certificate would be rejected, for example by peers.
 pub fn check_files(settings: &Settings) -> Result<(), StartError> {
     let (Certificates { peers, clients }, _) = open_security(settings)?;
-    peers.problem().map_or(Ok(()), |why| Err(StartError::Tls(why)))?;
-    clients
-        .problem()
-        .map_or(Ok(()), |why| Err(StartError::ClientTls(why)))
+    if let Some(problem) = peers.problem() {
+        return Err(StartError::Tls(problem));
+    }
+    if let Some(problem) = clients.problem() {
+        return Err(StartError::ClientTls(problem));
+    }
+    Ok(())
 }
 
 fn open_security(settings: &Settings) -> Result<(Certificates, Gate), StartError> {
@@ -395,6 +418,7 @@ pub fn rebuild(settings: &Settings) -> Result<String, StartError> {
         gaps,
         kept_as,
     } = Store::rebuild(&settings.file.data, &identity)?;
+
     let kept_as = kept_as.display();
     Ok(format!(
         "{records} records could be read, with {gaps} gaps; the damaged engine is kept as {kept_as}"
@@ -438,25 +462,30 @@ pub(crate) fn open_store(settings: &Settings) -> Result<OpenedStore, OpenError> 
     Ok(opened)
 }
 
+/// Opens the store and starts its workers. Also returns what the core needs to know about this boot.
 fn open(
     settings: &Settings,
     completion_sender: mpsc::UnboundedSender<Vec<StorageCompletion>>,
 ) -> Result<(Boot, StoreHandle), StartError> {
     let mut opened = open_store(settings)?;
-    let interval =
-        Some(Duration::from_millis(settings.file.scrub_interval_ms)).filter(|period| !period.is_zero());
+    let interval = match settings.file.scrub_interval_ms {
+        0 => None,
+        ms => Some(Duration::from_millis(ms)),
+    };
     opened.scrub_regularly(ScrubSettings {
         interval,
         bytes_per_second: settings.file.scrub_bytes_per_second,
     });
     opened.count_damage_in(Arc::clone(&settings.damaged_files));
+
     let cluster = opened.cluster.take();
-    cluster
-        .as_ref()
-        .map_or(Ok(()), |cluster| check_shape(settings, cluster))?;
+    if let Some(cluster) = &cluster {
+        check_shape(settings, cluster)?;
+    }
     if settings.planted_bug == Some(PlantedBug::HintScanSkipped) {
         opened.hint_totals.clear();
     }
+
     let boot = Boot {
         store: opened.store,
         number: opened.number,
@@ -470,6 +499,7 @@ fn open(
     Ok((boot, store.map_err(StartError::Threads)?))
 }
 
+/// Starts the core, and returns the state of the server task that will drive it.
 fn server(
     settings: &Settings,
     boot: Boot,
@@ -493,6 +523,7 @@ fn server(
                         true to keep them (docs/use/bucket-types.md)"
         );
     }
+
     let clock = peers.clock;
     let mut out = Outbox::new();
     let about = NodeInfo {
@@ -505,16 +536,19 @@ fn server(
     };
     let now = clock.now();
     let node = Node::start(settings.core.clone(), boot.clone(), now, &mut out);
+
     // Publish users and grants before the node answers its first client.
     security.publish(node.status().cluster(), &settings.file.data);
-    let saved_status = boot
+
+    let status = boot
         .cluster
         .as_ref()
-        .map(|cluster| cluster.status(settings.core.node));
-    if saved_status == Some(Some(MemberStatus::Removed)) {
+        .and_then(|cluster| cluster.status(settings.core.node));
+    if status == Some(MemberStatus::Removed) {
         tracing::warn!("this node was removed, so it refuses clients; {REJOIN_ADVICE}");
     }
-    let may_rejoin = matches!(saved_status, None | Some(Some(MemberStatus::Left)));
+    let may_rejoin = boot.cluster.is_none() || status == Some(MemberStatus::Left);
+
     let flight = Flight::begin(settings, boot, now, (out.outputs(), node.next_timeout()));
     Server {
         node,
@@ -564,17 +598,21 @@ impl RunningNode {
             }
             () = stop => {}
         }
+
         tracing::info!("stopping");
         self.stop.send_replace(true);
         if timeout(CLIENTS_TIMEOUT, &mut self.clients).await.is_err() {
             tracing::warn!("clients are still connected; disconnecting them");
             self.clients.abort();
         }
+
+        // The server task stops only now, because the requests in flight needed it.
         self.server_stop.send_replace(true);
         let store = match self.server.await {
             Ok(Ok(store)) => store,
             result => return Err(run_error(result)),
         };
+
         self.listener.abort();
         let closed = runtime::blocking(move || store.close()).await;
         closed.map_err(RunError::ClosePanicked)?.map_err(RunError::Close)

@@ -1,3 +1,5 @@
+//! The metrics that are derived from the node's [`Report`] at scrape time.
+
 use std::fmt;
 
 use prometheus_client::collector::Collector;
@@ -12,18 +14,25 @@ use crate::health::{CheckState, HealthReport};
 use crate::peers::clocks::ClockReport;
 
 #[derive(Debug)]
-pub struct ReportCollector(pub Report, pub Option<&'static str>);
+pub struct ReportCollector {
+    pub report: Report,
+    /// The commit that the binary was built from.
+    pub commit: Option<&'static str>,
+}
 
 impl Collector for ReportCollector {
     fn encode(&self, encoder: DescriptorEncoder) -> fmt::Result {
         let mut out = MetricEncoder(encoder);
+        self.info(&mut out)?;
         self.status(&mut out)?;
-        self.0
-            .health
-            .iter()
-            .try_for_each(|report| health(report, &mut out))?;
+        if let Some(report) = &self.report.health {
+            health(report, &mut out)?;
+        }
         self.hints_and_transfers(&mut out)?;
-        self.0.disk.iter().try_for_each(|report| disk(report, &mut out))?;
+        if let Some(report) = &self.report.disk {
+            disk_gauges(report, &mut out)?;
+            disk_counters(report, &mut out)?;
+        }
         self.peers(&mut out)?;
         self.machine(&mut out)?;
         self.counters(&mut out)
@@ -57,9 +66,8 @@ fn counter_help(name: &str) -> String {
 }
 
 impl ReportCollector {
-    fn status(&self, out: &mut MetricEncoder<'_>) -> fmt::Result {
-        let Self(report, commit) = self;
-        let flag = |holds: bool| u64::from(holds) as f64;
+    fn info(&self, out: &mut MetricEncoder<'_>) -> fmt::Result {
+        let Self { report, commit } = self;
         let commit = commit.unwrap_or("unknown").to_owned();
         let build = vec![
             ("version", env!("CARGO_PKG_VERSION").to_owned()),
@@ -70,6 +78,7 @@ impl ReportCollector {
             "Always 1; the labels give the release and its commit",
             [(build, ConstGauge::new(1.0))],
         )?;
+
         if let Some(began) = report.disk.as_ref().and_then(|disk| disk.cluster_backed_up_at) {
             out.family(
                 "cluster_backup_timestamp_seconds",
@@ -77,6 +86,7 @@ impl ReportCollector {
                 [(vec![("cluster_name", report.about.cluster.clone())], ConstGauge::new(began as f64))],
             )?;
         }
+
         out.family(
             "member_info",
             "Always 1; the labels give this node's member status and the state of its ring",
@@ -84,7 +94,12 @@ impl ReportCollector {
                 vec![("status", report.member.clone()), ("ring", report.ring.clone())],
                 ConstGauge::new(1.0),
             )],
-        )?;
+        )
+    }
+
+    fn status(&self, out: &mut MetricEncoder<'_>) -> fmt::Result {
+        let report = &self.report;
+        let flag = |holds: bool| u64::from(holds) as f64;
         for (name, help, value) in [
             ("serves", SERVES_HELP, flag(report.serves)),
             (
@@ -120,11 +135,13 @@ impl ReportCollector {
         ] {
             out.gauge(name, help, value)?;
         }
+
         out.counter(
             "slow_requests",
             "Requests that took at least slow_request_ms",
             report.slow_requests.total,
         )?;
+
         if let Some(background) = &report.background {
             out.gauge(
                 "background_rate_records_per_second",
@@ -141,7 +158,7 @@ impl ReportCollector {
     }
 
     fn hints_and_transfers(&self, out: &mut MetricEncoder<'_>) -> fmt::Result {
-        let report = &self.0;
+        let report = &self.report;
         let home = |home: &str| vec![("home", home.to_owned())];
         let keys = report
             .hints
@@ -157,6 +174,7 @@ impl ReportCollector {
             "Size of the values with hints for another node",
             bytes,
         )?;
+
         for (name, help, value) in [
             (
                 "handoff_partitions_open",
@@ -181,6 +199,7 @@ impl ReportCollector {
         ] {
             out.gauge(name, help, value as f64)?;
         }
+
         for (name, help, value) in [
             (
                 "keys_repaired",
@@ -205,18 +224,21 @@ impl ReportCollector {
 
     fn peers(&self, out: &mut MetricEncoder<'_>) -> fmt::Result {
         let peer = |name: &str| vec![("peer", name.to_owned())];
-        let peers = || self.0.peers.iter();
+        let peers = || self.report.peers.iter();
+
         let queued = peers().map(|report| (peer(&report.name), ConstGauge::new(report.queued as f64)));
         out.family("peer_queue_messages", "Messages queued for a peer", queued)?;
+
         let dropped = peers().map(|report| (peer(&report.name), ConstCounter::new(report.dropped)));
         let help = "Messages dropped because the queue was full or the peer was unreachable";
         out.family("peer_dropped_messages", help, dropped)?;
+
         let connects = peers().map(|report| (peer(&report.name), ConstCounter::new(report.connects)));
         out.family("peer_connects", "Connections made to a peer", connects)
     }
 
     fn machine(&self, out: &mut MetricEncoder<'_>) -> fmt::Result {
-        let report = &self.0;
+        let report = &self.report;
         if let Some(memory) = report.memory {
             out.gauge(
                 "memory_bytes",
@@ -226,6 +248,7 @@ impl ReportCollector {
             let help = "Memory of the machine, or the process's cgroup limit if that is lower";
             out.gauge("memory_limit_bytes", help, memory.limit_bytes as f64)?;
         }
+
         let clocks = |us: fn(ClockReport) -> f64| {
             report.peers.iter().filter_map(move |peer| {
                 Some((
@@ -246,6 +269,7 @@ impl ReportCollector {
             help,
             clocks(|clock| clock.error_us as f64),
         )?;
+
         let certificates = report.certificates.iter().map(|certificate| {
             let labels = vec![
                 ("file", certificate.file.clone()),
@@ -261,7 +285,7 @@ impl ReportCollector {
     }
 
     fn counters(&self, out: &mut MetricEncoder<'_>) -> fmt::Result {
-        let Ok(serde_json::Value::Object(counters)) = serde_json::to_value(self.0.counters) else {
+        let Ok(serde_json::Value::Object(counters)) = serde_json::to_value(self.report.counters) else {
             return Ok(());
         };
         for (name, count) in counters {
@@ -289,7 +313,7 @@ fn health(report: &HealthReport, out: &mut MetricEncoder<'_>) -> fmt::Result {
     )
 }
 
-fn disk(report: &DiskReport, out: &mut MetricEncoder<'_>) -> fmt::Result {
+fn disk_gauges(report: &DiskReport, out: &mut MetricEncoder<'_>) -> fmt::Result {
     for (name, help, value) in [
         (
             "disk_bytes",
@@ -344,6 +368,7 @@ fn disk(report: &DiskReport, out: &mut MetricEncoder<'_>) -> fmt::Result {
     ] {
         out.gauge(name, help, value as f64)?;
     }
+
     if let Some((keys, tombstones)) = report.keys.zip(report.tombstones) {
         out.gauge("keys", "Keys with a value in this node's store", keys as f64)?;
         out.gauge(
@@ -352,6 +377,10 @@ fn disk(report: &DiskReport, out: &mut MetricEncoder<'_>) -> fmt::Result {
             tombstones as f64,
         )?;
     }
+    Ok(())
+}
+
+fn disk_counters(report: &DiskReport, out: &mut MetricEncoder<'_>) -> fmt::Result {
     out.counter(
         "files_damaged",
         "Damaged files found since the process started",
@@ -395,8 +424,9 @@ impl MetricEncoder<'_> {
         series: impl IntoIterator<Item = (Labels, M)>,
     ) -> fmt::Result {
         let mut family = self.0.encode_descriptor(name, help, None, M::TYPE)?;
-        series
-            .into_iter()
-            .try_for_each(|(labels, metric)| metric.encode(family.encode_family(&labels)?))
+        for (labels, metric) in series {
+            metric.encode(family.encode_family(&labels)?)?;
+        }
+        Ok(())
     }
 }

@@ -1,3 +1,5 @@
+//! Counts of the core's events and storage requests.
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -175,14 +177,13 @@ impl CounterHistory {
     }
 
     fn begin_step_if_due(&mut self, now: Instant) {
-        if self
-            .steps
-            .back()
-            .is_none_or(|(began, _)| now.since(*began) >= Self::STEP)
+        if let Some((began, _)) = self.steps.back()
+            && now.since(*began) < Self::STEP
         {
-            self.steps.retain(|(began, _)| now.since(*began) < Self::MINUTE);
-            self.steps.push_back((now, self.total));
+            return;
         }
+        self.steps.retain(|(began, _)| now.since(*began) < Self::MINUTE);
+        self.steps.push_back((now, self.total));
     }
 
     pub fn minute_ago(&self, now: Instant) -> Counters {

@@ -22,6 +22,7 @@ impl MemoryReport {
         let groups = read(Path::new("/proc/self/cgroup")).unwrap_or_default();
         // A cgroup without a limit reports `max`, which fails to parse and is skipped.
         let limits = limit_files(&groups).filter_map(|file| read(&file)?.trim().parse().ok());
+
         let bytes = bytes(&read(Path::new("/proc/self/status"))?, "VmRSS")?;
         Some(Self {
             bytes,
@@ -46,14 +47,18 @@ fn limit_files(groups: &str) -> impl Iterator<Item = PathBuf> {
     })
 }
 
+/// Adds the machine's memory and load to `stats`, under Riak's names.
 pub(super) fn add_stats(stats: &mut Map<String, Value>) {
     let read = |file: &str| fs::read_to_string(format!("/proc/{file}")).unwrap_or_default();
+    let mut add = |name: &str, value: Option<u64>| {
+        if let Some(value) = value {
+            stats.insert(name.to_owned(), value.into());
+        }
+    };
+
     let memory = read("meminfo");
     let total = bytes(&memory, "MemTotal");
     let available = bytes(&memory, "MemAvailable");
-    let mut add = |name: &str, value: Option<u64>| {
-        stats.extend(value.map(|value| (name.to_owned(), value.into())));
-    };
     add("mem_total", total);
     add(
         "mem_allocated",
@@ -62,6 +67,7 @@ pub(super) fn add_stats(stats: &mut Map<String, Value>) {
             .map(|(total, available)| total.saturating_sub(available)),
     );
     add("memory_total", bytes(&read("self/status"), "VmRSS"));
+
     let load = read("loadavg");
     for (name, average) in ["cpu_avg1", "cpu_avg5", "cpu_avg15"]
         .into_iter()
@@ -77,11 +83,8 @@ fn bytes(text: &str, name: &str) -> Option<u64> {
     let line = text
         .lines()
         .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
-    line.trim()
-        .strip_suffix(" kB")?
-        .parse::<u64>()
-        .ok()
-        .map(|kib| kib * 1024)
+    let kib: u64 = line.trim().strip_suffix(" kB")?.parse().ok()?;
+    Some(kib * 1024)
 }
 
 #[cfg(test)]

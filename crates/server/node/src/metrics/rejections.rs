@@ -27,6 +27,7 @@ pub(crate) struct RejectionCounter {
     log: Mutex<Option<LogQuota>>,
 }
 
+/// A token bucket of log lines.
 #[derive(Debug)]
 struct LogQuota {
     lines_left: u32,
@@ -39,6 +40,7 @@ impl RejectionCounter {
     /// log line.
     pub fn count(&self) -> Option<u64> {
         self.total.fetch_add(1, Ordering::Relaxed);
+
         let mut log = lock(&self.log);
         let quota = log.get_or_insert_with(|| LogQuota {
             lines_left: LOG_BURST_MAX,
@@ -51,6 +53,7 @@ impl RejectionCounter {
                 LOG_BURST_MAX.min(quota.lines_left + u32::try_from(refill).unwrap_or(LOG_BURST_MAX));
             quota.refilled_at = Instant::now();
         }
+
         if quota.lines_left == 0 {
             quota.not_logged += 1;
             return None;
@@ -107,6 +110,7 @@ impl Rejections {
             "Connections turned away, by reason",
             self.connections.clone(),
         );
+
         let mut text = String::new();
         // Writing to a string cannot fail.
         _ = encode_registry(&mut text, &registry);

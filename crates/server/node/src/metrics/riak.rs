@@ -57,8 +57,24 @@ impl Requests {
             Operation::List => {}
         }
     }
+
+    /// Adds the counts and percentiles of requests to `stats`.
+    fn add_stats(&mut self, now: Instant, stats: &mut Map<String, Value>) {
+        let gets = self.gets.summarize(now, "node_get_fsm_time", stats);
+        stats.insert("node_gets".into(), json!(gets));
+        stats.insert("node_gets_total".into(), json!(self.gets.total));
+
+        let puts = self.puts.summarize(now, "node_put_fsm_time", stats);
+        stats.insert("node_puts".into(), json!(puts));
+        stats.insert("node_puts_total".into(), json!(self.puts.total));
+
+        self.siblings.summarize(now, "node_get_fsm_siblings", stats);
+        self.get_bytes.summarize(now, "node_get_fsm_objsize", stats);
+        stats.insert("pbc_connects".into(), json!(self.pb_connections.len(now)));
+    }
 }
 
+/// The values of the last minute, and the number of all values since startup.
 #[derive(Debug)]
 struct Window {
     /// One histogram per step, oldest first. New values go into the last, which started at `began`.
@@ -101,6 +117,7 @@ impl Window {
                 };
                 return;
             }
+
             self.began += STEP;
             self.steps.push(histogram());
             if self.steps.len() > STEPS {
@@ -118,19 +135,19 @@ impl Window {
     fn summarize(&mut self, now: Instant, name: &str, stats: &mut Map<String, Value>) -> u64 {
         self.advance(now);
         let mut minute = histogram();
-        // All histograms have the same bounds, so adding them cannot fail.
-        self.steps.iter().for_each(|step| _ = minute.add(step));
-        let mut add = |what: &str, value: u64| drop(stats.insert(format!("{name}_{what}"), json!(value)));
-        add("mean", minute.mean() as u64);
-        for (what, quantile) in [("median", 0.5), ("95", 0.95), ("99", 0.99), ("100", 1.0)] {
-            add(
-                what,
-                if minute.is_empty() {
-                    0
-                } else {
-                    minute.value_at_quantile(quantile)
-                },
-            );
+        for step in &self.steps {
+            // All histograms have the same bounds, so adding them cannot fail.
+            _ = minute.add(step);
+        }
+
+        stats.insert(format!("{name}_mean"), json!(minute.mean() as u64));
+        for (suffix, quantile) in [("median", 0.5), ("95", 0.95), ("99", 0.99), ("100", 1.0)] {
+            let value = if minute.is_empty() {
+                0
+            } else {
+                minute.value_at_quantile(quantile)
+            };
+            stats.insert(format!("{name}_{suffix}"), json!(value));
         }
         minute.len()
     }
@@ -139,26 +156,9 @@ impl Window {
 pub(crate) fn stats(metrics: &Metrics, report: &Report, cluster: &ClusterReport) -> Value {
     let mut stats = Map::new();
     let now = Instant::now();
-    {
-        let mut requests = metrics.riak();
-        let Requests {
-            gets,
-            puts,
-            siblings,
-            get_bytes,
-            pb_connections,
-        } = &mut *requests;
-        let in_minute = gets.summarize(now, "node_get_fsm_time", &mut stats);
-        stats.insert("node_gets".into(), json!(in_minute));
-        stats.insert("node_gets_total".into(), json!(gets.total));
-        let in_minute = puts.summarize(now, "node_put_fsm_time", &mut stats);
-        stats.insert("node_puts".into(), json!(in_minute));
-        stats.insert("node_puts_total".into(), json!(puts.total));
-        siblings.summarize(now, "node_get_fsm_siblings", &mut stats);
-        get_bytes.summarize(now, "node_get_fsm_objsize", &mut stats);
-        stats.insert("pbc_connects".into(), json!(pb_connections.len(now)));
-    }
+    metrics.riak().add_stats(now, &mut stats);
     machine::add_stats(&mut stats);
+
     let members: Vec<&String> = cluster
         .members
         .iter()
@@ -172,6 +172,7 @@ pub(crate) fn stats(metrics: &Metrics, report: &Report, cluster: &ClusterReport)
     let counters = &report.counters;
     let minute_ago = &report.minute_ago;
     let hints: u64 = report.hints.iter().map(|hint| hint.keys).sum();
+
     let rest = json!({
         "nodename": report.about.node,
         "connected_nodes": connected,

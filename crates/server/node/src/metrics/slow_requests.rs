@@ -51,6 +51,13 @@ pub struct WaitReport {
     pub is_answered: bool,
 }
 
+impl WaitReport {
+    fn describe(&self) -> String {
+        let remark = if self.is_answered { "" } else { " (no answer)" };
+        format!("{} {} ms{remark}", self.what, self.took_ms)
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct SlowRequests {
     pub traces: Traces,
@@ -75,6 +82,7 @@ impl SlowRequests {
         !self.limit.is_zero()
     }
 
+    /// Counts a finished request if it was slow. Also logs and keeps it, unless the log is being flooded.
     pub fn on_end(&mut self, trace: &Trace, outcome: &str, now: Now, name: impl Fn(NodeId) -> String) {
         let took = now.monotonic.since(trace.received_at);
         if took < self.limit {
@@ -83,19 +91,16 @@ impl SlowRequests {
         let Some(unsaid) = self.counter.count() else {
             return;
         };
+
         let operation = trace.operation.name();
         let key = printable_key(&trace.key);
         let took_ms = millis(took);
         let waits = trace.waits(now.monotonic, name);
-        let describe = |wait: &WaitReport| {
-            format!(
-                "{} {} ms{}",
-                wait.what,
-                wait.took_ms,
-                if wait.is_answered { "" } else { " (no answer)" }
-            )
-        };
-        let waited_for = waits.iter().map(describe).collect::<Vec<_>>().join(", ");
+        let waited_for = waits
+            .iter()
+            .map(WaitReport::describe)
+            .collect::<Vec<_>>()
+            .join(", ");
         tracing::warn!(
             operation,
             key,
@@ -105,14 +110,12 @@ impl SlowRequests {
             unsaid,
             "slow request"
         );
-        let operation = operation.to_owned();
-        let outcome = outcome.to_owned();
-        let ended_at_ms = now.wall.0 / 1_000;
+
         self.latest.push_front(SlowRequest {
-            ended_at_ms,
-            operation,
+            ended_at_ms: now.wall.0 / 1_000,
+            operation: operation.to_owned(),
             key,
-            outcome,
+            outcome: outcome.to_owned(),
             took_ms,
             waits,
         });

@@ -108,19 +108,15 @@ impl<T: Send + 'static> JoinSet<T> {
         if self.0.is_empty() {
             return None;
         }
+
         poll_fn(|cx| {
-            let ended =
-                self.0
-                    .iter_mut()
-                    .enumerate()
-                    .find_map(|(index, task)| match Pin::new(task).poll(cx) {
-                        Poll::Ready(ended) => Some((index, ended)),
-                        Poll::Pending => None,
-                    });
-            ended.map_or(Poll::Pending, |(index, ended)| {
-                drop(self.0.swap_remove(index));
-                Poll::Ready(Some(ended))
-            })
+            for index in 0..self.0.len() {
+                if let Poll::Ready(ended) = Pin::new(&mut self.0[index]).poll(cx) {
+                    drop(self.0.swap_remove(index));
+                    return Poll::Ready(Some(ended));
+                }
+            }
+            Poll::Pending
         })
         .await
     }
@@ -128,6 +124,8 @@ impl<T: Send + 'static> JoinSet<T> {
 
 impl<T> Drop for JoinSet<T> {
     fn drop(&mut self) {
-        self.0.iter().for_each(JoinHandle::abort);
+        for task in &self.0 {
+            task.abort();
+        }
     }
 }

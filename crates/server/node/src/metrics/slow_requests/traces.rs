@@ -97,9 +97,11 @@ impl Traces {
         Some(trace)
     }
 
+    /// Ends the waits that `input` answers, and notes which request causes the core's next outputs.
     pub fn on_input(&mut self, input: &Input, now: Instant) {
         use ForwardMessage::{Declined, Ended, Reply};
         use ReplicaMessage::{DigestReply, Held, ReadReply, WriteReply};
+
         self.cause = match input {
             Input::Client(request) => Cause::Request(request.call),
             Input::Timeout => Cause::AnyRequest,
@@ -147,6 +149,7 @@ impl Traces {
             Message::Forward(ForwardMessage::Offer { op, key, .. }) => (op, key, "forward to"),
             _ => return,
         };
+
         self.add(
             key,
             Wait {
@@ -165,6 +168,7 @@ impl Traces {
             StorageOp::Apply { key, .. } => (WaitId::Update(*ticket), key, "write to own disk"),
             _ => return,
         };
+
         self.add(
             key,
             Wait {
@@ -177,15 +181,15 @@ impl Traces {
         );
     }
 
+    /// Adds `wait` to the trace of the request that it belongs to, if any.
     fn add(&mut self, key: &Key, wait: Wait) {
-        let owner = self.owners.get(&wait.id).copied().or_else(|| match self.cause {
-            Cause::Request(call) => Some(call),
-            Cause::AnyRequest => self.oldest_with(key),
-            Cause::Other => None,
-        });
-        let Some((call, trace)) = owner.and_then(|call| Some((call, self.running.get_mut(&call)?))) else {
+        let Some(call) = self.owner_of(key, wait.id) else {
             return;
         };
+        let Some(trace) = self.running.get_mut(&call) else {
+            return;
+        };
+
         let is_repeated = trace
             .waits
             .iter()
@@ -193,6 +197,18 @@ impl Traces {
         if trace.key == *key && !is_repeated && trace.waits.len() < WAITS_MAX {
             self.owners.insert(wait.id, call);
             trace.waits.push(wait);
+        }
+    }
+
+    /// Returns the request that already uses `id`, or else the one that has caused the current output.
+    fn owner_of(&self, key: &Key, id: WaitId) -> Option<CallId> {
+        if let Some(call) = self.owners.get(&id) {
+            return Some(*call);
+        }
+        match self.cause {
+            Cause::Request(call) => Some(call),
+            Cause::AnyRequest => self.oldest_with(key),
+            Cause::Other => None,
         }
     }
 
@@ -205,14 +221,14 @@ impl Traces {
         let Some(call) = self.owners.get(&id) else {
             return Cause::Other;
         };
-        let waits = self
-            .running
-            .get_mut(call)
-            .into_iter()
-            .flat_map(|trace| &mut trace.waits);
-        waits
-            .filter(|wait| wait.is_open(id, peer))
-            .for_each(|wait| wait.ended_at = Some(now));
+
+        if let Some(trace) = self.running.get_mut(call) {
+            for wait in &mut trace.waits {
+                if wait.is_open(id, peer) {
+                    wait.ended_at = Some(now);
+                }
+            }
+        }
         Cause::Request(*call)
     }
 }
@@ -231,19 +247,15 @@ impl Trace {
             took_ms: millis(ended_at.unwrap_or(now).since(began_at)),
             is_answered: ended_at.is_some(),
         };
+
         let queue = report("queue".to_owned(), self.received_at, Some(self.began_at));
-        let others = self.waits.iter().map(
-            |Wait {
-                 peer,
-                 label,
-                 began_at,
-                 ended_at,
-                 ..
-             }| {
-                let what = peer.map_or_else(|| (*label).to_owned(), |peer| format!("{label} {}", name(peer)));
-                report(what, *began_at, *ended_at)
-            },
-        );
+        let others = self.waits.iter().map(|wait| {
+            let what = match wait.peer {
+                Some(peer) => format!("{} {}", wait.label, name(peer)),
+                None => wait.label.to_owned(),
+            };
+            report(what, wait.began_at, wait.ended_at)
+        });
         std::iter::once(queue).chain(others).collect()
     }
 }
