@@ -15,6 +15,7 @@ use prost::encoding::encode_varint;
 use crate::repeated_values::WrittenValues;
 use crate::summary::Summary;
 
+/// How a recording stores clients' values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Values {
     #[default]
@@ -23,6 +24,7 @@ pub enum Values {
     Hashes,
 }
 
+/// The node and the boot that a recording comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Origin {
     pub cluster: String,
@@ -43,6 +45,7 @@ pub struct BootStart {
     pub digest: u32,
 }
 
+/// A decoded entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordedInput {
     pub now: Now,
@@ -54,6 +57,7 @@ pub struct RecordedInput {
     pub digest: Option<u32>,
 }
 
+/// The header of a segment.
 #[derive(Clone, Debug)]
 pub struct Head {
     pub origin: Origin,
@@ -105,6 +109,17 @@ struct BootStartSchema {
     digest: u32,
 }
 
+impl BootStartSchema {
+    fn into_boot_start(self, now: Now) -> Result<BootStart, DecodeError> {
+        Ok(BootStart {
+            config: decode_config(self.config)?,
+            boot: decode_boot(self.boot)?,
+            now,
+            digest: self.digest,
+        })
+    }
+}
+
 /// An entry. Its times are relative to the previous entry, or to the segment header for the first entry of a
 /// frame.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -145,6 +160,7 @@ impl Head {
             boot: encode_boot(&birth.boot).into(),
             digest: birth.digest,
         });
+
         let head = HeadSchema {
             cluster: origin.cluster.clone(),
             name: origin.name.clone(),
@@ -164,19 +180,10 @@ impl Head {
 
     pub fn decode(bytes: Bytes) -> Result<Self, DecodeError> {
         let head = HeadSchema::decode(bytes)?;
+
         let since = Now {
             monotonic: Instant(head.monotonic_ns),
             wall: WallTime(head.wall_us),
-        };
-        let birth = |birth: BootStartSchema| {
-            let config = decode_config(birth.config)?;
-            let boot = decode_boot(birth.boot)?;
-            Ok::<_, DecodeError>(BootStart {
-                config,
-                boot,
-                now: since,
-                digest: birth.digest,
-            })
         };
         let origin = Origin {
             cluster: head.cluster,
@@ -191,7 +198,8 @@ impl Head {
             },
             software: head.software,
         };
-        let birth = head.birth.map(birth).transpose()?;
+        let birth = head.birth.map(|birth| birth.into_boot_start(since)).transpose()?;
+
         Ok(Self {
             origin,
             place: head.place,
@@ -213,6 +221,7 @@ pub struct Entries {
     last_entry: LengthSlot,
     /// The offset of the first entry's times.
     times: usize,
+    /// The number of the first input.
     pub(crate) first: u64,
     pub(crate) count: u64,
     /// Whether deltas in this batch may have their bases in earlier batches, which must then be in the same
@@ -240,12 +249,11 @@ impl Entries {
 
     fn in_message(first: u64, mut message: SplitMessage) -> Self {
         encode_varint(first, &mut message.bytes);
-        let (began, last, last_entry) = Default::default();
         Self {
             message,
-            began,
-            last,
-            last_entry,
+            began: Now::default(),
+            last: Now::default(),
+            last_entry: LengthSlot::default(),
             times: 0,
             first,
             count: 0,
@@ -272,8 +280,11 @@ impl Entries {
     /// Starts an entry, which the caller must complete with an input or with summaries.
     pub(crate) fn begin_entry(&mut self, now: Now) {
         self.last_entry = self.message.reserve_length();
+
         let bytes = &mut self.message.bytes;
         if self.count == 0 {
+            // These times are relative to the segment header. The segment is not known yet, so `write` fills
+            // them in.
             self.began = now;
             self.times = bytes.len();
             bytes.extend([0; 2 * (1 + TIME_BYTES)]);
@@ -285,6 +296,7 @@ impl Entries {
             bytes.push(WALL_KEY);
             encode_varint(zigzag(wall_us), bytes);
         }
+
         self.last = now;
         self.count += 1;
     }
@@ -299,6 +311,7 @@ impl Entries {
         self.message.fill_length(self.last_entry);
     }
 
+    /// Adds the digest of the resulting outputs to the last entry.
     pub fn add_digest(&mut self, digest: u32) {
         if self.count > 0 {
             self.message.bytes.push(DIGEST_KEY);
@@ -335,6 +348,7 @@ impl Entries {
             wall[0] = WALL_KEY;
             write_padded_varint(&mut wall[1..], zigzag(wall_us));
         }
+
         written.replace(&self.message, content);
     }
 }
@@ -351,6 +365,7 @@ pub fn decode_entries(
     deltas: &mut DeltaReader,
 ) -> Result<(u64, Vec<RecordedInput>), DecodeError> {
     let first = prost::encoding::decode_varint(&mut plain)?;
+
     let mut last = since;
     let mut entries = Vec::new();
     while plain.has_remaining() {
@@ -359,10 +374,12 @@ pub fn decode_entries(
             monotonic: Instant(last.monotonic.0.wrapping_add(entry.monotonic_ns)),
             wall: WallTime(last.wall.0.wrapping_add_signed(entry.wall_us)),
         };
+
         let mut summaries = Vec::new();
         while entry.summaries.has_remaining() {
             summaries.push(Summary::decode(&mut entry.summaries)?);
         }
+
         entries.push(RecordedInput {
             now: last,
             input: entry.input.map(|input| deltas.decode_input(input)).transpose()?,

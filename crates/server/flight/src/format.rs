@@ -27,6 +27,7 @@ const UNCOMPRESSED_FRAMES: u8 = 15;
 /// Smaller frames are always compressed: that is cheap, and their ratio says little about later frames.
 const LARGE_FRAME_BYTES: usize = 16 << 10;
 
+/// Encodes `plain` as a single frame.
 pub fn frame(plain: &[u8]) -> Vec<u8> {
     FrameEncoder::default().frame(plain).to_vec()
 }
@@ -42,10 +43,11 @@ pub(crate) struct FrameEncoder {
 impl FrameEncoder {
     pub fn frame(&mut self, plain: &[u8]) -> &[u8] {
         const START: usize = FRAME_HEAD_BYTES + PLAIN_LENGTH_BYTES;
-        let most = START + lz4_flex::block::get_maximum_output_size(plain.len());
-        if self.buffer.len() < most {
-            self.buffer.resize(most, 0);
+        let frame_bytes_max = START + lz4_flex::block::get_maximum_output_size(plain.len());
+        if self.buffer.len() < frame_bytes_max {
+            self.buffer.resize(frame_bytes_max, 0);
         }
+
         let block = &mut self.buffer[START..];
         let is_large = plain.len() >= LARGE_FRAME_BYTES;
         let block_bytes = if is_large && self.uncompressed > 0 {
@@ -58,15 +60,19 @@ impl FrameEncoder {
             }
             compressed
         };
+
         let frame = &mut self.buffer[..START + block_bytes];
         let (head, payload) = frame.split_at_mut(FRAME_HEAD_BYTES);
-        let number = |length: usize| u32::try_from(length).unwrap_or(u32::MAX).to_le_bytes();
-        payload[..PLAIN_LENGTH_BYTES].copy_from_slice(&number(plain.len()));
-        let length = number(payload.len());
+        payload[..PLAIN_LENGTH_BYTES].copy_from_slice(&encode_length(plain.len()));
+        let length = encode_length(payload.len());
         head[..length.len()].copy_from_slice(&length);
         head[length.len()..].copy_from_slice(&checksum(length, payload).to_le_bytes());
         frame
     }
+}
+
+fn encode_length(length: usize) -> [u8; 4] {
+    u32::try_from(length).unwrap_or(u32::MAX).to_le_bytes()
 }
 
 /// Writes `plain`, which must be at least 15 bytes long, as an LZ4 block without matches. Returns the size of
@@ -100,10 +106,12 @@ pub enum FrameOutcome {
     End,
 }
 
+/// Decodes the frame at the start of `bytes`.
 pub fn next(bytes: &[u8]) -> FrameOutcome {
     if bytes.is_empty() {
         return FrameOutcome::End;
     }
+
     let Some((head, rest)) = bytes.split_first_chunk::<FRAME_HEAD_BYTES>() else {
         return FrameOutcome::Torn;
     };
@@ -111,20 +119,31 @@ pub fn next(bytes: &[u8]) -> FrameOutcome {
     let len = [l0, l1, l2, l3];
     let size = u32::from_le_bytes(len) as usize;
     let crc = u32::from_le_bytes([c0, c1, c2, c3]);
-    let Some(payload) = rest.get(..size).filter(|_| size <= PAYLOAD_BYTES_MAX) else {
+
+    if size > PAYLOAD_BYTES_MAX {
+        return FrameOutcome::Torn;
+    }
+    let Some(payload) = rest.get(..size) else {
         return FrameOutcome::Torn;
     };
+
     let taken = FRAME_HEAD_BYTES + size;
     if crc != checksum(len, payload) {
         return FrameOutcome::Damaged(taken);
     }
-    let size = lz4_flex::block::uncompressed_size(payload)
-        .ok()
-        .filter(|(size, _)| *size <= PAYLOAD_BYTES_MAX);
-    match size.and_then(|_| lz4_flex::block::decompress_size_prepended(payload).ok()) {
+    match decompress(payload) {
         Some(plain) => FrameOutcome::Frame(plain.into(), taken),
         None => FrameOutcome::Damaged(taken),
     }
+}
+
+/// Decompresses a payload. Returns `None` if it is invalid, or claims to exceed [`PAYLOAD_BYTES_MAX`].
+fn decompress(payload: &[u8]) -> Option<Vec<u8>> {
+    let (size, _) = lz4_flex::block::uncompressed_size(payload).ok()?;
+    if size > PAYLOAD_BYTES_MAX {
+        return None;
+    }
+    lz4_flex::block::decompress_size_prepended(payload).ok()
 }
 
 #[cfg(test)]

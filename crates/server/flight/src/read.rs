@@ -31,6 +31,7 @@ pub enum SegmentError {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Item {
+    /// An input and its number.
     Input(u64, Box<RecordedInput>),
     /// A one-line description of a damaged frame. Later frames are still readable.
     Damage(String),
@@ -39,6 +40,7 @@ pub enum Item {
     Torn(String),
 }
 
+/// An iterator over the inputs in one file of a recording.
 #[derive(Debug)]
 pub struct Segment {
     pub head: Head,
@@ -61,8 +63,9 @@ impl Segment {
         Self::of(path, bytes.into())
     }
 
+    /// Reads a segment from memory. `path` is only used in messages.
     pub fn of(path: &Path, bytes: Bytes) -> Result<Self, SegmentError> {
-        let (head, offset) = head(path, &bytes)?;
+        let (head, offset) = parse_head(path, &bytes)?;
         let values = (!bytes.starts_with(&MAGIC_1)).then(ReadValues::default);
         let deltas = DeltaReader::default();
         Ok(Self {
@@ -84,6 +87,7 @@ impl Iterator for Segment {
         if let Some((index, input)) = self.remaining.pop_front() {
             return Some(Item::Input(index, Box::new(input)));
         }
+
         let left = self.bytes.len() - self.offset;
         let path = self.path.display();
         match format::next(&self.bytes[self.offset..]) {
@@ -102,6 +106,7 @@ impl Iterator for Segment {
             FrameOutcome::Frame(plain, bytes) => {
                 let start = self.offset;
                 self.offset += bytes;
+
                 let plain = match &mut self.values {
                     Some(values) => values.restore(plain),
                     None => Ok(plain),
@@ -121,7 +126,7 @@ impl Iterator for Segment {
 }
 
 /// Parses the segment header, and returns it with the offset of the next frame.
-fn head(path: &Path, bytes: &[u8]) -> Result<(Head, usize), SegmentError> {
+fn parse_head(path: &Path, bytes: &[u8]) -> Result<(Head, usize), SegmentError> {
     let path = || path.to_owned();
     let frames = [MAGIC, MAGIC_3, MAGIC_2, MAGIC_1]
         .iter()
@@ -130,6 +135,7 @@ fn head(path: &Path, bytes: &[u8]) -> Result<(Head, usize), SegmentError> {
     if frames.is_none() && !MAGIC.starts_with(bytes) {
         return Err(SegmentError::Magic { path: path() });
     }
+
     let Some(FrameOutcome::Frame(plain, taken)) = frames.map(format::next) else {
         return Err(SegmentError::Head { path: path() });
     };
@@ -137,23 +143,27 @@ fn head(path: &Path, bytes: &[u8]) -> Result<(Head, usize), SegmentError> {
     Ok((head, MAGIC.len() + taken))
 }
 
+/// Reads the header of a segment without loading the rest.
 pub(crate) fn read_head(path: &Path) -> Result<Head, SegmentError> {
-    let read = || {
-        let mut file = File::open(path)?;
-        let mut bytes = Vec::new();
-        (&mut file)
-            .take((MAGIC.len() + FRAME_HEAD_BYTES) as u64)
-            .read_to_end(&mut bytes)?;
-        let size = bytes
-            .get(MAGIC.len()..MAGIC.len() + 4)
-            .and_then(|size| size.try_into().ok());
-        let size = size.map_or(0, u32::from_le_bytes).min(PAYLOAD_BYTES_MAX as u32);
-        file.take(size.into()).read_to_end(&mut bytes)?;
-        Ok(bytes)
-    };
-    let bytes = read().map_err(|error| SegmentError::Io {
+    let bytes = read_first_frame(path).map_err(|error| SegmentError::Io {
         path: path.to_owned(),
         error,
     })?;
-    head(path, &bytes).map(|(head, _)| head)
+    parse_head(path, &bytes).map(|(head, _)| head)
+}
+
+/// Reads the magic bytes and the first frame, or as much of them as the file contains.
+fn read_first_frame(path: &Path) -> io::Result<Vec<u8>> {
+    let mut file = File::open(path)?;
+    let mut bytes = Vec::new();
+    (&mut file)
+        .take((MAGIC.len() + FRAME_HEAD_BYTES) as u64)
+        .read_to_end(&mut bytes)?;
+
+    let size = bytes
+        .get(MAGIC.len()..MAGIC.len() + 4)
+        .and_then(|size| size.try_into().ok());
+    let size = size.map_or(0, u32::from_le_bytes).min(PAYLOAD_BYTES_MAX as u32);
+    file.take(size.into()).read_to_end(&mut bytes)?;
+    Ok(bytes)
 }

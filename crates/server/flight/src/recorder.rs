@@ -1,4 +1,8 @@
 //! The node's side of the recorder, which collects inputs and never waits for the disk.
+//!
+//! Inputs are encoded into a batch, which is queued for the writer thread. If the queue is full, the batch is
+//! dropped. A boot that has lost a batch or its first segment cannot be replayed, so from then on only
+//! summaries are recorded.
 
 use std::io;
 use std::path::Path;
@@ -47,6 +51,7 @@ pub struct Gauges {
     pub dropped: AtomicU64,
     /// The size of all segments in the directory, in bytes.
     pub bytes: AtomicU64,
+    /// The error that stopped the writer thread.
     pub failed: OnceLock<String>,
     /// The size of the inputs queued for writing, in bytes.
     pub(crate) queued: AtomicU64,
@@ -104,16 +109,18 @@ impl Recorder {
     ) -> io::Result<Self> {
         let values = origin.values;
         let now = birth.now;
+        let (outputs, next_timeout) = outputs;
+
         let mut summarizer = Summarizer::default();
-        outputs
-            .0
-            .iter()
-            .for_each(|output| summarizer.on_output(now.monotonic, output));
+        for output in outputs {
+            summarizer.on_output(now.monotonic, output);
+        }
         let mut digest = OutputDigest::default();
         let birth = BootStart {
-            digest: digest.of(outputs.0, outputs.1, values),
+            digest: digest.of(outputs, next_timeout, values),
             ..birth
         };
+
         let gauges = Arc::new(Gauges {
             free_min: AtomicU64::new(limits.free_min),
             ..Gauges::default()
@@ -123,6 +130,7 @@ impl Recorder {
         let writer = std::thread::Builder::new()
             .name("flight".into())
             .spawn(move || writer.run(&batches))?;
+
         Ok(Self {
             values,
             digest,
@@ -149,6 +157,7 @@ impl Recorder {
         if !self.records_inputs {
             return;
         }
+
         match self.values {
             Values::Whole => self.add(now, input, bytes),
             Values::Hashes => self.add(now, &redact_input(input), None),
@@ -165,9 +174,10 @@ impl Recorder {
     /// Records the last input's summaries, and the digest of its `outputs` and of the node's `next` timeout.
     pub fn record_outputs(&mut self, outputs: &[Output], next: Option<Instant>) {
         let now = self.now.monotonic;
-        outputs
-            .iter()
-            .for_each(|output| self.summarizer.on_output(now, output));
+        for output in outputs {
+            self.summarizer.on_output(now, output);
+        }
+
         if self.records_inputs {
             self.batch.add_digest(self.digest.of(outputs, next, self.values));
         } else if self.summarizer.encoded.is_empty() && now < self.heartbeat_due {
@@ -176,6 +186,7 @@ impl Recorder {
             self.heartbeat_due = now + HEARTBEAT;
             self.batch.begin_entry(self.now);
         }
+
         self.batch.add_summaries(&self.summarizer.encoded);
         self.summarizer.encoded.clear();
     }
@@ -196,11 +207,13 @@ impl Recorder {
     pub fn lasts_seconds(&self) -> Option<u64> {
         let elapsed = self.now.monotonic.since(self.measured_since).as_secs();
         let written = self.gauges.written.load(Ordering::Relaxed);
+        let bytes_per_second = written.checked_div(elapsed)?;
+
         let used = segment_bytes(self.limits) + if self.records_inputs { written } else { 0 };
         self.limits
             .bytes_max
             .saturating_sub(used)
-            .checked_div(written.checked_div(elapsed)?)
+            .checked_div(bytes_per_second)
     }
 
     /// Returns when the current batch must be flushed, or `None` if it is empty.
@@ -215,29 +228,42 @@ impl Recorder {
         if self.batch.began().is_none() {
             return RecordOutcome::Yes;
         }
+
         let next = self.batch.successor(COPIED_BYTES_MAX);
         let mut batch = std::mem::replace(&mut self.batch, next);
-        let count = batch.count;
-        let bytes = batch.bytes() as u64;
-        self.dependent_bytes += if batch.needs_bases { bytes } else { 0 };
+
+        if batch.needs_bases {
+            self.dependent_bytes += batch.bytes() as u64;
+        }
         // Forgotten bases must be written again, so a small segment may grow until that cost is amortized.
         let bytes_max = (2 * self.deltas.bases_bytes()).min(self.limits.bytes_max / 4);
         if self.dependent_bytes >= bytes_max.max(segment_bytes(self.limits) / 2) {
             self.forget_bases();
         }
+
         if self.records_inputs && !self.is_replayable() {
             self.records_inputs = false;
             self.measured_since = self.now.monotonic;
             self.gauges.written.store(0, Ordering::Relaxed);
             self.forget_bases();
         }
+
         batch.leaves_bases = self.deltas.bases_bytes() > 0;
         self.batch.needs_bases = batch.leaves_bases;
+        self.enqueue(batch)
+    }
+
+    /// Queues `batch` for the writer thread, or drops it if the queue is full or the thread has stopped.
+    fn enqueue(&mut self, batch: Entries) -> RecordOutcome {
+        let count = batch.count;
+        let bytes = batch.bytes() as u64;
+        // An empty queue accepts a batch of any size.
         let is_full = self.gauges.queued.load(Ordering::Relaxed) + bytes > QUEUE_BYTES_MAX
             && self.gauges.queued.load(Ordering::Relaxed) > 0;
         let Some(queue) = self.queue.as_ref() else {
             return RecordOutcome::Failed;
         };
+
         self.gauges.queued.fetch_add(bytes, Ordering::Relaxed);
         let sent = if is_full {
             Err(TrySendError::Full(batch))
@@ -247,8 +273,10 @@ impl Recorder {
         let Err(error) = sent else {
             return RecordOutcome::Yes;
         };
+
         self.gauges.queued.fetch_sub(bytes, Ordering::Relaxed);
         self.gauges.dropped.fetch_add(count, Ordering::Relaxed);
+        // Later deltas must not refer to bases in the dropped batch.
         self.forget_bases();
         match error {
             TrySendError::Full(_) => RecordOutcome::Dropped(count),
@@ -263,6 +291,7 @@ impl Recorder {
         self.batch.needs_bases = false;
     }
 
+    /// Changes [`Limits::free_min`].
     pub fn keep_free(&self, bytes: u64) {
         self.gauges.free_min.store(bytes, Ordering::Relaxed);
     }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use cartwheel_core::time::{Now, WallTime};
 
-use crate::entry::{BootStart, Origin};
+use crate::entry::{BootStart, Head, Origin};
 use crate::read::read_head;
 use crate::ring::{number_of, segments};
 
@@ -14,6 +14,7 @@ use crate::ring::{number_of, segments};
 /// recording.
 const DEPTH_MAX: usize = 4;
 
+/// The remaining segments of one run of a node's process.
 #[derive(Clone, Debug)]
 pub struct BootRecording {
     pub origin: Origin,
@@ -29,6 +30,14 @@ pub struct BootRecording {
 impl BootRecording {
     pub fn directory(&self) -> Option<&Path> {
         self.segments.first()?.parent()
+    }
+
+    /// Returns whether the segment at `path` belongs to this boot, whose latest segment has the position
+    /// `last_place`.
+    fn is_continued_by(&self, path: &Path, head: &Head, last_place: u64) -> bool {
+        let is_same_directory = self.segments.last().and_then(|last| last.parent()) == path.parent();
+        // Consecutive boots can have the same number if the node was started from a stale copy of its disk.
+        self.origin == head.origin && head.place > last_place && is_same_directory
     }
 }
 
@@ -68,6 +77,7 @@ pub fn find(dirs: &[PathBuf]) -> Result<RecordingSet, FindError> {
     }
     files.sort_by_cached_key(|path| (path.parent().map(Path::to_owned), number_of(path)));
     files.dedup();
+
     // The position of the previous segment in its boot.
     let mut last_place = 0;
     for path in files {
@@ -78,34 +88,34 @@ pub fn find(dirs: &[PathBuf]) -> Result<RecordingSet, FindError> {
                 continue;
             }
         };
-        // Consecutive boots can have the same number if the node was started from a stale copy of its disk.
-        let is_same_boot = |boot: &BootRecording| {
-            let is_here = boot.segments.last().and_then(|before| before.parent()) == path.parent();
-            boot.origin == head.origin && head.place > last_place && is_here
-        };
-        let origin = head.origin.clone();
-        let birth = head.birth;
-        let since = head.since;
-        let first = head.first;
+
         match found.boots.last_mut() {
-            Some(boot) if is_same_boot(boot) => boot.segments.push(path),
+            Some(boot) if boot.is_continued_by(&path, &head, last_place) => boot.segments.push(path),
             _ => found.boots.push(BootRecording {
-                origin,
-                birth,
-                since,
-                first,
+                origin: head.origin,
+                birth: head.birth,
+                since: head.since,
+                first: head.first,
                 segments: vec![path],
             }),
         }
         last_place = head.place;
     }
-    // Order the directories by their first boots.
+
+    sort_boots(&mut found.boots);
+    Ok(found)
+}
+
+/// Sorts boots by node, and a node's directories by the time of their first boots. The boots within a
+/// directory keep their order.
+fn sort_boots(boots: &mut [BootRecording]) {
     let mut first_times: BTreeMap<PathBuf, WallTime> = BTreeMap::new();
-    for boot in &found.boots {
+    for boot in boots.iter() {
         let directory = boot.directory().map(Path::to_owned).unwrap_or_default();
         first_times.entry(directory).or_insert(boot.since.wall);
     }
-    found.boots.sort_by_cached_key(|boot| {
+
+    boots.sort_by_cached_key(|boot| {
         let directory = boot.directory().map(Path::to_owned).unwrap_or_default();
         (
             boot.origin.name.clone(),
@@ -113,9 +123,9 @@ pub fn find(dirs: &[PathBuf]) -> Result<RecordingSet, FindError> {
             directory,
         )
     });
-    Ok(found)
 }
 
+/// Adds the segments up to `depth` levels below `dir` to `files`, and unreadable subdirectories to `skipped`.
 fn search(
     dir: &Path,
     depth: usize,
@@ -126,12 +136,13 @@ fn search(
     if depth == 0 {
         return Ok(());
     }
+
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
-        if path.is_dir()
-            && number_of(&path).is_none()
-            && let Err(error) = search(&path, depth - 1, files, skipped)
-        {
+        if !path.is_dir() || number_of(&path).is_some() {
+            continue;
+        }
+        if let Err(error) = search(&path, depth - 1, files, skipped) {
             skipped.push(FindError::Io { path, error });
         }
     }

@@ -82,11 +82,6 @@ fn redact_message(message: &mut Message) {
 }
 
 fn redact_completion(completion: &mut StorageCompletion) {
-    let redact_records = |records: &mut [(Key, Siblings)]| {
-        records
-            .iter_mut()
-            .for_each(|(_, siblings)| redact_siblings(siblings));
-    };
     match completion {
         StorageCompletion::Read {
             result: Ok(siblings), ..
@@ -100,6 +95,12 @@ fn redact_completion(completion: &mut StorageCompletion) {
         } => redact_records(records),
         StorageCompletion::Page { result: Ok(page), .. } => redact_records(&mut page.records),
         _ => {}
+    }
+}
+
+fn redact_records(records: &mut [(Key, Siblings)]) {
+    for (_, siblings) in records {
+        redact_siblings(siblings);
     }
 }
 

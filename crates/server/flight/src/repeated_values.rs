@@ -36,6 +36,7 @@ impl Hasher for PrefixHasher {
     }
 }
 
+/// The large values that have been written to the current segment.
 #[derive(Debug, Default)]
 pub struct WrittenValues {
     hashes: HashSet<u128, BuildHasherDefault<PrefixHasher>>,
@@ -76,6 +77,7 @@ impl WrittenValues {
         if let Some(hash) = identity.and_then(|identity| self.stored.get(&identity)) {
             return Some(*hash);
         }
+
         let hash = xxh3_128(&value.data);
         if !self.hashes.contains(&hash) {
             if self.bytes + value.data.len() <= VALUES_BYTES_MAX {
@@ -84,10 +86,13 @@ impl WrittenValues {
             }
             return None;
         }
+
         if self.stored.len() >= STORED_VALUES_MAX {
             self.stored.clear();
         }
-        self.stored.extend(identity.map(|identity| (identity, hash)));
+        if let Some(identity) = identity {
+            self.stored.insert(identity, hash);
+        }
         Some(hash)
     }
 
@@ -100,6 +105,7 @@ impl WrittenValues {
     }
 }
 
+/// The large values that have been read from a segment, by hash.
 #[derive(Debug, Default)]
 pub(crate) struct ReadValues {
     values: HashMap<u128, Bytes>,
@@ -113,18 +119,20 @@ impl ReadValues {
         for _ in 0..decode_varint(&mut content)? {
             let gap = decode_varint(&mut content)?;
             plain.extend_from_slice(&take(&mut content, gap)?);
+
             let length = decode_varint(&mut content)?;
-            let is_known = length & 1 == 1;
+            let is_hash = length & 1 == 1;
             let length = length >> 1;
-            if is_known {
-                let too_long = DecodeError::OutOfRange {
-                    field: "value",
-                    got: length,
+            if is_hash {
+                let length = match usize::try_from(length) {
+                    Ok(length) if plain.len() + length <= PAYLOAD_BYTES_MAX => length,
+                    _ => {
+                        return Err(DecodeError::OutOfRange {
+                            field: "value",
+                            got: length,
+                        });
+                    }
                 };
-                let length = usize::try_from(length)
-                    .ok()
-                    .filter(|length| plain.len() + length <= PAYLOAD_BYTES_MAX);
-                let length = length.ok_or(too_long)?;
                 let hash = take(&mut content, 16)?.get_u128_le();
                 match self.values.get(&hash) {
                     Some(value) => plain.extend_from_slice(value),
@@ -133,25 +141,30 @@ impl ReadValues {
             } else {
                 let value = take(&mut content, length)?;
                 plain.extend_from_slice(&value);
-                if self.bytes + value.len() <= VALUES_BYTES_MAX {
-                    self.bytes += value.len();
-                    // A slice would keep the whole frame in memory.
-                    self.values
-                        .insert(xxh3_128(&value), Bytes::copy_from_slice(&value));
-                }
+                self.remember(&value);
             }
         }
+
         plain.extend_from_slice(&content);
         Ok(plain.into())
     }
+
+    fn remember(&mut self, value: &[u8]) {
+        if self.bytes + value.len() <= VALUES_BYTES_MAX {
+            self.bytes += value.len();
+            // A slice would keep the whole frame in memory.
+            self.values.insert(xxh3_128(value), Bytes::copy_from_slice(value));
+        }
+    }
 }
 
+/// Splits off the first `length` bytes of `content`, or fails if it is shorter.
 pub(crate) fn take(content: &mut Bytes, length: u64) -> Result<Bytes, DecodeError> {
-    let fits = usize::try_from(length)
-        .ok()
-        .filter(|length| *length <= content.len());
-    Ok(content.split_to(fits.ok_or(DecodeError::OutOfRange {
-        field: "length",
-        got: length,
-    })?))
+    match usize::try_from(length) {
+        Ok(length) if length <= content.len() => Ok(content.split_to(length)),
+        _ => Err(DecodeError::OutOfRange {
+            field: "length",
+            got: length,
+        }),
+    }
 }

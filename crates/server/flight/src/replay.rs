@@ -15,6 +15,7 @@ use crate::read::{Item, Segment};
 use crate::recording::BootRecording;
 use crate::summary::Summary;
 
+/// What the caller of [`re_execute`] sees of each input.
 #[derive(Clone, Copy, Debug)]
 pub struct ReplayStep<'a> {
     pub now: Now,
@@ -41,9 +42,11 @@ pub struct Difference {
 
 #[derive(Clone, Debug, Default)]
 pub struct Outcome {
+    /// The number of inputs read.
     pub read: u64,
     /// The number of inputs executed. Up to `difference`, their outputs matched the recording.
     pub executed: u64,
+    /// The time of the last input read.
     pub last: Option<Now>,
     /// The first difference. Later inputs are still executed, but their outputs are not compared, because
     /// those inputs are responses to the recorded release's outputs.
@@ -88,23 +91,22 @@ pub fn re_execute(
     until: Option<Instant>,
     watch: &mut dyn FnMut(ReplayStep<'_>) -> ControlFlow<()>,
 ) -> (Outcome, Option<Node>) {
-    let out = Outbox::new();
-    let digest = OutputDigest::default();
-    let outcome = Outcome::default();
     let mut replay = Replay {
         node: None,
-        out,
-        digest,
+        out: Outbox::new(),
+        digest: OutputDigest::default(),
         until,
         watch,
         expected: boot.first,
-        outcome,
+        outcome: Outcome::default(),
     };
+
     if replay.start(boot).is_continue() {
-        _ = boot
-            .segments
-            .iter()
-            .try_for_each(|path| replay.execute_segment(path));
+        for path in &boot.segments {
+            if replay.execute_segment(path).is_break() {
+                break;
+            }
+        }
     }
     (replay.outcome, replay.node)
 }
@@ -121,12 +123,14 @@ impl Replay<'_> {
             );
             return self.note(line);
         };
+
         let new = || Node::start(birth.config.clone(), birth.boot.clone(), birth.now, &mut self.out);
         self.node = catch_unwind(AssertUnwindSafe(new)).ok();
         if self.node.is_none() {
-            self.out.drain().for_each(drop);
+            self.out.clear();
             return self.note("the core panics at startup".into());
         }
+
         self.compare(None, birth.now, None, Some(birth.digest));
         self.show(birth.now, None, &[])
     }
@@ -136,6 +140,7 @@ impl Replay<'_> {
             Ok(segment) => segment,
             Err(error) => return self.note(error.to_string()),
         };
+
         for item in segment {
             let (index, recorded) = match item {
                 Item::Input(index, recorded) => (index, *recorded),
@@ -147,6 +152,7 @@ impl Replay<'_> {
             if self.until.is_some_and(|until| recorded.now.monotonic > until) {
                 return ControlFlow::Break(());
             }
+
             let expected = std::mem::replace(&mut self.expected, index + 1);
             if index != expected {
                 let last = index.saturating_sub(1);
@@ -156,6 +162,7 @@ impl Replay<'_> {
                     .push(format!("inputs {expected} to {last}: {missing} are missing"));
                 self.node = None;
             }
+
             self.execute_input(index, &recorded);
             self.outcome.read += 1;
             self.outcome.last = Some(recorded.now);
@@ -164,18 +171,16 @@ impl Replay<'_> {
         ControlFlow::Continue(())
     }
 
-    fn execute_input(
-        &mut self,
-        index: u64,
-        RecordedInput {
+    fn execute_input(&mut self, index: u64, recorded: &RecordedInput) {
+        let RecordedInput {
             now, input, digest, ..
-        }: &RecordedInput,
-    ) {
+        } = recorded;
         let Some(input) = input else {
             self.node = None;
             return;
         };
         let Some(node) = self.node.as_mut() else { return };
+
         let handle = AssertUnwindSafe(|| node.handle(*now, input.clone(), &mut self.out));
         let has_differed = self.outcome.difference.is_some();
         let handled = if has_differed {
@@ -185,10 +190,12 @@ impl Replay<'_> {
         };
         if handled.is_some() {
             self.outcome.executed += 1;
-            return self.compare(Some(index), *now, Some(input), *digest);
+            self.compare(Some(index), *now, Some(input), *digest);
+            return;
         }
+
         self.node = None;
-        self.out.drain().for_each(drop);
+        self.out.clear();
         if has_differed {
             // For example, the recorded store completes a request that this release never made.
             let note =
@@ -202,9 +209,13 @@ impl Replay<'_> {
 
     /// Compares the node's outputs with the recorded digest, unless a difference was already found.
     fn compare(&mut self, index: Option<u64>, now: Now, input: Option<&Input>, digest: Option<u32>) {
-        let (Some(node), Some(digest), None) = (&self.node, digest, &self.outcome.difference) else {
+        if self.outcome.difference.is_some() {
+            return;
+        }
+        let (Some(node), Some(digest)) = (&self.node, digest) else {
             return;
         };
+
         let outputs = self.out.outputs();
         // If the recording has only hashes of values, the node received those as its values, so its outputs
         // are already redacted.
@@ -225,6 +236,7 @@ impl Replay<'_> {
         ControlFlow::Continue(())
     }
 
+    /// Passes a step to the caller's `watch`, and then discards its outputs.
     fn show(&mut self, now: Now, input: Option<&Input>, summaries: &[Summary]) -> ControlFlow<()> {
         let flow = (self.watch)(ReplayStep {
             now,
@@ -233,7 +245,7 @@ impl Replay<'_> {
             outputs: self.out.outputs(),
             node: self.node.as_ref(),
         });
-        self.out.drain().for_each(drop);
+        self.out.clear();
         flow
     }
 }
@@ -253,6 +265,7 @@ fn catch_expected_panic(execute: impl FnOnce() + panic::UnwindSafe) -> Option<()
             }
         }));
     });
+
     IS_PANIC_EXPECTED.set(true);
     let result = catch_unwind(execute);
     IS_PANIC_EXPECTED.set(false);

@@ -43,13 +43,20 @@ pub(crate) fn segments(dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
     Ok(found)
 }
 
+#[derive(Debug)]
+struct SegmentFile {
+    number: u64,
+    bytes: u64,
+}
+
 /// The segments that this node has written, across all its boots.
 #[derive(Debug)]
 pub(crate) struct Ring {
     dir: PathBuf,
     limits: Limits,
-    /// The number and the size of each segment, oldest first.
-    segments: VecDeque<(u64, u64)>,
+    /// The segments, oldest first.
+    segments: VecDeque<SegmentFile>,
+    /// The number of the next segment.
     next: u64,
 }
 
@@ -58,10 +65,15 @@ impl Ring {
     pub fn open(dir: &Path, limits: Limits) -> io::Result<Self> {
         // Owner-only access, because recordings contain client values and password hashes.
         fs::DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
+
         let found = segments(dir)?;
         let next = found.last().map_or(0, |(number, _)| number + 1);
-        let size = |(number, path): (u64, PathBuf)| Ok((number, fs::metadata(path)?.len()));
-        let segments = found.into_iter().map(size).collect::<io::Result<_>>()?;
+        let mut segments = VecDeque::new();
+        for (number, path) in found {
+            let bytes = fs::metadata(path)?.len();
+            segments.push_back(SegmentFile { number, bytes });
+        }
+
         Ok(Self {
             dir: dir.to_owned(),
             limits,
@@ -74,18 +86,22 @@ impl Ring {
     pub fn begin(&mut self, bytes: u64) -> io::Result<fs::File> {
         self.free_space()?;
         while self.bytes() + bytes > self.limits.bytes_max || self.segments.len() >= SEGMENTS_MAX {
-            let Some((oldest, _)) = self.segments.pop_front() else {
+            if self.segments.is_empty() {
                 break;
-            };
-            self.delete(oldest)?;
+            }
+            self.delete_oldest()?;
         }
+
         let path = self.dir.join(file_name(self.next));
         let file = fs::File::options()
             .write(true)
             .create_new(true)
             .mode(0o600)
             .open(path)?;
-        self.segments.push_back((self.next, 0));
+        self.segments.push_back(SegmentFile {
+            number: self.next,
+            bytes: 0,
+        });
         self.next += 1;
         Ok(file)
     }
@@ -93,14 +109,12 @@ impl Ring {
     /// Records the current size of the last segment. If a large input made it bigger than planned, deletes
     /// the oldest segments.
     pub fn set_last_size(&mut self, bytes: u64) -> io::Result<()> {
-        if let Some((_, size)) = self.segments.back_mut() {
-            *size = bytes;
+        if let Some(last) = self.segments.back_mut() {
+            last.bytes = bytes;
         }
+
         while self.bytes() > self.limits.bytes_max && self.segments.len() > 1 {
-            let Some((oldest, _)) = self.segments.pop_front() else {
-                break;
-            };
-            self.delete(oldest)?;
+            self.delete_oldest()?;
         }
         Ok(())
     }
@@ -113,17 +127,14 @@ impl Ring {
     /// error if that is not enough.
     pub fn free_space(&mut self) -> io::Result<()> {
         while self.lacks_space() {
-            match self.segments.pop_front() {
-                Some((oldest, _)) if !self.segments.is_empty() => self.delete(oldest)?,
-                last => {
-                    // Never delete the current segment.
-                    self.segments.extend(last);
-                    let min = self.limits.free_min;
-                    return Err(io::Error::other(format!(
-                        "less than {min} bytes are left on the disk"
-                    )));
-                }
+            // Never delete the current segment.
+            if self.segments.len() <= 1 {
+                let min = self.limits.free_min;
+                return Err(io::Error::other(format!(
+                    "less than {min} bytes are left on the disk"
+                )));
             }
+            self.delete_oldest()?;
         }
         Ok(())
     }
@@ -131,23 +142,32 @@ impl Ring {
     /// Returns `true` if the disk is low on space. Returns `false` if the free space is unknown, in which
     /// case a full disk shows up as a write error.
     fn lacks_space(&self) -> bool {
-        let free_min = self.limits.free_min;
-        let free = || {
-            let disk = rustix::fs::statvfs(&self.dir).ok()?;
-            Some(disk.f_bavail.saturating_mul(disk.f_frsize))
+        if self.limits.free_min == 0 {
+            return false;
+        }
+        let Ok(disk) = rustix::fs::statvfs(&self.dir) else {
+            return false;
         };
-        free_min > 0 && free().is_some_and(|free| free < free_min)
+        disk.f_bavail.saturating_mul(disk.f_frsize) < self.limits.free_min
     }
 
-    fn delete(&self, number: u64) -> io::Result<()> {
-        let path = self.dir.join(file_name(number));
+    fn delete_oldest(&mut self) -> io::Result<()> {
+        let Some(oldest) = self.segments.pop_front() else {
+            return Ok(());
+        };
+
+        // An open file keeps its space after it is removed, so that the space can be freed in steps.
+        let path = self.dir.join(file_name(oldest.number));
         let file = fs::File::options().write(true).open(&path);
         match fs::remove_file(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             removed => removed?,
         }
-        // On error, closing the file frees the remaining space in one step.
-        drop(file.and_then(|file| shrink_if_deleted(&file)));
+
+        if let Ok(file) = file {
+            // On error, closing the file frees the remaining space in one step.
+            _ = shrink_if_deleted(&file);
+        }
         Ok(())
     }
 
@@ -156,7 +176,7 @@ impl Ring {
     }
 
     pub fn bytes(&self) -> u64 {
-        self.segments.iter().map(|(_, bytes)| bytes).sum()
+        self.segments.iter().map(|segment| segment.bytes).sum()
     }
 }
 
@@ -167,6 +187,7 @@ fn shrink_if_deleted(file: &fs::File) -> io::Result<()> {
     if metadata.nlink() > 0 {
         return Ok(());
     }
+
     for step in (1..metadata.len().div_ceil(FREE_STEP_BYTES)).rev() {
         let began = Instant::now();
         file.set_len(step * FREE_STEP_BYTES)?;
@@ -197,7 +218,8 @@ mod tests {
             .for_each(|file| file.set_len(bytes).expect("a length"));
         fs::hard_link(dir.path().join(file_name(1)), dir.path().join("kept")).expect("a link");
 
-        (0..2).for_each(|number| ring.delete(number).expect("deleted"));
+        ring.delete_oldest().expect("deleted");
+        ring.delete_oldest().expect("deleted");
         assert_eq!(
             files.map(|file| file.metadata().expect("a length").len()),
             [FREE_STEP_BYTES, bytes]

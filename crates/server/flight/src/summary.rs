@@ -58,30 +58,23 @@ impl Summary {
         let kind =
             SummaryKind::try_from(got as i32).or(Err(DecodeError::OutOfRange { field: "kind", got }))?;
         let took = Duration::from_micros(decode_varint(bytes)?);
-        let mut string = || {
-            let length = decode_varint(bytes)?;
-            take(bytes, length)
-        };
-        let text = String::from_utf8_lossy(&string()?).into_owned();
-        let key =
-            Some(Key::typed(&string()?, &string()?, &string()?)).filter(|key| !key.bucket_type().is_empty());
-        let mut number = || decode_varint(bytes);
+        let text = String::from_utf8_lossy(&decode_string(bytes)?).into_owned();
+
+        // A summary without a key has three empty names.
+        let key = Key::typed(
+            &decode_string(bytes)?,
+            &decode_string(bytes)?,
+            &decode_string(bytes)?,
+        );
+        let key = (!key.bucket_type().is_empty()).then_some(key);
+
         let mut versions = Vec::new();
-        for _ in 0..number()? {
-            let actor = Actor {
-                node: NodeId(number()?),
-                store: StoreId(number()?),
-                boot: number()?,
-                sequence: number()?,
-            };
-            versions.push((
-                Dot {
-                    actor,
-                    counter: number()?,
-                },
-                number()? == 1,
-            ));
+        for _ in 0..decode_varint(bytes)? {
+            let dot = decode_dot(bytes)?;
+            let is_tombstone = decode_varint(bytes)? == 1;
+            versions.push((dot, is_tombstone));
         }
+
         Ok(Self {
             kind,
             key,
@@ -90,6 +83,22 @@ impl Summary {
             versions,
         })
     }
+}
+
+fn decode_string(bytes: &mut Bytes) -> Result<Bytes, DecodeError> {
+    let length = decode_varint(bytes)?;
+    take(bytes, length)
+}
+
+fn decode_dot(bytes: &mut Bytes) -> Result<Dot, DecodeError> {
+    let actor = Actor {
+        node: NodeId(decode_varint(bytes)?),
+        store: StoreId(decode_varint(bytes)?),
+        boot: decode_varint(bytes)?,
+        sequence: decode_varint(bytes)?,
+    };
+    let counter = decode_varint(bytes)?;
+    Ok(Dot { actor, counter })
 }
 
 /// Formats the summary without its key, as in `put in 1.2ms: [n1.1.0:7]`.
@@ -106,6 +115,7 @@ impl fmt::Display for Summary {
         let versions = versions
             .iter()
             .map(|(dot, is_tombstone)| format!("{}{dot}", if *is_tombstone { "tombstone " } else { "" }));
+
         match kind {
             SummaryKind::Event => f.write_str(text),
             _ if !text.is_empty() => write!(f, "{name} FAILED after {took:.1?}: {text}"),
@@ -119,8 +129,23 @@ impl fmt::Display for Summary {
     }
 }
 
-/// An operation in flight, with the time at which it began.
-type Pending = (SummaryKind, Key, Instant);
+/// An operation in flight.
+#[derive(Debug)]
+struct Pending {
+    kind: SummaryKind,
+    key: Key,
+    began: Instant,
+}
+
+impl Pending {
+    fn new(kind: SummaryKind, key: &Key, began: Instant) -> Self {
+        Self {
+            kind,
+            key: key.clone(),
+            began,
+        }
+    }
+}
 
 /// Derives summaries from a node's inputs and outputs.
 #[derive(Debug, Default)]
@@ -147,19 +172,17 @@ impl Summarizer {
                     ClientOp::Update { .. } => SummaryKind::Update,
                 };
                 self.requests
-                    .insert(request.call, (kind, request.key.clone(), now));
+                    .insert(request.call, Pending::new(kind, &request.key, now));
             }
             Input::Storage(StorageCompletion::Applied { ticket, result }) => {
-                let Some((kind, key, began)) = self.updates.remove(ticket) else {
+                let Some(update) = self.updates.remove(ticket) else {
                     return;
                 };
-                let mut add =
-                    |text: &str, versions| self.add(kind, Some(&key), now.since(began), text, versions);
                 match result {
-                    Ok(Ok(change)) => add("", change.siblings.versions()),
+                    Ok(Ok(change)) => self.add_success(now, &update, change.siblings.versions()),
                     // A refused update changes nothing.
                     Ok(Err(_)) => {}
-                    Err(error) => add(&format!("{error:?}"), &[]),
+                    Err(error) => self.add_failure(now, &update, &format!("{error:?}")),
                 }
             }
             _ => {}
@@ -169,16 +192,16 @@ impl Summarizer {
     pub fn on_output(&mut self, now: Instant, output: &Output) {
         match output {
             Output::Reply(ClientReply { call, result }) => {
-                let Some((kind, key, began)) = self.requests.remove(call) else {
+                let Some(request) = self.requests.remove(call) else {
                     return;
                 };
-                let mut add =
-                    |text: &str, versions| self.add(kind, Some(&key), now.since(began), text, versions);
                 match result {
-                    Ok(answer) => add("", answer.siblings.versions()),
+                    Ok(answer) => self.add_success(now, &request, answer.siblings.versions()),
                     // The reason can quote an element of a set.
-                    Err(ClientError::Refused(_)) => add("refused by the data type", &[]),
-                    Err(error) => add(&error.to_string(), &[]),
+                    Err(ClientError::Refused(_)) => {
+                        self.add_failure(now, &request, "refused by the data type");
+                    }
+                    Err(error) => self.add_failure(now, &request, &error.to_string()),
                 }
             }
             Output::Storage(StorageRequest {
@@ -194,7 +217,7 @@ impl Summarizer {
                     Update::Drop { .. } => SummaryKind::Drop,
                     _ => SummaryKind::Store,
                 };
-                self.updates.insert(*ticket, (kind, key.clone(), now));
+                self.updates.insert(*ticket, Pending::new(kind, key, now));
             }
             Output::Contact { node, contact } => _ = self.names.insert(*node, contact.name.clone()),
             Output::Event(event) => self.on_event(event),
@@ -225,7 +248,16 @@ impl Summarizer {
             // The others follow from these summaries, or are in the node's log.
             _ => return,
         };
+
         self.add(SummaryKind::Event, key, Duration::ZERO, &text, &[]);
+    }
+
+    fn add_success(&mut self, now: Instant, op: &Pending, versions: &[Version]) {
+        self.add(op.kind, Some(&op.key), now.since(op.began), "", versions);
+    }
+
+    fn add_failure(&mut self, now: Instant, op: &Pending, reason: &str) {
+        self.add(op.kind, Some(&op.key), now.since(op.began), reason, &[]);
     }
 
     fn add(
@@ -239,21 +271,20 @@ impl Summarizer {
         let out = &mut self.encoded;
         out.push(kind as u8);
         encode_varint(took.as_micros() as u64, out);
-        let strings = key.map_or([text.as_bytes(), b"", b"", b""], |key| {
-            [text.as_bytes(), key.bucket_type(), key.bucket(), key.key()]
-        });
+
+        let strings = match key {
+            Some(key) => [text.as_bytes(), key.bucket_type(), key.bucket(), key.key()],
+            None => [text.as_bytes(), b"", b"", b""],
+        };
         for string in strings {
             encode_varint(string.len() as u64, out);
             out.extend_from_slice(string);
         }
+
         encode_varint(versions.len() as u64, out);
-        for Version {
-            dot: Dot { actor, counter },
-            value,
-            ..
-        } in versions
-        {
-            let is_tombstone = matches!(value, Value::Tombstone);
+        for version in versions {
+            let Dot { actor, counter } = &version.dot;
+            let is_tombstone = matches!(version.value, Value::Tombstone);
             for number in [
                 actor.node.0,
                 actor.store.0,

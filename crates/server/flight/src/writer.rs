@@ -7,6 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::Receiver;
 
+use cartwheel_core::time::Now;
+
 use crate::entry::{BootStart, Entries, Head, Origin};
 use crate::format::{self, FrameEncoder, MAGIC};
 use crate::recorder::{BATCH_BYTES, Gauges, Limits};
@@ -32,8 +34,10 @@ pub(crate) struct Writer {
     ring: Ring,
     segment_bytes: u64,
     file: File,
+    /// The size of the current segment, in bytes.
     written: u64,
     head: Head,
+    /// The number of the input that follows those written so far.
     next: u64,
     values: WrittenValues,
     content: Vec<u8>,
@@ -52,6 +56,7 @@ impl Writer {
         let mut ring = Ring::open(dir, limits)?;
         let segment_bytes = segment_bytes(limits);
         let file = ring.begin(segment_bytes)?;
+
         let head = Head {
             origin,
             place: 0,
@@ -86,6 +91,7 @@ impl Writer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.ring.free_space()?;
         self.file.write_all(bytes)?;
+
         let steps = self.written / SYNC_STEP_BYTES;
         self.written += bytes.len() as u64;
         let ends_step = self.written / SYNC_STEP_BYTES > steps;
@@ -93,13 +99,14 @@ impl Writer {
             self.file.sync_data()?;
             drop_from_page_cache(&self.file, self.written - self.written % SYNC_STEP_BYTES);
         }
+
         self.ring.set_last_size(self.written)?;
         self.gauges
             .written
             .fetch_add(bytes.len() as u64, Ordering::Relaxed);
-        self.gauges
-            .has_rotated
-            .store(self.ring.segment_count() <= self.head.place, Ordering::Relaxed);
+        // This boot has begun `place + 1` segments, and the oldest are deleted first.
+        let has_rotated = self.ring.segment_count() <= self.head.place;
+        self.gauges.has_rotated.store(has_rotated, Ordering::Relaxed);
         self.gauges.bytes.store(self.ring.bytes(), Ordering::Relaxed);
         Ok(())
     }
@@ -112,26 +119,20 @@ impl Writer {
             .fetch_sub(batch.bytes() as u64, Ordering::Relaxed);
         self.ring.keep_free(self.gauges.free_min.load(Ordering::Relaxed));
         let Some(began) = batch.began() else { return Ok(()) };
+
         // Batches that depend on this one's bases can fill half a segment.
         let reserved = if batch.leaves_bases {
             self.segment_bytes / 2
         } else {
             0
         };
-        if batch.first != self.next || (!batch.needs_bases && self.written + reserved >= self.segment_bytes) {
-            self.next = batch.first;
-            self.file = self.ring.begin(self.segment_bytes)?;
-            let origin = self.head.origin.clone();
-            let place = self.head.place + 1;
-            self.head = Head {
-                origin,
-                place,
-                first: self.next,
-                since: began,
-                birth: None,
-            };
-            self.write_head()?;
+        let is_full = self.written + reserved >= self.segment_bytes;
+        let follows_gap = batch.first != self.next;
+        // A delta must be in the same segment as its base.
+        if follows_gap || (is_full && !batch.needs_bases) {
+            self.begin_segment(batch.first, began)?;
         }
+
         let mut content = std::mem::take(&mut self.content);
         let mut encoder = std::mem::take(&mut self.encoder);
         batch.write(self.head.since, &mut self.values, &mut content);
@@ -142,15 +143,33 @@ impl Writer {
             self.content = content;
             self.encoder = encoder;
         }
+
         self.next += batch.count;
         self.gauges.recorded.fetch_add(batch.count, Ordering::Relaxed);
         Ok(())
     }
 
+    /// Starts the boot's next segment, whose first input has the number `first` and the time `since`.
+    fn begin_segment(&mut self, first: u64, since: Now) -> io::Result<()> {
+        self.next = first;
+        self.file = self.ring.begin(self.segment_bytes)?;
+        self.head = Head {
+            origin: self.head.origin.clone(),
+            place: self.head.place + 1,
+            first,
+            since,
+            birth: None,
+        };
+        self.write_head()
+    }
+
     /// Writes batches until the recorder is dropped. On error, records the reason and stops the recorder.
     pub fn run(mut self, batches: &Receiver<Entries>) {
-        if let Err(error) = batches.iter().try_for_each(|batch| self.write_frame(batch)) {
-            _ = self.gauges.failed.set(error.to_string());
+        for batch in batches {
+            if let Err(error) = self.write_frame(batch) {
+                _ = self.gauges.failed.set(error.to_string());
+                return;
+            }
         }
     }
 }
