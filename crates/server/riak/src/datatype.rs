@@ -89,6 +89,7 @@ fn binary(bytes: &[u8]) -> String {
         let text: String = bytes.iter().map(|&byte| escape(byte)).collect();
         return format!("<<\"{text}\">>");
     }
+
     let numbers: Vec<String> = bytes.iter().map(u8::to_string).collect();
     format!("<<{}>>", numbers.join(","))
 }

@@ -3,10 +3,12 @@
 
 use cartwheel_core::datatype::Hll;
 
-/// For few elements the result is exact, except after a rare hash collision.
+/// Estimates the number of distinct elements. For few elements the result is exact, except after a rare hash
+/// collision.
 pub fn estimate(hll: &Hll) -> u64 {
     let registers = hll.registers();
     let m = registers.len() as f64;
+
     let rank_max = 64 - usize::from(hll.precision()) + 1;
     let mut with_rank = vec![0_u32; rank_max + 1];
     for rank in registers {
@@ -15,6 +17,7 @@ pub fn estimate(hll: &Hll) -> u64 {
     let [none, ranks @ .., full] = with_rank.as_slice() else {
         return 0;
     };
+
     let from_full = m * tau(1.0 - f64::from(*full) / m);
     let from_ranks = ranks
         .iter()
@@ -30,6 +33,7 @@ fn sigma(mut x: f64) -> f64 {
     if x >= 1.0 {
         return f64::INFINITY;
     }
+
     let mut y = 1.0;
     let mut sum = x;
     loop {
@@ -48,6 +52,7 @@ fn tau(mut x: f64) -> f64 {
     if x <= 0.0 || x >= 1.0 {
         return 0.0;
     }
+
     let mut y = 1.0;
     let mut sum = 1.0 - x;
     loop {

@@ -78,17 +78,21 @@ fn encode_integer(text: &[u8]) -> Option<Bytes> {
     if digits.is_empty() || !digits.iter().all(u8::is_ascii_digit) {
         return None;
     }
+
     let zeros = digits.iter().take_while(|digit| **digit == b'0').count();
     let digits = &digits[zeros..];
     if digits.is_empty() {
         return Some(Bytes::from_static(&[ZERO]));
     }
+
     let mut encoded = vec![POSITIVE];
     encoded.extend(u32::try_from(digits.len()).ok()?.to_be_bytes());
     encoded.extend(digits);
     if is_negative {
         encoded[0] = NEGATIVE;
-        encoded[1..].iter_mut().for_each(|byte| *byte = !*byte);
+        for byte in &mut encoded[1..] {
+            *byte = !*byte;
+        }
     }
     Some(encoded.into())
 }
@@ -129,6 +133,7 @@ fn normalize_name(field: &[u8]) -> Bytes {
     field.to_ascii_lowercase().into()
 }
 
+/// Returns the first index entry of `content` that is too long to be stored for `key`.
 pub fn find_too_long<'a>(content: &'a Content, key: &Key) -> Option<&'a Pair> {
     let fits =
         |pair: &&Pair| encode_entry(pair).is_none_or(|(field, term)| index_key_fits(key, &field, &term));
@@ -171,6 +176,7 @@ impl IndexRequest {
         if field.len() > TERM_BYTES_MAX {
             return Err(QueryError::TooLong(text(&field[..64])));
         }
+
         if field == BUCKET_FIELD || field == KEY_FIELD {
             let span = if field == BUCKET_FIELD {
                 Span::default()
@@ -183,6 +189,7 @@ impl IndexRequest {
                 has_terms: false,
             });
         }
+
         let kind = Kind::of(&field).ok_or_else(|| QueryError::Field(text(&field)))?;
         let encode = |term: &[u8]| {
             kind.encode(term).ok_or_else(|| QueryError::Term {
@@ -201,8 +208,10 @@ impl IndexRequest {
 
     /// Returns the term of an entry in the form that clients use.
     pub fn term(&self, entry: &Entry) -> Bytes {
-        self.kind
-            .map_or_else(|| entry.key.clone(), |kind| kind.decode(&entry.term))
+        match self.kind {
+            Some(kind) => kind.decode(&entry.term),
+            None => entry.key.clone(),
+        }
     }
 }
 
@@ -211,11 +220,14 @@ fn span(
     selector: &TermSelector,
     encode: impl Fn(&[u8]) -> Result<Bytes, QueryError>,
 ) -> Result<Span, QueryError> {
-    let fits = |term: Bytes| match term.len() {
-        ..=TERM_BYTES_MAX => Ok(term),
-        _ => Err(QueryError::TooLong(String::from_utf8_lossy(field).into_owned())),
+    let encode = |term: &Bytes| {
+        let term = encode(term)?;
+        if term.len() > TERM_BYTES_MAX {
+            return Err(QueryError::TooLong(String::from_utf8_lossy(field).into_owned()));
+        }
+        Ok(term)
     };
-    let encode = |term: &Bytes| encode(term).and_then(fits);
+
     Ok(match selector {
         TermSelector::Eq(term) => {
             let term = encode(term)?;
@@ -265,6 +277,7 @@ pub fn decode_continuation(text: &[u8]) -> Result<Entry, QueryError> {
     let (length, rest) = rest.split_first_chunk::<LENGTH_BYTES>().ok_or_else(invalid)?;
     let length = u32::from_be_bytes(*length) as usize;
     let (term, key) = rest.split_at_checked(length).ok_or_else(invalid)?;
+
     if term.len() > TERM_BYTES_MAX || key.len() > KEY_BYTES_MAX {
         return Err(invalid());
     }

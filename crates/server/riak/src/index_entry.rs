@@ -1,3 +1,5 @@
+//! Validates and normalizes the secondary index entries that a client writes.
+
 use bytes::Bytes;
 
 use crate::content::Pair;
@@ -23,35 +25,50 @@ pub enum IndexEntryError {
 pub fn normalize<'a>(
     entries: impl IntoIterator<Item = (&'a [u8], &'a [u8])>,
 ) -> Result<Vec<Pair>, IndexEntryError> {
-    let normalize_one = |(field, value): (&[u8], &[u8])| {
-        let field = field.to_ascii_lowercase();
-        if matches!(&field[..], b"$key" | b"$bucket") {
-            let value = Bytes::copy_from_slice(value);
-            return Ok((field, value.clone(), value));
-        }
-        let Some(kind) = Kind::of(&field) else {
-            return Err(IndexEntryError::Field(field));
-        };
-        // Clients may put white space around the number in a query, but not in an entry.
-        let term = Some(value).filter(|value| kind == Kind::Bin || value.trim_ascii() == *value);
-        match term.and_then(|value| kind.encode(value)) {
-            Some(term) => Ok((field, term.clone(), kind.decode(&term))),
-            None => Err(IndexEntryError::Value {
-                field,
-                value: value.to_vec(),
-            }),
-        }
-    };
     let mut all = entries
         .into_iter()
-        .map(normalize_one)
+        .map(|(field, value)| NormalizedEntry::new(field, value))
         .collect::<Result<Vec<_>, _>>()?;
+
     all.sort();
     all.dedup();
     Ok(all
         .into_iter()
-        .map(|(field, _, decoded)| Pair::new(&field, &decoded))
+        .map(|entry| Pair::new(&entry.field, &entry.value))
         .collect())
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct NormalizedEntry {
+    field: Vec<u8>,
+    /// The encoded value, by which integers sort numerically.
+    term: Bytes,
+    value: Bytes,
+}
+
+impl NormalizedEntry {
+    fn new(field: &[u8], value: &[u8]) -> Result<Self, IndexEntryError> {
+        let field = field.to_ascii_lowercase();
+        if matches!(&field[..], b"$key" | b"$bucket") {
+            let value = Bytes::copy_from_slice(value);
+            let term = value.clone();
+            return Ok(Self { field, term, value });
+        }
+        let Some(kind) = Kind::of(&field) else {
+            return Err(IndexEntryError::Field(field));
+        };
+
+        // Clients may put white space around the number in a query, but not in an entry.
+        let is_padded_number = kind == Kind::Int && value.trim_ascii() != value;
+        if !is_padded_number && let Some(term) = kind.encode(value) {
+            let value = kind.decode(&term);
+            return Ok(Self { field, term, value });
+        }
+        Err(IndexEntryError::Value {
+            field,
+            value: value.to_vec(),
+        })
+    }
 }
 
 #[cfg(test)]

@@ -18,8 +18,12 @@ impl InvalidBytes {
         for chunk in bytes.utf8_chunks() {
             let quoted = Value::from(chunk.valid()).to_string();
             text.push_str(&quoted[1..quoted.len() - 1]);
+
+            if chunk.invalid().is_empty() {
+                continue;
+            }
             match self {
-                Self::Replaced => text.extend(chunk.invalid().first().map(|_| char::REPLACEMENT_CHARACTER)),
+                Self::Replaced => text.push(char::REPLACEMENT_CHARACTER),
                 Self::Escaped => text.extend(chunk.invalid().iter().map(|byte| format!("\\udc{byte:02x}"))),
             }
         }

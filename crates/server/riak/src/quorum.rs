@@ -1,3 +1,5 @@
+//! Riak's names for symbolic quorums.
+
 use cartwheel_core::Quorum;
 use serde_json::Value;
 

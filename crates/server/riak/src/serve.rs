@@ -92,6 +92,7 @@ impl Step {
         }
     }
 
+    /// Executes the step. A get applies no write, so its failure always counts as not applied.
     pub async fn run(self, node: &impl Node) -> Result<Answer, Failure> {
         let is_get = matches!(self.op, ClientOp::Get(_));
         match node.execute(self).await {
@@ -106,8 +107,11 @@ impl Step {
 
 /// Marks a write as a retry after `earlier` attempts that may have been executed.
 fn after_attempts(mut op: ClientOp, request: RequestId, earlier: u32) -> ClientOp {
+    if earlier == 0 {
+        return op;
+    }
+
     match &mut op {
-        _ if earlier == 0 => {}
         ClientOp::Put { context, .. } => *context = std::mem::take(context).with_attempt(request, earlier),
         // The core would mistake an empty context with an attempt number for no context.
         ClientOp::Update { context, .. } if context.as_ref().is_none_or(|context| !context.0.is_empty()) => {
@@ -134,7 +138,8 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// Returns whether the error's code alone would leave a client in needless doubt.
+    /// Returns whether the response must say that nothing was applied, because the error's code leaves that
+    /// open.
     fn needs_mark(&self) -> bool {
         self.is_not_applied && ErrorCode::from(&self.error).may_be_done()
     }
@@ -183,6 +188,9 @@ async fn read(node: &impl Node, get: Step, fill: Fill) -> Result<Reply, Failure>
             if usize::from(reply.homes) == reply.answer.by.len() {
                 return Ok(reply);
             }
+
+            // A fallback has answered, so the read may have missed a value. Unless the bucket keeps siblings,
+            // the client's next write would discard that value.
             match node.props(&Owner::Bucket(Bucket::of(&get.key))).await {
                 Ok(Some(props)) if props.effective_props.policy == Policy::KeepSiblings => Ok(reply),
                 _ => node.execute(get.without_sloppy_read()).await,
@@ -209,20 +217,18 @@ async fn read_for_delete(node: &impl Node, read: Step) -> Result<Answer, Failure
     if options.r != Quorum::Default {
         return result;
     }
+
     // One home without the key does not prove that there is nothing to delete.
     let options = ReadOptions {
         r: Quorum::One,
         notfound_ok: Some(false),
         ..*options
     };
-    Step {
+    let retry = Step {
         op: ClientOp::Get(options),
         ..read
-    }
-    .without_sloppy_read()
-    .run(node)
-    .await
-    .or(result)
+    };
+    retry.without_sloppy_read().run(node).await.or(result)
 }
 
 /// Updates a data type. With `returns_value`, the answer contains the new value. The coordinator may have
@@ -242,6 +248,7 @@ pub async fn update(
     if op.depth() > DEPTH_MAX {
         return Err(ClientError::Refused(Refusal::TooDeep { max: DEPTH_MAX }).into());
     }
+
     let read = ClientOp::Get(ReadOptions {
         n: options.n,
         ..ReadOptions::default()
@@ -250,13 +257,13 @@ pub async fn update(
     if !returns_value {
         return Ok(changed);
     }
-    let Ok(found) = Step::new(node.new_request_id(), key, read, timeout)
-        .run(node)
-        .await
-    else {
+
+    let get = Step::new(node.new_request_id(), key, read, timeout);
+    let Ok(found) = get.run(node).await else {
         // An error would suggest that the update failed.
         return Ok(changed);
     };
+
     let mut seen = changed.context().0;
     seen.join(&found.context().0);
     let siblings = changed.siblings.merge(&found.siblings, Policy::KeepSiblings);

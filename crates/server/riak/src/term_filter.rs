@@ -24,14 +24,8 @@ impl TermFilter {
                 "Invalid term regular expression : it has more than {PATTERN_BYTES_MAX} bytes"
             ));
         }
-        let compile = |text: String| {
-            let regex = RegexBuilder::new(&text)
-                .unicode(false)
-                .size_limit(COMPILED_BYTES_MAX)
-                .build();
-            regex.map_err(|_| "it is too large, or nested too deeply")
-        };
-        let regex = pcre::translate(pattern).and_then(compile).map_err(|why| {
+
+        let regex = compile(pattern).map_err(|why| {
             format!(
                 "Invalid term regular expression {:?} : {why}",
                 String::from_utf8_lossy(pattern)
@@ -47,6 +41,14 @@ impl TermFilter {
         self.regex
             .is_match(if self.has_terms { &entry.term } else { &entry.key })
     }
+}
+
+fn compile(pattern: &[u8]) -> Result<Regex, &'static str> {
+    RegexBuilder::new(&pcre::translate(pattern)?)
+        .unicode(false)
+        .size_limit(COMPILED_BYTES_MAX)
+        .build()
+        .map_err(|_| "it is too large, or nested too deeply")
 }
 
 #[cfg(test)]

@@ -5,7 +5,8 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Dot, Siblings};
 use xxhash_rust::xxh3::xxh3_128;
 
-/// The tag is the same on every node and never changes, because it is computed from the version's dot.
+/// Returns the tag of a version. The tag is the same on every node and never changes, because it is computed
+/// from the version's dot.
 pub fn of_version(dot: Dot) -> String {
     let words = [
         dot.actor.node.0,
@@ -31,6 +32,7 @@ pub(crate) fn base62(mut number: u128) -> String {
     const DIGITS: &[u8; 62] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
     // 128-bit division is slow, so each one splits off ten digits, which fit into 64 bits.
     const TEN_DIGITS: u128 = 62_u128.pow(10);
+
     let mut digits = [b'0'; 30];
     for group in digits.rchunks_mut(10) {
         let mut rest = (number % TEN_DIGITS) as u64;
@@ -40,6 +42,7 @@ pub(crate) fn base62(mut number: u128) -> String {
             rest /= 62;
         }
     }
+
     let zeros = digits[..digits.len() - 1]
         .iter()
         .take_while(|digit| **digit == b'0')

@@ -76,32 +76,40 @@ fn map(from: &Map, to: &Map) -> Result<MapOp, Unreachable> {
         .filter(|field| !to.0.contains_key(field))
         .cloned()
         .collect();
+
     let mut updates = Vec::new();
     for (name, entry) in &to.0 {
         let update = field(from.0.get(name).map(|entry| &entry.value), &entry.value)?;
-        updates.extend(update.map(|update| (name.name.clone(), update)));
+        if let Some(update) = update {
+            updates.push((name.name.clone(), update));
+        }
     }
     Ok(MapOp { removes, updates })
 }
 
-/// Returns `None` if the field exists and has the right value.
+/// Returns the operation on one field of a map, or `None` if the field exists and has the right value.
 fn field(from: Option<&FieldValue>, to: &FieldValue) -> Result<Option<FieldOp>, Unreachable> {
     Ok(match (from, to) {
-        (Some(FieldValue::Counter(from)), FieldValue::Counter(to)) => Some(counter(from, to)?)
-            .filter(|amount| *amount != 0)
-            .map(FieldOp::Counter),
-        (Some(FieldValue::Set(from)), FieldValue::Set(to)) => Some(set(from, to))
-            .filter(|op| *op != SetOp::default())
-            .map(FieldOp::Set),
-        (Some(FieldValue::Map(from)), FieldValue::Map(to)) => Some(map(from, to)?)
-            .filter(|op| *op != MapOp::default())
-            .map(FieldOp::Map),
+        (Some(FieldValue::Counter(from)), FieldValue::Counter(to)) => {
+            let amount = counter(from, to)?;
+            (amount != 0).then_some(FieldOp::Counter(amount))
+        }
+        (Some(FieldValue::Set(from)), FieldValue::Set(to)) => {
+            let op = set(from, to);
+            (op != SetOp::default()).then_some(FieldOp::Set(op))
+        }
+        (Some(FieldValue::Map(from)), FieldValue::Map(to)) => {
+            let op = map(from, to)?;
+            (op != MapOp::default()).then_some(FieldOp::Map(op))
+        }
         (Some(FieldValue::Register(from)), FieldValue::Register(to))
             if from.value().cloned().unwrap_or_default() == to.value().cloned().unwrap_or_default() =>
         {
             None
         }
         (Some(FieldValue::Flag(from)), FieldValue::Flag(to)) if from.is_on() == to.is_on() => None,
+
+        // A missing field gets an operation even if its value is empty, because that creates it.
         (_, FieldValue::Counter(to)) => Some(FieldOp::Counter(counter(&Counter::default(), to)?)),
         (_, FieldValue::Set(to)) => Some(FieldOp::Set(set(&Set::default(), to))),
         (_, FieldValue::Map(to)) => Some(FieldOp::Map(map(&Map::default(), to)?)),

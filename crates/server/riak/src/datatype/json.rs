@@ -31,11 +31,11 @@ pub enum OpError {
 /// `precision` is for HyperLogLogs.
 pub fn decode(kind: Kind, precision: u8, body: &Bytes) -> Result<(Op, Option<Context>), OpError> {
     let mut request: OperationJson = serde_json::from_slice(body).map_err(|_| OpError::Json(body.clone()))?;
-    let context = request
-        .remove_field("context")
-        .map(|context| decode_context(&context))
-        .transpose()?
-        .flatten();
+    let context = match request.remove_field("context") {
+        Some(context) => decode_context(&context)?,
+        None => None,
+    };
+
     let op = match kind {
         Kind::Counter => Op::Counter(counter(&request)?),
         Kind::Set => Op::Set(set("set", &request)?),
@@ -50,18 +50,18 @@ pub fn decode(kind: Kind, precision: u8, body: &Bytes) -> Result<(Op, Option<Con
 }
 
 fn decode_context(context: &OperationJson) -> Result<Option<Context>, OpError> {
-    let invalid = |why: String| OpError::Context(why);
     let text = match context.plain() {
         Some(Value::Null) => return Ok(None),
         Some(Value::String(text)) => text,
-        _ => return Err(invalid(context.to_string())),
+        _ => return Err(OpError::Context(context.to_string())),
     };
+
     let bytes = BASE64_STANDARD
         .decode(text)
-        .map_err(|error| invalid(error.to_string()))?;
+        .map_err(|error| OpError::Context(error.to_string()))?;
     cartwheel_wire::decode_context(&bytes)
         .map(Some)
-        .map_err(|error| invalid(error.to_string()))
+        .map_err(|error| OpError::Context(error.to_string()))
 }
 
 fn invalid<T>(kind: &'static str, op: &OperationJson) -> Result<T, OpError> {
@@ -80,13 +80,17 @@ fn counter(op: &OperationJson) -> Result<i64, OpError> {
         (_, Some("decrement")) => Some(-1),
         _ => number(op),
     };
-    amount.map_or_else(|| invalid("counter", op), Ok)
+    match amount {
+        Some(amount) => Ok(amount),
+        None => invalid("counter", op),
+    }
 }
 
 fn set(kind: &'static str, op: &OperationJson) -> Result<SetOp, OpError> {
     let Some(fields) = op.fields() else {
         return invalid(kind, op);
     };
+
     let mut set_op = SetOp::default();
     for (verb, what) in fields {
         let (into, elements) = match verb.as_str() {
@@ -112,22 +116,21 @@ fn set(kind: &'static str, op: &OperationJson) -> Result<SetOp, OpError> {
 /// Decodes an operation on a grow-only set or a HyperLogLog.
 fn adds(kind: &'static str, op: &OperationJson) -> Result<Vec<Bytes>, OpError> {
     let SetOp { adds, removes } = set(kind, op)?;
-    let removes_nothing = !op
-        .fields()
-        .unwrap_or_default()
-        .iter()
-        .any(|(verb, _)| verb == "remove_all");
-    if removes.is_empty() && removes_nothing {
-        Ok(adds)
-    } else {
-        invalid(kind, op)
+
+    // Even an empty `remove_all` is invalid.
+    let fields = op.fields().unwrap_or_default();
+    let has_remove_all = fields.iter().any(|(verb, _)| verb == "remove_all");
+    if !removes.is_empty() || has_remove_all {
+        return invalid(kind, op);
     }
+    Ok(adds)
 }
 
 fn map(op: &OperationJson) -> Result<MapOp, OpError> {
     let Some(fields) = op.fields() else {
         return invalid("map", op);
     };
+
     let mut map_op = MapOp::default();
     for (verb, what) in fields {
         match (verb.as_str(), what.fields()) {
@@ -182,6 +185,7 @@ fn field(text: &Bytes) -> Result<Field, OpError> {
         .iter()
         .rposition(|byte| *byte == b'_')
         .ok_or_else(invalid_name)?;
+
     let kinds = [
         FieldKind::Counter,
         FieldKind::Set,
@@ -212,18 +216,16 @@ fn strings(what: &OperationJson) -> Option<Vec<Bytes>> {
 /// context.
 pub fn encode(value: &DataType, context: Option<&[u8]>, invalid: InvalidBytes) -> String {
     let kind = value.kind();
-    let context = context
-        .filter(|_| matches!(kind, Kind::Set | Kind::Map))
-        .map(|context| {
-            let text = BASE64_STANDARD.encode(context);
-            format!(",\"context\":\"{text}\"")
-        });
+    let context_json = match (kind, context) {
+        (Kind::Set | Kind::Map, Some(context)) => {
+            format!(",\"context\":\"{}\"", BASE64_STANDARD.encode(context))
+        }
+        _ => String::new(),
+    };
+
+    let name = kind_name(kind);
     let value_json = encode_value(value, invalid);
-    format!(
-        "{{\"type\":\"{}\",\"value\":{value_json}{}}}",
-        kind_name(kind),
-        context.unwrap_or_default()
-    )
+    format!("{{\"type\":\"{name}\",\"value\":{value_json}{context_json}}}")
 }
 
 /// Encodes only the value, for example as `["a"]`, without losing any bytes.
@@ -232,14 +234,17 @@ pub fn encode_plain(value: &DataType) -> String {
 }
 
 fn encode_value(value: &DataType, invalid: InvalidBytes) -> String {
-    match (!matches!(value.kind(), Kind::Set | Kind::GSet))
-        .then(|| value.to_state())
-        .as_deref()
-    {
-        Some(State::Counter(counter)) => counter.value().to_string(),
-        Some(State::Map(map)) => encode_map(map, invalid),
-        Some(State::Hll(hll)) => estimate(hll).to_string(),
-        _ => invalid.list(value.elements().map(|(element, _)| element)),
+    let elements = || invalid.list(value.elements().map(|(element, _)| element));
+    // `to_state` would copy a large set.
+    if matches!(value.kind(), Kind::Set | Kind::GSet) {
+        return elements();
+    }
+
+    match &*value.to_state() {
+        State::Counter(counter) => counter.value().to_string(),
+        State::Map(map) => encode_map(map, invalid),
+        State::Hll(hll) => estimate(hll).to_string(),
+        State::Set(_) | State::GSet(_) => elements(),
     }
 }
 
@@ -295,24 +300,26 @@ pub fn not_found(kind: Kind) -> String {
 }
 
 fn encode_map(Map(fields): &Map, invalid: InvalidBytes) -> String {
-    let encode_field = |field: &Field, value: &FieldValue| {
-        let name = [&field.name[..], b"_", field_name(field.kind).as_bytes()].concat();
-        let value = match value {
-            FieldValue::Counter(counter) => counter.value().to_string(),
-            FieldValue::Register(register) => {
-                invalid.string(register.value().map_or(&b""[..], |value| &value[..]))
-            }
-            FieldValue::Map(map) => encode_map(map, invalid),
-            FieldValue::Flag(flag) => flag.is_on().to_string(),
-            FieldValue::Set(set) => invalid.list(set.elements()),
-        };
-        format!("{}:{value}", invalid.string(&name))
-    };
     let fields: Vec<String> = fields
         .iter()
-        .map(|(field, entry)| encode_field(field, &entry.value))
+        .map(|(field, entry)| encode_field(field, &entry.value, invalid))
         .collect();
     format!("{{{}}}", fields.join(","))
+}
+
+/// Encodes one field of a map, for example as `"n_counter":3`.
+fn encode_field(field: &Field, value: &FieldValue, invalid: InvalidBytes) -> String {
+    let name = [&field.name[..], b"_", field_name(field.kind).as_bytes()].concat();
+    let value = match value {
+        FieldValue::Counter(counter) => counter.value().to_string(),
+        FieldValue::Register(register) => {
+            invalid.string(register.value().map_or(&b""[..], |value| &value[..]))
+        }
+        FieldValue::Map(map) => encode_map(map, invalid),
+        FieldValue::Flag(flag) => flag.is_on().to_string(),
+        FieldValue::Set(set) => invalid.list(set.elements()),
+    };
+    format!("{}:{value}", invalid.string(&name))
 }
 
 #[cfg(test)]

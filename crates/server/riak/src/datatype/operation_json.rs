@@ -1,3 +1,5 @@
+//! Parses the JSON body of a data type update, in which a field such as `add` can occur more than once.
+
 use std::fmt;
 
 use serde::de::value::SeqAccessDeserializer;
@@ -77,7 +79,14 @@ impl<'de> Visitor<'de> for OperationVisitor {
         f.write_str("JSON")
     }
 
-    visit_plain! { visit_bool: bool, visit_i64: i64, visit_u64: u64, visit_f64: f64, visit_str: &str, visit_string: String }
+    visit_plain! {
+        visit_bool: bool,
+        visit_i64: i64,
+        visit_u64: u64,
+        visit_f64: f64,
+        visit_str: &str,
+        visit_string: String
+    }
 
     fn visit_unit<E>(self) -> Result<OperationJson, E> {
         Ok(OperationJson::Other(Value::Null))

@@ -126,10 +126,8 @@ pub(super) fn ends_connection(text: &str) -> bool {
 }
 
 pub(super) fn code_of_response(response: &Response) -> ErrorCode {
-    match (
-        response.status().as_u16(),
-        code_of_message(String::from_utf8_lossy(response.body()).trim_end()),
-    ) {
+    let code = code_of_message(String::from_utf8_lossy(response.body()).trim_end());
+    match (response.status().as_u16(), code) {
         (401 | 403 | 426, _) => Denied,
         (412, _) => PreconditionFailed,
         (400..500, Failed) => Invalid,
@@ -138,32 +136,29 @@ pub(super) fn code_of_response(response: &Response) -> ErrorCode {
 }
 
 pub(super) fn code_of_message(text: &str) -> ErrorCode {
-    let whole = WHOLE_MESSAGES
-        .iter()
-        .find(|(message, _)| text == *message)
-        .map(|(_, code)| *code);
-    let begun = FIRST_WORDS
-        .iter()
-        .find(|(all, _)| all.iter().any(|words| text.starts_with(words)));
-    if let Some(code) = whole.or(begun.map(|(_, code)| *code)) {
-        return code;
+    for (message, code) in WHOLE_MESSAGES {
+        if text == message {
+            return code;
+        }
     }
+    for (prefixes, code) in FIRST_WORDS {
+        if prefixes.iter().any(|prefix| text.starts_with(prefix)) {
+            return *code;
+        }
+    }
+
+    let sentence = text.trim_end_matches(['.', '\n']);
+    if sentence.ends_with("is not a supported type") {
+        return WrongType;
+    }
+
     let after_number = text
         .trim_start_matches(UNPROCESSED)
         .trim_start_matches(char::is_numeric);
-    if text
-        .trim_end_matches(['.', '\n'])
-        .ends_with("is not a supported type")
-    {
-        WrongType
-    } else if text.ends_with("nothing was done")
+    let is_invalid = text.ends_with("nothing was done")
         || text.ends_with("is not supported")
-        || AFTER_A_NUMBER.iter().any(|words| after_number.starts_with(words))
-    {
-        Invalid
-    } else {
-        Failed
-    }
+        || AFTER_A_NUMBER.iter().any(|words| after_number.starts_with(words));
+    if is_invalid { Invalid } else { Failed }
 }
 
 #[cfg(test)]

@@ -28,6 +28,8 @@ impl AcceptHeader {
             .flat_map(|value| value.split(','))
             .filter_map(range)
             .collect();
+
+        // The sort is stable, so reversing first makes the last of equal ranges win.
         ranges.reverse();
         ranges.sort_by_key(|&(quality, _)| std::cmp::Reverse(quality));
         Self(

@@ -1,3 +1,5 @@
+//! Parses the head of an HTTP request into the call that it asks for.
+
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::RequestId;
 use cartwheel_wire::ContextFormat;
@@ -18,6 +20,7 @@ use super::resources::Resources;
 use super::route::Route;
 use crate::props::Owner;
 
+/// The cluster's settings that parsing and responding depend on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Defaults {
     pub n: u8,
@@ -34,6 +37,7 @@ impl Defaults {
     }
 }
 
+/// The parts of a request's head other than its path.
 pub(super) struct Head<'a> {
     pub method: &'a Method,
     pub headers: &'a HeaderMap,
@@ -59,6 +63,7 @@ impl Call {
     pub fn parse(head: &Parts, defaults: &Defaults) -> Result<Self, Refusal> {
         let route = Route::parse(head.uri.path())?;
         route.check_method(&head.method)?;
+
         let query = Query::parse(head.uri.query(), defaults);
         let head = &Head {
             method: &head.method,
@@ -66,15 +71,17 @@ impl Call {
             query,
         };
         let call = Self::of_route(route, head)?;
+
+        // Properties and listings have neither an entity tag nor a date, so their preconditions need no read.
         if matches!(call, Self::Props(_) | Self::List(_) | Self::Index(_)) {
             let preconditions = if head.method.is_safe() {
                 Preconditions::for_read(head.headers)
             } else {
                 Preconditions::for_other_change(head.headers)?
             };
-            preconditions
-                .refusal_without_tag()
-                .map_or(Ok(()), |response| Err(Refusal::Precondition(response.status())))?;
+            if let Some(response) = preconditions.refusal_without_tag() {
+                return Err(Refusal::Precondition(response.status()));
+            }
         }
         Ok(call)
     }
@@ -136,6 +143,7 @@ pub fn request_id(headers: &HeaderMap) -> Result<Option<RequestId>, Refusal> {
     let Some(header) = headers.get(const { HeaderName::from_static("x-cartwheel-request-id") }) else {
         return Ok(None);
     };
+
     let digits = header.to_str().map_err(|_| Refusal::RequestId)?;
     if digits.len() != 32 || !digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return Err(Refusal::RequestId);
@@ -151,6 +159,7 @@ pub(super) fn attempt(headers: &HeaderMap) -> Result<u32, Refusal> {
     let Some(header) = headers.get(const { HeaderName::from_static("x-cartwheel-attempt") }) else {
         return Ok(0);
     };
+
     let text = String::from_utf8_lossy(header.as_bytes());
     let invalid = |_| Refusal::Parameter {
         name: "X-Cartwheel-Attempt",
@@ -158,7 +167,11 @@ pub(super) fn attempt(headers: &HeaderMap) -> Result<u32, Refusal> {
         allowed: "a number from 0 to 4294967295",
     };
     let attempt = text.parse().map_err(invalid)?;
-    Ok(request_id(headers)?.map_or(0, |_| attempt))
+
+    if request_id(headers)?.is_none() {
+        return Ok(0);
+    }
+    Ok(attempt)
 }
 
 #[cfg(test)]

@@ -23,6 +23,11 @@ struct EntityTags(Vec<Vec<u8>>);
 
 impl EntityTags {
     fn parse(headers: &HeaderMap, name: &HeaderName) -> Option<Self> {
+        if !headers.contains_key(name) {
+            return None;
+        }
+
+        // A comma inside quotes belongs to its tag.
         let members = headers.get_all(name).iter().flat_map(|line| {
             let mut is_quoted = false;
             line.as_bytes().split(move |byte| {
@@ -30,9 +35,7 @@ impl EntityTags {
                 *byte == b',' && !is_quoted
             })
         });
-        headers
-            .contains_key(name)
-            .then(|| Self(members.map(|tag| tag.trim_ascii().to_vec()).collect()))
+        Some(Self(members.map(|tag| tag.trim_ascii().to_vec()).collect()))
     }
 
     fn has(&self, member: &str) -> bool {
@@ -50,34 +53,43 @@ impl EntityTags {
     }
 }
 
-/// Returns `None` for what RFC 9110 says to ignore: an invalid date, or more than one.
+/// Parses a date header. Returns `None` for what RFC 9110 says to ignore: an invalid date, or more than one.
 fn date(headers: &HeaderMap, name: &HeaderName) -> Option<SystemTime> {
     let mut lines = headers.get_all(name).iter();
-    let text = lines.next().filter(|_| lines.next().is_none())?.to_str().ok()?;
+    let (Some(line), None) = (lines.next(), lines.next()) else {
+        return None;
+    };
+    let text = line.to_str().ok()?;
+
     // `httpdate` rejects an incorrect weekday and years before 1970, but such dates must still act as
     // conditions.
-    let parse = |text: &str| {
-        let (day, rest) = text.split_at(text.find([',', ' '])?);
-        [
-            "Monday",
-            "Tuesday",
-            "Wednesday",
-            "Thursday",
-            "Friday",
-            "Saturday",
-            "Sunday",
-        ]
-        .iter()
-        .find_map(|name| {
-            let name = if day.len() == 3 { &name[..3] } else { name };
-            httpdate::parse_http_date(&format!("{name}{rest}")).ok()
-        })
-    };
-    parse(text).or_else(|| {
-        let year = text
-            .split(' ')
-            .find(|word| word.len() == 4 && word.parse().is_ok_and(|year: u16| year < 1970))?;
-        parse(&text.replace(year, "1972")).map(|_| SystemTime::UNIX_EPOCH - Duration::from_secs(1))
+    if let Some(date) = parse_ignoring_weekday(text) {
+        return Some(date);
+    }
+
+    // Any date before 1970 precedes every write. The rest of it is validated in a leap year.
+    let year = text
+        .split(' ')
+        .find(|word| word.len() == 4 && word.parse().is_ok_and(|year: u16| year < 1970))?;
+    parse_ignoring_weekday(&text.replace(year, "1972"))?;
+    Some(SystemTime::UNIX_EPOCH - Duration::from_secs(1))
+}
+
+fn parse_ignoring_weekday(text: &str) -> Option<SystemTime> {
+    const WEEKDAYS: [&str; 7] = [
+        "Monday",
+        "Tuesday",
+        "Wednesday",
+        "Thursday",
+        "Friday",
+        "Saturday",
+        "Sunday",
+    ];
+
+    let (day, rest) = text.split_at(text.find([',', ' '])?);
+    WEEKDAYS.iter().find_map(|name| {
+        let name = if day.len() == 3 { &name[..3] } else { name };
+        httpdate::parse_http_date(&format!("{name}{rest}")).ok()
     })
 }
 
@@ -118,7 +130,8 @@ impl Preconditions {
         }
     }
 
-    /// Only a put's coordinator checks `X-Riak-If-Not-Modified`, so other writes reject it.
+    /// Parses the preconditions of a write that is not a put. Only a put's coordinator checks
+    /// `X-Riak-If-Not-Modified`, so other writes reject it.
     pub fn for_other_change(headers: &HeaderMap) -> Result<Self, Refusal> {
         if headers.contains_key(IF_NOT_MODIFIED) {
             return Err(Refusal::Condition {
@@ -133,14 +146,13 @@ impl Preconditions {
     }
 
     /// Returns the status of the response if a precondition does not hold.
-    fn check(
-        &self,
-        Resource {
+    fn check(&self, resource: Resource<'_>) -> Option<StatusCode> {
+        let Resource {
             exists,
             etag,
             modified,
-        }: Resource<'_>,
-    ) -> Option<StatusCode> {
+        } = resource;
+
         let has_changed = match &self.matches {
             Some(tags) => !(exists && tags.match_strongly(etag)),
             None => modified
@@ -153,6 +165,7 @@ impl Preconditions {
                 .zip(self.modified_since)
                 .is_some_and(|(modified, since)| modified <= since),
         };
+
         if has_changed || (is_known && !self.is_read) {
             return Some(StatusCode::PRECONDITION_FAILED);
         }
@@ -160,7 +173,8 @@ impl Preconditions {
     }
 
     fn response(&self, resource: Resource<'_>) -> Option<Response> {
-        self.check(resource).map(|status| match (status, resource.etag) {
+        let status = self.check(resource)?;
+        Some(match (status, resource.etag) {
             (StatusCode::NOT_MODIFIED, Some(etag)) => object::not_modified(etag),
             _ => response::refused(&Refusal::Precondition(status)),
         })

@@ -65,6 +65,7 @@ enum Verb {
     },
 }
 
+/// The kind of a bucket's values, and the precision that applies if they are HyperLogLogs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BucketDataType {
     kind: Kind,
@@ -82,6 +83,7 @@ impl DataType {
         if api == Api::Typed && is_change && !is_json(head.headers) {
             return Err(Refusal::NotAcceptable);
         }
+
         let key = key.map(|key| path.key(&key)).transpose()?;
         let returns_value = match api {
             Api::Typed => head.query.switch("returnbody")?.unwrap_or(false),
@@ -96,14 +98,18 @@ impl DataType {
         } else {
             Verb::Read(head.query.read_options()?)
         };
+
         let preconditions = if is_change {
             Preconditions::for_other_change(head.headers)?
         } else {
             Preconditions::for_read(head.headers)
         };
-        let check = (is_change && !preconditions.is_empty())
-            .then(|| head.query.read_options())
-            .transpose()?;
+        let check = if is_change && !preconditions.is_empty() {
+            Some(head.query.read_options()?)
+        } else {
+            None
+        };
+
         let timeout = head.query.timeout_unless_zero()?;
         Ok(Self {
             context_format: head.query.defaults.context_format,
@@ -163,23 +169,17 @@ impl DataType {
     /// Returns the bucket's data type, or an error response if the bucket does not fit the request. `props`
     /// is `None` if the bucket type does not exist.
     pub fn check_bucket(&self, props: Option<&EffectiveProps>) -> Result<BucketDataType, Box<Response>> {
-        let refuse = |status, text: &str| {
-            Err(Box::new(
-                ErrorCode::WrongType.add_to(response::text(status, text)),
-            ))
-        };
         let bucket_type = &self.path.bucket.bucket_type;
         let Some(props) = props else {
             let name = String::from_utf8_lossy(bucket_type);
             let response = response::text(StatusCode::NOT_FOUND, format!("Unknown bucket type: {name}\n"));
             return Err(Box::new(ErrorCode::NoSuchType.add_to(response)));
         };
+
         let kind = match (self.api, props.datatype) {
             (Api::Counter, _) if self.is_change() && props.policy != Policy::KeepSiblings => {
-                return refuse(
-                    StatusCode::CONFLICT,
-                    "Counters require bucket property 'allow_mult=true'",
-                );
+                let text = "Counters require bucket property 'allow_mult=true'";
+                return Err(Box::new(wrong_type(StatusCode::CONFLICT, text)));
             }
             (Api::Counter, _) => Kind::Counter,
             (Api::Typed, _) if bucket_type == Key::DEFAULT_TYPE => {
@@ -188,18 +188,18 @@ impl DataType {
             (Api::Typed, Some(datatype)) => kind_of(datatype),
             (Api::Typed, None) => {
                 let text = "Bucket datatype 'undefined' is not a supported type.\n";
-                return refuse(StatusCode::FORBIDDEN, text);
+                return Err(Box::new(wrong_type(StatusCode::FORBIDDEN, text)));
             }
         };
+
         let name = kind_name(kind);
         if let Some(expected) = &self.expected_kinds
             && !expected.split(',').any(|listed| listed == name)
         {
-            return refuse(
-                StatusCode::BAD_REQUEST,
-                &format!("the bucket type holds the data type {name}, not {expected}\n"),
-            );
+            let text = format!("the bucket type holds the data type {name}, not {expected}\n");
+            return Err(Box::new(wrong_type(StatusCode::BAD_REQUEST, &text)));
         }
+
         Ok(BucketDataType {
             kind,
             precision: props.hll_precision,
@@ -232,6 +232,7 @@ impl DataType {
             Verb::Read(options) => return Ok(ClientOp::Get(*options)),
             Verb::Change { options, .. } => options.clone(),
         };
+
         let (op, context) = match self.api {
             Api::Counter => (Op::Counter(amount(body)?), None),
             Api::Typed => json::decode(data_type.kind, data_type.precision, body).map_err(|error| {
@@ -250,11 +251,9 @@ impl DataType {
     ) -> Response {
         match (result, self.api) {
             (Ok(answer), _) => self.render_done(data_type, key, answer),
-            (Err(ClientError::Invalid(cartwheel_core::InvalidRequest::OneValue)), _) => ErrorCode::WrongType
-                .add_to(response::text(
-                    StatusCode::FORBIDDEN,
-                    "Bucket must be allow_mult=true\n",
-                )),
+            (Err(ClientError::Invalid(cartwheel_core::InvalidRequest::OneValue)), _) => {
+                wrong_type(StatusCode::FORBIDDEN, "Bucket must be allow_mult=true\n")
+            }
             (Err(error), Api::Counter) => response::failed(error),
             (Err(error), Api::Typed) => response::vary_encoding(response::failed(error)),
         }
@@ -278,15 +277,12 @@ impl DataType {
                 let refusal = self.preconditions.refusal_without_tag();
                 refusal.unwrap_or_else(|| self.render_value(&value, &answer.context()))
             }
-            (
-                Verb::Change {
-                    returns_value: false, ..
-                },
-                _,
-            )
-            | (_, None) => self.empty_response(),
-            (_, Some(value)) => self.render_value(&value, &answer.context()),
+            (Verb::Change { .. }, Some(value)) if self.shows_value() => {
+                self.render_value(&value, &answer.context())
+            }
+            (Verb::Change { .. }, _) => self.empty_response(),
         };
+
         if self.is_change() && self.key.is_none() {
             *response.status_mut() = StatusCode::CREATED;
             if response.body().is_empty() {
@@ -300,19 +296,15 @@ impl DataType {
     }
 
     fn render_value(&self, value: &datatype::DataType, context: &Context) -> Response {
-        match matches!(self.api, Api::Counter)
-            .then(|| value.to_state())
-            .as_deref()
+        if self.api == Api::Counter
+            && let State::Counter(counter) = &*value.to_state()
         {
-            Some(State::Counter(counter)) => response::text(StatusCode::OK, counter.value().to_string()),
-            _ => {
-                let context = self.includes_context.then(|| self.context_format.encode(context));
-                response::json(
-                    StatusCode::OK,
-                    json::encode(value, context.as_deref(), self.invalid_bytes),
-                )
-            }
+            return response::text(StatusCode::OK, counter.value().to_string());
         }
+
+        let context = self.includes_context.then(|| self.context_format.encode(context));
+        let body = json::encode(value, context.as_deref(), self.invalid_bytes);
+        response::json(StatusCode::OK, body)
     }
 
     fn empty_response(&self) -> Response {
@@ -322,6 +314,10 @@ impl DataType {
             Api::Typed => with(response::vary_encoding(response), CONTENT_TYPE, response::JSON),
         }
     }
+}
+
+fn wrong_type(status: StatusCode, text: &str) -> Response {
+    ErrorCode::WrongType.add_to(response::text(status, text))
 }
 
 /// Parses the body of a legacy counter update: the number to add.

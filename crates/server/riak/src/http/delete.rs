@@ -16,8 +16,8 @@ use super::refusal::Refusal;
 use super::response::{self, Response, with};
 use super::route::BucketPath;
 
-/// If the client sends no context, the node has to read the key first. A tombstone without a context would
-/// not replace any of the existing versions.
+/// A parsed delete. If the client sends no context, the node has to read the key first. A tombstone without a
+/// context would not replace any of the existing versions.
 #[derive(Clone, Debug)]
 pub struct Delete {
     pub key: Key,
@@ -42,6 +42,7 @@ impl Delete {
         } else {
             0
         };
+
         Ok(Self {
             context_format: head.query.defaults.context_format,
             key,
@@ -57,7 +58,10 @@ impl Delete {
     /// Returns the client's context if it is enough to delete the key. Returns `None` if the node has to read
     /// the key first, because the client sent no context or there are preconditions to check.
     pub fn context(&self) -> Option<&Context> {
-        self.context.as_ref().filter(|_| self.preconditions.is_empty())
+        if self.is_conditional() {
+            return None;
+        }
+        self.context.as_ref()
     }
 
     pub fn is_conditional(&self) -> bool {

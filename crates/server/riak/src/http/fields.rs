@@ -41,6 +41,7 @@ pub(super) fn context(headers: &HeaderMap, name: &str) -> Result<Option<Context>
     if headers.get_all(name).iter().any(|other| other != header) {
         return Err(Refusal::Context(format!("{name} has several values")));
     }
+
     let bytes = BASE64_STANDARD
         .decode(header.as_bytes())
         .map_err(|error| Refusal::Context(error.to_string()))?;
@@ -80,6 +81,7 @@ fn content_type(headers: &HeaderMap) -> Result<(Bytes, Option<Bytes>), Refusal> 
     if !media_type.contains('/') {
         return Err(Refusal::MediaType(text));
     }
+
     let mut full_type = media_type.to_owned();
     let mut charset = None;
     for part in parts.filter(|part| !part.is_empty()) {
@@ -116,12 +118,11 @@ fn indexes(headers: &HeaderMap) -> Result<Vec<Pair>, Refusal> {
         let Some(field) = name.as_str().strip_prefix(INDEX_PREFIX) else {
             continue;
         };
-        entries.extend(
-            split_values(values.as_bytes())
-                .into_iter()
-                .map(|value| (field.as_bytes(), value)),
-        );
+        for value in split_values(values.as_bytes()) {
+            entries.push((field.as_bytes(), value));
+        }
     }
+
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
     index_entry::normalize(entries).map_err(|error| match error {
         IndexEntryError::Field(field) => Refusal::IndexField(text(field)),

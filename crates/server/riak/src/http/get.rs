@@ -1,4 +1,6 @@
-use std::time::{Duration, SystemTime};
+//! GET and HEAD requests for a key.
+
+use std::time::Duration;
 
 use cartwheel_core::version::Version;
 use cartwheel_core::{Answer, ClientError, ClientOp, Key};
@@ -22,6 +24,7 @@ pub struct Get {
     op: ClientOp,
     pub(crate) fill: Fill,
     pub timeout: Option<Duration>,
+    /// The tag of the one sibling that the client asks for.
     vtag: Option<String>,
     accept: AcceptHeader,
     encodings: AcceptHeader,
@@ -65,6 +68,7 @@ impl Get {
         if !siblings.is_found() {
             return Ok(response::not_found(answer, self.context_format));
         }
+
         match (&self.vtag, siblings.versions()) {
             (None, [version]) => self.render_one(answer, version),
             (None, versions) => self.render_siblings(answer, versions),
@@ -82,15 +86,20 @@ impl Get {
 
     fn render_one(&self, answer: &Answer, version: &Version) -> Result<Response, ContentError> {
         let rendered = RenderedVersion::new(version)?;
+
         let can_decode = rendered
             .encoding()
             .is_none_or(|encoding| self.encodings.admits(&encoding));
         if !can_decode || !self.accept.admits(&rendered.content_type()) {
             return Ok(response::refused(&Refusal::NotAcceptable));
         }
-        if let Some(without_object) = self.without_object(&rendered.vtag, rendered.modified) {
-            return Ok(without_object);
+        if let Some(response) = self
+            .preconditions
+            .refusal_of_object(&rendered.vtag, rendered.modified)
+        {
+            return Ok(response);
         }
+
         Ok(rendered.render(
             (self.key.bucket(), self.form),
             &fields::vclock(answer, self.context_format),
@@ -102,14 +111,17 @@ impl Get {
             .iter()
             .map(RenderedVersion::new)
             .collect::<Result<Vec<_>, _>>()?;
+
         let etag = vtag::of_siblings(&answer.siblings);
-        let latest = rendered.iter().map(|sibling| sibling.modified).max();
-        if let Some(without_object) = latest.and_then(|latest| self.without_object(&etag, latest)) {
-            return Ok(without_object);
+        if let Some(latest) = rendered.iter().map(|sibling| sibling.modified).max()
+            && let Some(response) = self.preconditions.refusal_of_object(&etag, latest)
+        {
+            return Ok(response);
         }
         let Some(form) = siblings::form_of_read(&self.accept) else {
             return Ok(response::refused(&Refusal::NotAcceptable));
         };
+
         let bucket_and_form = (self.key.bucket(), self.form);
         let vclock = fields::vclock(answer, self.context_format);
         Ok(siblings::render(
@@ -120,11 +132,5 @@ impl Get {
             bucket_and_form,
             "Accept, Accept-Encoding",
         ))
-    }
-
-    /// Returns a response without the object if a precondition does not hold, or if the client already has
-    /// the object.
-    fn without_object(&self, etag: &str, modified: SystemTime) -> Option<Response> {
-        self.preconditions.refusal_of_object(etag, modified)
     }
 }

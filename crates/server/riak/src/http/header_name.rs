@@ -21,16 +21,17 @@ pub fn spell_header_name(name: &str) -> String {
 }
 
 fn title_case(name: &str) -> String {
-    let word = |word: &str| {
-        let mut letters = word.chars();
-        letters
-            .next()
-            .map(|first| first.to_ascii_uppercase())
-            .into_iter()
-            .chain(letters)
-            .collect::<String>()
-    };
-    name.split('-').map(word).collect::<Vec<_>>().join("-")
+    let mut spelled = String::with_capacity(name.len());
+    let mut starts_word = true;
+    for letter in name.chars() {
+        spelled.push(if starts_word {
+            letter.to_ascii_uppercase()
+        } else {
+            letter
+        });
+        starts_word = letter == '-';
+    }
+    spelled
 }
 
 #[cfg(test)]

@@ -40,14 +40,17 @@ impl Index {
         };
         let to_refusal = |error: QueryError| Refusal::IndexQuery(error.to_string());
         let index_request = IndexRequest::new(bucket.clone(), field, &selector).map_err(to_refusal)?;
+
         let term_regex = head.query.bytes("term_regex");
         if term_regex.is_some() && index_request.kind == Some(Kind::Int) {
             return Err(Refusal::TermRegex(
                 "Can not use term regular expressions on integer queries".to_owned(),
             ));
         }
+
         let returns_terms = flag(&head.query, "return_terms")? && index_request.has_terms;
         let is_streamed = flag(&head.query, "stream")?;
+
         // In a query string, `+` stands for a space. A client may have sent the continuation without
         // percent-encoding it.
         let after = head
@@ -64,8 +67,10 @@ impl Index {
                 .map_err(to_refusal)?,
             timeout: head.query.timeout_unless_zero()?,
         };
+
         // This parameter has no effect, but an invalid value is rejected.
         flag(&head.query, "pagination_sort")?;
+
         let is_head = head.method == Method::HEAD;
         Ok(Self {
             bucket,
@@ -87,7 +92,10 @@ impl Index {
     /// Returns the continuation for the next page, if a page of `entries` entries is full.
     pub fn continuation(&self, entries: usize, last: Option<&Entry>) -> Option<String> {
         let is_full = self.listing.limit.is_some_and(|max| entries >= max as usize);
-        last.filter(|_| is_full).map(index::continuation)
+        if !is_full {
+            return None;
+        }
+        last.map(index::continuation)
     }
 
     fn json_field<'a>(&self, entries: impl Iterator<Item = &'a Entry>) -> String {
@@ -97,6 +105,7 @@ impl Index {
                 self.invalid_bytes.list(entries.map(|entry| &entry.key))
             );
         }
+
         let text = |bytes: &[u8]| self.invalid_bytes.string(bytes);
         let pair = |entry: &Entry| {
             format!(
@@ -111,6 +120,7 @@ impl Index {
         )
     }
 
+    /// Creates the response for a query that is not streamed.
     pub fn whole(&self, entries: &[Entry]) -> Response {
         let continuation = self.continuation(entries.len(), entries.last());
         let continuation = continuation
@@ -142,6 +152,7 @@ impl Index {
         )
     }
 
+    /// Creates the head of a streamed response, whose body is a sequence of parts and then [`Self::end`].
     pub fn head(&self, boundary: &str) -> http::Response<()> {
         let content_type = format!("multipart/mixed;boundary={boundary}");
         let response = with(

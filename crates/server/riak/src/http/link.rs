@@ -1,3 +1,5 @@
+//! Parses and formats the `Link` header, which holds a value's links to other keys.
+
 use std::fmt;
 
 use crate::content::Link;
@@ -23,7 +25,7 @@ impl PathForm {
         }
     }
 
-    /// The names must be percent-encoded already.
+    /// Returns the path of a key. The names must be percent-encoded already.
     pub fn key(self, bucket: &str, key: &str) -> String {
         match self {
             Self::Buckets => format!("/buckets/{bucket}/keys/{key}"),
@@ -32,27 +34,37 @@ impl PathForm {
     }
 }
 
+/// One of the comma-separated items of a `Link` header.
+enum Item {
+    Key(Link),
+    Bucket,
+}
+
 /// Parses a `Link` header, skipping the link to the bucket (`rel="up"`). Every response has one and clients
 /// may send it back, but it does not belong to the value.
 pub(super) fn parse(header: &str) -> Result<Vec<Link>, Refusal> {
     let mut links = Vec::new();
     for item in header.split(',').map(str::trim).filter(|item| !item.is_empty()) {
-        links.extend(parse_link(item).ok_or(Refusal::Link)?);
+        match parse_item(item).ok_or(Refusal::Link)? {
+            Item::Key(link) => links.push(link),
+            Item::Bucket => {}
+        }
     }
     Ok(links)
 }
 
-fn parse_link(item: &str) -> Option<Option<Link>> {
+fn parse_item(item: &str) -> Option<Item> {
     let (target, parameter) = item.strip_prefix('<')?.split_once('>')?;
     let (name, value) = parameter.trim_start().strip_prefix(';')?.trim().split_once('=')?;
     let value = value.strip_prefix('"')?.strip_suffix('"')?;
+
     match (name, target_of(target)?) {
-        ("riaktag", (bucket, Some(key))) => Some(Some(Link {
+        ("riaktag", (bucket, Some(key))) => Some(Item::Key(Link {
             bucket: Some(unquote(bucket.as_bytes()).into()),
             key: Some(unquote(key.as_bytes()).into()),
             tag: Some(unquote(value.as_bytes()).into()),
         })),
-        ("rel", (_, None)) => Some(None),
+        ("rel", (_, None)) => Some(Item::Bucket),
         _ => None,
     }
 }

@@ -61,12 +61,14 @@ impl ListRequest {
             Some("stream") => ResponseForm::Stream,
             _ => ResponseForm::Nothing,
         };
+
         let timeout = head.query.text("timeout").map(|text| match text.parse::<i64>() {
             // A timeout that has already expired (zero or less) leads to the same response as one that
             // expires later.
             Ok(millis) => Ok(Duration::from_millis(u64::try_from(millis).unwrap_or(0))),
             Err(_) => Err(Refusal::Timeout(text.to_owned())),
         });
+
         Ok(Self {
             target,
             form,
@@ -98,6 +100,7 @@ impl ListRequest {
         self.whole("{}".into())
     }
 
+    /// Encodes one object of a stream.
     pub fn names<'a>(&self, entries: impl Iterator<Item = &'a Entry>) -> Bytes {
         self.all(None, entries)
     }
@@ -116,6 +119,7 @@ impl ListRequest {
         .into()
     }
 
+    /// Encodes the object with the bucket's properties that starts a stream, if the client asked for them.
     pub fn opening(&self, props: Option<&OwnerProps>) -> Option<Bytes> {
         self.props_object(props).map(|object| object.to_string().into())
     }
@@ -128,6 +132,7 @@ impl ListRequest {
         response::json(StatusCode::OK, body)
     }
 
+    /// Creates the head of a streamed response.
     pub fn head(&self) -> http::Response<()> {
         let mut response = self.whole(Bytes::new());
         response.headers_mut().remove(http::header::CONTENT_LENGTH);

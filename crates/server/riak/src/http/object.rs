@@ -1,3 +1,5 @@
+//! Converts one version of a key to the headers and the body of a response.
+
 use std::borrow::Cow;
 use std::time::{Duration, SystemTime};
 
@@ -64,6 +66,8 @@ impl RenderedVersion {
         Some(String::from_utf8_lossy(encoding).into_owned()).filter(|encoding| encoding != "identity")
     }
 
+    /// Returns the headers for the metadata, the index entries and the expiry. Entries that do not fit into
+    /// [`CUSTOM_HEADERS_MAX`] headers are counted in `x-cartwheel-omitted`.
     pub fn custom_headers(&self) -> Vec<(String, Vec<u8>)> {
         let named = |prefix: &str, key: &[u8]| format!("{prefix}{}", String::from_utf8_lossy(key));
         let mut headers: Vec<(String, Vec<u8>)> = Vec::new();
@@ -75,6 +79,8 @@ impl RenderedVersion {
         }
         let metas = headers.len();
         let mut omitted = self.content.usermeta.len() - metas;
+
+        // All entries of an index share one header.
         for pair in &self.content.indexes {
             let name = named(INDEX_PREFIX, &pair.key);
             let value = pair.value.clone().unwrap_or_default();
@@ -85,16 +91,14 @@ impl RenderedVersion {
                 None => headers.push((name, value.to_vec())),
             }
         }
+
         if omitted > 0 {
             headers.push(("x-cartwheel-omitted".to_owned(), omitted.to_string().into_bytes()));
         }
-        let date = |time| {
-            (
-                "x-cartwheel-expires".to_owned(),
-                httpdate::fmt_http_date(time).into_bytes(),
-            )
-        };
-        headers.extend(self.expires.map(date));
+        if let Some(expires) = self.expires {
+            let date = httpdate::fmt_http_date(expires);
+            headers.push(("x-cartwheel-expires".to_owned(), date.into_bytes()));
+        }
         headers
     }
 
@@ -102,6 +106,7 @@ impl RenderedVersion {
         let content_type = self.content_type();
         let value = self.content.value.clone();
         let mut response = response::with_body(StatusCode::OK, content_type.as_bytes(), value);
+
         set(
             &mut response,
             HeaderName::from_static(fields::VCLOCK),
@@ -115,6 +120,7 @@ impl RenderedVersion {
                     .append(name, response::header_value(&value));
             }
         }
+
         let mut response = response::vary_encoding(response);
         response::set_texts(
             &mut response,

@@ -38,6 +38,7 @@ impl BucketProps {
         if verb == PropsVerb::Set && !is_json(head.headers) {
             return Err(Refusal::NotJson);
         }
+
         Ok(Self {
             owner,
             verb,
@@ -45,6 +46,7 @@ impl BucketProps {
         })
     }
 
+    /// Parses the body of a request that sets properties.
     pub fn props(&self, body: &[u8]) -> Result<Props, Refusal> {
         let body: Value = serde_json::from_slice(body).map_err(|_| Refusal::PropsForm)?;
         let Some(Value::Object(values)) = body.get("props") else {
@@ -53,7 +55,8 @@ impl BucketProps {
         props::read(values, self.defaults.n).map_err(Refusal::Property)
     }
 
-    /// `effective` is `None` if the bucket type does not exist.
+    /// Creates the response that shows the properties. `effective` is `None` if the bucket type does not
+    /// exist.
     pub fn render(&self, effective: Option<&OwnerProps>) -> Response {
         match effective {
             Some(effective) => response::json(StatusCode::OK, self.json(effective).to_string()),

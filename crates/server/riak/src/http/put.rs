@@ -63,19 +63,21 @@ impl Put {
             raw_content_type: fields::raw_content_type(head.headers),
             preconditions: Preconditions::for_write(head.headers),
         };
-        put.check().map(|()| put)
+
+        put.check()?;
+        Ok(put)
     }
 
     /// Rejects requests whose response the client would not accept, and index entries that are too long for
     /// the store. This must happen before the write.
     fn check(&self) -> Result<(), Refusal> {
-        if self.returns_object
-            && !self
-                .accept
-                .admits(&String::from_utf8_lossy(&self.raw_content_type))
-        {
-            return Err(Refusal::NotAcceptable);
+        if self.returns_object {
+            let content_type = String::from_utf8_lossy(&self.raw_content_type);
+            if !self.accept.admits(&content_type) {
+                return Err(Refusal::NotAcceptable);
+            }
         }
+
         match index::find_too_long(&self.content, &self.key(RequestId(0))?) {
             Some(entry) => Err(Refusal::IndexTooLong(
                 String::from_utf8_lossy(&entry.key).into_owned(),
@@ -84,7 +86,8 @@ impl Put {
         }
     }
 
-    /// If the node has to generate the key, retries of the same `request` get the same key.
+    /// Returns the key to write. If the node has to generate the key, retries of the same `request` get the
+    /// same key.
     pub fn key(&self, request: RequestId) -> Result<Key, Refusal> {
         match &self.key {
             Some(key) => Ok(key.clone()),
@@ -160,6 +163,7 @@ impl Put {
                 )
             }
         };
+
         if self.key.is_none() {
             *response.status_mut() = StatusCode::CREATED;
             set(&mut response, LOCATION, self.location(key).as_bytes());

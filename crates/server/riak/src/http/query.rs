@@ -36,24 +36,23 @@ impl<'a> Query<'a> {
                 bytes,
             }
         });
+
         Self {
             parameters: parameters.collect(),
             defaults,
         }
     }
 
+    fn find(&self, name: &str) -> Option<&Parameter> {
+        self.parameters.iter().find(|parameter| parameter.name == name)
+    }
+
     pub fn text(&self, name: &str) -> Option<&str> {
-        self.parameters
-            .iter()
-            .find(|parameter| parameter.name == name)
-            .map(|parameter| parameter.text.as_str())
+        self.find(name).map(|parameter| parameter.text.as_str())
     }
 
     pub fn bytes(&self, name: &str) -> Option<Vec<u8>> {
-        self.parameters
-            .iter()
-            .find(|parameter| parameter.name == name)
-            .map(|parameter| parameter.bytes.clone())
+        self.find(name).map(|parameter| parameter.bytes.clone())
     }
 
     pub fn invalid_bytes(&self) -> InvalidBytes {
@@ -165,7 +164,7 @@ impl<'a> Query<'a> {
         }
     }
 
-    /// Zero means the default timeout.
+    /// Parses the timeout. Zero means the default timeout.
     pub fn timeout_unless_zero(&self) -> Result<Option<Duration>, Refusal> {
         if self.text("timeout") == Some("0") {
             Ok(None)
@@ -174,6 +173,7 @@ impl<'a> Query<'a> {
         }
     }
 
+    /// Parses a boolean parameter. Returns `None` if its default applies.
     pub fn switch(&self, name: &'static str) -> Result<Option<bool>, Refusal> {
         match self.text(name).map(str::to_ascii_lowercase).as_deref() {
             None | Some("default") => Ok(None),
@@ -207,10 +207,13 @@ impl<'a> Query<'a> {
 
     /// Parses a quorum that may be 0. Returns `None` if the bucket's default applies.
     fn optional_quorum(&self, name: &'static str) -> Result<Option<Quorum>, Refusal> {
-        let quorum = self.quorum(name)?.filter(|quorum| *quorum != Quorum::Default);
-        quorum
-            .map(|quorum| self.count(quorum).map(|_| quorum))
-            .transpose()
+        match self.quorum(name)? {
+            None | Some(Quorum::Default) => Ok(None),
+            Some(quorum) => {
+                self.count(quorum)?;
+                Ok(Some(quorum))
+            }
+        }
     }
 
     fn quorum(&self, name: &'static str) -> Result<Option<Quorum>, Refusal> {
@@ -220,6 +223,7 @@ impl<'a> Query<'a> {
         if let Some(quorum) = quorum::from_word(text) {
             return Ok(Some(quorum));
         }
+
         let count: i64 = text.parse().map_err(|_| Refusal::QuorumWord { name })?;
         let count = u8::try_from(count).map_err(|_| Refusal::QuorumBeyondN { n: self.defaults.n })?;
         Ok(Some(Quorum::Count(count)))
@@ -229,10 +233,11 @@ impl<'a> Query<'a> {
     /// the default quorum, which is always valid.
     fn count(&self, quorum: Quorum) -> Result<u8, Refusal> {
         let n = self.n()?.unwrap_or(self.defaults.n);
-        quorum.resolve(Quorum::One, n).or(match quorum {
-            Quorum::Count(0) => Ok(0),
-            _ => Err(Refusal::QuorumBeyondN { n }),
-        })
+        match quorum.resolve(Quorum::One, n) {
+            Ok(count) => Ok(count),
+            Err(_) if quorum == Quorum::Count(0) => Ok(0),
+            Err(_) => Err(Refusal::QuorumBeyondN { n }),
+        }
     }
 }
 

@@ -63,6 +63,7 @@ impl Resources {
                 response::html(StatusCode::OK, page)
             }
         };
+
         set(&mut response, VARY, b"Accept");
         let links = RESOURCES.map(|(name, path)| format!("<{path}>; rel=\"{name}\""));
         set(&mut response, LINK, links.join(",").as_bytes());

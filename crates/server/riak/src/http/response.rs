@@ -114,6 +114,7 @@ pub(super) fn not_found(answer: &Answer, format: ContextFormat) -> Response {
     response
 }
 
+/// Creates the response for a request that the API rejects.
 pub fn refused(refusal: &Refusal) -> Response {
     let status = refusal.status();
     let response = match refusal {
@@ -172,11 +173,13 @@ pub(super) fn no_type(key: &Key) -> Response {
     ))
 }
 
+/// Creates the response for an error from the core.
 pub fn failed(error: &ClientError) -> Response {
-    ErrorCode::from(error).add_to(in_riaks_words(error))
+    ErrorCode::from(error).add_to(error_response(error))
 }
 
-fn in_riaks_words(error: &ClientError) -> Response {
+/// Creates the response for `error`, without the header for its code.
+fn error_response(error: &ClientError) -> Response {
     let own_text = || format!("{error}\n");
     let (status, body) = match error {
         // A failed condition and the removal of a missing element are normal outcomes, so they get no
@@ -205,6 +208,7 @@ fn in_riaks_words(error: &ClientError) -> Response {
         ClientError::SiblingsTooLarge { .. } => (StatusCode::CONFLICT, own_text()),
         ClientError::StorageFailed => (StatusCode::INTERNAL_SERVER_ERROR, own_text()),
     };
+
     with(text(status, body), ERROR, error.to_string().as_bytes())
 }
 

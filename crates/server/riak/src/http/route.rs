@@ -1,3 +1,5 @@
+//! Parses the path of a request, and checks that it allows the method.
+
 use cartwheel_core::Key;
 use cartwheel_core::bucket::Bucket;
 use http::Method;
@@ -27,9 +29,11 @@ pub(super) enum Route {
     Index(BucketPath, Vec<u8>, Vec<Vec<u8>>),
 }
 
+/// A bucket, and how the request's path named it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct BucketPath {
     pub bucket: Bucket,
+    /// Whether the path starts with `/types/T`.
     pub is_typed: bool,
     pub form: PathForm,
 }
@@ -51,6 +55,7 @@ impl Route {
         if segments.len() > 1 && segments.last() == Some(&"") {
             segments.pop();
         }
+
         let (is_typed, bucket_type, segments) = match segments.as_slice() {
             ["types", bucket_type, rest @ ..] => (true, name(bucket_type)?, rest),
             all => (false, Key::DEFAULT_TYPE.to_vec(), all),
@@ -66,6 +71,7 @@ impl Route {
                 form,
             })
         };
+
         match (is_typed, segments) {
             (false, ["ping"]) => Ok(Self::Ping),
             (false, [""]) => Ok(Self::Root),
@@ -73,7 +79,7 @@ impl Route {
             (false, ["riak"]) | (_, ["buckets"]) => Ok(Self::Buckets(bucket_type)),
             (true, ["props"]) => Ok(Self::TypeProps(bucket_type)),
             (false, ["riak", bucket]) => Ok(Self::OldBucket(bucket_path(bucket, PathForm::Riak)?)),
-            (false, ["riak", bucket, rest @ ..]) => Self::below(bucket_path(bucket, PathForm::Riak)?, rest),
+            (false, ["riak", bucket, rest @ ..]) => Self::in_keys(bucket_path(bucket, PathForm::Riak)?, rest),
             (_, ["buckets", bucket, rest @ ..]) => {
                 Self::in_bucket(bucket_path(bucket, PathForm::Buckets)?, rest)
             }
@@ -81,10 +87,11 @@ impl Route {
         }
     }
 
+    /// Parses what follows `/buckets/B`.
     fn in_bucket(path: BucketPath, rest: &[&str]) -> Result<Self, Refusal> {
         match rest {
             ["props"] => Ok(Self::Props(path)),
-            ["keys", rest @ ..] => Self::below(path, rest),
+            ["keys", rest @ ..] => Self::in_keys(path, rest),
             ["index", field, values @ ..] => {
                 let field = name(field)?;
                 // The index of all keys needs no value.
@@ -102,7 +109,8 @@ impl Route {
         }
     }
 
-    fn below(path: BucketPath, rest: &[&str]) -> Result<Self, Refusal> {
+    /// Parses what follows `/buckets/B/keys` or `/riak/B`.
+    fn in_keys(path: BucketPath, rest: &[&str]) -> Result<Self, Refusal> {
         match rest {
             [] => Ok(Self::Bucket(path)),
             [key] => Ok(Self::Object(path, name(key)?)),
@@ -131,6 +139,7 @@ impl Route {
         if allow.split(", ").any(|allowed| allowed == method.as_str()) {
             return Ok(());
         }
+
         let known = [
             "GET", "HEAD", "POST", "PUT", "DELETE", "TRACE", "CONNECT", "OPTIONS",
         ];
@@ -154,6 +163,7 @@ pub(super) fn unquote(text: &[u8]) -> Vec<u8> {
     if !text.iter().any(|byte| matches!(byte, b'+' | b'%')) {
         return text.to_vec();
     }
+
     let blanks: Vec<u8> = text
         .iter()
         .map(|&byte| if byte == b'+' { b' ' } else { byte })

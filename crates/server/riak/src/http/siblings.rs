@@ -18,12 +18,13 @@ use crate::vtag;
 const TAG_LIST: &str = "text/plain";
 const MULTIPART: &str = "multipart/mixed";
 
-/// Returns `None` if the client accepts neither format.
+/// Chooses the format for the response to a read. Returns `None` if the client accepts neither format.
 pub(super) fn form_of_read(accept: &AcceptHeader) -> Option<&'static str> {
     accept.choose(&[TAG_LIST, MULTIPART])
 }
 
-/// Never fails, because the write has been applied: after an error, the client would write again.
+/// Chooses the format for the response to a write. Never fails, because the write has been applied: after an
+/// error, the client would write again.
 pub(super) fn form_of_write(accept: &AcceptHeader) -> &'static str {
     accept.choose(&[MULTIPART, TAG_LIST]).unwrap_or(TAG_LIST)
 }
@@ -42,6 +43,7 @@ pub(super) fn render(
     } else {
         parts(siblings, versions, bucket_and_form)
     };
+
     set(
         &mut response,
         HeaderName::from_static(fields::VCLOCK),
@@ -83,6 +85,7 @@ fn parts(siblings: &Siblings, versions: &[RenderedVersion], bucket_and_form: (&[
         body.extend(&sibling.content.value);
     }
     body.extend(format!("\r\n--{boundary}--\r\n").bytes());
+
     let content_type = format!("{MULTIPART}; boundary={boundary}");
     response::with_body(
         StatusCode::MULTIPLE_CHOICES,
@@ -94,11 +97,13 @@ fn parts(siblings: &Siblings, versions: &[RenderedVersion], bucket_and_form: (&[
 fn part_headers(sibling: &RenderedVersion, (bucket, form): (&[u8], PathForm)) -> Vec<u8> {
     let mut block = Vec::new();
     let mut add = |name: &str, value: &[u8]| {
+        // Other APIs can store names that are not valid HTTP header names.
         if HeaderName::try_from(name).is_ok() {
             let value = response::header_value(value);
             block.extend([name.as_bytes(), b": ", value.as_bytes(), b"\r\n"].concat());
         }
     };
+
     add("Content-Type", sibling.content_type().as_bytes());
     if let Some(encoding) = sibling.encoding() {
         add("Content-Encoding", encoding.as_bytes());

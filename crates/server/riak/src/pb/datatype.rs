@@ -118,11 +118,13 @@ impl DtUpdate {
     pub fn new(request: DtUpdateReq, defaults: &Defaults) -> Result<Self, Refusal> {
         let n = defaults.n;
         let bucket_type = Some(request.bucket_type.as_ref());
+        // If the node generates the key, check the other names with a placeholder.
         let key_or_placeholder = key_of(
             bucket_type,
             &request.bucket,
             request.key.as_deref().unwrap_or(b"-"),
         )?;
+
         Ok(Self {
             context_format: defaults.context_format,
             bucket: bucket_of(bucket_type, &request.bucket),
@@ -149,7 +151,8 @@ impl DtUpdate {
         self.op.value_bytes()
     }
 
-    /// If the node has to generate the key, retries of the same `request` get the same key.
+    /// Returns the key to write. If the node has to generate the key, retries of the same `request` get the
+    /// same key.
     pub fn key(&self, request: RequestId) -> Result<Key, Refusal> {
         match &self.key {
             Some(key) => Ok(key.clone()),
@@ -157,7 +160,7 @@ impl DtUpdate {
         }
     }
 
-    /// `kind` and `props` are those of the bucket.
+    /// Returns the operation for the core. `kind` and `props` are those of the bucket.
     pub fn op(&self, kind: Kind, props: &EffectiveProps) -> Result<ClientOp, Refusal> {
         let op_kind = self.op.kind();
         if op_kind != kind {
@@ -166,6 +169,7 @@ impl DtUpdate {
                 kind: kind_name(kind),
             });
         }
+
         let op = match &self.op {
             Op::Hll { adds, .. } => Op::Hll {
                 precision: props.hll_precision,
@@ -187,6 +191,7 @@ impl DtUpdate {
             key: generated_key,
             ..DtUpdateResp::default()
         };
+
         if self.returns_value {
             if has_context(kind) && self.wants_context {
                 response.context = Some(self.context_format.encode(&answer.context()));
@@ -264,10 +269,13 @@ impl LegacyCounter {
     }
 
     pub fn value(&self, answer: &Answer) -> Result<Option<i64>, Refusal> {
-        let value = MergedValue::of(&answer.siblings, Kind::Counter)
-            .value
-            .filter(|_| self.returns_value);
-        let Some(value) = value else { return Ok(None) };
+        if !self.returns_value {
+            return Ok(None);
+        }
+        let Some(value) = MergedValue::of(&answer.siblings, Kind::Counter).value else {
+            return Ok(None);
+        };
+
         values::value(&value)
             .map(|value| value.counter_value)
             .map_err(|error| match self.op {

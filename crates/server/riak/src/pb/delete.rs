@@ -13,7 +13,7 @@ use super::refusal::Refusal;
 use super::versions;
 use crate::http::Defaults;
 
-/// If the client sends no context, the node has to read the key first, as for HTTP.
+/// A parsed delete. If the client sends no context, the node has to read the key first, as for HTTP.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Delete {
     pub key: Key,
@@ -34,6 +34,7 @@ impl Delete {
             Err(Refusal::EmptyBucket | Refusal::EmptyKey) => return Ok(None),
             Err(refusal) => return Err(refusal),
         };
+
         let homes = quorum::homes(request.n_val, n)?;
         let sloppy = request.sloppy_quorum.unwrap_or(true);
         let read = ReadOptions {
@@ -51,6 +52,7 @@ impl Delete {
             n: homes,
             ..WriteOptions::default()
         };
+
         Ok(Some(Self {
             key,
             context: request.vclock.as_deref().map(versions::context_of).transpose()?,

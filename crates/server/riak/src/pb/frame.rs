@@ -49,9 +49,12 @@ pub fn put_request<M: CodedMessage>(out: &mut BytesMut, message: &M) {
     let length = message.encoded_len() + options.encoded_len();
     out.reserve(LENGTH_BYTES + 1 + length);
     put_head(out, M::CODE, length);
-    _ = message.encode(out).and_then(|()| options.encode(out));
+    // This cannot fail, because the buffer grows as needed.
+    _ = message.encode(out);
+    _ = options.encode(out);
 }
 
+/// Writes a frame that has a code but no message.
 pub fn put_bare(out: &mut BytesMut, code: u8) {
     put_head(out, code, 0);
 }
@@ -83,6 +86,7 @@ pub fn take(buffer: &mut BytesMut, max: usize) -> Result<Option<Frame>, FrameErr
     if buffer.len() < LENGTH_BYTES + size {
         return Ok(None);
     }
+
     buffer.advance(LENGTH_BYTES);
     let mut body = buffer.split_to(size).freeze();
     let code = body.get_u8();

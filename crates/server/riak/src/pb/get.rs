@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use cartwheel_core::version::Context;
 use cartwheel_core::{Answer, ClientOp, Key, ReadOptions};
 use cartwheel_wire::ContextFormat;
@@ -38,6 +37,7 @@ impl Get {
             sloppy: request.sloppy_quorum.unwrap_or(true),
             n: quorum::homes(request.n_val, n)?,
         };
+
         Ok(Self {
             context_format: defaults.context_format,
             key,
@@ -63,31 +63,33 @@ impl Get {
 
     pub fn answer(&self, answer: &Answer) -> Result<RpbGetResp, Refusal> {
         let context = answer.context();
-        let vclock = || Some(self.context_format.encode(&context));
         if !answer.siblings.is_found() {
+            let mut response = RpbGetResp::default();
             let is_deleted = !answer.siblings.is_empty();
-            let vclock: Option<Bytes> = vclock().filter(|_| is_deleted && self.wants_deleted_vclock);
-            return Ok(RpbGetResp {
-                vclock,
-                ..RpbGetResp::default()
-            });
+            if is_deleted && self.wants_deleted_vclock {
+                response.vclock = Some(self.context_format.encode(&context));
+            }
+            return Ok(response);
         }
+
         if self.known_context.as_ref() == Some(&context) {
             return Ok(RpbGetResp {
                 unchanged: Some(true),
                 ..RpbGetResp::default()
             });
         }
+
         let content = versions::contents(answer, self.extent)?;
         Ok(RpbGetResp {
             content,
-            vclock: vclock(),
+            vclock: Some(self.context_format.encode(&context)),
             ..RpbGetResp::default()
         })
     }
 }
 
-/// A timeout of zero has already expired: it does not mean that there is no limit.
+/// Converts a request's timeout. A timeout of zero has already expired: it does not mean that there is no
+/// limit.
 pub(super) fn timeout(millis: Option<u32>) -> Result<Option<Duration>, Refusal> {
     match millis {
         Some(0) => Err(Refusal::TimedOut),

@@ -1,3 +1,5 @@
+//! Converts secondary index queries to listings, and their results to responses.
+
 use bytes::Bytes;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::listing::{Entry, Listing};
@@ -32,10 +34,12 @@ impl Index {
         if request.cover_context.is_some() {
             return Err(Refusal::Unsupported("a coverage plan"));
         }
+
         let bucket = bucket_of(request.bucket_type.as_deref(), &request.bucket);
         let invalid = |error: index::QueryError| Refusal::Invalid(format!("Invalid query: {error}"));
         let index_request =
             IndexRequest::new(bucket.clone(), &request.index, &term_selector(request)?).map_err(invalid)?;
+
         let term_regex = request.term_regex.clone().filter(|text| !text.is_empty());
         if term_regex.is_some() && index_request.kind == Some(Kind::Int) {
             let why = "Can not use term regular expression in integer query";
@@ -46,6 +50,7 @@ impl Index {
                 "Invalid max_results 0: it must be positive".to_owned(),
             ));
         }
+
         let after = request.continuation.as_deref().filter(|token| !token.is_empty());
         let listing = Listing {
             query: index_request.query.clone(),
@@ -56,6 +61,7 @@ impl Index {
             limit: request.max_results,
             timeout: timeout(request.timeout.filter(|millis| *millis > 0))?,
         };
+
         Ok(Self {
             bucket,
             returns_terms: request.return_terms == Some(true) && index_request.has_terms,
@@ -75,8 +81,10 @@ impl Index {
     /// Returns the continuation for the next page, if a page of `entries` entries is full.
     pub fn continuation(&self, entries: usize, last: Option<&Entry>) -> Option<Bytes> {
         let is_full = self.listing.limit.is_some_and(|max| entries >= max as usize);
-        last.filter(|_| is_full)
-            .map(|last| index::continuation(last).into())
+        if !is_full {
+            return None;
+        }
+        last.map(|last| index::continuation(last).into())
     }
 
     pub fn found(&self, entries: &[Entry]) -> RpbIndexResp {
@@ -90,6 +98,7 @@ impl Index {
                 ..RpbIndexResp::default()
             };
         }
+
         let keys = entries.iter().map(|entry| entry.key.clone()).collect();
         RpbIndexResp {
             keys,
@@ -112,6 +121,7 @@ impl Index {
         if !answer.siblings.is_found() {
             return Ok(None);
         }
+
         let object = RpbGetResp {
             content: versions::contents(answer, Extent::Whole)?,
             vclock: Some(format.encode(&answer.context())),
@@ -131,6 +141,7 @@ fn term_selector(request: &RpbIndexReq) -> Result<TermSelector, Refusal> {
             .map_or("undefined".into(), String::from_utf8_lossy)
             .into_owned()
     };
+
     match IndexQueryType::try_from(request.qtype) {
         Ok(IndexQueryType::Eq) => match &request.key {
             Some(key) => Ok(TermSelector::Eq(key.clone())),

@@ -1,3 +1,5 @@
+//! Converts requests for all keys or buckets to listings.
+
 use bytes::Bytes;
 use cartwheel_core::Key;
 use cartwheel_core::listing::{Listing, ListingError, Query, Span};
@@ -13,6 +15,7 @@ pub fn list_keys(request: &RpbListKeysReq) -> Result<Listing, Refusal> {
     if bucket.name.is_empty() {
         return Err(Refusal::EmptyBucket);
     }
+
     let query = Query::Keys {
         bucket,
         span: Span::default(),

@@ -43,7 +43,7 @@ impl MessageKind {
 
     /// Returns the size of all lists in a message. Stops at the first invalid field, as the decoder does.
     fn list_bytes(self, mut bytes: &[u8], depth: u32) -> usize {
-        let mut weight = 0;
+        let mut total = 0;
         while !bytes.is_empty() && depth <= DEPTH_MAX {
             let Ok((tag, wire_type)) = decode_key(&mut bytes) else {
                 break;
@@ -54,6 +54,7 @@ impl MessageKind {
                 }
                 continue;
             }
+
             let length = decode_varint(&mut bytes)
                 .ok()
                 .and_then(|length| usize::try_from(length).ok());
@@ -61,10 +62,14 @@ impl MessageKind {
                 break;
             };
             bytes = rest;
-            let (element, kind) = self.field(tag);
-            weight += element + kind.map_or(0, |kind| kind.list_bytes(field, depth + 1));
+
+            let (element_bytes, kind) = self.field(tag);
+            total += element_bytes;
+            if let Some(kind) = kind {
+                total += kind.list_bytes(field, depth + 1);
+            }
         }
-        weight
+        total
     }
 }
 

@@ -3,6 +3,8 @@
 
 use prost::Message;
 
+use super::code;
+
 include!("generated/riak.rs");
 
 pub trait CodedMessage: Message {
@@ -16,8 +18,6 @@ macro_rules! coded {
         })+
     };
 }
-
-use super::code;
 
 coded! {
     RpbErrorResp = code::ERROR_RESP,

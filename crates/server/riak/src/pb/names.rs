@@ -17,6 +17,7 @@ pub fn key_of(bucket_type: Option<&[u8]>, bucket: &[u8], key: &[u8]) -> Result<K
     if bucket_type.is_some_and(<[u8]>::is_empty) {
         return Err(Refusal::EmptyType);
     }
+
     let key = Key::typed(bucket_type.unwrap_or(Key::DEFAULT_TYPE), bucket, key);
     if cartwheel_wire::key_fits(&key) {
         Ok(key)
@@ -25,7 +26,7 @@ pub fn key_of(bucket_type: Option<&[u8]>, bucket: &[u8], key: &[u8]) -> Result<K
     }
 }
 
-/// Retries of the same `request` get the same key.
+/// Generates a key in `bucket`. Retries of the same `request` get the same key.
 pub(super) fn generate_key(bucket: &Bucket, request: RequestId) -> Result<Key, Refusal> {
     key_of(
         Some(&bucket.bucket_type),
@@ -34,7 +35,7 @@ pub(super) fn generate_key(bucket: &Bucket, request: RequestId) -> Result<Key, R
     )
 }
 
-/// Does not check the name of the bucket.
+/// Returns the bucket that a request names. Does not check the name of the bucket.
 pub fn bucket_of(bucket_type: Option<&[u8]>, bucket: &[u8]) -> Bucket {
     Bucket {
         bucket_type: bucket_type.unwrap_or(Key::DEFAULT_TYPE).to_vec(),

@@ -9,15 +9,16 @@ use super::refusal::Refusal;
 use crate::ErrorCode;
 use crate::props::{self, Owner, OwnerProps, PropertyError};
 
-/// `n` is the cluster's N.
+/// Parses the properties that a client sets. `n` is the cluster's N.
 pub fn parse(message: &RpbBucketProps, n: u8) -> Result<Props, Refusal> {
     props::read(&props::from_message(message), n).map_err(|problem| invalid(&problem))
 }
 
-/// `effective` is `None` if the bucket type does not exist.
+/// Creates the response that shows the properties. `effective` is `None` if the bucket type does not exist.
 pub fn render(owner: &Owner, effective: Option<&OwnerProps>) -> Result<RpbGetBucketResp, Refusal> {
     let effective = effective.ok_or_else(|| no_type(owner))?;
     let props = props::render(owner, effective);
+
     for name in ["old_vclock", "young_vclock", "big_vclock", "small_vclock"] {
         if let Some(number) = props.get(name).and_then(|value| value.as_number())
             && number.as_u64().is_none_or(|number| number > u32::MAX.into())
@@ -26,16 +27,20 @@ pub fn render(owner: &Owner, effective: Option<&OwnerProps>) -> Result<RpbGetBuc
             return Err(Refusal::Invalid(format!("{name} is {number}, {why}")));
         }
     }
+
     Ok(RpbGetBucketResp {
         props: props::to_message(&props),
     })
 }
 
 pub fn to_refusal(owner: &Owner, error: &PlanError) -> Refusal {
-    let of_props =
-        |error| PropertyError::of(error).map_or_else(|| no_type(owner), |problem| invalid(&problem));
     match error {
-        PlanError::Props(error) | PlanError::Type(TypeError::Props(error)) => of_props(error),
+        PlanError::Props(error) | PlanError::Type(TypeError::Props(error)) => {
+            match PropertyError::of(error) {
+                Some(problem) => invalid(&problem),
+                None => no_type(owner),
+            }
+        }
         PlanError::Type(TypeError::Default) => invalid(&"no_default_update"),
         PlanError::Type(TypeError::NotActive | TypeError::Undefined) => invalid(&"not_active"),
         other => Refusal::Other(other.into(), other.to_string()),

@@ -45,12 +45,11 @@ impl Put {
         if request.asis == Some(true) {
             return Err(Refusal::Unsupported("asis"));
         }
-        let context = request
-            .vclock
-            .as_deref()
-            .map(versions::context_of)
-            .transpose()?
-            .unwrap_or_default();
+
+        let context = match &request.vclock {
+            Some(vclock) => versions::context_of(vclock)?,
+            None => Context::default(),
+        };
         let options = WriteOptions {
             w: quorum::required(request.w, n)?,
             pw: quorum::optional(request.pw, n)?,
@@ -61,6 +60,7 @@ impl Put {
             condition: condition(&request, &context),
             ttl: request.ttl,
         };
+
         let put = Self {
             context_format: defaults.context_format,
             bucket: names::bucket_of(bucket_type, &request.bucket),
@@ -75,6 +75,7 @@ impl Put {
             },
             content: content(request.content)?,
         };
+
         // Reject entries that are too long for the store before the write starts.
         match index::find_too_long(&put.content, &put.key(RequestId(0))?) {
             Some(entry) => Err(Refusal::IndexTooLong(
@@ -84,7 +85,8 @@ impl Put {
         }
     }
 
-    /// If the node has to generate the key, retries of the same `request` get the same key.
+    /// Returns the key to write. If the node has to generate the key, retries of the same `request` get the
+    /// same key.
     pub fn key(&self, request: RequestId) -> Result<Key, Refusal> {
         match &self.key {
             Some(key) => Ok(key.clone()),
@@ -119,8 +121,8 @@ impl Put {
     }
 }
 
-/// The client's context alone is not a condition. If both conditions are set, the stronger one wins: the key
-/// must not exist.
+/// Returns the put's condition. The client's context alone is not a condition. If both conditions are set,
+/// the stronger one wins: the key must not exist.
 fn condition(request: &RpbPutReq, context: &Context) -> Option<Condition> {
     match (request.if_none_match, request.if_not_modified) {
         (Some(true), _) => Some(Condition::NoneMatch),
@@ -129,7 +131,7 @@ fn condition(request: &RpbPutReq, context: &Context) -> Option<Condition> {
     }
 }
 
-/// Omits the fields that the node sets, such as tags and dates.
+/// Returns the content to store. Omits the fields that the node sets, such as tags and dates.
 fn content(sent: Content) -> Result<Content, Refusal> {
     let entries = sent
         .indexes

@@ -18,8 +18,11 @@ pub(super) fn required(code: Option<u32>, n: u8) -> Result<Quorum, Refusal> {
 /// Returns `None` if the bucket's default applies. `n` is only used in the error.
 pub(super) fn optional(code: Option<u32>, n: u8) -> Result<Option<Quorum>, Refusal> {
     let Some(code) = code else { return Ok(None) };
-    let quorum = quorum_of(code).ok_or(Refusal::QuorumBeyondN { n })?;
-    Ok(Some(quorum).filter(|quorum| *quorum != Quorum::Default))
+    match quorum_of(code) {
+        Some(Quorum::Default) => Ok(None),
+        Some(quorum) => Ok(Some(quorum)),
+        None => Err(Refusal::QuorumBeyondN { n }),
+    }
 }
 
 /// Decodes the number of distinct nodes that must confirm a request. The protocol encodes it like a quorum,
@@ -35,13 +38,10 @@ pub(super) fn confirms(code: Option<u32>, n: u8) -> Result<Option<u8>, Refusal> 
 
 /// Decodes a request's N. `n` is the cluster's N, which is the largest allowed value.
 pub(super) fn homes(n_val: Option<u32>, n: u8) -> Result<Option<u8>, Refusal> {
-    match n_val.map(u8::try_from) {
-        None => Ok(None),
-        Some(Ok(homes)) if (1..=n).contains(&homes) => Ok(Some(homes)),
-        Some(_) => Err(Refusal::Replicas {
-            asked: n_val.unwrap_or_default(),
-            n,
-        }),
+    let Some(asked) = n_val else { return Ok(None) };
+    match u8::try_from(asked) {
+        Ok(homes) if (1..=n).contains(&homes) => Ok(Some(homes)),
+        _ => Err(Refusal::Replicas { asked, n }),
     }
 }
 

@@ -1,3 +1,5 @@
+//! Converts versions to the contents of a response, and a request's vclock to a context.
+
 use bytes::Bytes;
 use cartwheel_core::Answer;
 use cartwheel_core::version::{Context, Value, Version};
@@ -6,6 +8,7 @@ use super::refusal::Refusal;
 use crate::content::Content;
 use crate::vtag;
 
+/// How much of each version a response contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Extent {
     Whole,
@@ -13,7 +16,7 @@ pub(super) enum Extent {
     Head,
 }
 
-/// An empty vclock means that the client has not read the key.
+/// Decodes a context. An empty vclock means that the client has not read the key.
 pub(super) fn context_of(vclock: &[u8]) -> Result<Context, Refusal> {
     if vclock.is_empty() {
         return Ok(Context::default());
@@ -36,6 +39,7 @@ fn content(version: &Version, extent: Extent) -> Result<Content, Refusal> {
         Value::DataType(value) => crate::datatype::as_content(value),
         Value::Tombstone => Content::default(),
     };
+
     // A `u32` of seconds overflows in the year 2106. Later times are omitted, because an error would let one
     // faulty clock make the value unreadable.
     let seconds = u32::try_from(version.written_at.0 / 1_000_000).ok();

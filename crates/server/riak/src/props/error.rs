@@ -1,3 +1,5 @@
+//! Errors for invalid properties, in the formats of both APIs.
+
 use cartwheel_core::bucket::PropsError;
 use serde_json::{Map, Value, json};
 

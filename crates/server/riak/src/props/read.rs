@@ -1,3 +1,5 @@
+//! Parses and validates the properties that a client sets.
+
 use cartwheel_core::Quorum;
 use cartwheel_core::bucket::{Datatype, Props};
 use serde_json::{Map, Value};
@@ -14,6 +16,7 @@ pub fn read(values: &Map<String, Value>, n: u8) -> Result<Props, PropertyError> 
     for (name, value) in values {
         set(&mut props, name, value, n)?;
     }
+
     // The core checks this too, but the flight recorder could not read back an input with a longer list.
     props
         .check_others()
@@ -65,10 +68,12 @@ fn check_fixed(name: &str, value: &Value) -> Result<(), PropertyError> {
     {
         return Ok(());
     }
+
     let why = "it refers to Erlang functions, which Cartwheel does not run; it cannot be changed";
     Err(PropertyError::ours(name, why))
 }
 
+/// Validates a property that is stored but has no effect.
 fn check_stored(name: &str, value: &Value) -> Result<(), PropertyError> {
     let error = |word| Err(PropertyError::word(name, word));
     match name {
@@ -88,7 +93,8 @@ fn check_stored(name: &str, value: &Value) -> Result<(), PropertyError> {
     }
 }
 
-/// The JSON parser turns an integer that is too large into a floating-point number.
+/// Returns whether `value` may contain a rounded integer. The JSON parser turns an integer that is too large
+/// into a floating-point number.
 fn is_rounded(value: &Value) -> bool {
     match value {
         Value::Array(items) => items.iter().any(is_rounded),
@@ -114,16 +120,14 @@ pub(super) fn stored_value(props: &Props, name: &str) -> Option<Value> {
 fn n_val(value: &Value, n: u8) -> Result<u8, PropertyError> {
     let requested = value.as_u64().filter(|requested| *requested > 0);
     let requested = requested.ok_or_else(|| PropertyError::word("n_val", "not_integer"))?;
-    let beyond = |_| {
-        PropertyError::ours(
-            "n_val",
-            format!("n_val = {requested}: must be in 1..={n} (the cluster's n)"),
-        )
-    };
-    u8::try_from(requested).map_err(beyond)
+
+    u8::try_from(requested).map_err(|_| {
+        let why = format!("n_val = {requested}: must be in 1..={n} (the cluster's n)");
+        PropertyError::ours("n_val", why)
+    })
 }
 
-/// Also accepts numbers and strings, as Riak does.
+/// Parses a boolean. Also accepts numbers and strings, as Riak does.
 fn boolean(name: &str, value: &Value) -> Result<bool, PropertyError> {
     let is_on = match value {
         Value::Bool(is_on) => Some(*is_on),
@@ -147,11 +151,11 @@ fn quorum(name: &str, value: &Value, least: u8) -> Result<Quorum, PropertyError>
 }
 
 fn datatype(value: &Value) -> Result<Datatype, PropertyError> {
-    let known = value
-        .as_str()
-        .and_then(|name| Datatype::ALL.into_iter().find(|known| known.name() == name));
-    let name = || value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    known.ok_or_else(|| PropertyError::datatype(&name()))
+    let Some(name) = value.as_str() else {
+        return Err(PropertyError::datatype(&value.to_string()));
+    };
+    let known = Datatype::ALL.into_iter().find(|known| known.name() == name);
+    known.ok_or_else(|| PropertyError::datatype(name))
 }
 
 fn precision(value: &Value) -> Result<u8, PropertyError> {

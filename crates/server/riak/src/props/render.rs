@@ -1,3 +1,5 @@
+//! Collects the properties of a bucket or a bucket type as a client reads them.
+
 use cartwheel_core::bucket::{EffectiveProps, Props};
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::version::Policy;
@@ -46,6 +48,7 @@ impl OwnerProps {
                 )
             }
         };
+
         let riak_defaults = defaults.policy == Policy::OneValue;
         Self {
             props,
@@ -69,6 +72,8 @@ pub fn render(owner: &Owner, effective: &OwnerProps) -> Map<String, Value> {
     let is_untyped = owner.bucket_type() == Key::DEFAULT_TYPE;
     let mut all: Map<String, Value> = Map::new();
     let mut add = |name: &str, value: Value| _ = all.insert(name.to_owned(), value);
+
+    // Defaults come first, so that the properties that were set overwrite them.
     for (name, value) in fixed_props().into_iter().chain(stored_defaults()) {
         add(name, value);
     }
@@ -79,10 +84,10 @@ pub fn render(owner: &Owner, effective: &OwnerProps) -> Map<String, Value> {
         add("active", json!(is_active));
         add("claimant", json!(claimant));
     }
-    add(
-        "dvv_enabled",
-        json!(stored_switch(props, "dvv_enabled").unwrap_or(!(is_untyped && *riak_defaults))),
-    );
+    let dvv_default = !(is_untyped && *riak_defaults);
+    let dvv_enabled = stored_switch(props, "dvv_enabled").unwrap_or(dvv_default);
+    add("dvv_enabled", json!(dvv_enabled));
+
     // Only durable writes count towards W, so the default of DW is W.
     let dw = if effective_props.dw == Quorum::Count(0) {
         effective_props.w
@@ -97,18 +102,12 @@ pub fn render(owner: &Owner, effective: &OwnerProps) -> Map<String, Value> {
     add("node_confirms", json!(effective_props.node_confirms));
     add("notfound_ok", json!(effective_props.notfound_ok));
     add("basic_quorum", json!(effective_props.basic_quorum));
-    add(
-        "allow_mult",
-        json!(
-            props
-                .allow_mult
-                .unwrap_or(effective_props.policy != Policy::OneValue)
-        ),
-    );
-    add(
-        "last_write_wins",
-        json!(effective_props.policy == Policy::LastWriteWins),
-    );
+
+    let policy = effective_props.policy;
+    let allow_mult = props.allow_mult.unwrap_or(policy != Policy::OneValue);
+    add("allow_mult", json!(allow_mult));
+    add("last_write_wins", json!(policy == Policy::LastWriteWins));
+
     if let Some(datatype) = props.datatype {
         add("datatype", json!(datatype.name()));
     }
@@ -121,6 +120,7 @@ pub fn render(owner: &Owner, effective: &OwnerProps) -> Map<String, Value> {
     if let Some(seconds) = props.ttl {
         add("ttl", json!(seconds));
     }
+
     // A `ttl` stored by an older release has no effect, but would take effect if a client sent it back.
     for (name, _) in props.others.iter().filter(|(name, _)| *name != b"ttl") {
         let name = String::from_utf8_lossy(name);

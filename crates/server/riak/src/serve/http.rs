@@ -65,16 +65,14 @@ pub async fn get(node: &impl Node, id: RequestId, get: &Get) -> Response {
 pub async fn put(node: &impl Node, id: RequestId, put: &Put, body: Bytes) -> Result<Response, Box<Response>> {
     let key = put.key(id).map_err(|refusal| boxed(&refusal))?;
     let mut op = put.op(body);
+
     if let Some(read) = put.read_op() {
-        let found = Outcome::of(
-            Step::new(id, &key, read, put.timeout)
-                .without_sloppy_read()
-                .run(node)
-                .await,
-        );
+        let read = Step::new(id, &key, read, put.timeout).without_sloppy_read();
+        let found = Outcome::of(read.run(node).await);
         if let Some(response) = put.check_preconditions(id, &found.result) {
             return Ok(found.mark(response));
         }
+
         if let (Ok(found), ClientOp::Put { context, .. }) = (&found.result, &mut op)
             && *context == Context::default()
             && !found.siblings.is_found()
@@ -84,12 +82,9 @@ pub async fn put(node: &impl Node, id: RequestId, put: &Put, body: Bytes) -> Res
             *context = found.context();
         }
     }
-    let written = Outcome::of(
-        Step::new(id, &key, op, put.timeout)
-            .after_attempts(put.attempt)
-            .run(node)
-            .await,
-    );
+
+    let write = Step::new(id, &key, op, put.timeout).after_attempts(put.attempt);
+    let written = Outcome::of(write.run(node).await);
     Ok(written.mark(put.render(&key, &written.result)))
 }
 
@@ -109,6 +104,7 @@ pub async fn delete(node: &impl Node, id: RequestId, delete: &Delete) -> Result<
                 .map_err(|response| read.mark(*response))?
         }
     };
+
     let write = Step::new(id, &delete.key, delete.write_op(context), delete.timeout);
     let written = Outcome::of(write.after_attempts(delete.attempt).run(node).await);
     Ok(written.mark(delete.render(&written.result)))
@@ -128,6 +124,7 @@ pub async fn data_type<B: AsRef<Bytes>>(
     let Some(key) = call.key(id).map_err(|refusal| boxed(&refusal))? else {
         return Ok(call.not_found(&admitted));
     };
+
     let body = if call.is_change() {
         Some(body.await.map_err(|refusal| boxed(&refusal))?)
     } else {
@@ -138,17 +135,15 @@ pub async fn data_type<B: AsRef<Bytes>>(
         let result = read(node, Step::new(id, &key, op, call.timeout), call.fill).await;
         return Ok(with_homes(result, |result| call.render(&admitted, &key, result)));
     }
+
     if let Some(read) = call.read_op() {
-        let found = Outcome::of(
-            Step::new(id, &key, read, call.timeout)
-                .without_sloppy_read()
-                .run(node)
-                .await,
-        );
+        let read = Step::new(id, &key, read, call.timeout).without_sloppy_read();
+        let found = Outcome::of(read.run(node).await);
         if let Some(response) = call.check_preconditions(id, &found.result) {
             return Ok(found.mark(response));
         }
     }
+
     let op = super::after_attempts(op, id, call.attempt);
     let written = Outcome::of(update(node, id, &key, op, call.timeout, call.shows_value()).await);
     Ok(written.mark(call.render(&admitted, &key, &written.result)))
@@ -165,19 +160,18 @@ pub async fn props(
     let owner = &call.owner;
     let result = match (call.verb, owner) {
         (PropsVerb::Show, _) => {
-            let props = node.props(owner).await;
-            return Ok(props.map_or_else(|why| call.failed(&why), |props| call.render(props.as_ref())));
+            return Ok(match node.props(owner).await {
+                Ok(props) => call.render(props.as_ref()),
+                Err(why) => call.failed(&why),
+            });
         }
         (PropsVerb::Reset, Owner::Type(_)) => return Ok(call.render(None)),
-        (PropsVerb::Reset, Owner::Bucket(bucket)) => node
-            .change_props(
-                owner,
-                AdminOp::ResetProps {
-                    bucket: bucket.clone(),
-                },
-            )
-            .await
-            .map(|()| call.done()),
+        (PropsVerb::Reset, Owner::Bucket(bucket)) => {
+            let op = AdminOp::ResetProps {
+                bucket: bucket.clone(),
+            };
+            node.change_props(owner, op).await.map(|()| call.done())
+        }
         (PropsVerb::Set, _) => {
             let props = new_props.await?;
             node.change_props(owner, owner.op_to_set(props.clone()))
@@ -185,6 +179,7 @@ pub async fn props(
                 .map(|()| annotate(call.done(), &props))
         }
     };
+
     Ok(result.unwrap_or_else(|error| match error.cause.as_deref() {
         Some(PlanError::Props(cause)) => call.refused(cause),
         Some(PlanError::Type(cause)) => call.type_refused(cause),

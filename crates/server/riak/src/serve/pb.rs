@@ -27,24 +27,18 @@ pub async fn get(node: &impl Node, request: &RpbGetReq) -> Result<RpbGetResp, Re
 
 pub async fn put(node: &impl Node, request: RpbPutReq) -> Result<RpbPutResp, Refusal> {
     let id = request_id_or_new(node, request.request_id.as_ref())?;
-    let attempt = if request.request_id.is_some() {
-        request.attempt()
-    } else {
-        0
-    };
+    let attempt = earlier_attempts(request.request_id.as_ref(), request.attempt());
     let put = Put::new(request, node.defaults())?;
+
     let limit = node.value_bytes_max();
     if put.value_bytes() > limit {
         return Err(Refusal::ValueTooLarge { limit });
     }
+
     let key = put.key(id)?;
-    put.answer(
-        &key,
-        &Step::new(id, &key, put.op(), put.timeout)
-            .after_attempts(attempt)
-            .run(node)
-            .await?,
-    )
+    let write = Step::new(id, &key, put.op(), put.timeout).after_attempts(attempt);
+    let answer = write.run(node).await?;
+    put.answer(&key, &answer)
 }
 
 pub async fn delete(node: &impl Node, request: &RpbDelReq) -> Result<(), Refusal> {
@@ -53,19 +47,20 @@ pub async fn delete(node: &impl Node, request: &RpbDelReq) -> Result<(), Refusal
     };
     let id = request_id_or_new(node, request.request_id.as_ref())?;
     // Without a context, each attempt may delete different versions.
-    let attempt = if request.request_id.is_some() && delete.context.is_some() {
-        request.attempt()
+    let attempt = if delete.context.is_some() {
+        earlier_attempts(request.request_id.as_ref(), request.attempt())
     } else {
         0
     };
+
     let context = match &delete.context {
         Some(context) => Some(context.clone()),
         None => {
-            let read =
-                read_for_delete(node, Step::new(id, &delete.key, delete.read_op(), delete.timeout)).await?;
-            Delete::context_from_read(&read)
+            let read = Step::new(id, &delete.key, delete.read_op(), delete.timeout);
+            Delete::context_from_read(&read_for_delete(node, read).await?)
         }
     };
+
     if let Some(context) = context {
         Step::new(id, &delete.key, delete.write_op(context), delete.timeout)
             .after_attempts(attempt)
@@ -81,6 +76,7 @@ pub async fn fetch(node: &impl Node, request: &DtFetchReq) -> Result<DtFetchResp
         &fetch.bucket,
         effective_props(node, &fetch.bucket).await?.as_ref(),
     )?;
+
     let step = Step::new(node.new_request_id(), &fetch.key, fetch.op(), fetch.timeout);
     let Reply { answer, homes } = read(node, step, request.fill()).await?;
     Ok(DtFetchResp {
@@ -91,25 +87,22 @@ pub async fn fetch(node: &impl Node, request: &DtFetchReq) -> Result<DtFetchResp
 
 pub async fn update(node: &impl Node, request: DtUpdateReq) -> Result<DtUpdateResp, Refusal> {
     let id = request_id_or_new(node, request.request_id.as_ref())?;
-    let attempt = if request.request_id.is_some() {
-        request.attempt()
-    } else {
-        0
-    };
+    let attempt = earlier_attempts(request.request_id.as_ref(), request.attempt());
     let update = DtUpdate::new(request, node.defaults())?;
+
     let limit = node.value_bytes_max();
     if update.value_bytes() > limit as u64 {
         return Err(Refusal::ValueTooLarge { limit });
     }
+
     let effective_props = effective_props(node, &update.bucket).await?;
     let kind = kind_of(&update.bucket, effective_props.as_ref())?;
     let effective_props = effective_props.ok_or(Refusal::NoDataType)?;
+
     let key = update.key(id)?;
     let op = super::after_attempts(update.op(kind, &effective_props)?, id, attempt);
-    update.answer(
-        &key,
-        &super::update(node, id, &key, op, update.timeout, update.returns_value).await?,
-    )
+    let answer = super::update(node, id, &key, op, update.timeout, update.returns_value).await?;
+    update.answer(&key, &answer)
 }
 
 pub async fn get_counter(node: &impl Node, request: &RpbCounterGetReq) -> Result<RpbCounterGetResp, Refusal> {
@@ -117,6 +110,7 @@ pub async fn get_counter(node: &impl Node, request: &RpbCounterGetReq) -> Result
     let effective_props = effective_props(node, &counter.bucket)
         .await?
         .ok_or(Refusal::NoDataType)?;
+
     let op = counter.op(&effective_props)?;
     let step = Step::new(node.new_request_id(), &counter.key, op, None);
     let Reply { answer, homes } = read(node, step, request.fill()).await?;
@@ -135,11 +129,8 @@ pub async fn update_counter(
     let effective_props = effective_props(node, &counter.bucket)
         .await?
         .ok_or(Refusal::NoDataType)?;
-    let attempt = if request.request_id.is_some() {
-        request.attempt()
-    } else {
-        0
-    };
+
+    let attempt = earlier_attempts(request.request_id.as_ref(), request.attempt());
     let op = super::after_attempts(counter.op(&effective_props)?, id, attempt);
     let answer = super::update(node, id, &counter.key, op, None, counter.returns_value).await?;
     Ok(RpbCounterUpdateResp {
@@ -152,22 +143,14 @@ pub async fn get_props(node: &impl Node, owner: &Owner) -> Result<RpbGetBucketRe
 }
 
 pub async fn set_props(node: &impl Node, owner: &Owner, message: &RpbBucketProps) -> Result<(), Refusal> {
-    change_props(
-        node,
-        owner,
-        owner.op_to_set(props::parse(message, node.defaults().n)?),
-    )
-    .await
+    let props = props::parse(message, node.defaults().n)?;
+    change_props(node, owner, owner.op_to_set(props)).await
 }
 
-/// As in Riak, this succeeds even if the bucket type does not exist.
+/// Resets a bucket's properties. As in Riak, this succeeds even if the bucket type does not exist.
 pub async fn reset_props(node: &impl Node, bucket: Bucket) -> Result<(), Refusal> {
-    change_props(
-        node,
-        &Owner::Bucket(bucket.clone()),
-        AdminOp::ResetProps { bucket },
-    )
-    .await
+    let owner = Owner::Bucket(bucket.clone());
+    change_props(node, &owner, AdminOp::ResetProps { bucket }).await
 }
 
 /// Returns the error for a listing that exceeds [`UNSTREAMED_BYTES_MAX`].
@@ -192,7 +175,12 @@ async fn effective_props(node: &impl Node, bucket: &Bucket) -> Result<Option<Eff
     Ok(props?.map(|props| props.effective_props))
 }
 
-/// A client that retries a request must send the same ID.
+/// Returns the number of earlier attempts, which only counts if the client also sends a request ID.
+fn earlier_attempts(request_id: Option<&Bytes>, attempt: u32) -> u32 {
+    if request_id.is_some() { attempt } else { 0 }
+}
+
+/// Returns the client's request ID, or a new one. A client that retries a request must send the same ID.
 fn request_id_or_new(node: &impl Node, field: Option<&Bytes>) -> Result<RequestId, Refusal> {
     Ok(request_id(field)?.unwrap_or_else(|| node.new_request_id()))
 }

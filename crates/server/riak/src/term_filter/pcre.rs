@@ -3,6 +3,8 @@
 //! The two silently interpret many patterns differently: `\<`, `\v`, `[a&&b]`, `a*+`, `$`, and every byte
 //! above 127. So no text is passed through. The translation writes each byte as a numeric escape, and rejects
 //! any syntax that it does not know. It only preserves whether a term matches, not where.
+//!
+//! For example, `^a+` becomes `\A[\x61-\x61]{1,}`.
 
 use std::fmt::Write as _;
 
@@ -20,6 +22,7 @@ pub(super) fn translate(pattern: &[u8]) -> Parsed<String> {
     if pattern.contains(&0) {
         return Err(r"a zero byte must be written as \x00");
     }
+
     let mut parser = Parser {
         rest: pattern,
         flags: Flags::default(),
@@ -39,6 +42,13 @@ struct Flags {
     is_dot_all: bool,
 }
 
+/// How often an item may repeat.
+struct Quantifier {
+    min: u32,
+    max: Option<u32>,
+}
+
+/// A recursive descent parser, which returns the translation of what it consumes.
 struct Parser<'a> {
     rest: &'a [u8],
     flags: Flags,
@@ -47,11 +57,23 @@ struct Parser<'a> {
 }
 
 impl Parser<'_> {
+    /// Consumes `prefix` if it comes next. Returns whether it did.
     fn eat(&mut self, prefix: &str) -> bool {
-        self.rest
-            .strip_prefix(prefix.as_bytes())
-            .map(|rest| self.rest = rest)
-            .is_some()
+        let Some(rest) = self.rest.strip_prefix(prefix.as_bytes()) else {
+            return false;
+        };
+        self.rest = rest;
+        true
+    }
+
+    /// Consumes the first of the prefixes in `table` that comes next, and returns its value.
+    fn eat_one_of<T, const N: usize>(&mut self, table: [(&str, T); N]) -> Option<T> {
+        for (prefix, value) in table {
+            if self.eat(prefix) {
+                return Some(value);
+            }
+        }
+        None
     }
 
     fn byte(&mut self) -> Parsed<u8> {
@@ -62,14 +84,16 @@ impl Parser<'_> {
     }
 
     fn number(&mut self, radix: u32, digits_max: usize) -> Option<u32> {
-        let digits = self
-            .rest
-            .iter()
-            .take(digits_max)
-            .map_while(|byte| char::from(*byte).to_digit(radix));
-        let (count, number) = digits.fold((0, 0_u32), |(count, number), digit| {
-            (count + 1, number.saturating_mul(radix).saturating_add(digit))
-        });
+        let mut count = 0;
+        let mut number = 0_u32;
+        for byte in self.rest.iter().take(digits_max) {
+            let Some(digit) = char::from(*byte).to_digit(radix) else {
+                break;
+            };
+            number = number.saturating_mul(radix).saturating_add(digit);
+            count += 1;
+        }
+
         self.rest = &self.rest[count..];
         (count > 0).then_some(number)
     }
@@ -78,10 +102,8 @@ impl Parser<'_> {
     fn alternatives(&mut self, depth: usize) -> Parsed<String> {
         let mut text = String::new();
         let mut has_ended = false;
-        while self
-            .rest
-            .first()
-            .is_some_and(|next| self.is_quoting || *next != b')')
+        while let Some(&next) = self.rest.first()
+            && (self.is_quoting || next != b')')
         {
             if self.is_quoting && self.eat(r"\E") {
                 self.is_quoting = false;
@@ -102,6 +124,7 @@ impl Parser<'_> {
         Ok(text)
     }
 
+    /// Parses an anchor, or an item with an optional quantifier.
     fn repeated(&mut self, depth: usize) -> Parsed<String> {
         let anchors = [
             ("^", r"\A"),
@@ -113,20 +136,25 @@ impl Parser<'_> {
             (r"\B", r"\B"),
         ];
         if !self.is_quoting
-            && let Some((_, anchor)) = anchors.iter().find(|(name, _)| self.eat(name))
+            && let Some(anchor) = self.eat_one_of(anchors)
         {
-            return Ok((*anchor).to_owned());
+            return Ok(anchor.to_owned());
         }
+
         let item = if !self.is_quoting && self.eat("(") {
             self.group(depth)?
         } else {
             self.one_byte()?.text()
         };
-        self.is_quoting = self.is_quoting && !self.eat(r"\E");
+        // A quantifier after `\E` applies to the last quoted byte.
+        if self.is_quoting && self.eat(r"\E") {
+            self.is_quoting = false;
+        }
         if self.is_quoting || item.is_empty() {
             return Ok(item);
         }
-        let Some((min, max)) = self.quantifier()? else {
+
+        let Some(Quantifier { min, max }) = self.quantifier()? else {
             return Ok(item);
         };
         if self.eat("+") {
@@ -134,21 +162,25 @@ impl Parser<'_> {
         }
         // A lazy quantifier matches the same terms.
         self.eat("?");
+
         if min > 1 && item.contains(END) {
             return Err(AFTER_END);
         }
-        Ok(format!(
-            "{item}{{{min},{}}}",
-            max.map(|max| max.to_string()).unwrap_or_default()
-        ))
+        let max = max.map(|max| max.to_string()).unwrap_or_default();
+        Ok(format!("{item}{{{min},{max}}}"))
     }
 
-    fn quantifier(&mut self) -> Parsed<Option<(u32, Option<u32>)>> {
-        let signs = [("*", (0, None)), ("+", (1, None)), ("?", (0, Some(1)))];
-        if let Some((_, bounds)) = signs.into_iter().find(|(sign, _)| self.eat(sign)) {
-            return Ok(Some(bounds));
+    fn quantifier(&mut self) -> Parsed<Option<Quantifier>> {
+        let signs = [
+            ("*", Quantifier { min: 0, max: None }),
+            ("+", Quantifier { min: 1, max: None }),
+            ("?", Quantifier { min: 0, max: Some(1) }),
+        ];
+        if let Some(quantifier) = self.eat_one_of(signs) {
+            return Ok(Some(quantifier));
         }
-        // Any other brace is a literal.
+
+        // Braces are literals unless they enclose only digits, commas and blanks.
         let inner = self
             .rest
             .iter()
@@ -158,6 +190,7 @@ impl Parser<'_> {
         if inner == 0 || self.rest.get(inner + 1) != Some(&b'}') || !self.eat("{") {
             return Ok(None);
         }
+
         let invalid = "a count must be {N}, {N,} or {N,M}, with N <= M <= 65535";
         let min = self.number(10, inner).ok_or(invalid)?;
         let max = if self.eat(",") {
@@ -167,7 +200,7 @@ impl Parser<'_> {
         };
         let is_valid = self.eat("}") && (min..=REPEATS_MAX).contains(&max.unwrap_or(min));
         if is_valid {
-            Ok(Some((min, max)))
+            Ok(Some(Quantifier { min, max }))
         } else {
             Err(invalid)
         }
@@ -179,6 +212,7 @@ impl Parser<'_> {
         if depth == DEPTH_MAX {
             return Err("groups are nested too deeply");
         }
+
         let outer = self.flags;
         if self.eat("?<") || self.eat("?P<") {
             let name = self.rest.iter().take_while(|byte| is_word(byte)).count();
@@ -200,6 +234,7 @@ impl Parser<'_> {
                 }
             }
         }
+
         let inner = self.alternatives(depth + 1)?;
         self.flags = outer;
         if self.eat(")") {
@@ -209,10 +244,12 @@ impl Parser<'_> {
         }
     }
 
+    /// Parses an item that matches a single byte.
     fn one_byte(&mut self) -> Parsed<ByteSet> {
         if !self.is_quoting && self.quantifier()?.is_some() {
             return Err("a quantifier has nothing to repeat");
         }
+
         let set = match self.byte()? {
             byte if self.is_quoting => ByteSet::from(byte),
             b'.' => ByteSet::of(|byte| self.flags.is_dot_all || *byte != b'\n'),
@@ -223,6 +260,7 @@ impl Parser<'_> {
         Ok(self.with_other_case(&set))
     }
 
+    /// Adds the other case of each letter in `set`, if case is ignored.
     fn with_other_case(&self, set: &ByteSet) -> ByteSet {
         let has_either = |byte: &u8| set.has(byte.to_ascii_lowercase()) || set.has(byte.to_ascii_uppercase());
         ByteSet::of(|byte| {
@@ -239,19 +277,19 @@ impl Parser<'_> {
         if self.is_at_posix_class() {
             return Err("a class such as [:alpha:] must be inside brackets");
         }
+
         let is_negated = self.eat("^");
         let mut set = ByteSet::of(|_| false);
         // A leading `]` is a literal.
         loop {
             let mut member = self.member()?;
             if !self.rest.starts_with(b"-]") && self.eat("-") {
-                let ends = member
-                    .only()
-                    .zip(self.member()?.only())
-                    .filter(|(from, to)| from <= to);
-                let (from, to) = ends.ok_or("a range must go from one byte to a higher one")?;
-                member = ByteSet::of(|byte| (from..=to).contains(byte));
+                member = match (member.only(), self.member()?.only()) {
+                    (Some(from), Some(to)) if from <= to => ByteSet::of(|byte| (from..=to).contains(byte)),
+                    _ => return Err("a range must go from one byte to a higher one"),
+                };
             }
+
             set = ByteSet::of(|byte| set.has(*byte) || member.has(*byte));
             if self.eat("]") {
                 return Ok(self.with_other_case(&set).negated_if(is_negated));
@@ -293,10 +331,13 @@ impl Parser<'_> {
             ("word:]", is_word),
             ("xdigit:]", u8::is_ascii_hexdigit),
         ];
-        let is_named = self.eat(":");
+
+        let unknown = "the POSIX class is unknown";
+        if !self.eat(":") {
+            return Err(unknown);
+        }
         let is_negated = self.eat("^");
-        let class = classes.into_iter().find(|(name, _)| is_named && self.eat(name));
-        let (_, has) = class.ok_or("the POSIX class is unknown")?;
+        let has = self.eat_one_of(classes).ok_or(unknown)?;
         Ok(self.with_other_case(&ByteSet::of(has)).negated_if(is_negated))
     }
 
@@ -318,12 +359,16 @@ impl Parser<'_> {
             b'r' => Some(0x0d),
             b'e' => Some(0x1b),
             b'0' => self.number(8, 2).or(Some(0)),
-            b'x' if self.eat("{") => self.number(16, 8).filter(|_| self.eat("}")),
+            b'x' if self.eat("{") => match self.number(16, 8) {
+                Some(number) if self.eat("}") => Some(number),
+                _ => None,
+            },
             b'x' => self.number(16, 2),
             b'1'..=b'9' => return Err("back references are not supported"),
             _ if letter.is_ascii_alphabetic() => return Err("it contains an unsupported escape"),
             _ => Some(letter.into()),
         };
+
         let byte = number.and_then(|number| u8::try_from(number).ok());
         byte.map(ByteSet::from)
             .ok_or(r"\x must specify a byte, from \x00 to \xff")
@@ -363,10 +408,12 @@ impl ByteSet {
         (0..=u8::MAX).filter(|byte| self.has(*byte)).collect()
     }
 
+    /// Returns the set's byte if it has exactly one.
     fn only(&self) -> Option<u8> {
         <[u8; 1]>::try_from(self.bytes()).ok().map(|[byte]| byte)
     }
 
+    /// Formats the set as a class of the `regex` crate.
     fn text(&self) -> String {
         let mut ranges = String::new();
         for run in self.bytes().chunk_by(|byte, next| *byte == next - 1) {

@@ -66,7 +66,7 @@ impl ReplacedValues {
                 response.errmsg = join_lines(&response.errmsg);
             }),
             code::GET_SERVER_INFO_RESP => format_each(theirs, ours, |response: &mut RpbGetServerInfoResp| {
-                clear(&mut response.node)
+                clear(&mut response.node);
             }),
             code::GET_RESP => format_both(theirs, ours, |theirs: &mut RpbGetResp, ours| {
                 self.add(&mut theirs.vclock, &mut ours.vclock);
@@ -131,7 +131,7 @@ fn format_each<M: Message + Default + Debug>(
     change: impl Fn(&mut M),
 ) -> (String, String) {
     format_both(theirs, ours, |theirs, ours| {
-        [theirs, ours].into_iter().for_each(&change)
+        [theirs, ours].into_iter().for_each(&change);
     })
 }
 

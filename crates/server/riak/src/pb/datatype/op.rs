@@ -1,10 +1,12 @@
+//! Converts the operation in a data type update to the core's form.
+
 use cartwheel_core::datatype::{Field, FieldKind, FieldOp, MapOp, Op, PRECISION_DEFAULT, SetOp};
 
 use crate::pb::code;
 use crate::pb::message::{self as pb, CounterOp, DtOp, FlagOp, MapField, MapFieldType, MapUpdate};
 use crate::pb::refusal::Refusal;
 
-/// If the message contains several operations, the first one wins.
+/// Decodes an operation. If the message contains several operations, the first one wins.
 pub(super) fn decode(message: DtOp) -> Result<Op, Refusal> {
     match message {
         DtOp {

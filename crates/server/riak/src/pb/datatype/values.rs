@@ -1,3 +1,5 @@
+//! Converts the values of data types to messages.
+
 use bytes::Bytes;
 use cartwheel_core::Key;
 use cartwheel_core::datatype::{Counter, DataType, Field, FieldKind, FieldValue, Kind, Map, Set, State};
@@ -45,6 +47,8 @@ pub(super) fn value(of: &DataType) -> Result<DtValue, CounterTooLarge> {
             .map(|(element, _)| Bytes::copy_from_slice(element))
             .collect()
     };
+
+    // Sets avoid `to_state`, which would copy a large one.
     match of.kind() {
         Kind::Set => value.set_value = elements(),
         Kind::GSet => value.gset_value = elements(),
@@ -106,6 +110,7 @@ fn entry(Field { name, kind }: &Field, value: &FieldValue) -> Result<MapEntry, C
         },
         ..MapEntry::default()
     };
+
     match value {
         FieldValue::Counter(counter) => entry.counter_value = Some(count(counter)?),
         FieldValue::Set(set) => entry.set_value = elements(set),
