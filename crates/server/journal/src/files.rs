@@ -1,3 +1,5 @@
+//! The file system operations that the journal needs.
+
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::ops::Range;
@@ -6,6 +8,7 @@ use thiserror::Error;
 
 use crate::format::{PAGE_BYTES, padded};
 
+/// The failure of a file operation.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum FileError {
     /// The disk is full. The operation may have been partly applied.

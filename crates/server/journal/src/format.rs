@@ -1,3 +1,5 @@
+//! The layout of segment headers and frames on disk.
+
 use alloc::vec::Vec;
 
 use crate::files::{FileError, Files};
@@ -57,8 +59,10 @@ impl SegmentHeader {
         page[16..24].copy_from_slice(&self.synced.to_le_bytes());
         page[24..28].copy_from_slice(&self.salt.to_le_bytes());
         page[28..32].copy_from_slice(&u32::from(self.known_losses.is_some()).to_le_bytes());
+
         let checksum = crc32c::crc32c(&page[..32]);
         page[32..SEGMENT_HEADER_BYTES].copy_from_slice(&checksum.to_le_bytes());
+
         if let Some(losses) = self.known_losses.as_ref().map(encode_losses) {
             page[SEGMENT_HEADER_BYTES..][..losses.len()].copy_from_slice(&losses);
         }
@@ -78,38 +82,41 @@ impl SegmentHeader {
     fn read_page(page: &[u8]) -> Option<Self> {
         let (page, rest) = page.split_first_chunk::<SEGMENT_HEADER_BYTES>()?;
         let is_intact = page.starts_with(MAGIC) && crc32c::crc32c(&page[..32]) == u32_at(page, 32);
-        is_intact.then(|| Self {
+        if !is_intact {
+            return None;
+        }
+
+        let has_losses = u32_at(page, 28) != 0;
+        Some(Self {
             first: u64_at(page, 8),
             synced: u64_at(page, 16),
             salt: u32_at(page, 24),
-            known_losses: decode_losses(rest).filter(|_| u32_at(page, 28) != 0),
+            known_losses: if has_losses { decode_losses(rest) } else { None },
         })
     }
 }
 
-fn encode_losses(
-    DamageReport {
-        damaged,
-        lost_segments,
-        ..
-    }: &DamageReport,
-) -> Vec<u8> {
-    let ranges = damaged.iter().take(KNOWN_RANGES_MAX);
-    let segments = lost_segments.iter().take(KNOWN_SEGMENTS_MAX);
+fn encode_losses(losses: &DamageReport) -> Vec<u8> {
+    let ranges = losses.damaged.iter().take(KNOWN_RANGES_MAX);
+    let segments = losses.lost_segments.iter().take(KNOWN_SEGMENTS_MAX);
+
     let mut bytes = Vec::from([ranges.len() as u8, segments.len() as u8]);
-    bytes.extend(
-        ranges
-            .flat_map(|(from, through)| [from, through])
-            .chain(segments)
-            .flat_map(|number| number.to_le_bytes()),
-    );
+    for (from, through) in ranges {
+        bytes.extend(from.to_le_bytes());
+        bytes.extend(through.to_le_bytes());
+    }
+    for segment in segments {
+        bytes.extend(segment.to_le_bytes());
+    }
+
     [&crc32c::crc32c(&bytes).to_le_bytes()[..], &bytes].concat()
 }
 
 fn decode_losses(bytes: &[u8]) -> Option<DamageReport> {
-    let ([.., ranges, segments], rest) = bytes.split_first_chunk::<6>()?;
-    let (ranges, rest) = rest.split_at_checked(16 * usize::from(*ranges))?;
-    let segments = rest.get(..8 * usize::from(*segments))?;
+    let ([.., range_count, segment_count], rest) = bytes.split_first_chunk::<6>()?;
+    let (ranges, rest) = rest.split_at_checked(16 * usize::from(*range_count))?;
+    let segments = rest.get(..8 * usize::from(*segment_count))?;
+
     let is_intact = crc32c::crc32c(&bytes[4..6 + ranges.len() + segments.len()]) == u32_at(bytes, 0);
     is_intact.then(|| DamageReport {
         damaged: ranges
@@ -145,6 +152,7 @@ impl FrameHeader {
         bytes[..4].copy_from_slice(&payload_bytes.to_le_bytes());
         bytes[4..8].copy_from_slice(&crc32c::crc32c_append(salt, payload).to_le_bytes());
         bytes[8..16].copy_from_slice(&sequence.to_le_bytes());
+
         let checksum = crc32c::crc32c_append(salt, &bytes[..16]);
         bytes[16..].copy_from_slice(&checksum.to_le_bytes());
         bytes
@@ -190,13 +198,20 @@ pub fn frame_headers(segment: &[u8], salt: u32) -> Vec<(usize, FrameHeader)> {
     let mut found = Vec::new();
     let pages = (0..).step_by(PAGE_BYTES).zip(segment.chunks(PAGE_BYTES));
     for (at, page) in pages.skip(FRAMES_BEGIN / PAGE_BYTES) {
-        found.extend(FrameHeader::read(page, salt).map(|head| (at, head)));
-        let second = page
-            .get(PAGE_BYTES - FRAME_HEADER_BYTES..)
-            .and_then(|tail| FrameHeader::read(tail, salt));
-        found
-            .extend(second.and_then(|head| Some(((at + PAGE_BYTES).checked_sub(head.frame_bytes())?, head))));
+        if let Some(header) = FrameHeader::read(page, salt) {
+            found.push((at, header));
+        }
+
+        // The second copy ends its frame, so the frame's size leads back to the start.
+        if let Some(tail) = page.get(PAGE_BYTES - FRAME_HEADER_BYTES..)
+            && let Some(header) = FrameHeader::read(tail, salt)
+            && let Some(start) = (at + PAGE_BYTES).checked_sub(header.frame_bytes())
+        {
+            found.push((start, header));
+        }
     }
+
+    // An intact frame was found twice.
     found.sort_unstable_by_key(|(at, head)| (*at, head.sequence, head.is_seal(), head.payload_checksum));
     found.dedup();
     found
@@ -226,12 +241,15 @@ impl Frame {
         sequence: u64,
         salt: u32,
     ) -> Result<(), FileError> {
+        // A frame that is written again may still have its padding.
         self.bytes.truncate(FRAME_HEADER_BYTES + self.payload_bytes);
         let head = FrameHeader::encode(sequence, &self.bytes[FRAME_HEADER_BYTES..], salt);
         self.bytes[..FRAME_HEADER_BYTES].copy_from_slice(&head);
+
         if frame_bytes(self.payload_bytes) == PAGE_BYTES {
             return files.write_page(name, at, &self.bytes, &head);
         }
+
         self.bytes.resize(frame_bytes(self.payload_bytes), 0);
         *self
             .bytes

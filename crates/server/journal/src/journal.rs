@@ -1,3 +1,5 @@
+//! Writing batches, and starting and retiring segments.
+
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::mem;
@@ -10,7 +12,9 @@ use crate::segments::{self, Span, name};
 /// The number of batches between updates of the second segment header.
 pub const SYNCED_EVERY: u64 = 64;
 
+/// The file of a retired segment, which a new segment will overwrite.
 const SPARE: &str = "spare";
+/// The file of a new segment, until it is complete.
 const NEXT: &str = "next";
 
 /// A durable, ordered sequence of batches.
@@ -59,6 +63,7 @@ enum State {
     Failed,
 }
 
+/// What a new segment starts with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SegmentStart {
     Empty,
@@ -98,6 +103,7 @@ impl<F: Files> Journal<F> {
             oldest,
             bytes,
         } = replay(&files, take)?;
+
         if newest == 0 {
             // A journal has at least one segment, so this one was lost.
             report.lost_segments.push(1);
@@ -106,17 +112,20 @@ impl<F: Files> Journal<F> {
         if next <= checkpoint {
             report.damaged.push((next, checkpoint));
         }
-        let last = last.filter(|_| next > checkpoint + 1);
+
         let mut journal = Self::new(files, next.max(checkpoint + 1), salt);
         journal.segment = newest;
         journal.oldest = oldest.min(newest);
         journal.earlier_bytes = bytes;
-        journal.state = State::Opened {
-            rewrites_last: last.is_some(),
-        };
-        if let Some(last) = last {
+
+        // The last batch may be only in the page cache, which matters unless the checkpoint covers it.
+        if next > checkpoint + 1
+            && let Some(last) = last
+        {
+            journal.state = State::Opened { rewrites_last: true };
             journal.frame.fill(|payload| payload.extend_from_slice(&last));
         }
+
         journal.losses = report.clone();
         Ok((journal, report.without(&known_losses)))
     }
@@ -163,6 +172,7 @@ impl<F: Files> Journal<F> {
             State::Synced,
             "a batch must be synced before the next is written"
         );
+
         self.frame.fill(fill);
         let sequence = self.next;
         match self.write_frame(sequence) {
@@ -176,11 +186,13 @@ impl<F: Files> Journal<F> {
     }
 
     fn write_frame(&mut self, sequence: u64) -> Result<(), FileError> {
+        // Replay detects a truncated file by the progress that the second header records.
         if sequence.is_multiple_of(SYNCED_EVERY) {
             self.header.synced = sequence - 1;
             self.files
                 .write(&self.file_name, PAGE_BYTES as u64, &self.header.page())?;
         }
+
         self.frame.write(
             &mut self.files,
             (&self.file_name, self.position),
@@ -201,11 +213,13 @@ impl<F: Files> Journal<F> {
             State::Opened { rewrites_last: true } => return self.begin(),
             State::Opened { rewrites_last: false } | State::Synced => return Ok(()),
         }
+
         if self.files.sync(&self.file_name).is_err() {
             return self.save_frame(self.next - 1);
         }
         self.state = State::Synced;
         self.position += self.frame.len();
+
         let seal = seal(self.next, self.header.salt);
         // Errors are ignored: the seal only matters if the disk later corrupts the last batch.
         drop(
@@ -225,6 +239,7 @@ impl<F: Files> Journal<F> {
             State::Synced,
             "a batch must be synced before a new segment starts"
         );
+
         let old = self.segment;
         self.start_segment(SegmentStart::Empty)?;
         self.earlier_bytes = 0;
@@ -248,6 +263,7 @@ impl<F: Files> Journal<F> {
     /// blocks are already allocated, so syncing it writes no metadata.
     pub fn retire(&mut self, through: u64) -> Result<(), FileError> {
         assert!(through < self.segment, "the current segment cannot be retired");
+
         // The new range is published before any file is renamed, because all segments in the published range
         // must exist.
         let span = Span {
@@ -257,21 +273,26 @@ impl<F: Files> Journal<F> {
         span.write_new(&mut self.files)?;
         segments::publish(&mut self.files)?;
         self.oldest = span.oldest;
-        let mut old = segments::list(&self.files)?
-            .into_iter()
-            .filter(|segment| *segment <= through);
+
         // Each rename replaces the previous spare file, so one remains.
-        old.try_for_each(|old| self.files.rename(&name(old), SPARE))
+        for segment in segments::list(&self.files)? {
+            if segment <= through {
+                self.files.rename(&name(segment), SPARE)?;
+            }
+        }
+        Ok(())
     }
 
     /// Deletes the spare file, if there is one, to free disk space.
     pub fn remove_spare(&mut self) -> Result<(), FileError> {
-        let is_there = self.files.list()?.iter().any(|name| name == SPARE);
-        if is_there {
-            self.files.remove(SPARE)
-        } else {
-            Ok(())
+        if self.has_spare()? {
+            self.files.remove(SPARE)?;
         }
+        Ok(())
+    }
+
+    fn has_spare(&self) -> Result<bool, FileError> {
+        Ok(self.files.list()?.iter().any(|name| name == SPARE))
     }
 
     /// Returns `false` if a power cut could lose the last batch. That is possible even before
@@ -303,18 +324,20 @@ impl<F: Files> Journal<F> {
     /// Abandons the failed file and writes the batch in `frame` to a new segment. If that also fails, the
     /// batch may or may not be on disk, so the error is never [`NoRoom`](FileError::NoRoom).
     fn save_frame(&mut self, sequence: u64) -> Result<(), FileError> {
-        self.start_segment(SegmentStart::Frame(sequence))
-            .map_err(|error| {
-                self.state = State::Failed;
-                FileError::Failed(error.to_string())
-            })
+        if let Err(error) = self.start_segment(SegmentStart::Frame(sequence)) {
+            self.state = State::Failed;
+            return Err(FileError::Failed(error.to_string()));
+        }
+        Ok(())
     }
 
+    /// Durably creates the next segment, and makes it the current one.
     fn start_segment(&mut self, start: SegmentStart) -> Result<(), FileError> {
         let (first, has_frame) = match start {
             SegmentStart::Empty | SegmentStart::LossesKnown => (self.next, false),
             SegmentStart::Frame(sequence) => (sequence, true),
         };
+        // A new salt invalidates the frames that are left in a reused file.
         let salt = self.header.salt.wrapping_mul(0x915f_77f5).wrapping_add(1);
         let known_losses = (start == SegmentStart::LossesKnown).then(|| self.losses.clone());
         let header = SegmentHeader {
@@ -323,21 +346,16 @@ impl<F: Files> Journal<F> {
             salt,
             known_losses,
         };
+
         let segment = self.segment + 1;
-        let prepared = self.write_segment_file(&header, has_frame).and_then(|()| {
-            Span {
-                oldest: self.oldest.min(segment),
-                newest: segment,
-            }
-            .write_new(&mut self.files)
-        });
-        if let Err(error) = prepared {
+        if let Err(error) = self.prepare_segment(segment, &header, has_frame) {
             if error != FileError::NoRoom {
                 // The sync of this file may have failed, so it must never be used again.
                 drop(self.files.remove(NEXT));
             }
             return Err(error);
         }
+
         // The file gets its segment name last, because a reused file with its old header could be mistaken
         // for an old segment. After the rename, the new segment invalidates the previous segment's batches
         // from `first` on, so any later error is fatal.
@@ -350,6 +368,7 @@ impl<F: Files> Journal<F> {
         named?;
         self.files.sync_directory()?;
         segments::publish(&mut self.files)?;
+
         self.earlier_bytes += self.position;
         self.position = FRAMES_BEGIN as u64 + if has_frame { self.frame.len() } else { 0 };
         self.segment = segment;
@@ -359,10 +378,17 @@ impl<F: Files> Journal<F> {
         Ok(())
     }
 
-    fn write_segment_file(&mut self, header: &SegmentHeader, has_frame: bool) -> Result<(), FileError> {
-        if self.files.list()?.iter().any(|name| name == SPARE) {
+    /// Writes a new segment and the span that includes it, both under temporary names.
+    fn prepare_segment(
+        &mut self,
+        segment: u64,
+        header: &SegmentHeader,
+        has_frame: bool,
+    ) -> Result<(), FileError> {
+        if self.has_spare()? {
             self.files.rename(SPARE, NEXT)?;
         }
+
         self.files.write(NEXT, 0, [header.page(); 2].as_flattened())?;
         if has_frame {
             self.frame.write(
@@ -372,10 +398,17 @@ impl<F: Files> Journal<F> {
                 header.salt,
             )?;
         }
+
         self.files.sync(NEXT)?;
         // Without this sync, a power cut could undo the rename that made this file the spare, yet keep the
         // renames that follow.
-        self.files.sync_directory()
+        self.files.sync_directory()?;
+
+        let span = Span {
+            oldest: self.oldest.min(segment),
+            newest: segment,
+        };
+        span.write_new(&mut self.files)
     }
 }
 

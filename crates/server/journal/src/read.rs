@@ -8,6 +8,7 @@ use crate::files::{FileError, Files};
 use crate::format::{FRAMES_BEGIN, SegmentHeader, frame_headers};
 use crate::segments::{self, Span, name};
 
+/// What was missing from a journal when it was opened.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DamageReport {
     /// Ranges (first and last sequence number) of batches that were synced and cannot be read.
@@ -25,9 +26,12 @@ impl DamageReport {
         !self.damaged.is_empty() || !self.lost_segments.is_empty()
     }
 
+    /// Returns this report without the losses that are in `known`.
     pub(crate) fn without(mut self, known: &Self) -> Self {
         self.lost_segments
             .retain(|lost| !known.lost_segments.contains(lost));
+
+        // Removing a known range leaves the parts before and after it, either of which may be empty.
         for &(first, last) in &known.damaged {
             let around =
                 |(from, through): (u64, u64)| [(from, through.min(first - 1)), (from.max(last + 1), through)];
@@ -55,6 +59,7 @@ impl fmt::Display for DamageReport {
     }
 }
 
+/// What [`replay`] has learned about a journal.
 pub struct Replay {
     /// All damage, including the known losses.
     pub report: DamageReport,
@@ -75,12 +80,15 @@ pub struct Replay {
 pub fn replay(files: &impl Files, mut take: impl FnMut(u64, &[u8])) -> Result<Replay, FileError> {
     let span = Span::read(files)?;
     let mut present = segments::list(files)?;
+    // The file of a retired segment may still exist.
     present.retain(|segment| span.is_none_or(|span| *segment >= span.oldest));
+
     let required = span.map(|span| span.oldest..=span.newest).into_iter().flatten();
     let mut report = DamageReport {
         lost_segments: required.filter(|segment| !present.contains(segment)).collect(),
         ..DamageReport::default()
     };
+
     let mut headers = Vec::new();
     for &segment in &present {
         match SegmentHeader::read(&files.read(&name(segment), 0..FRAMES_BEGIN as u64)?) {
@@ -88,6 +96,7 @@ pub fn replay(files: &impl Files, mut take: impl FnMut(u64, &[u8])) -> Result<Re
             None => report.lost_segments.push(segment),
         }
     }
+
     let newest = present
         .last()
         .copied()
@@ -109,6 +118,7 @@ pub fn replay(files: &impl Files, mut take: impl FnMut(u64, &[u8])) -> Result<Re
             .unwrap_or_default(),
         report,
     };
+
     for (index, (segment, header)) in headers.iter().enumerate() {
         let end = headers.get(index + 1).map(|(_, next)| next.first);
         let bytes = files.read(&name(*segment), 0..u64::MAX)?;
@@ -129,18 +139,22 @@ impl Replay {
     ) -> u64 {
         self.next = header.first;
         self.report.torn = None;
+
         let mut at = FRAMES_BEGIN;
         let mut last = None;
         for (begin, frame_header) in frame_headers(bytes, header.salt) {
-            let is_void = end.is_some_and(|end| frame_header.sequence >= end);
-            if is_void || begin < at || frame_header.sequence < self.next {
+            let is_superseded = end.is_some_and(|end| frame_header.sequence >= end);
+            let is_already_passed = begin < at || frame_header.sequence < self.next;
+            if is_superseded || is_already_passed {
                 continue;
             }
+
             // The journal wrote this frame, so it had synced all batches before it.
             self.require_synced_before(frame_header.sequence);
             if frame_header.is_seal() {
                 continue;
             }
+
             let Some(payload) = frame_header.payload(bytes, begin, header.salt) else {
                 self.report.torn = Some(frame_header.sequence);
                 continue;
@@ -151,9 +165,13 @@ impl Replay {
             at = begin + frame_header.frame_bytes();
             last = Some((frame_header.sequence, payload));
         }
+
+        // The next segment's header, or else this one's, may prove that more batches were synced.
         self.require_synced_before(end.unwrap_or(header.synced + 1));
-        let is_last = |(sequence, _): &(u64, &[u8])| sequence + 1 == self.next;
-        self.last = last.filter(is_last).map(|(_, payload)| payload.to_vec());
+        self.last = match last {
+            Some((sequence, payload)) if sequence + 1 == self.next => Some(payload.to_vec()),
+            _ => None,
+        };
         at as u64
     }
 

@@ -40,6 +40,7 @@ impl Span {
         if !files.list()?.iter().any(|name| name == NAME) {
             return Ok(None);
         }
+
         let bytes = files.read(NAME, 0..20)?;
         let is_intact = bytes.len() == 20 && crc32c::crc32c(&bytes[..16]) == u32_at(&bytes, 16);
         Ok(is_intact.then(|| Self {

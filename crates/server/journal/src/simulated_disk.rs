@@ -29,6 +29,7 @@ type FileId = u64;
 /// A file name, shared between states and changes.
 type Name = Arc<str>;
 
+/// The names and contents of all files.
 #[derive(Clone, Debug, Default)]
 struct State {
     contents: BTreeMap<FileId, Content>,
@@ -57,6 +58,7 @@ enum Change {
     },
 }
 
+/// An in-memory implementation of [`Files`], into which faults can be injected.
 #[derive(Clone, Debug, Default)]
 pub struct Directory {
     /// What running programs see.
@@ -87,17 +89,19 @@ impl State {
                 }
             }
             Change::Remove { name } => {
-                let file = self.remove_name(name);
-                file.map(|file| self.contents.remove(&file));
+                if let Some(file) = self.remove_name(name) {
+                    self.contents.remove(&file);
+                }
             }
         }
     }
 
     /// Names a file, deleting any other file with that name.
     fn assign_name(&mut self, name: &Name, file: FileId) {
-        let replaced = self.remove_name(name);
+        if let Some(replaced) = self.remove_name(name) {
+            self.contents.remove(&replaced);
+        }
         self.names.push((Arc::clone(name), file));
-        replaced.map(|replaced| self.contents.remove(&replaced));
     }
 
     fn remove_name(&mut self, name: &str) -> Option<FileId> {
@@ -133,6 +137,7 @@ impl Directory {
         self.bytes_max = bytes;
     }
 
+    /// Returns the total size of all files.
     pub fn bytes(&self) -> usize {
         self.visible.names.iter().map(|(_, file)| self.len(*file)).sum()
     }
@@ -152,11 +157,14 @@ impl Directory {
             .chain(&self.unsynced)
             .cloned()
             .collect();
-        cut.surviving(&unsynced)
-            .iter()
-            .for_each(|change| visible.apply(change));
+        for change in &cut.surviving(&unsynced) {
+            visible.apply(change);
+        }
+
+        // Writes can survive although the creation of their file does not.
         let named: BTreeSet<FileId> = visible.names.iter().map(|(_, file)| *file).collect();
         visible.contents.retain(|file, _| named.contains(file));
+
         Self {
             synced: visible.clone(),
             visible,
@@ -165,12 +173,15 @@ impl Directory {
         }
     }
 
+    /// Corrupts a file, if it exists, both on disk and for running programs.
     pub fn damage(&mut self, name: &str, damage: impl FnOnce(&mut Vec<u8>)) {
         let Some(&(_, file)) = self.visible.find(name) else {
             return;
         };
+
         let mut bytes = self.read_content(file, 0..usize::MAX);
         damage(&mut bytes);
+
         let mut content = Content::default();
         content.write(0, &SparseBytes::new(&bytes));
         self.visible.contents.insert(file, content.clone());
@@ -199,6 +210,7 @@ impl Directory {
 
     fn write_sparse(&mut self, name: &str, at: u64, bytes: SparseBytes) -> Result<(), FileError> {
         self.count_operation()?;
+
         let file = match self.visible.find(name) {
             Some((_, file)) => *file,
             None => {
@@ -210,17 +222,19 @@ impl Directory {
                 self.next_file
             }
         };
+
         let at = usize::try_from(at).map_err(|_| failure("offset out of range"))?;
         let room = self.room(file, at, bytes.len());
-        let fits = room == bytes.len();
-        self.change(Change::Write {
-            file,
-            at,
-            bytes: if fits { bytes } else { bytes.slice(0..room) },
-        });
-        if fits { Ok(()) } else { Err(FileError::NoRoom) }
+        if room < bytes.len() {
+            let bytes = bytes.slice(0..room);
+            self.change(Change::Write { file, at, bytes });
+            return Err(FileError::NoRoom);
+        }
+        self.change(Change::Write { file, at, bytes });
+        Ok(())
     }
 
+    /// Counts down to the power cut, and fails once it has happened.
     fn count_operation(&mut self) -> Result<(), FileError> {
         if self.operations_left == Some(0) {
             return Err(failure("the power is out"));
@@ -234,10 +248,9 @@ impl Directory {
         if self.ignores_syncs {
             self.falsely_synced.extend(covered);
         } else {
-            self.falsely_synced
-                .drain(..)
-                .chain(covered)
-                .for_each(|change| self.synced.apply(&change));
+            for change in self.falsely_synced.drain(..).chain(covered) {
+                self.synced.apply(&change);
+            }
         }
     }
 
@@ -265,8 +278,10 @@ impl Files for Directory {
     }
 
     fn read(&self, name: &str, bytes: Range<u64>) -> Result<Vec<u8>, FileError> {
-        let within = |at: u64| usize::try_from(at).unwrap_or(usize::MAX);
-        Ok(self.read_content(self.file(name)?.1, within(bytes.start)..within(bytes.end)))
+        let (_, file) = *self.file(name)?;
+        let start = usize::try_from(bytes.start).unwrap_or(usize::MAX);
+        let end = usize::try_from(bytes.end).unwrap_or(usize::MAX);
+        Ok(self.read_content(file, start..end))
     }
 
     fn write(&mut self, name: &str, at: u64, bytes: &[u8]) -> Result<(), FileError> {
@@ -282,12 +297,14 @@ impl Files for Directory {
         let (_, file) = *self.file(name)?;
         let is_write_to_file =
             |change: &Change| matches!(change, Change::Write { file: of, .. } if *of == file);
+
         if self.syncs_until_failure == Some(0) {
             self.syncs_until_failure = None;
             self.unsynced.retain(|change| !is_write_to_file(change));
             return Err(failure("simulated sync failure"));
         }
         self.syncs_until_failure = self.syncs_until_failure.map(|left| left - 1);
+
         self.make_durable(is_write_to_file);
         Ok(())
     }

@@ -21,12 +21,14 @@ impl Content {
 
     /// Writes `bytes` at offset `at`, filling any gap with zeros.
     pub fn write(&mut self, at: usize, bytes: &SparseBytes) {
-        if at == self.pages.len() * PAGE_BYTES && at == self.len() && (1..=PAGE_BYTES).contains(&bytes.len())
-        {
-            return self.pages.push(bytes.clone());
+        let starts_new_page = at == self.pages.len() * PAGE_BYTES && at == self.len();
+        if starts_new_page && (1..=PAGE_BYTES).contains(&bytes.len()) {
+            self.pages.push(bytes.clone());
+            return;
         }
-        let end = at + bytes.len();
-        self.grow(end);
+
+        self.grow(at + bytes.len());
+
         let mut done = 0;
         while done < bytes.len() {
             let page = (at + done) / PAGE_BYTES;
@@ -45,6 +47,7 @@ impl Content {
         }
     }
 
+    /// Appends zeros until the file has at least `len` bytes.
     fn grow(&mut self, len: usize) {
         while self.len() < len {
             let missing = len - self.len();
@@ -63,13 +66,15 @@ impl Content {
     pub fn read(&self, bytes: Range<usize>) -> Vec<u8> {
         let start = bytes.start.min(self.len());
         let end = bytes.end.min(self.len());
+
         let mut read = Vec::with_capacity(end.saturating_sub(start));
         let mut at = start;
         while at < end {
             let page = &self.pages[at / PAGE_BYTES];
-            let until = page.len().min(at % PAGE_BYTES + end - at);
-            page.slice(at % PAGE_BYTES..until).append_to(&mut read);
-            at += until - at % PAGE_BYTES;
+            let within = at % PAGE_BYTES;
+            let until = page.len().min(within + end - at);
+            page.slice(within..until).append_to(&mut read);
+            at += until - within;
         }
         read
     }

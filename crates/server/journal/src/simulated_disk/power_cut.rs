@@ -52,47 +52,43 @@ impl PowerCut {
         }
     }
 
+    /// Returns what reaches the disk of the unsynced `changes`.
     pub(super) fn surviving(self, changes: &[Change]) -> Vec<Change> {
         let last = changes.len().saturating_sub(1);
-        let select = |survives: &dyn Fn(usize) -> bool| {
-            changes
-                .iter()
-                .enumerate()
-                .filter(|(index, _)| survives(*index))
-                .map(|(_, change)| change.clone())
-                .collect()
-        };
         match self {
             Self::All => changes.to_vec(),
             Self::Nothing => Vec::new(),
-            Self::First(count) => select(&|index| index < count),
-            Self::AllBut(one) => select(&|index| index != one.min(last)),
-            Self::Only(one) => select(&|index| index == one.min(last)),
+            Self::First(count) => select(changes, |index| index < count),
+            Self::AllBut(one) => select(changes, |index| index != one.min(last)),
+            Self::Only(one) => select(changes, |index| index == one.min(last)),
             Self::ZeroPage(page) => {
                 with_last_write(changes, |bytes| zero(bytes, page * PAGE_BYTES, PAGE_BYTES))
             }
             Self::Torn(sectors) => with_last_write(changes, |bytes| bytes.truncate(sectors * SECTOR)),
             Self::StartZeroed(sectors) => with_last_write(changes, |bytes| zero(bytes, 0, sectors * SECTOR)),
             Self::SizesOnly => changes.iter().map(with_zeros).collect(),
-            Self::NamesOnly => changes
-                .iter()
-                .filter(|change| !is_write(change))
-                .cloned()
-                .collect(),
-            Self::ContentsOnly => changes
-                .iter()
-                .filter(|change| is_write(change))
-                .cloned()
-                .collect(),
+            Self::NamesOnly => select(changes, |index| !is_write(&changes[index])),
+            Self::ContentsOnly => select(changes, |index| is_write(&changes[index])),
             Self::Some(seed) => {
                 let mut rng = Rng(seed);
-                changes
-                    .iter()
-                    .flat_map(|change| rng.survivors_of(change))
-                    .collect()
+                let mut survivors = Vec::new();
+                for change in changes {
+                    survivors.extend(rng.survivors_of(change));
+                }
+                survivors
             }
         }
     }
+}
+
+/// Returns the changes whose indexes satisfy `survives`.
+fn select(changes: &[Change], survives: impl Fn(usize) -> bool) -> Vec<Change> {
+    changes
+        .iter()
+        .enumerate()
+        .filter(|(index, _)| survives(*index))
+        .map(|(_, change)| change.clone())
+        .collect()
 }
 
 fn is_write(change: &Change) -> bool {
@@ -116,6 +112,7 @@ fn zero(bytes: &mut [u8], from: usize, count: usize) {
     bytes[from..to].fill(0);
 }
 
+/// Returns all changes, with `damage` applied to the bytes of the last write.
 fn with_last_write(changes: &[Change], damage: impl FnOnce(&mut Vec<u8>)) -> Vec<Change> {
     let mut left = changes.to_vec();
     let last = left.iter_mut().rev().find_map(|change| match change {
@@ -147,14 +144,17 @@ impl Rng {
         match (self.next() % 3, change) {
             (0, _) => vec![change.clone()],
             (1, Change::Write { file, at, bytes }) => {
-                let sectors = (0..bytes.len()).step_by(SECTOR).filter(|_| self.next() & 1 == 1);
-                let sector = |from: usize| bytes.slice(from..bytes.len().min(from + SECTOR));
-                let write = |from| Change::Write {
-                    file: *file,
-                    at: at + from,
-                    bytes: sector(from),
-                };
-                sectors.map(write).collect()
+                let mut sectors = Vec::new();
+                for from in (0..bytes.len()).step_by(SECTOR) {
+                    if self.next() & 1 == 1 {
+                        sectors.push(Change::Write {
+                            file: *file,
+                            at: at + from,
+                            bytes: bytes.slice(from..bytes.len().min(from + SECTOR)),
+                        });
+                    }
+                }
+                sectors
             }
             _ => Vec::new(),
         }

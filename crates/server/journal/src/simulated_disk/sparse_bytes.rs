@@ -34,6 +34,7 @@ impl SparseBytes {
         if bytes.len() > PAGE_BYTES {
             return Self::Pages(bytes.chunks(PAGE_BYTES).map(Self::new).collect());
         }
+
         if let Some((head, rest)) = bytes.split_first_chunk()
             && let Some((middle, tail)) = rest.split_last_chunk()
             && *middle == ZEROS[..middle.len()]
@@ -44,6 +45,7 @@ impl SparseBytes {
                 tail: *tail,
             };
         }
+
         Self::Dense(bytes.into())
     }
 
@@ -83,13 +85,18 @@ impl SparseBytes {
         if range == (0..self.len()) {
             return self.clone();
         }
+
+        // A range within one page does not need a copy of the others.
         if let Self::Pages(pages) = self {
             let page = range.start / PAGE_BYTES;
             let within = range.start % PAGE_BYTES;
-            if let Some(page) = pages.get(page).filter(|page| within + range.len() <= page.len()) {
+            if let Some(page) = pages.get(page)
+                && within + range.len() <= page.len()
+            {
                 return page.slice(within..within + range.len());
             }
         }
+
         Self::new(&self.to_vec()[range])
     }
 
@@ -101,7 +108,11 @@ impl SparseBytes {
                 bytes.extend_from_slice(tail);
             }
             Self::Dense(stored) => bytes.extend_from_slice(stored),
-            Self::Pages(pages) => pages.iter().for_each(|page| page.append_to(bytes)),
+            Self::Pages(pages) => {
+                for page in pages.iter() {
+                    page.append_to(bytes);
+                }
+            }
         }
     }
 

@@ -192,9 +192,9 @@ fn damage_batch(directory: &mut Directory, sequence: u64, rng: &mut Rng) {
                 .filter(|page| page[20..].starts_with(&payload))
             {
                 if rng.below(2) == 0 {
-                    page[20] ^= 1
+                    page[20] ^= 1;
                 } else {
-                    page.fill(0)
+                    page.fill(0);
                 }
             }
         });

@@ -18,7 +18,7 @@ fn write_synced(journal: &mut Journal<Directory>, batch: &[u8]) -> Result<u64, F
 fn read_batches(directory: Directory) -> Vec<(u64, Vec<u8>)> {
     let mut read = Vec::new();
     Journal::open(directory, 0, 1, |sequence, payload| {
-        read.push((sequence, payload.to_vec()))
+        read.push((sequence, payload.to_vec()));
     })
     .expect("read");
     read
