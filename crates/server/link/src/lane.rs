@@ -1,4 +1,6 @@
 //! Lanes: the queues that share a link. Messages within a lane stay in order, and the lanes take turns.
+//!
+//! The matches in this file list every variant of `Message`, so that the compiler points out a new one.
 
 use cartwheel_core::Purpose;
 use cartwheel_core::id::OpId;
@@ -20,19 +22,25 @@ impl Priority {
     /// Returns the priority of a message that the core has just sent. `purpose_of` is
     /// [`Status::purpose_of`](cartwheel_core::Status::purpose_of).
     pub fn of(message: &Message, purpose_of: impl FnOnce(OpId) -> Purpose) -> Self {
-        let is_background = match message {
+        match message {
             Message::Replica(ReplicaMessage::Read { op, .. } | ReplicaMessage::Write { op, .. }) => {
-                !matches!(purpose_of(*op), Purpose::Get | Purpose::Put)
+                match purpose_of(*op) {
+                    Purpose::Get | Purpose::Put => Self::Foreground,
+                    _ => Self::Background,
+                }
             }
             Message::Replica(ReplicaMessage::Confirm { .. }) | Message::AntiEntropy(_) | Message::Reap(_) => {
-                true
+                Self::Background
             }
-            _ => false,
-        };
-        if is_background {
-            Self::Background
-        } else {
-            Self::Foreground
+            Message::Replica(_)
+            | Message::Forward(_)
+            | Message::Liveness(_)
+            | Message::Membership(_)
+            | Message::Swim(_)
+            | Message::Coverage(_)
+            | Message::Report(_)
+            | Message::Link(_)
+            | Message::Dots(_) => Self::Foreground,
         }
     }
 }
@@ -61,7 +69,18 @@ pub(crate) fn value_bytes(message: &Message) -> u64 {
         Message::Coverage(ListingMessage::Answer { result: Ok(page), .. }) => {
             page.entries.iter().map(|entry| entry.bytes() as u64).sum()
         }
-        _ => DeltaWriter::state_of(message).map_or(0, |state| state.value_bytes()),
+        Message::Replica(_) | Message::Forward(_) => {
+            DeltaWriter::state_of(message).map_or(0, |state| state.value_bytes())
+        }
+        Message::Liveness(_)
+        | Message::AntiEntropy(_)
+        | Message::Membership(_)
+        | Message::Reap(_)
+        | Message::Swim(_)
+        | Message::Coverage(_)
+        | Message::Report(_)
+        | Message::Link(_)
+        | Message::Dots(_) => 0,
     }
 }
 
@@ -81,7 +100,17 @@ pub(crate) fn waiter_of(message: &Message) -> Option<Waiter> {
         | Message::Forward(ForwardMessage::Reply { op, .. })
         | Message::AntiEntropy(AntiEntropyMessage::KeysDiffer { op, .. })
         | Message::Coverage(ListingMessage::Answer { op, .. }) => Some(Waiter::Receiver(*op)),
-        _ => None,
+        Message::Replica(_)
+        | Message::Forward(_)
+        | Message::Liveness(_)
+        | Message::AntiEntropy(_)
+        | Message::Membership(_)
+        | Message::Reap(_)
+        | Message::Swim(_)
+        | Message::Coverage(_)
+        | Message::Report(_)
+        | Message::Link(_)
+        | Message::Dots(_) => None,
     }
 }
 
