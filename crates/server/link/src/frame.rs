@@ -61,6 +61,7 @@ pub fn put(out: &mut BytesMut, kind: Kind, write: impl FnOnce(&mut BytesMut)) ->
     let start = out.len();
     out.put_bytes(0, OVERHEAD_BYTES);
     write(out);
+
     let (mut head, payload) = out[start..].split_at_mut(OVERHEAD_BYTES);
     head.put_u32(u32::try_from(HEADER_BYTES + payload.len()).unwrap_or(u32::MAX));
     head.put_u8(kind as u8);
@@ -84,10 +85,12 @@ pub fn take(buffer: &mut BytesMut, payload_max: usize) -> Result<Option<(Kind, B
             max: HEADER_BYTES + payload_max,
         });
     }
+
     if buffer.len() < LENGTH_BYTES + size {
         buffer.reserve(LENGTH_BYTES + size - buffer.len());
         return Ok(None);
     }
+
     let mut frame = buffer.split_to(LENGTH_BYTES + size).freeze();
     frame.advance(LENGTH_BYTES);
     let kind = match frame.get_u8() {
@@ -97,6 +100,7 @@ pub fn take(buffer: &mut BytesMut, payload_max: usize) -> Result<Option<(Kind, B
         8 => Kind::Ack,
         other => return Err(FrameError::Kind(other)),
     };
+
     let found = frame.get_u32();
     let computed = crc32c::crc32c(&frame);
     if found != computed {

@@ -29,6 +29,7 @@ pub struct Receiver {
     waiting_since: Option<Instant>,
 }
 
+/// A message of which only some chunks have arrived.
 #[derive(Debug)]
 struct Unfinished {
     bytes: BytesMut,
@@ -106,11 +107,13 @@ impl Receiver {
         if self.buffer.is_empty() {
             return None;
         }
+
         let since = self.waiting_since.get_or_insert(now);
-        (now.since(*since) >= REPORT_INTERVAL).then(|| {
-            *since = now;
-            Message::Link(LinkMessage::InTransit { ops: Vec::new() })
-        })
+        if now.since(*since) < REPORT_INTERVAL {
+            return None;
+        }
+        *since = now;
+        Some(Message::Link(LinkMessage::InTransit { ops: Vec::new() }))
     }
 
     /// Returns the message that `chunk` completes, if any.
@@ -119,33 +122,38 @@ impl Receiver {
         let (Some(lane), Ok(remaining)) = (lane, chunk.try_get_u32()) else {
             return Err(LinkError::Protocol("a chunk has no valid header"));
         };
+
         let missing = chunk.len().saturating_add(remaining as usize);
         let mut message = match self.unfinished[lane.index()].take() {
             None if remaining == 0 => return Ok(Some((lane, chunk))),
-            None => {
-                let others: usize = self
-                    .unfinished
-                    .iter()
-                    .flatten()
-                    .map(|message| message.total)
-                    .sum();
-                if missing > MESSAGE_BYTES_MAX.min(UNFINISHED_BYTES_MAX - others) {
-                    return Err(LinkError::Protocol("its messages are too large"));
-                }
-                Unfinished {
-                    bytes: BytesMut::with_capacity(missing),
-                    total: missing,
-                }
-            }
+            None => self.begin_message(missing)?,
             Some(message) if message.total - message.bytes.len() == missing => message,
             Some(_) => return Err(LinkError::Protocol("a chunk does not continue its message")),
         };
+
         message.bytes.extend_from_slice(&chunk);
         if remaining == 0 {
             return Ok(Some((lane, message.bytes.freeze())));
         }
         self.unfinished[lane.index()] = Some(message);
         Ok(None)
+    }
+
+    /// Allocates a message of `total` bytes. The peer chooses that size, so it is checked first.
+    fn begin_message(&self, total: usize) -> Result<Unfinished, LinkError> {
+        let others: usize = self
+            .unfinished
+            .iter()
+            .flatten()
+            .map(|message| message.total)
+            .sum();
+        if total > MESSAGE_BYTES_MAX.min(UNFINISHED_BYTES_MAX - others) {
+            return Err(LinkError::Protocol("its messages are too large"));
+        }
+        Ok(Unfinished {
+            bytes: BytesMut::with_capacity(total),
+            total,
+        })
     }
 
     fn decode(&mut self, bytes: Bytes, priority: Priority) -> Result<Received, LinkError> {

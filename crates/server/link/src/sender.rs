@@ -199,6 +199,7 @@ impl Sender {
         self.report_attempt(LinkMessage::Connected(true));
     }
 
+    /// Reports the outcome of a connection attempt to the core, if it differs from the previous one.
     fn report_attempt(&mut self, outcome: LinkMessage) {
         if self.last_attempt != outcome {
             self.last_attempt = outcome.clone();
@@ -225,12 +226,14 @@ impl Sender {
             self.queue.clear();
             self.report_attempt(outcome);
         }
+
         let half = self.backoff / 2;
         let pause = half + Duration::from_nanos(random % half.as_nanos() as u64);
         self.connection = Connection::Closed {
             retry_at: now + pause,
         };
         self.backoff = BACKOFF_MAX.min(2 * self.backoff);
+
         if std::mem::take(&mut self.has_returned) {
             self.on_peer_returned();
         }
@@ -267,14 +270,18 @@ impl Sender {
     ///
     /// On error, the driver must close the connection.
     pub fn on_bytes(&mut self, now: Instant, bytes: &mut BytesMut) -> Result<(), LinkError> {
+        // Acknowledgements are cumulative, so only the last one matters.
         let mut count = None;
         while let Some((kind, mut payload)) = frame::take(bytes, size_of::<u64>())? {
-            let number = payload.try_get_u64().ok().filter(|_| kind == Kind::Ack);
-            count = Some(number.ok_or(FrameError::Kind(kind as u8))?);
+            match (kind, payload.try_get_u64()) {
+                (Kind::Ack, Ok(number)) => count = Some(number),
+                _ => return Err(FrameError::Kind(kind as u8).into()),
+            }
         }
         let Some(count) = count else {
             return Ok(());
         };
+
         let Connection::Open { stream, heard_at } = &mut self.connection else {
             return Ok(());
         };
@@ -284,6 +291,7 @@ impl Sender {
             .ok_or(FrameError::Kind(Kind::Ack as u8))?;
         let round_trip = in_flight.on_ack(now, count)?;
         *heard_at = now;
+
         self.note_round_trip(now, round_trip);
         self.report_round_trip(now);
         Ok(())
@@ -292,10 +300,9 @@ impl Sender {
     /// Returns when the driver must next call [`is_stalled`](Self::is_stalled), regardless of what happens in
     /// the meantime.
     pub fn next_stall_check(&self, now: Instant) -> Instant {
-        let soonest_of_a_new_frame = now + SILENCE_MIN;
-        self.stalls_at().map_or(soonest_of_a_new_frame, |stalls_at| {
-            stalls_at.min(soonest_of_a_new_frame)
-        })
+        // A frame that is sent from now on cannot stall sooner than this.
+        let latest = now + SILENCE_MIN;
+        self.stalls_at().map_or(latest, |stalls_at| stalls_at.min(latest))
     }
 
     /// Returns when the connection will count as stalled unless an acknowledgement arrives, or `None` if none
@@ -314,12 +321,15 @@ impl Sender {
         let Some(due_at) = self.stalls_at().filter(|due_at| *due_at <= now) else {
             return false;
         };
+
+        // If this node was paused, the silence says nothing about the peer.
         if now.since(due_at) >= PAUSE_MIN
             && let Connection::Open { heard_at, .. } = &mut self.connection
         {
             *heard_at = now;
             return false;
         }
+
         // The peer may just be slow, so double the timeout for the next connection.
         self.note_round_trip(now, self.silence_max(now) / 2);
         true
@@ -337,6 +347,7 @@ impl Sender {
                 .is_none_or(|start| now.since(start) >= SILENCE_MIN)
     }
 
+    /// Returns the peak round-trip time, halved for each [`HALF_LIFE`] since it was measured.
     fn recent_round_trip(&self, now: Instant) -> Duration {
         let (peak, measured_at) = self.peak;
         let halvings = now.since(measured_at).as_secs() / HALF_LIFE.as_secs();
@@ -351,11 +362,15 @@ impl Sender {
 
     /// Reports the round-trip time to the core whenever it changes by a factor of about two.
     fn report_round_trip(&mut self, now: Instant) {
-        let recent = Some(self.recent_round_trip(now))
-            .filter(|time| *time >= NOTABLE_ROUND_TRIP)
-            .unwrap_or_default();
+        let mut recent = self.recent_round_trip(now);
+        if recent < NOTABLE_ROUND_TRIP {
+            recent = Duration::ZERO;
+        }
+
         let reported = self.reported_round_trip;
-        if recent != reported && (2 * recent <= reported || 2 * recent >= 3 * reported) {
+        let has_halved = 2 * recent <= reported;
+        let has_grown_by_half = 2 * recent >= 3 * reported;
+        if recent != reported && (has_halved || has_grown_by_half) {
             self.reported_round_trip = recent;
             self.queue
                 .events

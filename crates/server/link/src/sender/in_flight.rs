@@ -69,6 +69,7 @@ impl InFlight {
         let Some(new) = new.filter(|new| (1..=self.frames.len()).contains(new)) else {
             return Err(LinkError::Protocol("it acknowledges frames that were not sent"));
         };
+
         let Frame {
             sent_at,
             acknowledged_before,
@@ -77,6 +78,7 @@ impl InFlight {
         let round_trip = now.since(sent_at);
         self.acknowledged = count;
         self.acknowledged_bytes += self.frames.drain(..new).map(|frame| frame.bytes).sum::<u64>();
+
         let bytes = u128::from(self.acknowledged_bytes - acknowledged_before);
         self.rate = (bytes * CHUNK_TIME.as_nanos() / round_trip.as_nanos().max(1)) as u64;
         Ok(round_trip)

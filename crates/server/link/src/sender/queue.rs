@@ -83,12 +83,14 @@ impl Queue {
     pub fn push(&mut self, message: Message, priority: Priority) -> MessageId {
         self.last_id += 1;
         let id = MessageId(self.last_id);
+
         let is_delta = DeltaWriter::uses_delta(&message);
         let bytes = value_bytes(&message);
         let charge = match DeltaWriter::state_of(&message) {
             Some(state) if is_delta && !self.limits.charges_whole_values => self.values.add_state(state),
             _ => self.values.add_bytes(bytes),
         };
+
         // The size of a delta is not known yet: it depends on which bases the receiver has when it is sent.
         let expected_bytes = if DeltaWriter::may_use_delta(&message) {
             0
@@ -108,8 +110,10 @@ impl Queue {
                 was_interrupted: false,
             },
         );
+
         while let Some((lane, cause)) = self.next_victim() {
             let entries = &mut self.lanes[lane.index()];
+            // A partly sent message cannot be dropped.
             let index = usize::from(entries[0].transfer.is_some());
             let entry = entries.remove(index).expect("the lane has an unsent message");
             self.discard(&entry, cause);
@@ -142,11 +146,18 @@ impl Queue {
     /// Restarts the partly sent messages. Each is retried only once, or it could block its lane forever.
     pub fn interrupt_transfers(&mut self) {
         for lane in Lane::all() {
-            if let Some(entry) = self.first_mut(lane)
-                && entry.transfer.take().is_some()
-                && std::mem::replace(&mut entry.was_interrupted, true)
-            {
+            let Some(entry) = self.first_mut(lane) else {
+                continue;
+            };
+            if entry.transfer.is_none() {
+                continue;
+            }
+
+            entry.transfer = None;
+            if entry.was_interrupted {
                 self.drop_first(lane, DropCause::NoConnection);
+            } else {
+                entry.was_interrupted = true;
             }
         }
     }
@@ -170,31 +181,28 @@ impl Queue {
     /// If a limit is exceeded, returns the lane whose oldest unsent message must be dropped. That message's
     /// request has waited longest, and will time out first.
     fn next_victim(&self) -> Option<(Lane, DropCause)> {
-        let has_too_many_bytes = self.has_too_many_bytes();
-        if !has_too_many_bytes && self.len <= self.limits.messages_max {
+        let cause = if self.has_too_many_bytes() {
+            DropCause::TooManyBytes
+        } else if self.len > self.limits.messages_max {
+            DropCause::TooManyMessages
+        } else {
             return None;
-        }
-        let has_values = |entry: &Entry| value_bytes(&entry.message) > 0;
-        let (lane, _) = Lane::all()
-            .filter_map(|lane| {
-                Some((
-                    lane,
-                    self.lane(lane).iter().find(|entry| entry.transfer.is_none())?,
-                ))
-            })
-            .max_by_key(|(lane, entry)| {
-                // Otherwise, a few large values would evict the messages of many small requests.
-                let size = has_too_many_bytes.then(|| (lane.class(), has_values(entry)));
-                (size, entry.priority == Priority::Background, Reverse(entry.id))
-            })?;
-        Some((
-            lane,
-            if has_too_many_bytes {
-                DropCause::TooManyBytes
-            } else {
-                DropCause::TooManyMessages
-            },
-        ))
+        };
+
+        let candidates = Lane::all().filter_map(|lane| Some((lane, self.oldest_unsent(lane)?)));
+        let (lane, _) = candidates.max_by_key(|(lane, entry)| {
+            // Without the size, a few large values would evict the messages of many small requests.
+            let size = match cause {
+                DropCause::TooManyBytes => Some((lane.class(), value_bytes(&entry.message) > 0)),
+                _ => None,
+            };
+            (size, entry.priority == Priority::Background, Reverse(entry.id))
+        })?;
+        Some((lane, cause))
+    }
+
+    fn oldest_unsent(&self, lane: Lane) -> Option<&Entry> {
+        self.lane(lane).iter().find(|entry| entry.transfer.is_none())
     }
 
     /// Returns whether the byte limit is exceeded. The largest message does not count, so that a state of any
@@ -203,6 +211,7 @@ impl Queue {
         let Some(excess) = self.values.bytes().checked_sub(self.limits.bytes_max) else {
             return false;
         };
+
         let waiting = self
             .lanes
             .iter()
@@ -214,6 +223,7 @@ impl Queue {
             .iter()
             .filter_map(VecDeque::front)
             .filter(|entry| entry.transfer.is_some());
+
         let size = |entry: &Entry| entry.charge.bytes_alone();
         excess > waiting.map(size).max().unwrap_or(0) + begun.map(size).sum::<u64>()
     }

@@ -1,4 +1,12 @@
 //! Encoding of the queued messages onto one connection.
+//!
+//! A connection delivers its bytes in order, so a large value would delay every message behind it. Each write
+//! therefore starts with the small messages, and then adds only a few chunks of the *bulk*: the large and the
+//! background messages, whose lanes take turns. For example, a ping that is queued in the middle of a 50 MB
+//! put goes out before the next chunk of that put.
+//!
+//! Protocol versions before [`CHUNKS_VERSION`] have no chunks. A large frame is still written in parts, but
+//! nothing else can be sent until it ends.
 
 use std::time::Duration;
 
@@ -22,6 +30,7 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 /// Background traffic gets one in this many turns, however much foreground traffic is waiting.
 const TURNS: u64 = 8;
 
+/// The sender's state for one connection.
 #[derive(Debug)]
 pub(super) struct Stream {
     deltas: Option<DeltaWriter>,
@@ -39,6 +48,7 @@ pub(super) struct Stream {
     reported_frames: u64,
 }
 
+/// The result of [`Stream::encode_first`].
 #[derive(Default)]
 struct Encoded {
     /// The tail of the message, which was not appended. Empty unless the message is chunked.
@@ -66,6 +76,7 @@ impl Stream {
         }
     }
 
+    /// Appends one write to `out`: small messages, bulk, and a report and a probe if they are due.
     pub fn transmit(
         &mut self,
         now: Instant,
@@ -83,11 +94,15 @@ impl Stream {
             }
         }
         let small_end = out.len();
-        let bulk_bytes = self.in_flight.as_ref().map_or(BATCH_BYTES, InFlight::chunk_bytes);
+
         // Small messages alone can fill a link, and must not starve the others.
-        while queue.has_bulk() && out.len() - small_end < bulk_bytes.max((small_end - start) / TURNS as usize)
-        {
-            let lane = self.open_frame.unwrap_or_else(|| self.next_lane(queue));
+        let chunk_bytes = self.in_flight.as_ref().map_or(BATCH_BYTES, InFlight::chunk_bytes);
+        let bulk_bytes = chunk_bytes.max((small_end - start) / TURNS as usize);
+        while queue.has_bulk() && out.len() - small_end < bulk_bytes {
+            let lane = match self.open_frame {
+                Some(lane) => lane,
+                None => self.next_lane(queue),
+            };
             if self.put_chunk(now, queue, lane, out) {
                 on_sent(queue.finish_first(lane));
                 // Without chunks, small messages can only be sent between frames.
@@ -96,11 +111,14 @@ impl Stream {
                 }
             }
         }
+
         if !queue.has_bulk() {
             self.unreported_since = None;
         } else if out.len() > small_end {
             self.report(now, queue, out);
         }
+
+        // Small messages are not acknowledged, so without probes their stall would go unnoticed.
         if let Some(in_flight) = &mut self.in_flight
             && out.len() > start
             && now >= self.probe_at
@@ -114,21 +132,32 @@ impl Stream {
     /// Returns the lane to serve next. Some lane other than the small one must have a message.
     fn next_lane(&mut self, queue: &Queue) -> Lane {
         self.turn += 1;
-        let mut order = [Priority::Foreground, Priority::Background];
-        order.rotate_left(usize::from(self.turn.is_multiple_of(TURNS)));
-        // A background message inherits the priority of messages that wait for a base in it.
-        let has = |lane: Lane, priority| queue.lane(lane).iter().any(|entry| entry.priority == priority);
-        let next_of = |priority: Priority| {
-            let last = self.last_lanes[priority as usize];
-            let mut lanes = Lane::all().cycle().skip(last.index() + 1).take(Lane::COUNT);
-            Some((
-                priority,
-                lanes.find(|lane| *lane != Lane::SMALL && has(*lane, priority))?,
-            ))
+        let order = if self.turn.is_multiple_of(TURNS) {
+            [Priority::Background, Priority::Foreground]
+        } else {
+            [Priority::Foreground, Priority::Background]
         };
-        let (priority, lane) = order.into_iter().find_map(next_of).expect("a lane has a message");
+
+        let (priority, lane) = order
+            .into_iter()
+            .find_map(|priority| Some((priority, self.next_lane_with(priority, queue)?)))
+            .expect("a lane has a message");
         self.last_lanes[priority as usize] = lane;
         lane
+    }
+
+    /// Returns the next bulk lane, in round-robin order, that has a message of `priority`.
+    ///
+    /// Any message in the lane counts, so that a background message inherits the priority of messages that
+    /// wait for a base in it.
+    fn next_lane_with(&self, priority: Priority, queue: &Queue) -> Option<Lane> {
+        let last = self.last_lanes[priority as usize];
+        Lane::all()
+            .cycle()
+            .skip(last.index() + 1)
+            .take(Lane::COUNT)
+            .filter(|lane| *lane != Lane::SMALL)
+            .find(|lane| queue.lane(*lane).iter().any(|entry| entry.priority == priority))
     }
 
     /// Appends the next part of the first message of `lane`, and returns whether it was the last.
@@ -144,6 +173,7 @@ impl Stream {
                 slots,
             });
         }
+
         let transfer = queue.first_mut(lane).and_then(|entry| entry.transfer.as_mut());
         let rest = &mut transfer.expect("the transfer has started").rest;
         if let Some(in_flight) = &mut self.in_flight {
@@ -156,7 +186,7 @@ impl Stream {
             in_flight.on_sent(now, bytes as u64);
         } else {
             out.put(rest.take(BATCH_BYTES));
-            self.open_frame = Some(lane).filter(|_| rest.has_remaining());
+            self.open_frame = rest.has_remaining().then_some(lane);
         }
         !rest.has_remaining()
     }
@@ -171,22 +201,29 @@ impl Stream {
             .as_mut()
             .filter(|deltas| deltas.writes_delta(&entry.message));
         let is_delta = deltas.is_some();
-        let larger_lane = |bytes: u64| {
-            let needed = Lane::new(entry.priority, is_delta, bytes, queue.limits.small_bytes_max);
-            Some(needed).filter(|needed| needed.class() > lane.class())
-        };
+        let lane_for = |bytes| Lane::new(entry.priority, is_delta, bytes, queue.limits.small_bytes_max);
+
+        // Encoding a delta changes the writer's bases, so its lane is chosen beforehand, from an estimate.
         if let Some(deltas) = &mut deltas {
             let plan = deltas.plan(&entry.message);
-            let lane_of_base = plan.slots.iter().find_map(|slot| queue.lane_with_slot(*slot));
-            if let Some(other) = lane_of_base.or_else(|| larger_lane(plan.bytes)) {
-                queue.move_first(lane, other);
+            // A delta must not overtake its base.
+            if let Some(lane_of_base) = plan.slots.iter().find_map(|slot| queue.lane_with_slot(*slot)) {
+                queue.move_first(lane, lane_of_base);
+                return None;
+            }
+            let needed = lane_for(plan.bytes);
+            if needed.class() > lane.class() {
+                queue.move_first(lane, needed);
                 return None;
             }
         }
+
+        // The versions without chunks have no reports either.
         if self.in_flight.is_none() && matches!(entry.message, Message::Link(_)) {
             queue.drop_first(lane, DropCause::Needless);
             return None;
         }
+
         let start = out.len();
         let is_chunked = lane != Lane::SMALL && self.in_flight.is_some();
         let mut encoded = Encoded::default();
@@ -204,19 +241,25 @@ impl Stream {
         } else {
             frame::put(out, Kind::Whole, encode)
         };
+
         if bytes > MESSAGE_BYTES_MAX {
             // The receiver never gets the bases in this message.
             if let Some(writer) = deltas {
                 writer.forget_bases();
             }
             queue.drop_first(lane, DropCause::TooLarge { bytes });
-        } else if let Some(other) = larger_lane(bytes as u64).filter(|_| !is_delta && lane.class() == 0) {
-            queue.move_first(lane, other);
-        } else {
-            return Some(encoded);
+            out.truncate(start);
+            return None;
         }
-        out.truncate(start);
-        None
+
+        // The queue only counted the values, so a message that seemed small may turn out to be large.
+        let needed = lane_for(bytes as u64);
+        if !is_delta && lane.class() == 0 && needed.class() > 0 {
+            queue.move_first(lane, needed);
+            out.truncate(start);
+            return None;
+        }
+        Some(encoded)
     }
 
     /// Tells both cores which of their requests are waiting. Call this after sending part of a large message,
@@ -228,6 +271,7 @@ impl Stream {
             return;
         }
         *since = now;
+
         let mut own = Vec::new();
         let mut theirs = Vec::new();
         for lane in Lane::all().filter(|lane| *lane != Lane::SMALL) {
@@ -239,15 +283,19 @@ impl Stream {
                 }
             }
         }
+
         // Bytes that only the socket has taken prove nothing about the peer.
-        let has_progress = self.in_flight.as_ref().is_none_or(|in_flight| {
-            std::mem::replace(&mut self.reported_frames, in_flight.acknowledged) < in_flight.acknowledged
-        });
+        let mut has_progress = true;
+        if let Some(in_flight) = &self.in_flight {
+            has_progress = self.reported_frames < in_flight.acknowledged;
+            self.reported_frames = in_flight.acknowledged;
+        }
         if !is_first && has_progress {
             queue
                 .events
                 .push_back(Event::Report(LinkMessage::InTransit { ops: own }));
         }
+
         if self.in_flight.is_some() {
             let report = Message::Link(LinkMessage::InTransit { ops: theirs });
             frame::put(out, Kind::Whole, |out| put_message(out, &report));
