@@ -14,9 +14,11 @@ use crate::proto;
 pub fn encode_cluster(cluster: &Cluster) -> Result<Vec<u8>, DecodeError> {
     let bytes = proto::Cluster::from(cluster).encode_to_vec();
     // Decoding the result checks the limits, so they need not be repeated here.
-    decode_cluster(&bytes).map(|_| bytes)
+    decode_cluster(&bytes)?;
+    Ok(bytes)
 }
 
+/// Decodes the output of [`encode_cluster`].
 pub fn decode_cluster(bytes: &[u8]) -> Result<Cluster, DecodeError> {
     check_limit("bytes of a cluster state", bytes.len(), CLUSTER_BYTES_MAX)?;
     proto::Cluster::decode(bytes)?.try_into()

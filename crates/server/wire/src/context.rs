@@ -71,6 +71,8 @@ fn with_header(format: u8, body: &[u8]) -> Bytes {
         .into()
 }
 
+/// Decodes a context in either format.
+///
 /// # Errors
 ///
 /// Fails if `bytes` is truncated, corrupt, too long or in an unknown format, or if the context covers a write
@@ -83,6 +85,7 @@ pub fn decode_context(bytes: &[u8]) -> Result<Context, DecodeError> {
     {
         return Err(DecodeError::ContextFormat { found, known: PACKED });
     }
+
     let Some((header, body)) = bytes.split_first_chunk::<HEADER_BYTES>() else {
         return Err(DecodeError::ContextShort { len: bytes.len() });
     };
@@ -90,6 +93,7 @@ pub fn decode_context(bytes: &[u8]) -> Result<Context, DecodeError> {
     if u32::from_le_bytes(crc) != checksum(format, body) {
         return Err(DecodeError::ContextChecksum);
     }
+
     if format == PACKED {
         return packed::decode(body).map(Context);
     }

@@ -1,5 +1,9 @@
 //! *Deltas*: messages, inputs and records whose large sets and maps are encoded as [differences](Difference)
 //! from values that the reader already has. A reader gets exactly what the writer had, or an error.
+//!
+//! Without them, adding one element to a large set would send and log the entire set. A delta has two parts:
+//! the ordinary encoding, with tombstones in place of the large values, and a list of those values. Each is
+//! either whole or a difference from its *base*. The reader rebuilds the values, and puts them back by dot.
 
 mod record;
 mod request_ids;
@@ -22,10 +26,12 @@ use crate::proto::{self, large_value};
 /// The first byte of a delta. No protobuf message or stored record starts with it.
 const MARK: u8 = 0;
 
+/// Returns whether `bytes` is a delta rather than an ordinary encoding.
 pub fn is_delta(bytes: &[u8]) -> bool {
     bytes.first() == Some(&MARK)
 }
 
+/// Returns whether any sibling is a large set or map.
 pub fn has_large_value(state: &Siblings) -> bool {
     large_values(state).next().is_some()
 }
@@ -47,6 +53,7 @@ fn values(state: &Siblings, is_selected: Selector) -> impl Iterator<Item = (Dot,
         })
 }
 
+/// Returns a copy of `state` in which each version has the value that `value_of` returns for it, if any.
 fn with_values(state: &Siblings, value_of: impl Fn(&Version) -> Option<Value>) -> Siblings {
     let replace = |version: &Version| Version {
         value: value_of(version).unwrap_or_else(|| version.value.clone()),
@@ -55,12 +62,14 @@ fn with_values(state: &Siblings, value_of: impl Fn(&Version) -> Option<Value>) -
     Siblings::from_versions(state.versions().iter().map(replace).collect())
 }
 
+/// Replaces the selected values with tombstones, as placeholders.
 fn without_values(state: &Siblings, is_selected: Selector) -> Siblings {
     with_values(state, |version| {
         matches!(&version.value, Value::DataType(value) if is_selected(value)).then_some(Value::Tombstone)
     })
 }
 
+/// Reverses [`without_values`].
 fn with_large_values(state: &Siblings, values: &[(Dot, Arc<DataType>)]) -> Siblings {
     with_values(state, |version| {
         let (_, value) = values.iter().find(|(dot, _)| *dot == version.dot)?;
@@ -69,9 +78,11 @@ fn with_large_values(state: &Siblings, values: &[(Dot, Arc<DataType>)]) -> Sibli
 }
 
 fn encode_difference(value: &DataType, base: &DataType) -> Option<large_value::Form> {
-    let difference = value
-        .difference_from(base)
-        .filter(|difference| difference.removed.len() <= DEFERRED_REMOVALS_MAX)?;
+    let difference = value.difference_from(base)?;
+    // The reader would reject a longer list.
+    if difference.removed.len() > DEFERRED_REMOVALS_MAX {
+        return None;
+    }
     Some(large_value::Form::Difference((&difference).into()))
 }
 
@@ -106,11 +117,10 @@ fn put_delta(out: &mut impl BufMut, rest: Bytes, values: Vec<proto::LargeValue>)
     .encode_raw(out);
 }
 
+/// Splits a delta into the two parts that [`put_delta`] was given.
 fn decode_delta(bytes: &Bytes) -> Result<(Bytes, Vec<proto::LargeValue>), DecodeError> {
     check_limit("bytes of a message", bytes.len(), MESSAGE_BYTES_MAX)?;
     let proto::Delta { rest, values } = proto::Delta::decode(bytes.slice(bytes.len().min(1)..))?;
-    Ok((
-        rest,
-        checked_items("large values", present("delta.values", values)?)?,
-    ))
+    let values = checked_items("large values", present("delta.values", values)?)?;
+    Ok((rest, values))
 }

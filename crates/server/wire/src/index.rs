@@ -35,11 +35,15 @@ pub fn decode_index_key(bytes: &[u8]) -> Result<[Vec<u8>; 5], DecodeError> {
 /// Returns whether the store can hold this index entry. Client APIs reject longer entries, because the
 /// storage engine would too.
 pub fn index_key_fits(key: &Key, field: &[u8], term: &[u8]) -> bool {
-    let escaped = |part: &[u8]| part.len() + part.iter().filter(|byte| **byte == 0).count() + 2;
     let parts = [key.bucket_type(), key.bucket(), field, term, key.key()];
     field.len() <= TERM_BYTES_MAX
         && term.len() <= TERM_BYTES_MAX
-        && parts.into_iter().map(escaped).sum::<usize>() <= DISK_KEY_BYTES_MAX
+        && parts.into_iter().map(escaped_len).sum::<usize>() <= DISK_KEY_BYTES_MAX
+}
+
+/// Returns the size of an encoded part, in which each zero and the terminator take two bytes.
+fn escaped_len(part: &[u8]) -> usize {
+    part.len() + part.iter().filter(|byte| **byte == 0).count() + 2
 }
 
 #[cfg(test)]

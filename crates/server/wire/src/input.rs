@@ -3,7 +3,7 @@
 //! list lengths are not limited.
 
 use bytes::Bytes;
-use cartwheel_core::internal::{Input, Message, StorageCompletion, join_dot_and_stamp};
+use cartwheel_core::internal::{Change, Input, Message, StorageCompletion, join_dot_and_stamp};
 use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
 use cartwheel_core::replica::WriteContent;
 use cartwheel_core::version::{Siblings, Value};
@@ -12,9 +12,10 @@ use prost::Message as _;
 use prost::encoding::{fixed64, message, uint64};
 
 use crate::error::DecodeError;
-use crate::proto::{self, ClientRequest, client_request, input, put, version};
+use crate::proto::{self, ClientRequest, client_request, input, put, tags, version};
 use crate::split_message::SplitMessage;
 
+/// Encodes an input, copying its values. [`put_input`] avoids the copies.
 pub fn encode_input(input: &Input) -> Vec<u8> {
     proto::Input::from(input).encode_to_vec()
 }
@@ -22,51 +23,54 @@ pub fn encode_input(input: &Input) -> Vec<u8> {
 /// Appends an input to `out`. For an input from a peer, `message` can be the bytes that it was decoded from,
 /// which avoids encoding it again.
 ///
-/// The frequent inputs that carry values are written field by field, using the field numbers in
-/// `input.proto`, so that the values are not copied.
+/// The frequent inputs that carry values are written field by field, so that the values are not copied.
 pub fn put_input(out: &mut SplitMessage, input: &Input, message: Option<&Bytes>) {
-    match (input, message) {
-        (Input::Peer { from, message }, Some(encoded)) => out.put_field(2, |out| {
-            fixed64::encode(1, &from.0, &mut out.bytes);
-            out.put_field(2, |out| out.put_encoded(encoded, values_of(message)));
+    if let Some(encoded) = message
+        && let Input::Peer { from, message } = input
+    {
+        out.put_field(tags::INPUT_PEER, |out| {
+            fixed64::encode(tags::PEER_FROM, &from.0, &mut out.bytes);
+            out.put_field(tags::PEER_MESSAGE, |out| {
+                out.put_encoded(encoded, values_of(message));
+            });
+        });
+        return;
+    }
+
+    match input {
+        Input::Storage(StorageCompletion::Read {
+            ticket,
+            result: Ok(siblings),
+        }) => out.put_field(tags::INPUT_STORAGE, |out| {
+            uint64::encode(tags::COMPLETION_TICKET, &ticket.0, &mut out.bytes);
+            out.put_field(tags::COMPLETION_READ, |out| {
+                put_siblings(out, siblings, Source::Store);
+            });
         }),
-        (
-            Input::Storage(StorageCompletion::Read {
-                ticket,
-                result: Ok(siblings),
-            }),
-            _,
-        ) => {
-            out.put_field(3, |out| {
-                uint64::encode(1, &ticket.0, &mut out.bytes);
-                out.put_field(2, |out| put_siblings(out, siblings, Source::Store));
-            });
-        }
-        (
-            Input::Storage(StorageCompletion::Applied {
-                ticket,
-                result: Ok(Ok(change)),
-            }),
-            _,
-        ) => {
-            out.put_field(3, |out| {
-                uint64::encode(1, &ticket.0, &mut out.bytes);
-                out.put_field(3, |out| {
-                    out.put_field(1, |out| put_siblings(out, &change.siblings, Source::Update));
-                    if let Some(dot) = &join_dot_and_stamp(change.dot, change.stamp) {
-                        message::encode(2, &proto::Dot::from(dot), &mut out.bytes);
-                    }
-                    change
-                        .newly_owed
-                        .iter()
-                        .for_each(|home| fixed64::encode(3, &home.0, &mut out.bytes));
-                });
-            });
-        }
+        Input::Storage(StorageCompletion::Applied {
+            ticket,
+            result: Ok(Ok(change)),
+        }) => out.put_field(tags::INPUT_STORAGE, |out| {
+            uint64::encode(tags::COMPLETION_TICKET, &ticket.0, &mut out.bytes);
+            out.put_field(tags::COMPLETION_APPLIED, |out| put_change(out, change));
+        }),
         _ => put_converted(out, input.into()),
     }
 }
 
+fn put_change(out: &mut SplitMessage, change: &Change) {
+    out.put_field(tags::STATE_CHANGE_SIBLINGS, |out| {
+        put_siblings(out, &change.siblings, Source::Update);
+    });
+    if let Some(dot) = &join_dot_and_stamp(change.dot, change.stamp) {
+        message::encode(tags::STATE_CHANGE_DOT, &proto::Dot::from(dot), &mut out.bytes);
+    }
+    for home in &change.newly_owed {
+        fixed64::encode(tags::STATE_CHANGE_NEW_HINTS, &home.0, &mut out.bytes);
+    }
+}
+
+/// Whether siblings were read from the store, or are the result of an update.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Source {
     Store,
@@ -79,15 +83,18 @@ fn put_siblings(out: &mut SplitMessage, siblings: &Siblings, source: Source) {
         let data = fields
             .value
             .take_if(|value| matches!(value, version::Value::Data(_)));
-        out.put_field(1, |out| {
+
+        out.put_field(tags::LIST_ITEMS, |out| {
             fields.encode_raw(&mut out.bytes);
             if let Some(version::Value::Data(data)) = data {
-                out.put_value(6, data, (source == Source::Store).then_some(version.dot));
+                let stored_as = (source == Source::Store).then_some(version.dot);
+                out.put_value(tags::VERSION_DATA, data, stored_as);
             }
         });
     }
 }
 
+/// Appends an input with the generated encoder, except for the plain value of a client's put.
 fn put_converted(out: &mut SplitMessage, mut input: proto::Input) {
     let data = match &mut input.kind {
         Some(input::Kind::Client(ClientRequest {
@@ -97,10 +104,15 @@ fn put_converted(out: &mut SplitMessage, mut input: proto::Input) {
         _ => None,
     };
     input.encode_raw(&mut out.bytes);
+
     if let Some(put::Value::Data(data)) = data {
         // Protobuf merges repeated occurrences of a message, so this value completes the put that was written
         // without it.
-        out.put_field(1, |out| out.put_field(7, |out| out.put_value(8, data, None)));
+        out.put_field(tags::INPUT_CLIENT, |out| {
+            out.put_field(tags::CLIENT_REQUEST_PUT, |out| {
+                out.put_value(tags::PUT_DATA, data, None);
+            });
+        });
     }
 }
 
@@ -119,6 +131,7 @@ fn values_of(message: &Message) -> impl Iterator<Item = &Bytes> {
         }) => (Some(value), &[][..]),
         _ => (None, &[][..]),
     };
+
     value
         .into_iter()
         .chain(versions.iter().map(|version| &version.value))
@@ -145,10 +158,12 @@ pub fn decode_config(bytes: Bytes) -> Result<NodeConfig, DecodeError> {
     proto::Config::decode(bytes)?.try_into()
 }
 
+/// Encodes what the driver found in the store at startup.
 pub fn encode_boot(boot: &Boot) -> Vec<u8> {
     proto::Boot::from(boot).encode_to_vec()
 }
 
+/// Decodes the output of [`encode_boot`].
 pub fn decode_boot(bytes: Bytes) -> Result<Boot, DecodeError> {
     proto::Boot::decode(bytes)?.try_into()
 }

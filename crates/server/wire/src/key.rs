@@ -27,6 +27,7 @@ pub fn key_fits(key: &Key) -> bool {
 pub fn encode_key(key: &Key) -> Bytes {
     let parts = [key.bucket_type(), key.bucket(), key.key()];
     let unescaped: usize = parts.iter().map(|part| part.len() + 2).sum();
+
     let mut bytes = BytesMut::with_capacity(TOKEN_BYTES + unescaped);
     bytes.put_u64(key.token().0);
     for part in parts {
@@ -35,6 +36,7 @@ pub fn encode_key(key: &Key) -> Bytes {
     bytes.freeze()
 }
 
+/// Decodes a disk key, and checks that it hashes to its token.
 pub fn decode_key(bytes: &[u8]) -> Result<Key, DecodeError> {
     let (token, rest) = bytes
         .split_first_chunk::<TOKEN_BYTES>()
@@ -42,6 +44,7 @@ pub fn decode_key(bytes: &[u8]) -> Result<Key, DecodeError> {
     let [bucket_type, bucket, key] = decode_parts(rest)?;
     check_parts([&bucket_type, &bucket, &key])?;
     let key = Key::typed(&bucket_type, &bucket, &key);
+
     let stored = u64::from_be_bytes(*token);
     let expected = key.token().0;
     if stored == expected {
@@ -51,11 +54,13 @@ pub fn decode_key(bytes: &[u8]) -> Result<Key, DecodeError> {
     }
 }
 
+/// Checks the total size of a bucket type, a bucket and a key.
 pub fn check_parts(parts: [&[u8]; 3]) -> Result<(), DecodeError> {
     let bytes: usize = parts.iter().map(|part| part.len()).sum();
     check_limit("bytes of a key", bytes, KEY_BYTES_MAX)
 }
 
+/// Appends `part`, escaped and terminated.
 pub fn put_part(bytes: &mut BytesMut, part: &[u8]) {
     for (nth, piece) in part.split(|byte| *byte == ESCAPE).enumerate() {
         if nth > 0 {
@@ -82,6 +87,7 @@ pub fn decode_parts<const N: usize>(mut bytes: &[u8]) -> Result<[Vec<u8>; N], De
         }
         bytes = &bytes[2..];
     }
+
     if bytes.is_empty() {
         Ok(parts)
     } else {

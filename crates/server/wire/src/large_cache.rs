@@ -29,10 +29,12 @@ impl<K: Clone + Ord, V> LargeCache<K, V> {
         }
     }
 
+    /// Returns the total size of the values, including the largest.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
 
+    /// Returns the value of `key`, and marks it as the most recently used.
     pub fn get(&mut self, key: &K) -> Option<&V> {
         let entry = self.entries.get_mut(key)?;
         self.uses += 1;
@@ -66,18 +68,23 @@ impl<K: Clone + Ord, V> LargeCache<K, V> {
                 last_use: self.uses,
             },
         );
+
         let mut evicted = Vec::new();
         while let Some(oldest) = self.next_victim() {
-            evicted.extend(self.remove(&oldest).map(|value| (oldest, value)));
+            if let Some(value) = self.remove(&oldest) {
+                evicted.push((oldest, value));
+            }
         }
         evicted
     }
 
+    /// Returns the least recently used key, if the values exceed the limit even without the largest.
     fn next_victim(&self) -> Option<K> {
         let excess = self.bytes.checked_sub(self.bytes_max)?;
         if self.entries.values().any(|entry| entry.bytes >= excess) {
             return None;
         }
+
         self.entries
             .iter()
             .min_by_key(|(_, entry)| entry.last_use)

@@ -50,6 +50,7 @@ pub const DEFERRED_REMOVALS_MAX: usize = 64 * cartwheel_core::datatype::DEFERRED
 /// quorum.
 pub const NODES_MAX: usize = 4_096;
 
+/// The maximum size of an encoded cluster state.
 pub const CLUSTER_BYTES_MAX: usize = 4 << 20;
 
 /// The maximum number of members that a cluster has ever had, including former ones. The same limit applies
@@ -76,6 +77,7 @@ pub const OPS_IN_TRANSIT_MAX: usize = 4_096;
 /// The maximum size of a member or zone name, in bytes.
 pub const NAME_BYTES_MAX: usize = 255;
 
+/// The maximum size of a member's address, in bytes.
 pub const ADDRESS_BYTES_MAX: usize = 1_024;
 
 /// The maximum number of stores that a member has ever had.
@@ -85,6 +87,7 @@ pub const STORES_MAX: usize = 1_024;
 /// copied.
 pub const LIVES_MAX: usize = 1_024;
 
+/// The maximum number of partitions in a list, which is that of the largest ring.
 pub const PARTITIONS_MAX: usize = 1 << 16;
 
 /// The maximum number of keys in one step of an exchange.

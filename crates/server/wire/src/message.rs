@@ -1,3 +1,5 @@
+//! The encoding of messages between nodes.
+
 use bytes::{Bytes, BytesMut};
 use cartwheel_core::internal::Message;
 use prost::Message as _;
@@ -6,7 +8,22 @@ use prost::encoding::{WireType, encode_key, encode_varint};
 use crate::error::{DecodeError, check_limit};
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::proto::envelope::Conversation;
-use crate::proto::{Envelope, VersionList, forward, forwarded_put, read_reply, replica, version};
+use crate::proto::{Envelope, VersionList, forward, forwarded_put, read_reply, replica, tags, version};
+
+// The possible values of `LastValue::path`.
+const WRITE_PATH: &[u32] = &[
+    tags::ENVELOPE_REPLICA,
+    tags::REPLICA_WRITE,
+    tags::WRITE_SIBLINGS,
+    tags::LIST_ITEMS,
+];
+const READ_REPLY_PATH: &[u32] = &[
+    tags::ENVELOPE_REPLICA,
+    tags::REPLICA_READ_REPLY,
+    tags::READ_REPLY_SIBLINGS,
+    tags::LIST_ITEMS,
+];
+const FORWARDED_PUT_PATH: &[u32] = &[tags::ENVELOPE_FORWARD, tags::FORWARD_REQUEST];
 
 /// Encodes a message. The caller adds the framing, with the length and checksum.
 ///
@@ -31,6 +48,7 @@ pub fn put_message_head(out: &mut BytesMut, message: &Message) -> Bytes {
     let mut envelope = Envelope::from(message);
     let last = take_last_value(&mut envelope);
     _ = envelope.encode(out);
+
     let Some(LastValue {
         path,
         mut fields,
@@ -40,6 +58,7 @@ pub fn put_message_head(out: &mut BytesMut, message: &Message) -> Bytes {
     else {
         return Bytes::new();
     };
+
     // Protobuf merges repeated occurrences of a message, so this value completes the message that was written
     // without it.
     fields.extend(field_header(tag, data.len()));
@@ -56,16 +75,18 @@ struct LastValue {
     path: &'static [u32],
     /// The encoding of its other fields, unless they remain in the envelope.
     fields: Vec<u8>,
+    /// The field number of the value.
     tag: u32,
     data: Bytes,
 }
 
+/// Removes the last value from a write, a read reply or a forwarded put, if it is a plain value.
 fn take_last_value(envelope: &mut Envelope) -> Option<LastValue> {
     match envelope.conversation.as_mut()? {
         Conversation::Replica(replica) => match replica.body.as_mut()? {
-            replica::Body::Write(write) => take_last_version(write.siblings.as_mut()?, &[1, 4, 2, 1]),
+            replica::Body::Write(write) => take_last_version(write.siblings.as_mut()?, WRITE_PATH),
             replica::Body::ReadReply(reply) => match reply.result.as_mut()? {
-                read_reply::Result::Siblings(versions) => take_last_version(versions, &[1, 3, 1, 1]),
+                read_reply::Result::Siblings(versions) => take_last_version(versions, READ_REPLY_PATH),
                 read_reply::Result::Error(_) => None,
             },
             _ => None,
@@ -80,10 +101,11 @@ fn take_last_value(envelope: &mut Envelope) -> Option<LastValue> {
             let Some(forwarded_put::Value::Data(data)) = plain else {
                 return None;
             };
+
             Some(LastValue {
-                path: &[2, 2],
+                path: FORWARDED_PUT_PATH,
                 fields: Vec::new(),
-                tag: 8,
+                tag: tags::FORWARDED_PUT_DATA,
                 data,
             })
         }
@@ -91,6 +113,8 @@ fn take_last_value(envelope: &mut Envelope) -> Option<LastValue> {
     }
 }
 
+/// Removes the last version if its value is plain. All of it goes, because protobuf appends the items of a
+/// list instead of merging them.
 fn take_last_version(versions: &mut VersionList, path: &'static [u32]) -> Option<LastValue> {
     let mut last = versions
         .items
@@ -98,10 +122,11 @@ fn take_last_version(versions: &mut VersionList, path: &'static [u32]) -> Option
     let Some(version::Value::Data(data)) = last.value.take() else {
         unreachable!("the value is plain")
     };
+
     Some(LastValue {
         path,
         fields: last.encode_to_vec(),
-        tag: 6,
+        tag: tags::VERSION_DATA,
         data,
     })
 }

@@ -9,6 +9,7 @@
 
 mod bounded;
 mod elements;
+pub(crate) mod tags;
 
 pub use bounded::*;
 pub use elements::ElementList;

@@ -1,3 +1,5 @@
+//! The encoding of the records in a store.
+
 use bytes::Bytes;
 use cartwheel_core::datatype::{DataType, FieldValue, Map, State};
 use cartwheel_core::internal::Record;
@@ -36,9 +38,11 @@ pub fn encode_record_after(header: &[u8], record: &Record) -> Result<Vec<u8>, En
         }
     }
     check_limit("nodes", record.hints.len(), NODES_MAX)?;
+
     let record = proto::Record::from(record);
     let length = record.encoded_len();
     check_limit("bytes of a record", length, RECORD_BYTES_MAX)?;
+
     let mut bytes = Vec::with_capacity(header.len() + length);
     bytes.extend_from_slice(header);
     record.encode_raw(&mut bytes);
@@ -57,6 +61,7 @@ pub(crate) fn check_clock_and_deferred(value: &DataType) -> Result<(), EncodeErr
         value.clock().entries().len(),
         VECTOR_ENTRIES_MAX,
     )?;
+
     let deferred = &value.deferred().0;
     check_limit(
         "contexts of deferred removes",
@@ -71,6 +76,7 @@ pub(crate) fn check_clock_and_deferred(value: &DataType) -> Result<(), EncodeErr
 
 fn check_data_type(value: &DataType) -> Result<(), EncodeError> {
     check_clock_and_deferred(value)?;
+
     // Each element and each field adds more than a byte to the size.
     if value.size_bytes() <= ELEMENTS_MAX as u64 {
         return Ok(());
@@ -85,11 +91,14 @@ fn check_data_type(value: &DataType) -> Result<(), EncodeError> {
 
 fn check_map(Map(fields): &Map) -> Result<(), EncodeError> {
     check_limit("fields", fields.len(), ELEMENTS_MAX)?;
-    fields.values().try_for_each(|entry| match &entry.value {
-        FieldValue::Map(map) => check_map(map),
-        FieldValue::Set(set) => check_limit("elements", set.0.len(), ELEMENTS_MAX),
-        FieldValue::Counter(_) | FieldValue::Register(_) | FieldValue::Flag(_) => Ok(()),
-    })
+    for entry in fields.values() {
+        match &entry.value {
+            FieldValue::Map(map) => check_map(map)?,
+            FieldValue::Set(set) => check_limit("elements", set.0.len(), ELEMENTS_MAX)?,
+            FieldValue::Counter(_) | FieldValue::Register(_) | FieldValue::Flag(_) => {}
+        }
+    }
+    Ok(())
 }
 
 fn check_limit(what: &'static str, got: usize, max: usize) -> Result<(), EncodeError> {

@@ -18,6 +18,7 @@ pub struct SplitMessage {
     value_bytes: usize,
 }
 
+/// A value that was left out of a [`SplitMessage`].
 #[derive(Debug)]
 pub struct LargeValue {
     /// The offset in the [`SplitMessage`] at which to insert the value.
@@ -70,6 +71,7 @@ impl SplitMessage {
         write_padded_varint(&mut self.bytes[position..position + LENGTH_BYTES], length as u64);
     }
 
+    /// Appends a length-delimited field that holds whatever `content` appends.
     pub fn put_field(&mut self, tag: u32, content: impl FnOnce(&mut Self)) {
         encode_key(tag, WireType::LengthDelimited, &mut self.bytes);
         let slot = self.reserve_length();
@@ -77,6 +79,7 @@ impl SplitMessage {
         self.fill_length(slot);
     }
 
+    /// Appends a field of bytes, and leaves `data` out if it is large.
     pub(crate) fn put_value(&mut self, tag: u32, data: Bytes, stored_as: Option<Dot>) {
         encode_key(tag, WireType::LengthDelimited, &mut self.bytes);
         encode_varint(data.len() as u64, &mut self.bytes);
@@ -91,6 +94,7 @@ impl SplitMessage {
     pub(crate) fn put_encoded<'a>(&mut self, encoded: &Bytes, values: impl Iterator<Item = &'a Bytes>) {
         let mut rest = &encoded[..];
         for value in values.filter(|value| value.len() >= VALUE_BYTES_MIN) {
+            // The value's address shows whether it is a slice of `rest`, and where.
             let offset = value.as_ptr().addr().checked_sub(rest.as_ptr().addr());
             let Some((before, from_value)) = offset.and_then(|offset| rest.split_at_checked(offset)) else {
                 continue;
@@ -98,6 +102,7 @@ impl SplitMessage {
             let Some(after) = from_value.get(value.len()..) else {
                 continue;
             };
+
             self.bytes.extend_from_slice(before);
             self.leave_out(value.clone(), None);
             rest = after;

@@ -63,6 +63,7 @@ impl<'a> BitReader<'a> {
         }
     }
 
+    /// Returns whether only padding is left.
     pub fn is_at_end(&self) -> bool {
         self.bytes.is_empty() && self.pending == 0
     }
@@ -76,21 +77,24 @@ impl<'a> BitReader<'a> {
             self.pending |= u128::from(*byte) << self.pending_width;
             self.pending_width += 8;
         }
+
         let number = low_bits(self.pending, width);
         self.pending >>= width;
         self.pending_width -= width;
         Ok(number)
     }
 
+    /// Reads a number that [`BitWriter::variable`] wrote with the same `usual` width.
     pub fn variable(&mut self, usual: u32) -> Result<u64, DecodeError> {
         for width in usual..=u64::BITS {
-            if self.fixed(1)? == 1 {
-                return Ok(if width == usual {
-                    self.fixed(width)?
-                } else {
-                    self.fixed(width - 1)? | 1 << (width - 1)
-                });
+            if self.fixed(1)? == 0 {
+                continue;
             }
+            if width == usual {
+                return self.fixed(width);
+            }
+            // The highest bit of a wider number is always 1, and was left out.
+            return Ok(self.fixed(width - 1)? | 1 << (width - 1));
         }
         Err(DecodeError::TooMany {
             what: "bits of a number in a context",

@@ -28,31 +28,37 @@ const USUAL_COUNT_WIDTH: u32 = 4;
 pub fn encode(vector: &VersionVector) -> Vec<u8> {
     let mut out = BitWriter::default();
     out.fixed(vector.latest().0, 64);
-    let store_of = |dot: &Dot| [dot.actor.node.0, dot.actor.store.0];
+
+    let store_of = |dot: &Dot| (dot.actor.node, dot.actor.store);
     for dots in vector.entries().chunk_by(|a, b| store_of(a) == store_of(b)) {
-        store_of(&dots[0]).into_iter().for_each(|id| out.fixed(id, 64));
-        out.variable(dots.len() as u64, USUAL_COUNT_WIDTH);
-        let mut boot = 0;
-        let numbers = |&Dot { actor, counter }| {
-            [
-                actor.boot - std::mem::replace(&mut boot, actor.boot),
-                actor.sequence,
-                counter,
-            ]
-        };
-        let entries: Vec<[u64; 3]> = dots.iter().map(numbers).collect();
-        let widths = [0, 1, 2].map(|column| median_width(&entries, column).clamp(WIDTHS_MIN[column], 63));
-        for (width, min) in widths.into_iter().zip(WIDTHS_MIN) {
-            out.fixed((width - min).into(), WIDTH_BITS);
-        }
-        for (number, width) in entries
-            .into_iter()
-            .flat_map(|entry| entry.into_iter().zip(widths))
-        {
+        encode_store(&mut out, dots);
+    }
+    out.finish()
+}
+
+/// Writes the entries of one store, which must be sorted. There must be at least one.
+fn encode_store(out: &mut BitWriter, dots: &[Dot]) {
+    out.fixed(dots[0].actor.node.0, 64);
+    out.fixed(dots[0].actor.store.0, 64);
+    out.variable(dots.len() as u64, USUAL_COUNT_WIDTH);
+
+    let mut entries = Vec::with_capacity(dots.len());
+    let mut previous_boot = 0;
+    for &Dot { actor, counter } in dots {
+        entries.push([actor.boot - previous_boot, actor.sequence, counter]);
+        previous_boot = actor.boot;
+    }
+
+    let widths = [0, 1, 2].map(|column| median_width(&entries, column).clamp(WIDTHS_MIN[column], 63));
+    for (width, min) in widths.into_iter().zip(WIDTHS_MIN) {
+        out.fixed((width - min).into(), WIDTH_BITS);
+    }
+
+    for entry in entries {
+        for (number, width) in entry.into_iter().zip(widths) {
             out.variable(number, width);
         }
     }
-    out.finish()
 }
 
 fn median_width(entries: &[[u64; 3]], column: usize) -> u32 {
@@ -63,15 +69,18 @@ fn median_width(entries: &[[u64; 3]], column: usize) -> u32 {
 pub fn decode(body: &[u8]) -> Result<VersionVector, DecodeError> {
     let mut bits = BitReader::new(body);
     let latest = WallTime(bits.fixed(64)?);
+
     let mut dots = Vec::new();
     while !bits.is_at_end() {
         let node = bits.fixed(64)?;
         let store = bits.fixed(64)?;
         let count = bits.variable(USUAL_COUNT_WIDTH)?;
+
         let mut widths = WIDTHS_MIN;
         for width in &mut widths {
             *width += bits.fixed(WIDTH_BITS)? as u32;
         }
+
         let mut boot = 0_u64;
         for _ in 0..count {
             let step = bits.variable(widths[0])?;
@@ -90,6 +99,7 @@ pub fn decode(body: &[u8]) -> Result<VersionVector, DecodeError> {
             })?);
         }
     }
+
     // In a sorted vector, each insertion is an append.
     dots.sort_unstable();
     Ok(VersionVector::from_iter(dots).with_latest(latest))

@@ -30,6 +30,7 @@ impl From<&Cluster> for proto::Cluster {
             types,
             metadata,
         } = cluster;
+
         Self {
             members: Some(members.iter().map(encode_member).collect()),
             ring: Some(ring.into()),
@@ -58,12 +59,14 @@ impl TryFrom<proto::Cluster> for Cluster {
             types,
             metadata,
         } = cluster;
+
         let ring = required("cluster.ring", ring)?;
         let staged = required("cluster.staged", staged)?;
         let members = decode_list("members", present("cluster.members", members)?, decode_member)?;
         let n = narrow("cluster.n", n)?;
         let ring = Ring::with_founding_n(&ring, n);
         let metadata: Metadata = decode_list("metadata entries", metadata.unwrap_or_default(), decode_entry)?;
+
         // Properties may have been set under a higher N that has since been reverted.
         let n_max = if metadata.contains_key(&b"cluster-n"[..]) {
             u8::MAX
@@ -75,6 +78,7 @@ impl TryFrom<proto::Cluster> for Cluster {
         let types = decode_list("bucket types", types.unwrap_or_default(), |written| {
             props::decode_type(written, n_max)
         })?;
+
         Ok(Self {
             members,
             ring,
@@ -105,6 +109,7 @@ fn encode_member((node, member): (&NodeId, &Member)) -> proto::Member {
         by,
         value: is_lost,
     } = *lost;
+
     proto::Member {
         node: node.0,
         status: to_code(STATUSES, *status),
@@ -131,6 +136,7 @@ fn decode_member(member: proto::Member) -> Result<(NodeId, Member)> {
         lost,
     } = member;
     let proto::LossRegister { count, by, is_lost } = lost.unwrap_or_default();
+
     let member = Member {
         contact: required("member.contact", contact)?,
         share: required("member.share", share)?,
@@ -156,23 +162,18 @@ fn encode_boot((store, LastBoot { number, lives }): (&StoreId, &LastBoot)) -> pr
 
 fn decode_boot(proto::LastBoot { store, number, lives }: proto::LastBoot) -> Result<(StoreId, LastBoot)> {
     check_limit("boots of one number", lives.len(), LIVES_MAX)?;
-    Ok((
-        StoreId(store),
-        LastBoot {
-            number,
-            lives: lives.into_iter().collect(),
-        },
-    ))
+    let lives = lives.into_iter().collect();
+    Ok((StoreId(store), LastBoot { number, lives }))
 }
 
 impl From<&Register<Contact>> for proto::Contact {
-    fn from(
-        Register {
+    fn from(register: &Register<Contact>) -> Self {
+        let Register {
             count,
             by,
             value: Contact { name, address },
-        }: &Register<Contact>,
-    ) -> Self {
+        } = register;
+
         Self {
             count: *count,
             by: by.0,
@@ -184,14 +185,14 @@ impl From<&Register<Contact>> for proto::Contact {
 
 impl TryFrom<proto::Contact> for Register<Contact> {
     type Error = DecodeError;
-    fn try_from(
-        proto::Contact {
+    fn try_from(contact: proto::Contact) -> Result<Self> {
+        let proto::Contact {
             count,
             by,
             name,
             address,
-        }: proto::Contact,
-    ) -> Result<Self> {
+        } = contact;
+
         check_limit("bytes of a member's name", name.len(), NAME_BYTES_MAX)?;
         check_limit("bytes of a member's address", address.len(), ADDRESS_BYTES_MAX)?;
         Ok(Self {
@@ -249,12 +250,12 @@ const _: () = assert!(
 );
 
 impl From<&Progress> for proto::Progress {
-    fn from(
-        Progress {
+    fn from(progress: &Progress) -> Self {
+        let Progress {
             seen: RingVersion { epoch, fingerprint },
             received,
-        }: &Progress,
-    ) -> Self {
+        } = progress;
+
         Self {
             seen: Some(proto::RingVersion {
                 epoch: epoch.0,
@@ -285,6 +286,7 @@ codes!(PHASES: Phase => proto::Phase { Copying, Switching });
 
 impl From<&Ring> for proto::Ring {
     fn from(ring: &Ring) -> Self {
+        // Owners are encoded as indexes into the members, because there are many partitions but few owners.
         let position: BTreeMap<NodeId, u32> = ring.members().iter().copied().zip(0..).collect();
         let positions = |owners: &[NodeId]| {
             owners
@@ -293,10 +295,12 @@ impl From<&Ring> for proto::Ring {
                 .copied()
                 .collect()
         };
+
         let next = ring.phase().zip(ring.next_homes());
         let len = ring.owners().len();
         let has_one_home_each =
             ring.homes().len() == len && ring.next_homes().is_none_or(|next| next.len() == len);
+
         Self {
             epoch: ring.epoch().0,
             nodes: ring.members().iter().map(|node| node.0).collect(),
@@ -312,31 +316,32 @@ impl From<&Ring> for proto::Ring {
 
 impl TryFrom<proto::Ring> for Ring {
     type Error = DecodeError;
-    fn try_from(
-        proto::Ring {
+    fn try_from(ring: proto::Ring) -> Result<Self> {
+        let proto::Ring {
             epoch,
             nodes,
             owners: positions,
             next,
             partitions,
-        }: proto::Ring,
-    ) -> Result<Self> {
+        } = ring;
+
         let nodes = decode_nodes(nodes)?;
         let owners = decode_owners(&nodes, &positions)?;
-        let decode_next = |proto::NextOwners { phase, owners }| {
-            Ok::<_, DecodeError>((
-                from_code("phase", PHASES, phase)?,
-                decode_owners(&nodes, &owners)?,
-            ))
+        let next = match next {
+            Some(proto::NextOwners { phase, owners }) => {
+                let phase = from_code("phase", PHASES, phase)?;
+                Some((phase, decode_owners(&nodes, &owners)?))
+            }
+            None => None,
         };
-        let refused = |_| out_of_range("ring.owners", positions.len());
+
+        // Without a number of partitions, `owners` has one node per partition instead of all its homes.
         let epoch = RingEpoch(epoch);
-        let next = next.map(decode_next).transpose()?;
-        match partitions {
+        let ring = match partitions {
             0 => Self::from_parts(epoch, owners, next),
             partitions => Self::from_homes(epoch, partitions, owners, next),
-        }
-        .map_err(refused)
+        };
+        ring.map_err(|_| out_of_range("ring.owners", positions.len()))
     }
 }
 
@@ -429,13 +434,11 @@ fn decode_entry(entry: proto::MetadataEntry) -> Result<(Vec<u8>, Register<Option
         value,
     } = entry;
     check_limit("bytes of an entry's name", name.len(), METADATA_NAME_BYTES_MAX)?;
-    let value = value.map(|value| MetadataValue(value.into()));
-    Ok((
-        name.into(),
-        Register {
-            count,
-            by: NodeId(by),
-            value,
-        },
-    ))
+
+    let register = Register {
+        count,
+        by: NodeId(by),
+        value: value.map(|value| MetadataValue(value.into())),
+    };
+    Ok((name.into(), register))
 }

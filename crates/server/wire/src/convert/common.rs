@@ -25,13 +25,13 @@ impl From<&Key> for proto::Key {
 
 impl TryFrom<proto::Key> for Key {
     type Error = DecodeError;
-    fn try_from(
-        proto::Key {
+    fn try_from(key: proto::Key) -> Result<Self> {
+        let proto::Key {
             bucket_type,
             bucket,
             key,
-        }: proto::Key,
-    ) -> Result<Self> {
+        } = key;
+
         let bucket_type = bucket_type.as_deref().unwrap_or(Self::DEFAULT_TYPE);
         check_parts([bucket_type, &bucket, &key])?;
         Ok(Self::typed(bucket_type, &bucket, &key))
@@ -39,18 +39,13 @@ impl TryFrom<proto::Key> for Key {
 }
 
 impl From<&Dot> for proto::Dot {
-    fn from(
-        &Dot {
-            actor:
-                Actor {
-                    node,
-                    store,
-                    boot,
-                    sequence,
-                },
-            counter,
-        }: &Dot,
-    ) -> Self {
+    fn from(&Dot { actor, counter }: &Dot) -> Self {
+        let Actor {
+            node,
+            store,
+            boot,
+            sequence,
+        } = actor;
         Self {
             node: node.0,
             store: store.0,
@@ -63,21 +58,22 @@ impl From<&Dot> for proto::Dot {
 
 impl TryFrom<proto::Dot> for Dot {
     type Error = DecodeError;
-    fn try_from(
-        proto::Dot {
+    fn try_from(dot: proto::Dot) -> Result<Self> {
+        let proto::Dot {
             node,
             store,
             boot,
             sequence,
             counter,
-        }: proto::Dot,
-    ) -> Result<Self> {
+        } = dot;
+
         if counter == 0 {
             return Err(DecodeError::ZeroCounter);
         }
         if counter > Self::COUNTER_MAX {
             return Err(out_of_range("counter of a dot", counter));
         }
+
         Ok(Self {
             actor: Actor {
                 node: NodeId(node),

@@ -23,6 +23,7 @@ impl From<&DataType> for proto::DataType {
     fn from(value: &DataType) -> Self {
         let positions = ClockPositions(value.clock());
         let state = match value.kind() {
+            // A large set is encoded straight from its elements, without building its `State`.
             Kind::Set => data_type::State::Set(positions.encode_elements(value.elements())),
             Kind::GSet => data_type::State::Gset(positions.encode_elements(value.elements())),
             Kind::Counter | Kind::Map | Kind::Hll => match &*value.to_state() {
@@ -32,6 +33,7 @@ impl From<&DataType> for proto::DataType {
                 State::Set(_) | State::GSet(_) => unreachable!("the kind matches the state"),
             },
         };
+
         let deferred = value.deferred();
         Self {
             clock: Some(value.clock().into()),
@@ -43,13 +45,13 @@ impl From<&DataType> for proto::DataType {
 
 impl TryFrom<proto::DataType> for DataType {
     type Error = DecodeError;
-    fn try_from(
-        proto::DataType {
+    fn try_from(value: proto::DataType) -> Result<Self> {
+        let proto::DataType {
             clock,
             state,
             deferred,
-        }: proto::DataType,
-    ) -> Result<Self> {
+        } = value;
+
         let clock: VersionVector = required("data_type.clock", clock)?;
         let positions = ClockPositions(&clock);
         let state = match choice("data_type.state", state)? {
@@ -61,6 +63,7 @@ impl TryFrom<proto::DataType> for DataType {
                 State::GSet(decode_list("elements", set.decoded, |element| Ok(element.value))?)
             }
         };
+
         let deferred = optional(deferred)?.unwrap_or_default();
         Ok(Self::from_parts(clock, state, deferred))
     }
@@ -76,6 +79,7 @@ impl ClockPositions<'_> {
             .expect("a clock has fewer than 2^32 entries")
     }
 
+    /// Returns two numbers for each dot: the position of its actor, and its counter.
     fn numbers(&self, dots: &[Dot]) -> impl Iterator<Item = u64> + Clone {
         dots.iter()
             .flat_map(|dot| [u64::from(self.position(dot.actor)), dot.counter])
@@ -85,11 +89,13 @@ impl ClockPositions<'_> {
         self.numbers(dots).collect()
     }
 
+    /// Decodes a dot, which the clock must cover.
     fn decode_dot(&self, position: u64, counter: u64) -> Result<Dot> {
         let entry = usize::try_from(position)
             .ok()
             .and_then(|position| self.0.entries().get(position));
         let last = *entry.ok_or_else(|| out_of_range("position of an actor", position))?;
+
         match counter {
             0 => Err(DecodeError::ZeroCounter),
             _ if counter > last.counter => Err(out_of_range("counter of a dot", counter)),
@@ -122,6 +128,7 @@ impl ClockPositions<'_> {
             decrements,
             ref recent,
         } = *count;
+
         let (increments_high, increments_low) = to_halves(increments);
         let (decrements_high, decrements_low) = to_halves(decrements);
         proto::Count {
@@ -137,34 +144,37 @@ impl ClockPositions<'_> {
     }
 
     fn decode_counter(&self, counter: proto::CountList) -> Result<Counter> {
-        let count = |count: proto::Count| {
-            let proto::Count {
-                actor,
-                counter,
-                increments_high,
-                increments_low,
-                decrements_high,
-                decrements_low,
-                requests,
-                amounts,
-            } = count;
-            let dot = self.decode_dot(actor.into(), counter)?;
-            check_limit("recent requests", requests.len(), RECENT_REQUESTS_MAX)?;
-            if requests.len() != amounts.len() {
-                return Err(out_of_range("amounts of requests", amounts.len()));
-            }
-            let recent = requests.into_iter().zip(amounts);
-            let count = Count {
-                counter: dot.counter,
-                increments: from_halves(increments_high, increments_low),
-                decrements: from_halves(decrements_high, decrements_low),
-                recent: recent
-                    .map(|(request, amount)| RecentRequest { request, amount })
-                    .collect(),
-            };
-            Ok((dot.actor, count))
+        decode_list("counts", counter, |count| self.decode_count(count)).map(Counter)
+    }
+
+    fn decode_count(&self, count: proto::Count) -> Result<(Actor, Count)> {
+        let proto::Count {
+            actor,
+            counter,
+            increments_high,
+            increments_low,
+            decrements_high,
+            decrements_low,
+            requests,
+            amounts,
+        } = count;
+
+        let dot = self.decode_dot(actor.into(), counter)?;
+        check_limit("recent requests", requests.len(), RECENT_REQUESTS_MAX)?;
+        if requests.len() != amounts.len() {
+            return Err(out_of_range("amounts of requests", amounts.len()));
+        }
+
+        let recent = requests.into_iter().zip(amounts);
+        let count = Count {
+            counter: dot.counter,
+            increments: from_halves(increments_high, increments_low),
+            decrements: from_halves(decrements_high, decrements_low),
+            recent: recent
+                .map(|(request, amount)| RecentRequest { request, amount })
+                .collect(),
         };
-        decode_list("counts", counter, count).map(Counter)
+        Ok((dot.actor, count))
     }
 
     fn encode_elements<'b>(
@@ -172,7 +182,9 @@ impl ClockPositions<'_> {
         elements: impl Iterator<Item = (&'b [u8], &'b [Dot])>,
     ) -> proto::ElementList {
         let mut list = proto::ElementList::default();
-        elements.for_each(|(value, dots)| list.push(value, self.numbers(dots)));
+        for (value, dots) in elements {
+            list.push(value, self.numbers(dots));
+        }
         list
     }
 
@@ -204,86 +216,100 @@ impl ClockPositions<'_> {
     }
 
     fn encode_map(&self, Map(fields): &Map) -> proto::MapEntryList {
-        let entry = |(field, Entry { presence, value }): (&Field, &Entry)| proto::MapEntry {
+        fields
+            .iter()
+            .map(|(field, entry)| self.encode_entry(field, entry))
+            .collect()
+    }
+
+    fn encode_entry(&self, field: &Field, Entry { presence, value }: &Entry) -> proto::MapEntry {
+        let value = match value {
+            FieldValue::Counter(counter) => map_entry::Value::Counter(self.encode_counter(counter)),
+            FieldValue::Register(values) => map_entry::Value::Register(self.encode_register(values)),
+            FieldValue::Map(map) => map_entry::Value::Map(self.encode_map(map)),
+            FieldValue::Flag(Flag(dots)) => map_entry::Value::Flag(proto::Dots {
+                dots: self.encode_dots(dots.dots()),
+            }),
+            FieldValue::Set(set) => map_entry::Value::Set(self.encode_set(set)),
+        };
+        proto::MapEntry {
             name: field.name.clone(),
             presence: self.encode_dots(presence.dots()),
-            value: Some(match value {
-                FieldValue::Counter(counter) => map_entry::Value::Counter(self.encode_counter(counter)),
-                FieldValue::Register(values) => map_entry::Value::Register(self.encode_register(values)),
-                FieldValue::Map(map) => map_entry::Value::Map(self.encode_map(map)),
-                FieldValue::Flag(Flag(dots)) => map_entry::Value::Flag(proto::Dots {
-                    dots: self.encode_dots(dots.dots()),
-                }),
-                FieldValue::Set(set) => map_entry::Value::Set(self.encode_set(set)),
-            }),
-        };
-        fields.iter().map(entry).collect()
+            value: Some(value),
+        }
     }
 
     fn decode_map(&self, map: proto::MapEntryList, depth: usize) -> Result<Map> {
         check_limit("maps within maps", depth, DEPTH_MAX)?;
-        let entry = |proto::MapEntry {
-                         name,
-                         presence,
-                         value,
-                     }| {
-            let presence = self.decode_dots(&presence)?;
-            let value = match choice("entry.value", value)? {
-                map_entry::Value::Counter(counter) => FieldValue::Counter(self.decode_counter(counter)?),
-                map_entry::Value::Register(values) => FieldValue::Register(self.decode_register(values)?),
-                map_entry::Value::Map(map) => FieldValue::Map(self.decode_map(map, depth + 1)?),
-                map_entry::Value::Flag(flag) => FieldValue::Flag(Flag(self.decode_dots(&flag.dots)?)),
-                map_entry::Value::Set(set) => FieldValue::Set(self.decode_set(set)?),
-            };
-            Ok((
-                Field {
-                    name,
-                    kind: value.kind(),
-                },
-                Entry { presence, value },
-            ))
+        decode_list("fields", map, |entry| self.decode_entry(entry, depth)).map(Map)
+    }
+
+    fn decode_entry(&self, entry: proto::MapEntry, depth: usize) -> Result<(Field, Entry)> {
+        let proto::MapEntry {
+            name,
+            presence,
+            value,
+        } = entry;
+
+        let presence = self.decode_dots(&presence)?;
+        let value = match choice("entry.value", value)? {
+            map_entry::Value::Counter(counter) => FieldValue::Counter(self.decode_counter(counter)?),
+            map_entry::Value::Register(values) => FieldValue::Register(self.decode_register(values)?),
+            map_entry::Value::Map(map) => FieldValue::Map(self.decode_map(map, depth + 1)?),
+            map_entry::Value::Flag(flag) => FieldValue::Flag(Flag(self.decode_dots(&flag.dots)?)),
+            map_entry::Value::Set(set) => FieldValue::Set(self.decode_set(set)?),
         };
-        decode_list("fields", map, entry).map(Map)
+
+        let kind = value.kind();
+        Ok((Field { name, kind }, Entry { presence, value }))
     }
 }
 
 impl From<&Hll> for proto::Hll {
     fn from(hll: &Hll) -> Self {
+        let precision = hll.precision().into();
         let registers = hll.registers();
-        let counting = (0..=u16::MAX).zip(registers).filter(|(_, rank)| **rank > 0);
-        let few = 3 * counting.clone().count() < registers.len();
-        let sparse = counting.flat_map(|(index, &rank)| {
+        let nonzero = (0..=u16::MAX).zip(registers).filter(|(_, rank)| **rank > 0);
+
+        // The sparse form takes three bytes per nonzero register, and the dense form one per register.
+        if 3 * nonzero.clone().count() >= registers.len() {
+            return Self {
+                precision,
+                dense: Bytes::copy_from_slice(registers),
+                sparse: Bytes::new(),
+            };
+        }
+
+        let sparse = nonzero.flat_map(|(index, &rank)| {
             let [low, high] = index.to_le_bytes();
             [low, high, rank]
         });
         Self {
-            precision: hll.precision().into(),
-            dense: if few {
-                Bytes::new()
-            } else {
-                Bytes::copy_from_slice(registers)
-            },
-            sparse: if few { sparse.collect() } else { Bytes::new() },
+            precision,
+            dense: Bytes::new(),
+            sparse: sparse.collect(),
         }
     }
 }
 
 impl TryFrom<proto::Hll> for Hll {
     type Error = DecodeError;
-    fn try_from(
-        proto::Hll {
+    fn try_from(hll: proto::Hll) -> Result<Self> {
+        let proto::Hll {
             precision,
             dense,
             sparse,
-        }: proto::Hll,
-    ) -> Result<Self> {
+        } = hll;
+
         if !(u32::from(PRECISION_MIN)..=u32::from(PRECISION_MAX)).contains(&precision) {
             return Err(out_of_range("hll.precision", precision));
         }
+
         let mut registers = Vec::from(dense);
         if registers.is_empty() {
             registers.resize(1 << precision, 0);
         }
+
         let bad = |got: usize| out_of_range("registers of a HyperLogLog", got);
         let (triples, rest) = sparse.as_chunks::<3>();
         if !rest.is_empty() {
@@ -293,11 +319,12 @@ impl TryFrom<proto::Hll> for Hll {
             let index = usize::from(u16::from_le_bytes([low, high]));
             *registers.get_mut(index).ok_or_else(|| bad(index))? = rank;
         }
+
         let len = registers.len();
-        let is_precise = len == 1 << precision;
-        Self::from_registers(registers)
-            .filter(|_| is_precise)
-            .ok_or_else(|| bad(len))
+        if len != 1 << precision {
+            return Err(bad(len));
+        }
+        Self::from_registers(registers).ok_or_else(|| bad(len))
     }
 }
 

@@ -29,10 +29,7 @@ impl TryFrom<proto::Difference> for Difference {
         ];
         let removed = present("difference.removed", difference.removed)?;
         let removed = decode_list("removed parts", removed, Removal::try_from)?;
-        Ok(Self::new(
-            digests,
-            required("difference.changed", difference.changed)?,
-            removed,
-        ))
+        let changed = required("difference.changed", difference.changed)?;
+        Ok(Self::new(digests, changed, removed))
     }
 }

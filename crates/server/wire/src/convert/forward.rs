@@ -66,19 +66,17 @@ impl From<&ForwardMessage> for proto::Forward {
             ForwardMessage::Ready { op, ticket } => (op, Body::Ready(ticket.0)),
             ForwardMessage::Withdraw { op, ticket } => (op, Body::Withdraw(ticket.0)),
             ForwardMessage::Declined { op, error } => (op, Body::Declined(error.into())),
-            ForwardMessage::Proceed { op, ticket, key } => (
-                op,
-                Body::Proceed(proto::Proceed {
+            ForwardMessage::Proceed { op, ticket, key } => {
+                let proceed = proto::Proceed {
                     key: Some(key.into()),
                     ticket: ticket.0,
-                }),
-            ),
-            ForwardMessage::Ended { op, dot } => (
-                op,
-                Body::Ended(proto::Ended {
-                    dot: dot.as_ref().map(Into::into),
-                }),
-            ),
+                };
+                (op, Body::Proceed(proceed))
+            }
+            ForwardMessage::Ended { op, dot } => {
+                let dot = dot.as_ref().map(Into::into);
+                (op, Body::Ended(proto::Ended { dot }))
+            }
             ForwardMessage::Accepted { op } => (op, Body::Accepted(())),
             ForwardMessage::Reply { op, result } => {
                 let result = match result {
@@ -88,6 +86,7 @@ impl From<&ForwardMessage> for proto::Forward {
                 (op, Body::Reply(proto::ForwardReply { result: Some(result) }))
             }
         };
+
         Self {
             op: op.0,
             body: Some(body),
@@ -123,16 +122,13 @@ impl TryFrom<proto::Forward> for ForwardMessage {
                 dot: optional(dot)?,
             },
             Body::Accepted(()) => Self::Accepted { op },
-            Body::Reply(proto::ForwardReply { result }) => match choice("reply.result", result)? {
-                forward_reply::Result::Answer(answer) => Self::Reply {
-                    op,
-                    result: Ok(answer.try_into()?),
-                },
-                forward_reply::Result::Error(error) => Self::Reply {
-                    op,
-                    result: Err(error.try_into()?),
-                },
-            },
+            Body::Reply(proto::ForwardReply { result }) => {
+                let result = match choice("reply.result", result)? {
+                    forward_reply::Result::Answer(answer) => Ok(answer.try_into()?),
+                    forward_reply::Result::Error(error) => Err(error.try_into()?),
+                };
+                Self::Reply { op, result }
+            }
         })
     }
 }
@@ -152,6 +148,7 @@ fn decode_put(op: OpId, put: proto::ForwardedPut) -> Result<ForwardMessage> {
         expiry,
         is_offer,
     } = put;
+
     let request = RequestId(from_halves(request_high, request_low));
     let key = required("request.key", key)?;
     let context = required("request.context", context)?;
@@ -164,6 +161,7 @@ fn decode_put(op: OpId, put: proto::ForwardedPut) -> Result<ForwardMessage> {
     };
     let time_left = Duration::from_nanos(time_left_ns);
     let expiry = decode_expiry(expiry);
+
     Ok(if is_offer {
         ForwardMessage::Offer {
             op,
@@ -215,14 +213,14 @@ impl TryFrom<forwarded_put::Value> for WriteContent {
 }
 
 impl From<&Answer> for proto::Answer {
-    fn from(
-        Answer {
+    fn from(answer: &Answer) -> Self {
+        let Answer {
             siblings,
             dot,
             seen,
             by,
-        }: &Answer,
-    ) -> Self {
+        } = answer;
+
         Self {
             siblings: Some(siblings.into()),
             dot: dot.as_ref().map(Into::into),
@@ -234,14 +232,14 @@ impl From<&Answer> for proto::Answer {
 
 impl TryFrom<proto::Answer> for Answer {
     type Error = DecodeError;
-    fn try_from(
-        proto::Answer {
+    fn try_from(answer: proto::Answer) -> Result<Self> {
+        let proto::Answer {
             siblings,
             dot,
             seen,
             by,
-        }: proto::Answer,
-    ) -> Result<Self> {
+        } = answer;
+
         let siblings = required("answer.siblings", siblings)?;
         Ok(Self {
             siblings,
@@ -258,14 +256,6 @@ codes!(CONDITIONS: UnmetCondition => proto::UnmetCondition { Found, NotFound, Mo
 
 impl From<&ClientError> for proto::ClientError {
     fn from(error: &ClientError) -> Self {
-        let unmet = |quorum, needed: u8, got: u8| {
-            let quorum = to_code(QUORUMS, quorum);
-            Kind::QuorumUnmet(proto::UnmetQuorum {
-                quorum,
-                needed: needed.into(),
-                got: got.into(),
-            })
-        };
         let mut siblings_too_large = None;
         let kind = match *error {
             ClientError::Invalid(InvalidRequest::Quorum { asked, n }) => {
@@ -286,7 +276,7 @@ impl From<&ClientError> for proto::ClientError {
                 needed: needed.into(),
                 got: got.into(),
             }),
-            ClientError::QuorumUnmet { quorum, needed, got } => unmet(quorum, needed, got),
+            ClientError::QuorumUnmet { quorum, needed, got } => encode_unmet_quorum(quorum, needed, got),
             ClientError::Unfit(condition) => Kind::Unfit(to_code(CONDITIONS, condition)),
             ClientError::StorageFailed => Kind::StorageFailed(()),
             ClientError::NotAMember => Kind::NotAMember(()),
@@ -304,9 +294,10 @@ impl From<&ClientError> for proto::ClientError {
                 });
                 // Older releases do not know this error, so they get one with the same effect: they do not
                 // try another coordinator, and they tell the client that no replica stored the write.
-                unmet(QuorumKind::W, 1, 0)
+                encode_unmet_quorum(QuorumKind::W, 1, 0)
             }
         };
+
         Self {
             kind: Some(kind),
             siblings_too_large,
@@ -314,14 +305,23 @@ impl From<&ClientError> for proto::ClientError {
     }
 }
 
+fn encode_unmet_quorum(quorum: QuorumKind, needed: u8, got: u8) -> Kind {
+    Kind::QuorumUnmet(proto::UnmetQuorum {
+        quorum: to_code(QUORUMS, quorum),
+        needed: needed.into(),
+        got: got.into(),
+    })
+}
+
 impl TryFrom<proto::ClientError> for ClientError {
     type Error = DecodeError;
-    fn try_from(
-        proto::ClientError {
+    fn try_from(error: proto::ClientError) -> Result<Self> {
+        let proto::ClientError {
             kind,
             siblings_too_large,
-        }: proto::ClientError,
-    ) -> Result<Self> {
+        } = error;
+
+        // With this error, `kind` is only a substitute for older releases.
         if let Some(proto::SiblingsOverflow { key, bytes, limit }) = siblings_too_large {
             return Ok(Self::SiblingsTooLarge {
                 key: required("siblings_too_large.key", key)?,
@@ -329,6 +329,7 @@ impl TryFrom<proto::ClientError> for ClientError {
                 limit,
             });
         }
+
         Ok(match choice("client_error.kind", kind)? {
             Kind::InvalidQuorum(proto::InvalidCount { asked, n }) => Self::Invalid(InvalidRequest::Quorum {
                 asked: narrow("asked", asked)?,

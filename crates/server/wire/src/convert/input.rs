@@ -73,15 +73,15 @@ impl TryFrom<proto::Input> for Input {
 }
 
 impl From<&ClientRequest> for proto::ClientRequest {
-    fn from(
-        ClientRequest {
+    fn from(request: &ClientRequest) -> Self {
+        let ClientRequest {
             call,
             request,
             key,
             op,
             timeout,
-        }: &ClientRequest,
-    ) -> Self {
+        } = request;
+
         let (request_high, request_low) = to_halves(request.0);
         let key = Some(key.into());
         let op = Some(op.into());
@@ -107,6 +107,7 @@ impl TryFrom<proto::ClientRequest> for ClientRequest {
             op,
             timeout_ns,
         } = request;
+
         Ok(Self {
             call: CallId(call),
             request: RequestId(from_halves(request_high, request_low)),
@@ -166,6 +167,7 @@ impl TryFrom<Op> for ClientOp {
                     put::Value::Data(data) => Value::Data(data),
                     put::Value::Tombstone(()) => Value::Tombstone,
                     put::Value::DataType(value) => Value::DataType(Arc::new(value.try_into()?)),
+                    // A mutation belongs in an `Update`.
                     put::Value::Changed(_) => {
                         return Err(DecodeError::UnknownMessage { choice: "put.value" });
                     }
@@ -200,6 +202,7 @@ impl From<&ReadOptions> for proto::ReadOptions {
             sloppy,
             n,
         } = *options;
+
         Self {
             r: encode_quorum(r),
             pr: pr.map(encode_quorum),
@@ -224,6 +227,7 @@ impl TryFrom<proto::ReadOptions> for ReadOptions {
             strict,
             n,
         } = options;
+
         Ok(Self {
             r: decode_quorum("get.r", r)?,
             pr: optional_quorum("get.pr", pr)?,
@@ -237,8 +241,8 @@ impl TryFrom<proto::ReadOptions> for ReadOptions {
 }
 
 impl From<&WriteOptions> for proto::Put {
-    fn from(
-        WriteOptions {
+    fn from(options: &WriteOptions) -> Self {
+        let WriteOptions {
             w,
             pw,
             dw,
@@ -247,8 +251,8 @@ impl From<&WriteOptions> for proto::Put {
             n,
             condition,
             ttl,
-        }: &WriteOptions,
-    ) -> Self {
+        } = options;
+
         Self {
             context: None,
             value: None,
@@ -279,6 +283,7 @@ impl TryFrom<proto::Put> for WriteOptions {
             condition,
             ttl,
         } = put;
+
         Ok(Self {
             w: decode_quorum("put.w", w)?,
             pw: optional_quorum("put.pw", pw)?,

@@ -49,6 +49,7 @@ impl From<&ListingMessage> for proto::Listing {
                 Err(Refusal::StorageFailed) => (op, Body::StorageFailed(())),
             },
         };
+
         Self {
             op: op.0,
             body: Some(body),
@@ -64,6 +65,7 @@ impl TryFrom<proto::Listing> for ListingMessage {
             op,
             result: Err(refusal),
         };
+
         Ok(match choice("listing.body", body)? {
             Body::Ask(proto::ScanRequest {
                 n,
@@ -92,6 +94,7 @@ impl TryFrom<proto::Listing> for ListingMessage {
     }
 }
 
+/// Encodes ascending partitions as the gaps between them: 2, 3 and 7 become 2, 0 and 3.
 fn encode_partitions(partitions: &[Partition]) -> proto::PartitionSet {
     let mut varints = BytesMut::new();
     let mut next = 0;
@@ -143,7 +146,10 @@ impl TryFrom<proto::Query> for Query {
                 check_parts([&bucket_type, &[], &[]])?;
                 Ok(Self::Buckets { bucket_type })
             }
-            Kind::Keys(range) => decode_range(range).map(|(bucket, span)| Self::Keys { bucket, span }),
+            Kind::Keys(range) => {
+                let (bucket, span) = decode_range(range)?;
+                Ok(Self::Keys { bucket, span })
+            }
             Kind::Index(proto::IndexRange { terms, field }) => {
                 let (bucket, span) = decode_range(present("query.terms", terms)?)?;
                 check_term(&field)?;
@@ -169,9 +175,11 @@ fn decode_range(keys: proto::BucketRange) -> Result<(Bucket, Span)> {
         from,
         to,
     } = keys;
+
     check_parts([&bucket_type, &bucket, &[]])?;
     check_term(&from)?;
     check_term(to.as_deref().unwrap_or_default())?;
+
     let bucket = Bucket {
         bucket_type: bucket_type.into(),
         name: bucket.into(),
@@ -241,6 +249,7 @@ impl From<&ListingRequest> for proto::ListingRequest {
             ListingOp::Next => Op::Next(()),
             ListingOp::Cancel => Op::Cancel(()),
         };
+
         Self {
             call: call.0,
             op: Some(op),
@@ -266,6 +275,7 @@ impl TryFrom<proto::ListingRequest> for ListingRequest {
             Op::Next(()) => ListingOp::Next,
             Op::Cancel(()) => ListingOp::Cancel,
         };
+
         Ok(Self {
             call: CallId(call),
             op,

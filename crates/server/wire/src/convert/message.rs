@@ -20,7 +20,7 @@ use super::{
 };
 use crate::cluster::decode_cluster;
 use crate::error::{DecodeError, check_limit};
-use crate::limits::{KEYS_PER_STEP_MAX, OPS_IN_TRANSIT_MAX, SWIM_BYTES_MAX};
+use crate::limits::{KEYS_PER_STEP_MAX, NODES_MAX, OPS_IN_TRANSIT_MAX, SWIM_BYTES_MAX};
 use crate::proto::envelope::Conversation;
 use crate::proto::{self, read_reply, write_reply};
 
@@ -105,6 +105,7 @@ impl TryFrom<proto::Link> for LinkMessage {
 impl From<&DotsMessage> for proto::CopyCheck {
     fn from(message: &DotsMessage) -> Self {
         use proto::copy_check::Body;
+
         let (op, body) = match message {
             DotsMessage::Ask { op, key } => (op, Body::Ask(key.into())),
             DotsMessage::Reply { op, dots: Some(dots) } => (op, Body::Held(dots.into())),
@@ -121,6 +122,7 @@ impl TryFrom<proto::CopyCheck> for DotsMessage {
     type Error = DecodeError;
     fn try_from(proto::CopyCheck { op, body }: proto::CopyCheck) -> Result<Self> {
         use proto::copy_check::Body;
+
         let op = OpId(op);
         Ok(match choice("dots.body", body)? {
             Body::Ask(key) => Self::Ask {
@@ -138,15 +140,11 @@ impl TryFrom<proto::CopyCheck> for DotsMessage {
 
 impl From<&ReportMessage> for proto::Lease {
     fn from(message: &ReportMessage) -> Self {
-        match *message {
-            ReportMessage::Ask { op } => Self {
-                op: op.0,
-                body: Some(proto::lease::Body::Ask(())),
-            },
-            ReportMessage::Grant { op } => Self {
-                op: op.0,
-                body: Some(proto::lease::Body::Grant(())),
-            },
+        use proto::lease::Body;
+
+        let (op, body) = match *message {
+            ReportMessage::Ask { op } => (op, Body::Ask(())),
+            ReportMessage::Grant { op } => (op, Body::Grant(())),
             ReportMessage::Report {
                 op,
                 has_open_delete,
@@ -161,11 +159,13 @@ impl From<&ReportMessage> for proto::Lease {
                     lags_ns,
                     put_time_ns: to_nanos(put_time),
                 };
-                Self {
-                    op: op.0,
-                    body: Some(proto::lease::Body::Report(report)),
-                }
+                (op, Body::Report(report))
             }
+        };
+
+        Self {
+            op: op.0,
+            body: Some(body),
         }
     }
 }
@@ -182,7 +182,7 @@ impl TryFrom<proto::Lease> for ReportMessage {
                 lags_ns,
                 put_time_ns,
             }) => {
-                check_limit("nodes that lag", nodes.len(), crate::limits::NODES_MAX)?;
+                check_limit("nodes that lag", nodes.len(), NODES_MAX)?;
                 let lags = nodes
                     .into_iter()
                     .map(NodeId)
@@ -201,27 +201,15 @@ impl TryFrom<proto::Lease> for ReportMessage {
 impl From<&ReplicaMessage> for proto::Replica {
     fn from(message: &ReplicaMessage) -> Self {
         use proto::replica::Body;
-        let read = |key: &Key, digest_reply_bytes_min| {
-            let proto::Key {
-                bucket_type,
-                bucket,
-                key,
-            } = key.into();
-            Body::Read(proto::Read {
-                bucket_type,
-                bucket,
-                key,
-                digest_reply_bytes_min,
-            })
-        };
+
         let write_reply = |result| Body::WriteReply(proto::WriteReply { result: Some(result) });
         let (op, body) = match message {
-            ReplicaMessage::Read { op, key } => (op, read(key, None)),
+            ReplicaMessage::Read { op, key } => (op, Body::Read(encode_read(key, None))),
             ReplicaMessage::ReadDigest {
                 op,
                 key,
                 digest_reply_bytes_min,
-            } => (op, read(key, Some(*digest_reply_bytes_min))),
+            } => (op, Body::Read(encode_read(key, Some(*digest_reply_bytes_min)))),
             ReplicaMessage::ReadReply { op, result } => {
                 let result = match result {
                     Ok(siblings) => read_reply::Result::Siblings(siblings.into()),
@@ -240,17 +228,13 @@ impl From<&ReplicaMessage> for proto::Replica {
                 owed: hint,
                 fence,
             } => {
-                let key = Some(key.into());
-                let siblings = Some(siblings.into());
-                (
-                    op,
-                    Body::Write(proto::Write {
-                        key,
-                        siblings,
-                        hint: hint.map(|home| home.0),
-                        fence: *fence,
-                    }),
-                )
+                let write = proto::Write {
+                    key: Some(key.into()),
+                    siblings: Some(siblings.into()),
+                    hint: hint.map(|home| home.0),
+                    fence: *fence,
+                };
+                (op, Body::Write(write))
             }
             ReplicaMessage::Confirm { op, key, digest } => {
                 (op, Body::Confirm(encode_named_key(key, *digest)))
@@ -265,6 +249,7 @@ impl From<&ReplicaMessage> for proto::Replica {
                 (op, write_reply(result))
             }
         };
+
         Self {
             op: op.0,
             body: Some(body),
@@ -276,6 +261,7 @@ impl TryFrom<proto::Replica> for ReplicaMessage {
     type Error = DecodeError;
     fn try_from(proto::Replica { op, body }: proto::Replica) -> Result<Self> {
         use proto::replica::Body;
+
         let op = OpId(op);
         Ok(match choice("replica.body", body)? {
             Body::Read(proto::Read {
@@ -327,6 +313,7 @@ impl TryFrom<proto::Replica> for ReplicaMessage {
                 Self::Confirm { op, key, digest }
             }
             Body::WriteReply(proto::WriteReply { result }) => match choice("write_reply.result", result)? {
+                // Boots count from 1, so this reply has no mark.
                 write_reply::Result::Held(mark) if mark.boot == 0 => Self::WriteReply { op, result: Ok(()) },
                 write_reply::Result::Held(mark) => Self::Held {
                     op,
@@ -342,6 +329,20 @@ impl TryFrom<proto::Replica> for ReplicaMessage {
                 },
             },
         })
+    }
+}
+
+fn encode_read(key: &Key, digest_reply_bytes_min: Option<u64>) -> proto::Read {
+    let proto::Key {
+        bucket_type,
+        bucket,
+        key,
+    } = key.into();
+    proto::Read {
+        bucket_type,
+        bucket,
+        key,
+        digest_reply_bytes_min,
     }
 }
 
@@ -384,13 +385,13 @@ impl From<&(Key, Digest)> for proto::NamedKey {
 
 impl TryFrom<proto::NamedKey> for (Key, Digest) {
     type Error = DecodeError;
-    fn try_from(
-        proto::NamedKey {
+    fn try_from(named: proto::NamedKey) -> Result<Self> {
+        let proto::NamedKey {
             key,
             digest_high,
             digest_low,
-        }: proto::NamedKey,
-    ) -> Result<Self> {
+        } = named;
+
         Ok((
             required("named_key.key", key)?,
             Digest(from_halves(digest_high, digest_low)),
@@ -426,16 +427,14 @@ const _: () = assert!(
 impl From<&AntiEntropyMessage> for proto::AntiEntropy {
     fn from(message: &AntiEntropyMessage) -> Self {
         use proto::anti_entropy::Body;
+
         let (op, body) = match message {
             AntiEntropyMessage::Compare { op, partition, nodes } => {
-                let nodes = Some(encode_all(nodes));
-                (
-                    op,
-                    Body::Compare(proto::Comparison {
-                        partition: partition.0,
-                        nodes,
-                    }),
-                )
+                let comparison = proto::Comparison {
+                    partition: partition.0,
+                    nodes: Some(encode_all(nodes)),
+                };
+                (op, Body::Compare(comparison))
             }
             AntiEntropyMessage::Differ { op, nodes } => (op, Body::Differ(encode_all(nodes))),
             AntiEntropyMessage::Keys {
@@ -444,19 +443,16 @@ impl From<&AntiEntropyMessage> for proto::AntiEntropy {
                 leaves,
                 keys,
             } => {
-                let leaves = leaves.iter().map(|leaf| leaf.0.into()).collect();
-                let keys = Some(encode_all(keys));
-                (
-                    op,
-                    Body::Keys(proto::KeyComparison {
-                        partition: partition.0,
-                        leaves,
-                        keys,
-                    }),
-                )
+                let comparison = proto::KeyComparison {
+                    partition: partition.0,
+                    leaves: leaves.iter().map(|leaf| leaf.0.into()).collect(),
+                    keys: Some(encode_all(keys)),
+                };
+                (op, Body::Keys(comparison))
             }
             AntiEntropyMessage::KeysDiffer { op, keys } => (op, Body::KeysDiffer(encode_all(keys))),
         };
+
         Self {
             op: op.0,
             body: Some(body),
@@ -468,6 +464,7 @@ impl TryFrom<proto::AntiEntropy> for AntiEntropyMessage {
     type Error = DecodeError;
     fn try_from(proto::AntiEntropy { op, body }: proto::AntiEntropy) -> Result<Self> {
         use proto::anti_entropy::Body;
+
         let op = OpId(op);
         Ok(match choice("anti_entropy.body", body)? {
             Body::Compare(proto::Comparison { partition, nodes }) => {
@@ -521,13 +518,13 @@ impl From<&(TreeNode, TreeHash)> for proto::HashedNode {
 
 impl TryFrom<proto::HashedNode> for (TreeNode, TreeHash) {
     type Error = DecodeError;
-    fn try_from(
-        proto::HashedNode {
+    fn try_from(hashed: proto::HashedNode) -> Result<Self> {
+        let proto::HashedNode {
             node,
             hash_high,
             hash_low,
-        }: proto::HashedNode,
-    ) -> Result<Self> {
+        } = hashed;
+
         Ok((
             required("hashed_node.node", node)?,
             TreeHash(from_halves(hash_high, hash_low)),
@@ -555,19 +552,17 @@ impl TryFrom<proto::TreeNode> for TreeNode {
 impl From<&MembershipMessage> for proto::Membership {
     fn from(message: &MembershipMessage) -> Self {
         use proto::membership::Body;
+
         let body = match message {
             &MembershipMessage::Digest { digest, ready } => {
                 let (digest_high, digest_low) = to_halves(digest.0);
-                let whole = false;
-                let mine = None;
-                let yours = None;
                 Body::Digest(proto::ClusterDigest {
                     digest_high,
                     digest_low,
                     ready,
-                    whole,
-                    mine,
-                    yours,
+                    whole: false,
+                    mine: None,
+                    yours: None,
                 })
             }
             &MembershipMessage::Greeting {
@@ -578,15 +573,13 @@ impl From<&MembershipMessage> for proto::Membership {
                 ref yours,
             } => {
                 let (digest_high, digest_low) = to_halves(digest.0);
-                let mine = Some(mine.into());
-                let yours = yours.as_ref().map(Into::into);
                 Body::Digest(proto::ClusterDigest {
                     digest_high,
                     digest_low,
                     ready,
                     whole,
-                    mine,
-                    yours,
+                    mine: Some(mine.into()),
+                    yours: yours.as_ref().map(Into::into),
                 })
             }
             &MembershipMessage::Occupied(BootConflict {
@@ -613,6 +606,7 @@ impl TryFrom<proto::Membership> for MembershipMessage {
     type Error = DecodeError;
     fn try_from(proto::Membership { body }: proto::Membership) -> Result<Self> {
         use proto::membership::Body;
+
         Ok(match choice("membership.body", body)? {
             Body::Digest(proto::ClusterDigest {
                 digest_high,
@@ -676,15 +670,24 @@ impl From<proto::StoreMark> for StoreMark {
 impl From<&ReapMessage> for proto::Reap {
     fn from(message: &ReapMessage) -> Self {
         use proto::reap::Body;
-        let (op, fence, body) = match message {
-            ReapMessage::Ask { op, keys, fence } => (op.0, *fence, Body::Ask(encode_all(keys))),
-            ReapMessage::Agree { op, keys, fence } => (op.0, *fence, Body::Agree(encode_all(keys))),
-            ReapMessage::Drop { keys } => (0, 0, Body::Drop(encode_all(keys))),
-        };
-        Self {
-            op,
-            fence,
-            body: Some(body),
+
+        match message {
+            ReapMessage::Ask { op, keys, fence } => Self {
+                op: op.0,
+                fence: *fence,
+                body: Some(Body::Ask(encode_all(keys))),
+            },
+            ReapMessage::Agree { op, keys, fence } => Self {
+                op: op.0,
+                fence: *fence,
+                body: Some(Body::Agree(encode_all(keys))),
+            },
+            // A drop expects no reply, so it has no `op`.
+            ReapMessage::Drop { keys } => Self {
+                op: 0,
+                fence: 0,
+                body: Some(Body::Drop(encode_all(keys))),
+            },
         }
     }
 }
@@ -693,6 +696,7 @@ impl TryFrom<proto::Reap> for ReapMessage {
     type Error = DecodeError;
     fn try_from(proto::Reap { op, fence, body }: proto::Reap) -> Result<Self> {
         use proto::reap::Body;
+
         let op = OpId(op);
         let what = "keys to reap";
         Ok(match choice("reap.body", body)? {

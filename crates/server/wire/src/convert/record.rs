@@ -15,8 +15,14 @@ use crate::proto::{self, version};
 impl proto::Record {
     /// Returns all fields of `record` that follow its siblings.
     pub(crate) fn without_siblings(record: &Record) -> Self {
+        // The stamp takes the place of the last dot, where an earlier release reads it. Its time and the
+        // displaced dot have fields of their own.
         let mut stamp = record.stamp;
-        let stamped_at = stamp.as_mut().and_then(|stamp| stamp.since.take());
+        let stamped_at = match &mut stamp {
+            Some(stamp) => stamp.since.take(),
+            None => None,
+        };
+
         Self {
             siblings: None,
             last_dot: join_dot_and_stamp(record.last_dot, stamp)
@@ -49,14 +55,18 @@ impl TryFrom<proto::Record> for Record {
             stamped_at,
         } = record;
         let siblings = required("record.siblings", siblings)?;
+
+        // If `last_dot` holds a stamp, the dot itself is in `dot_beside_stamp`.
         let (mut last_dot, mut stamp) = split_dot_and_stamp(optional(last_dot)?);
         if let Some(stamp) = &mut stamp {
             stamp.since = stamped_at.map(WallTime);
             last_dot = optional(dot_beside_stamp)?;
         }
+
         let mut hints = decode_nodes(hints)?;
         hints.sort_unstable();
         hints.dedup();
+
         Ok(Self {
             siblings,
             last_dot,
@@ -80,22 +90,23 @@ impl TryFrom<proto::VersionList> for Siblings {
 }
 
 impl From<&Version> for proto::Version {
-    fn from(
-        Version {
+    fn from(version: &Version) -> Self {
+        let Version {
             dot,
             past,
             request,
             written_at,
             value,
             expiry,
-        }: &Version,
-    ) -> Self {
+        } = version;
+
         let (request_high, request_low) = to_halves(request.0);
         let value = match value {
             Value::Data(data) => version::Value::Data(data.clone()),
             Value::Tombstone => version::Value::Tombstone(()),
             Value::DataType(value) => version::Value::DataType(value.as_ref().into()),
         };
+
         Self {
             dot: Some(dot.into()),
             past: Some(past.into()),
@@ -120,6 +131,7 @@ impl TryFrom<proto::Version> for Version {
             value,
             expiry,
         } = version;
+
         let dot = required("version.dot", dot)?;
         let past: VersionVector = required("version.past", past)?;
         let value = match choice("version.value", value)? {
@@ -130,6 +142,7 @@ impl TryFrom<proto::Version> for Version {
         if past.contains(dot) {
             return Err(DecodeError::OwnPast(dot));
         }
+
         let request = RequestId(from_halves(request_high, request_low));
         Ok(Self {
             dot,

@@ -26,6 +26,7 @@ impl From<&NodeConfig> for proto::Config {
             node: node.0,
             share: Some(share.into()),
         });
+
         Self {
             node: config.node.0,
             name: config.contact.name.clone(),
@@ -73,10 +74,7 @@ impl From<&NodeConfig> for proto::Config {
             compares_clocks: config.compares_clocks,
             keeps_inventory: config.keeps_inventory,
             repairs_off: encode_repairs(config.healing),
-            hedge_after: match config.read_policy {
-                ReadPolicy::Hedged { after } => Some(after.map_or(0, |after| after.as_nanos() as u64)),
-                _ => None,
-            },
+            hedge_after: encode_read_policy(config.read_policy),
         }
     }
 }
@@ -85,9 +83,6 @@ impl TryFrom<proto::Config> for NodeConfig {
     type Error = DecodeError;
     fn try_from(config: proto::Config) -> Result<Self> {
         let share = |proto::NodeShare { node, share }| Ok((NodeId(node), required("share.share", share)?));
-        let hedged = |ns: u64| ReadPolicy::Hedged {
-            after: (ns > 0).then(|| Duration::from_nanos(ns)),
-        };
         let mut decoded = Self::of_former_driver(Config {
             node: NodeId(config.node),
             contact: Contact {
@@ -130,9 +125,11 @@ impl TryFrom<proto::Config> for NodeConfig {
             data_type_bytes_max: config.data_type_bytes_max,
             digest_reply_bytes_min: config.digest_reply_bytes_min,
             healing: decode_repairs(config.repairs_off),
-            read_policy: config.hedge_after.map_or(ReadPolicy::AllAtOnce, hedged),
+            read_policy: decode_read_policy(config.hedge_after),
             flaw: None,
         });
+
+        // These settings are newer than `Config`, which is frozen.
         decoded.fallbacks_fill_reads = config.fallbacks_fill_reads;
         decoded.founding_wait = Duration::from_nanos(config.founding_wait);
         decoded.storage_wait_max = config.storage_wait_max.map(Duration::from_nanos);
@@ -144,17 +141,37 @@ impl TryFrom<proto::Config> for NodeConfig {
     }
 }
 
+/// Returns the delay of a hedged policy, which is 0 if it adapts to the observed latencies.
+fn encode_read_policy(policy: ReadPolicy) -> Option<u64> {
+    match policy {
+        ReadPolicy::Hedged { after: None } => Some(0),
+        ReadPolicy::Hedged { after: Some(after) } => Some(after.as_nanos() as u64),
+        _ => None,
+    }
+}
+
+fn decode_read_policy(hedge_after: Option<u64>) -> ReadPolicy {
+    match hedge_after {
+        None => ReadPolicy::AllAtOnce,
+        Some(0) => ReadPolicy::Hedged { after: None },
+        Some(nanos) => ReadPolicy::Hedged {
+            after: Some(Duration::from_nanos(nanos)),
+        },
+    }
+}
+
+// The bits of `repairs_off`.
 const NO_ANTI_ENTROPY: u32 = 1;
 const NO_READ_REPAIR: u32 = 2;
 const NO_HINTS: u32 = 4;
 
-fn encode_repairs(
-    RepairMechanisms {
+fn encode_repairs(repairs: RepairMechanisms) -> u32 {
+    let RepairMechanisms {
         anti_entropy,
         read_repair,
         hints,
-    }: RepairMechanisms,
-) -> u32 {
+    } = repairs;
+
     let bits = [
         (anti_entropy, NO_ANTI_ENTROPY),
         (read_repair, NO_READ_REPAIR),
@@ -175,16 +192,16 @@ fn decode_repairs(off: u32) -> RepairMechanisms {
 }
 
 impl From<&Boot> for proto::Boot {
-    fn from(
-        Boot {
+    fn from(boot: &Boot) -> Self {
+        let Boot {
             store,
             number,
             continuous_since,
             owed: hints,
             cluster,
             seed,
-        }: &Boot,
-    ) -> Self {
+        } = boot;
+
         let total = |&(NodeId(home), HintTotal { keys, bytes })| proto::HintTotal { home, keys, bytes };
         Self {
             store: store.0,
@@ -208,6 +225,7 @@ impl TryFrom<proto::Boot> for Boot {
             cluster,
             seed,
         } = boot;
+
         let total = |proto::HintTotal { home, keys, bytes }| (NodeId(home), HintTotal { keys, bytes });
         Ok(Self {
             store: StoreId(store),

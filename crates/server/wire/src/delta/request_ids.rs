@@ -150,6 +150,9 @@ pub(super) fn decode(encoded: proto::SharedIds, base: &DataType) -> Result<DataT
         )?;
         count.recent = ids;
     }
-    runs.next()
-        .map_or_else(|| Ok(with_state(&value, state)), |_| Err(DecodeError::NoBase))
+
+    if runs.next().is_some() {
+        return Err(DecodeError::NoBase);
+    }
+    Ok(with_state(&value, state))
 }

@@ -3,6 +3,10 @@
 //! Both ends keep the last large value of each key in a *slot*. The writer decides what the slots hold, so it
 //! knows which bases the reader has, and the reader never has to ask. Every delta must be read, and deltas
 //! for the same slot must be read in order.
+//!
+//! For example, the first write of a large set carries the whole set, and names slot 1. The next write of
+//! that key names slot 1 again, and carries only the added element. When the writer evicts the set, it tells
+//! the reader in a later delta to free the slot.
 
 use std::sync::Arc;
 
@@ -55,6 +59,7 @@ macro_rules! message_with {
     };
 }
 
+/// Like `message_with`, for inputs.
 macro_rules! input_with {
     ($state:ident) => {
         Input::Peer {
@@ -72,6 +77,7 @@ macro_rules! input_with {
     };
 }
 
+/// The writing end of a delta stream.
 #[derive(Clone, Debug)]
 pub struct DeltaWriter {
     /// An actor belongs to one key and is never removed from a clock, so any actor in a value's clock
@@ -99,7 +105,7 @@ impl Default for DeltaWriter {
 }
 
 impl DeltaWriter {
-    /// `bytes_max` must not exceed [`BASES_BYTES_MAX`].
+    /// Creates a writer with a memory limit for its slots, which must not exceed [`BASES_BYTES_MAX`].
     pub fn with_limit(bytes_max: u64) -> Self {
         Self {
             slots: LargeCache::new(bytes_max),
@@ -167,20 +173,23 @@ impl DeltaWriter {
         let message_with!(state) = message else {
             return plan;
         };
+
         plan.bytes = state.value_bytes();
         for (dot, value) in values(state, self.selector()) {
             plan.bytes -= value.value_bytes();
             let actor = self.actor_of_slot(dot, value);
-            match self.slots.get(&actor) {
-                Some((slot, base)) => {
-                    let shared = self
-                        .shares_ids
-                        .then(|| request_ids::encode_if_smaller(value, base))
-                        .flatten();
-                    plan.bytes += shared.map_or_else(|| value.differing_bytes(base), |(_, bytes)| bytes);
-                    plan.slots.push(*slot);
-                }
-                None => plan.bytes += value.size_bytes(),
+            let Some((slot, base)) = self.slots.get(&actor) else {
+                plan.bytes += value.size_bytes();
+                continue;
+            };
+
+            plan.slots.push(*slot);
+            if self.shares_ids
+                && let Some((_, bytes)) = request_ids::encode_if_smaller(value, base)
+            {
+                plan.bytes += bytes;
+            } else {
+                plan.bytes += value.differing_bytes(base);
             }
         }
         plan
@@ -201,37 +210,46 @@ impl DeltaWriter {
             put_message(out, message);
             return Vec::new();
         }
+
         let mut rest = message.clone();
         let message_with!(state) = &mut rest else {
             unreachable!("a delta has a state")
         };
         let values = self.take_values(state, is_busy);
+
         let slots = values.iter().map(|value| value.slot).collect();
         put_delta(out, encode_message(&rest), values);
         slots
     }
 
-    /// Returns `None` if the input has no large values.
+    /// Encodes an input as a delta. Returns `None` if it has no large values.
     pub fn encode_input(&mut self, input: &Input) -> Option<Vec<u8>> {
-        let mut rest =
-            matches!(input, input_with!(state) if has_large_value(state)).then(|| input.clone())?;
+        if !matches!(input, input_with!(state) if has_large_value(state)) {
+            return None;
+        }
+
+        let mut rest = input.clone();
         let input_with!(state) = &mut rest else {
             return None;
         };
         let values = self.take_values(state, |_| false);
+
         let mut bytes = Vec::new();
         put_delta(&mut bytes, encode_input(&rest).into(), values);
         Some(bytes)
     }
 
+    /// Encodes the selected values of `state`, and leaves placeholders in it.
     fn take_values(&mut self, state: &mut Siblings, is_busy: impl Fn(u64) -> bool) -> Vec<proto::LargeValue> {
-        let values = values(state, self.selector())
-            .map(|(dot, value)| self.encode_value(dot, value, &is_busy))
-            .collect();
+        let mut encoded = Vec::new();
+        for (dot, value) in values(state, self.selector()) {
+            encoded.push(self.encode_value(dot, value, &is_busy));
+        }
         *state = without_values(state, self.selector());
-        values
+        encoded
     }
 
+    /// Returns the actor under which the slot of `value` is found, or that of `dot` if it has no slot yet.
     fn actor_of_slot(&mut self, dot: Dot, value: &DataType) -> Actor {
         let mut actors = value.clock().entries().iter().map(|dot| dot.actor);
         actors
@@ -239,6 +257,7 @@ impl DeltaWriter {
             .unwrap_or(dot.actor)
     }
 
+    /// Encodes `value` against the base in its slot, if there is one, and makes it the new base.
     fn encode_value(
         &mut self,
         dot: Dot,
@@ -248,13 +267,12 @@ impl DeltaWriter {
         let actor = self.actor_of_slot(dot, value);
         let (slot, difference) = match self.slots.get(&actor) {
             Some((slot, base)) => {
-                match self
-                    .shares_ids
-                    .then(|| request_ids::encode_if_smaller(value, base))
-                    .flatten()
+                if self.shares_ids
+                    && let Some((shared, _)) = request_ids::encode_if_smaller(value, base)
                 {
-                    Some((shared, _)) => (*slot, Some(large_value::Form::SharedIds(shared))),
-                    None => (*slot, encode_difference(value, base)),
+                    (*slot, Some(large_value::Form::SharedIds(shared)))
+                } else {
+                    (*slot, encode_difference(value, base))
                 }
             }
             None => {
@@ -262,11 +280,13 @@ impl DeltaWriter {
                 (self.next_slot, None)
             }
         };
+
         let evicted = self
             .slots
             .insert(actor, (slot, Arc::clone(value)), slot_bytes(value));
         self.evicted
             .extend(evicted.into_iter().map(|(_, (slot, _))| slot));
+
         proto::LargeValue {
             dot: Some((&dot).into()),
             form: Some(difference.unwrap_or_else(|| large_value::Form::Whole(value.as_ref().into()))),
@@ -276,6 +296,7 @@ impl DeltaWriter {
     }
 }
 
+/// The reading end of a delta stream.
 #[derive(Clone, Debug)]
 pub struct DeltaReader {
     slots: LargeCache<u64, Arc<DataType>>,
@@ -301,6 +322,7 @@ impl DeltaReader {
         if !is_delta(&bytes) {
             return decode_message(bytes);
         }
+
         let (rest, values) = self.decode(&bytes)?;
         let mut message = decode_message(rest)?;
         let message_with!(state) = &mut message else {
@@ -310,10 +332,12 @@ impl DeltaReader {
         Ok(message)
     }
 
+    /// Like [`decode_message`](Self::decode_message), for an input.
     pub fn decode_input(&mut self, bytes: Bytes) -> Result<Input, DecodeError> {
         if !is_delta(&bytes) {
             return decode_input(bytes);
         }
+
         let (rest, values) = self.decode(&bytes)?;
         let mut input = decode_input(rest)?;
         let input_with!(state) = &mut input else {
@@ -323,20 +347,23 @@ impl DeltaReader {
         Ok(input)
     }
 
+    /// Rebuilds the large values of a delta, and updates the slots as the writer has directed.
     fn decode(&mut self, bytes: &Bytes) -> Result<(Bytes, Values), DecodeError> {
-        let (rest, values) = decode_delta(bytes)?;
-        let read = |mut encoded: proto::LargeValue| {
+        let (rest, encoded_values) = decode_delta(bytes)?;
+
+        let mut values = Vec::new();
+        for mut encoded in encoded_values {
             let slot = encoded.slot;
             let free_slots = std::mem::take(&mut encoded.free_slots);
             let (dot, value) = decode_value(encoded, &self.slots.remove(&slot))?;
-            free_slots.iter().for_each(|slot| _ = self.slots.remove(slot));
+
+            for free in &free_slots {
+                self.slots.remove(free);
+            }
             self.slots.insert(slot, Arc::clone(&value), value.memory_bytes());
-            Ok((dot, value))
-        };
-        Ok((
-            rest,
-            values.into_iter().map(read).collect::<Result<_, DecodeError>>()?,
-        ))
+            values.push((dot, value));
+        }
+        Ok((rest, values))
     }
 }
 

@@ -8,6 +8,7 @@ use cartwheel_core::replica::REAP_BATCH_MAX;
 use prost::DecodeError;
 use prost::encoding::{self, DecodeContext, WireType};
 
+use super::tags::{LIST_ITEMS, VERSION_VECTOR_LATEST};
 use crate::limits::{
     BUCKETS_MAX, DEFERRED_CONTEXTS_MAX, DEFERRED_REMOVALS_MAX, ELEMENTS_MAX, KEYS_DIFFERING_MAX,
     KEYS_PER_STEP_MAX, MEMBERS_MAX, METADATA_MAX, SIBLINGS_MAX, STORES_MAX, TYPES_MAX, VECTOR_ENTRIES_MAX,
@@ -46,8 +47,6 @@ pub struct BoundedList<T, const MAX: usize> {
     pub overflow: bool,
 }
 
-const ITEMS: u32 = 1;
-
 impl<T, const MAX: usize> Default for BoundedList<T, MAX> {
     fn default() -> Self {
         Self {
@@ -68,7 +67,7 @@ impl<T, const MAX: usize> FromIterator<T> for BoundedList<T, MAX> {
 
 impl<T: prost::Message + Default, const MAX: usize> prost::Message for BoundedList<T, MAX> {
     fn encode_raw(&self, buf: &mut impl BufMut) {
-        encoding::message::encode_repeated(ITEMS, &self.items, buf);
+        encoding::message::encode_repeated(LIST_ITEMS, &self.items, buf);
     }
 
     fn merge_field(
@@ -78,15 +77,17 @@ impl<T: prost::Message + Default, const MAX: usize> prost::Message for BoundedLi
         buf: &mut impl Buf,
         ctx: DecodeContext,
     ) -> Result<(), DecodeError> {
-        if tag == ITEMS && self.items.len() < MAX {
-            return encoding::message::merge_repeated(wire_type, &mut self.items, buf, ctx);
+        if tag == LIST_ITEMS {
+            if self.items.len() < MAX {
+                return encoding::message::merge_repeated(wire_type, &mut self.items, buf, ctx);
+            }
+            self.overflow = true;
         }
-        self.overflow |= tag == ITEMS;
         encoding::skip_field(wire_type, tag, buf, ctx)
     }
 
     fn encoded_len(&self) -> usize {
-        encoding::message::encoded_len_repeated(ITEMS, &self.items)
+        encoding::message::encoded_len_repeated(LIST_ITEMS, &self.items)
     }
 
     fn clear(&mut self) {
@@ -101,14 +102,12 @@ pub struct VersionVector {
     pub latest: u64,
 }
 
-const LATEST: u32 = 2;
-
 impl prost::Message for VersionVector {
     fn encode_raw(&self, buf: &mut impl BufMut) {
         let Self { dots, latest } = self;
         dots.encode_raw(buf);
         if *latest != 0 {
-            encoding::uint64::encode(LATEST, latest, buf);
+            encoding::uint64::encode(VERSION_VECTOR_LATEST, latest, buf);
         }
     }
 
@@ -121,19 +120,18 @@ impl prost::Message for VersionVector {
     ) -> Result<(), DecodeError> {
         let Self { dots, latest } = self;
         match tag {
-            LATEST => encoding::uint64::merge(wire_type, latest, buf, ctx),
+            VERSION_VECTOR_LATEST => encoding::uint64::merge(wire_type, latest, buf, ctx),
             _ => dots.merge_field(tag, wire_type, buf, ctx),
         }
     }
 
     fn encoded_len(&self) -> usize {
         let Self { dots, latest } = self;
-        dots.encoded_len()
-            + if *latest == 0 {
-                0
-            } else {
-                encoding::uint64::encoded_len(LATEST, latest)
-            }
+        let mut len = dots.encoded_len();
+        if *latest != 0 {
+            len += encoding::uint64::encoded_len(VERSION_VECTOR_LATEST, latest);
+        }
+        len
     }
 
     fn clear(&mut self) {

@@ -5,13 +5,14 @@ use bytes::{Buf, BufMut};
 use prost::DecodeError;
 use prost::encoding::{DecodeContext, WireType, encode_key, encode_varint, encoded_len_varint};
 
-use super::{BoundedList, Element};
+use super::{BoundedList, Element, tags};
 use crate::limits::ELEMENTS_MAX;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ElementList {
     /// Filled by the decoder.
     pub decoded: BoundedList<Element, ELEMENTS_MAX>,
+    /// Filled by [`push`](Self::push).
     encoded: Vec<u8>,
 }
 
@@ -19,27 +20,35 @@ impl ElementList {
     /// Appends the encoding of an [`Element`] with these fields.
     pub fn push(&mut self, value: &[u8], dots: impl Iterator<Item = u64> + Clone) {
         let dots_bytes = dots.clone().map(encoded_len_varint).sum();
-        let field_bytes = |bytes: usize| {
-            if bytes == 0 {
-                0
-            } else {
-                1 + encoded_len_varint(bytes as u64) + bytes
-            }
-        };
-        self.begin_field(1, field_bytes(value.len()) + field_bytes(dots_bytes));
+        self.begin_field(
+            tags::LIST_ITEMS,
+            field_bytes(value.len()) + field_bytes(dots_bytes),
+        );
+
         if !value.is_empty() {
-            self.begin_field(1, value.len());
+            self.begin_field(tags::ELEMENT_VALUE, value.len());
             self.encoded.extend_from_slice(value);
         }
         if dots_bytes > 0 {
-            self.begin_field(2, dots_bytes);
-            dots.for_each(|number| encode_varint(number, &mut self.encoded));
+            self.begin_field(tags::ELEMENT_DOTS, dots_bytes);
+            for number in dots {
+                encode_varint(number, &mut self.encoded);
+            }
         }
     }
 
     fn begin_field(&mut self, tag: u32, bytes: usize) {
         encode_key(tag, WireType::LengthDelimited, &mut self.encoded);
         encode_varint(bytes as u64, &mut self.encoded);
+    }
+}
+
+/// Returns the size of a field with `bytes` of content, plus its key and length. An empty one is omitted.
+fn field_bytes(bytes: usize) -> usize {
+    if bytes == 0 {
+        0
+    } else {
+        1 + encoded_len_varint(bytes as u64) + bytes
     }
 }
 

@@ -36,12 +36,14 @@ pub fn encode_props((bucket, register): (&Bucket, &Register<Props>)) -> WrittenP
         ttl: _,
         others: _,
     } = *props;
+
     // The TTL is encoded as an unknown property, so that earlier releases pass it on.
     let others = props.encoded_others();
     let other = |(name, value)| proto::UnknownProp {
         name: copy(name),
         value: copy(value),
     };
+
     WrittenProps {
         bucket_type: (bucket.bucket_type != Key::DEFAULT_TYPE).then(|| copy(&bucket.bucket_type)),
         bucket: copy(&bucket.name),
@@ -88,6 +90,7 @@ pub fn decode_unchecked(written: WrittenProps) -> Result<(Bucket, Register<Props
         write_once,
         others,
     } = written;
+
     let other = |proto::UnknownProp { name, value }| Ok((name.into(), value.into()));
     let mut others: UnknownProps = decode_list("unknown properties", others.unwrap_or_default(), other)?;
     let props = Props {
@@ -110,18 +113,17 @@ pub fn decode_unchecked(written: WrittenProps) -> Result<(Bucket, Register<Props
         ttl: others.take_ttl(),
         others,
     };
-    let bucket_type = bucket_type.map_or_else(|| Key::DEFAULT_TYPE.to_vec(), Vec::from);
-    Ok((
-        Bucket {
-            bucket_type,
-            name: bucket.into(),
-        },
-        Register {
-            count,
-            by: NodeId(by),
-            value: props,
-        },
-    ))
+
+    let bucket = Bucket {
+        bucket_type: bucket_type.map_or_else(|| Key::DEFAULT_TYPE.to_vec(), Vec::from),
+        name: bucket.into(),
+    };
+    let register = Register {
+        count,
+        by: NodeId(by),
+        value: props,
+    };
+    Ok((bucket, register))
 }
 
 /// Decodes a bucket's properties in a cluster with N = `n`. Rejects properties that no request could satisfy,
@@ -132,6 +134,7 @@ pub fn decode_checked(written: WrittenProps, n: u8) -> Result<(Bucket, Register<
     props
         .check(n)
         .map_err(|_| out_of_range("props", props.n_val.unwrap_or(n)))?;
+
     let bytes = bucket.bucket_type.len() + bucket.name.len();
     check_limit("bytes of a bucket's name", bytes, PROPS_NAME_BYTES_MAX)?;
     Ok((bucket, register))

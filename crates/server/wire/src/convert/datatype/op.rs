@@ -23,6 +23,7 @@ impl From<&Mutation> for proto::Mutation {
                 removes: Vec::new(),
             }),
         };
+
         Self {
             op: Some(op),
             context: context.as_ref().map(Into::into),
@@ -46,6 +47,7 @@ impl TryFrom<proto::Mutation> for Mutation {
             },
             mutation::Op::Gset(proto::SetOp { adds, removes: _ }) => Op::GSet(adds),
         };
+
         Ok(Self {
             op,
             context: optional(context)?,
@@ -64,10 +66,13 @@ fn check_depth(op: &proto::MapOp, depth: usize) -> Result<()> {
             max: DEPTH_MAX,
         });
     }
-    op.updates.iter().try_for_each(|update| match &update.op {
-        Some(field_update::Op::Map(op)) => check_depth(op, depth + 1),
-        _ => Ok(()),
-    })
+
+    for update in &op.updates {
+        if let Some(field_update::Op::Map(inner)) = &update.op {
+            check_depth(inner, depth + 1)?;
+        }
+    }
+    Ok(())
 }
 
 impl From<&SetOp> for proto::SetOp {

@@ -44,6 +44,7 @@ impl From<&AdminRequest> for proto::AdminRequest {
                 })
             }
         };
+
         Self {
             call: call.0,
             op: Some(op),
@@ -56,7 +57,8 @@ impl TryFrom<proto::AdminRequest> for AdminRequest {
     fn try_from(proto::AdminRequest { call, op }: proto::AdminRequest) -> Result<Self> {
         let op = match choice("admin_request.op", op)? {
             Op::Stage(staged) => {
-                decode_staged(staged).map(|(node, change)| AdminOp::Stage { node, change })?
+                let (node, change) = decode_staged(staged)?;
+                AdminOp::Stage { node, change }
             }
             Op::StageN(n) => AdminOp::StageN {
                 n: narrow("admin.n", n)?,
@@ -86,26 +88,19 @@ impl TryFrom<proto::AdminRequest> for AdminRequest {
                 },
             },
             Op::CreateType(written) => {
-                decode_type(written).map(|(name, props)| AdminOp::CreateType { name, props })?
+                let (name, props) = decode_type(written)?;
+                AdminOp::CreateType { name, props }
             }
             Op::SetTypeProps(written) => {
-                decode_type(written).map(|(name, props)| AdminOp::SetTypeProps { name, props })?
+                let (name, props) = decode_type(written)?;
+                AdminOp::SetTypeProps { name, props }
             }
             Op::ActivateType(name) => AdminOp::ActivateType { name: name.into() },
-            Op::SetMetadata(proto::MetadataChanges { changes }) => {
-                // A name may be too long. The core validates it.
-                let change =
-                    |proto::MetadataEntry {
-                         name,
-                         value,
-                         count: _,
-                         by: _,
-                     }| { (name.into(), value.map(|value| MetadataValue(value.into()))) };
-                AdminOp::SetMetadata {
-                    changes: changes.into_iter().map(change).collect(),
-                }
-            }
+            Op::SetMetadata(proto::MetadataChanges { changes }) => AdminOp::SetMetadata {
+                changes: changes.into_iter().map(decode_metadata_change).collect(),
+            },
         };
+
         Ok(Self {
             call: CallId(call),
             op,
@@ -132,15 +127,26 @@ fn decode_type(written: WrittenProps) -> Result<(Vec<u8>, Props)> {
     Ok((bucket.name, register.value))
 }
 
+/// Decodes a name and its new value. The name may be too long: the core validates it.
+fn decode_metadata_change(entry: proto::MetadataEntry) -> (Vec<u8>, Option<MetadataValue>) {
+    let proto::MetadataEntry {
+        name,
+        value,
+        count: _,
+        by: _,
+    } = entry;
+    (name.into(), value.map(|value| MetadataValue(value.into())))
+}
+
 impl From<&Plan> for proto::Plan {
-    fn from(
-        Plan {
+    fn from(plan: &Plan) -> Self {
+        let Plan {
             changes,
             before,
             after,
             ring,
-        }: &Plan,
-    ) -> Self {
+        } = plan;
+
         let changes = changes.iter().map(encode_staged).collect();
         Self {
             changes,
@@ -153,17 +159,19 @@ impl From<&Plan> for proto::Plan {
 
 impl TryFrom<proto::Plan> for Plan {
     type Error = DecodeError;
-    fn try_from(
-        proto::Plan {
+    fn try_from(plan: proto::Plan) -> Result<Self> {
+        let proto::Plan {
             changes,
             before,
             after,
             ring,
-        }: proto::Plan,
-    ) -> Result<Self> {
-        let [before, after] = [before, after].map(|ids| ids.into_iter().map(NodeId).collect::<Vec<_>>());
+        } = plan;
+
+        let before: Vec<_> = before.into_iter().map(NodeId).collect();
+        let after: Vec<_> = after.into_iter().map(NodeId).collect();
         let ring = match ring {
             Some(ring) => ring.try_into()?,
+            // Releases whose rings contained only owners did not record the ring.
             None => Ring::from_parts(
                 RingEpoch(0),
                 before.clone(),
@@ -172,6 +180,7 @@ impl TryFrom<proto::Plan> for Plan {
             .map_err(|_| out_of_range("plan.before", before.len()))?,
         };
         let changes = changes.into_iter().map(decode_staged).collect::<Result<_>>()?;
+
         Ok(Self {
             changes,
             before,

@@ -21,10 +21,6 @@ codes!(ERRORS: StorageError => proto::StorageError { Failed, Corrupt });
 
 impl From<&Completion> for proto::Completion {
     fn from(completion: &Completion) -> Self {
-        let news = |outcome| Self {
-            ticket: 0,
-            outcome: Some(outcome),
-        };
         match completion {
             Completion::Read { ticket, result } => {
                 encode_result(*ticket, StorageOp::Read, result, |siblings| {
@@ -43,10 +39,7 @@ impl From<&Completion> for proto::Completion {
             }
             Completion::TreeHashes { ticket, result } => {
                 encode_result(*ticket, StorageOp::TreeHashes, result, |hashes| {
-                    let halves = hashes.iter().flat_map(|hash| <[u64; 2]>::from(to_halves(hash.0)));
-                    Outcome::TreeHashes(proto::TreeHashes {
-                        halves: halves.collect(),
-                    })
+                    Outcome::TreeHashes(encode_hashes(hashes))
                 })
             }
             Completion::LeafKeys { ticket, result } => {
@@ -87,14 +80,14 @@ impl From<&Completion> for proto::Completion {
                 ticket: through.0,
                 outcome: Some(Outcome::Synced(())),
             },
-            Completion::SyncFailed => news(Outcome::SyncFailed(())),
-            Completion::Holds { commits } => news(Outcome::Holds(*commits)),
+            Completion::SyncFailed => encode_report(Outcome::SyncFailed(())),
+            Completion::Holds { commits } => encode_report(Outcome::Holds(*commits)),
             Completion::Damaged {
                 partitions,
                 may_hold_reaped,
             } => {
                 let gaps = encode_partitions(partitions);
-                news(if *may_hold_reaped {
+                encode_report(if *may_hold_reaped {
                     Outcome::UncheckedGaps(gaps)
                 } else {
                     Outcome::Gaps(gaps)
@@ -112,6 +105,7 @@ impl TryFrom<proto::Completion> for Completion {
             ticket,
             result: Ok(Err(error)),
         };
+
         Ok(match choice("completion.outcome", outcome)? {
             Outcome::Read(siblings) => Self::Read {
                 ticket,
@@ -121,12 +115,7 @@ impl TryFrom<proto::Completion> for Completion {
                 ticket,
                 result: Ok(Ok(change.try_into()?)),
             },
-            Outcome::Refused(code) => refused(match proto::UpdateError::try_from(code).unwrap_or_default() {
-                proto::UpdateError::Unspecified => return Err(unknown_code("refusal", code)),
-                proto::UpdateError::NotFound => UpdateError::NotFound,
-                proto::UpdateError::MovedOn => UpdateError::MovedOn,
-                proto::UpdateError::Spent => UpdateError::Spent,
-            }),
+            Outcome::Refused(code) => refused(decode_update_error(code)?),
             Outcome::NotChanged(refusal) => refused(UpdateError::Mutation(refusal.try_into()?)),
             Outcome::SiblingsTooLarge(bytes) => refused(UpdateError::SiblingsTooLarge { bytes }),
             Outcome::Hints(proto::Records { records }) => Self::Hints {
@@ -180,6 +169,15 @@ impl TryFrom<proto::Completion> for Completion {
     }
 }
 
+/// Encodes an unsolicited report from the store, which has no ticket.
+fn encode_report(outcome: Outcome) -> proto::Completion {
+    proto::Completion {
+        ticket: 0,
+        outcome: Some(outcome),
+    }
+}
+
+/// Encodes the result of an operation. All failures share one outcome, so they also record their `op`.
 fn encode_result<T>(
     ticket: Ticket,
     op: StorageOp,
@@ -257,15 +255,24 @@ fn encode_update(result: &Result<Change, UpdateError>) -> Outcome {
     }
 }
 
+fn decode_update_error(code: i32) -> Result<UpdateError> {
+    match proto::UpdateError::try_from(code).unwrap_or_default() {
+        proto::UpdateError::Unspecified => Err(unknown_code("refusal", code)),
+        proto::UpdateError::NotFound => Ok(UpdateError::NotFound),
+        proto::UpdateError::MovedOn => Ok(UpdateError::MovedOn),
+        proto::UpdateError::Spent => Ok(UpdateError::Spent),
+    }
+}
+
 impl From<&Change> for proto::StateChange {
-    fn from(
-        Change {
+    fn from(change: &Change) -> Self {
+        let Change {
             siblings,
             dot,
             stamp,
             newly_owed: new_hints,
-        }: &Change,
-    ) -> Self {
+        } = change;
+
         Self {
             siblings: Some(siblings.into()),
             dot: join_dot_and_stamp(*dot, *stamp).as_ref().map(Into::into),
@@ -276,13 +283,13 @@ impl From<&Change> for proto::StateChange {
 
 impl TryFrom<proto::StateChange> for Change {
     type Error = DecodeError;
-    fn try_from(
-        proto::StateChange {
+    fn try_from(change: proto::StateChange) -> Result<Self> {
+        let proto::StateChange {
             siblings,
             dot,
             new_hints,
-        }: proto::StateChange,
-    ) -> Result<Self> {
+        } = change;
+
         let siblings = required("applied.siblings", siblings)?;
         let (dot, stamp) = split_dot_and_stamp(optional(dot)?);
         Ok(Self {
@@ -314,12 +321,12 @@ impl TryFrom<proto::KeyedRecord> for (Key, Siblings) {
 }
 
 impl From<&RecordSummary> for proto::RecordSummary {
-    fn from(
-        &RecordSummary {
+    fn from(summary: &RecordSummary) -> Self {
+        let RecordSummary {
             digest,
             is_owed: has_hint,
-        }: &RecordSummary,
-    ) -> Self {
+        } = *summary;
+
         let (digest_high, digest_low) = digest.map(|digest| to_halves(digest.0)).unzip();
         Self {
             digest_high,
@@ -330,13 +337,13 @@ impl From<&RecordSummary> for proto::RecordSummary {
 }
 
 impl From<proto::RecordSummary> for RecordSummary {
-    fn from(
-        proto::RecordSummary {
+    fn from(summary: proto::RecordSummary) -> Self {
+        let proto::RecordSummary {
             digest_high,
             digest_low,
             has_hint,
-        }: proto::RecordSummary,
-    ) -> Self {
+        } = summary;
+
         let digest = digest_high
             .zip(digest_low)
             .map(|(high, low)| Digest(from_halves(high, low)));
@@ -355,6 +362,13 @@ fn encode_partitions(partitions: &[Partition]) -> proto::Partitions {
 
 fn decode_partitions(proto::Partitions { partitions }: proto::Partitions) -> Vec<Partition> {
     partitions.into_iter().map(Partition).collect()
+}
+
+fn encode_hashes(hashes: &[TreeHash]) -> proto::TreeHashes {
+    let halves = hashes.iter().flat_map(|hash| <[u64; 2]>::from(to_halves(hash.0)));
+    proto::TreeHashes {
+        halves: halves.collect(),
+    }
 }
 
 fn decode_hashes(halves: &[u64]) -> Result<Vec<TreeHash>> {
