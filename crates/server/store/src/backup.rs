@@ -16,6 +16,8 @@
 pub mod catalog;
 pub mod download;
 mod pages;
+pub mod restore;
+pub mod verify;
 
 use std::fs;
 use std::io;
@@ -23,13 +25,13 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
-use crate::database::{Builder, EngineError, Entry, FIRST_SEQUENCE, Gaps, KEYSPACES, Keyspace};
-use crate::disk_space;
+use crate::database::{Builder, Entry, FIRST_SEQUENCE, Gaps, KEYSPACES, Keyspace, disk_space};
+use crate::directory::identity::Identity;
 use crate::engine::{self, Engine};
-use crate::file_system::{copy_file, parent_of, remove_directory, sync_directory, with_suffix};
-use crate::identity::Identity;
-use crate::permissions::create_private_directory;
-use crate::sync::lock;
+use crate::error::EngineError;
+use crate::system::file_system::{copy_file, parent_of, remove_directory, sync_directory, with_suffix};
+use crate::system::permissions::create_private_directory;
+use crate::system::sync::lock;
 
 /// The suffix of an incomplete backup.
 const PARTIAL: &str = ".partial";
@@ -201,7 +203,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::open::Store;
+    use crate::lifecycle::open::Store;
     use crate::testing::{directory, open};
 
     #[test]

@@ -14,15 +14,20 @@
 //!
 //! There are only a few keyspaces, because each one has its own tree, memory and files.
 
+pub mod completions;
 mod expiries;
+pub mod fault;
 mod hint_totals;
 mod index;
+pub mod read_ahead;
 mod reading;
 mod recent;
 mod reindex;
 mod scan;
+pub mod scrub;
 mod tombstones;
 mod tree_builder;
+pub mod trees;
 mod visibility;
 
 use std::collections::BTreeMap;
@@ -45,23 +50,22 @@ use cartwheel_core::version::Siblings;
 use cartwheel_wire::{decode_key, is_delta};
 use indexmap::IndexMap;
 
-use crate::cluster_file;
+use crate::database::disk_space::AllowedUpdates;
+use crate::database::record::{Damage, decode_with_checksum};
 use crate::database::{
-    Batch, Builder, Database, EngineError, Entry, FIRST_SEQUENCE, Gaps, KEYSPACES, KeyRange, Keyspace, Slice,
-    Snapshot,
+    Batch, Builder, Database, Entry, FIRST_SEQUENCE, Gaps, KEYSPACES, KeyRange, Keyspace, Slice, Snapshot,
 };
-use crate::disk_space::AllowedUpdates;
-use crate::error::OpenError;
-use crate::fault::Faults;
-use crate::file_system::{TEMPORARY, parent_of, remove_directory, sync_directory, with_suffix};
-use crate::identity::Identity;
-use crate::lock::DirectoryLock;
-use crate::queue::Queue;
-use crate::reader::Task;
-use crate::record::{Damage, decode_with_checksum};
-use crate::scrub::Scrub;
-use crate::sync::lock;
-use crate::trees::{KeyCounts, Trees};
+use crate::directory::cluster_file;
+use crate::directory::identity::Identity;
+use crate::directory::lock::DirectoryLock;
+use crate::engine::fault::Faults;
+use crate::engine::read_ahead::Task;
+use crate::engine::scrub::Scrub;
+use crate::engine::trees::{KeyCounts, Trees};
+use crate::error::{EngineError, OpenError};
+use crate::system::file_system::{TEMPORARY, parent_of, remove_directory, sync_directory, with_suffix};
+use crate::system::queue::Queue;
+use crate::system::sync::lock;
 
 use recent::RecentRecords;
 

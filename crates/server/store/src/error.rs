@@ -1,10 +1,13 @@
+//! The store's errors, and what the operating system's errors mean for it.
+
+mod engine;
+
 use std::io;
 use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
-use crate::database::EngineError;
-use crate::file_system::{is_disk_full, is_unreadable};
+pub use self::engine::EngineError;
 
 /// Why a store could not be opened. In every case, the data directory is unchanged.
 #[derive(Debug, Error)]
@@ -127,6 +130,24 @@ pub enum CloseError {
     Panicked,
     #[error("everything is synced, but the clean stop cannot be recorded: {0}")]
     Marker(OpenError),
+}
+
+/// Linux error codes that have no `ErrorKind`. A disk that cannot read or write returns `EIO`, or `ENODATA`
+/// on a few file systems. A file system returns `EBADMSG` or `EUCLEAN` if its own structures are corrupt,
+/// such as a file's block list.
+const UNREADABLE: [i32; 4] = [5, 61, 74, 117];
+
+pub fn is_disk_full(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
+    )
+}
+
+pub fn is_unreadable(error: &io::Error) -> bool {
+    error
+        .raw_os_error()
+        .is_some_and(|code| UNREADABLE.contains(&code))
 }
 
 #[cfg(test)]

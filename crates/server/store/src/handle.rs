@@ -1,5 +1,7 @@
 //! Starting a store's workers, routing requests to their queues, and stopping them.
 
+pub mod inspector;
+
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
@@ -9,22 +11,20 @@ use std::thread::{self, JoinHandle};
 
 use cartwheel_core::internal::{StorageCompletion, StorageOp, StorageRequest};
 use cartwheel_core::ring::{Partition, Token};
-use cartwheel_core::storage::{StorageError, Ticket};
+use cartwheel_core::storage::Ticket;
 
-use crate::boot::BootFile;
-use crate::cancellations::Cancellations;
-use crate::committer::{Committer, QueuedUpdate};
 use crate::database::Gaps;
-use crate::engine::{Engine, TreeBuilder};
+use crate::directory::boot::BootFile;
+use crate::engine::completions::{Completions, failed_update};
+use crate::engine::read_ahead::Task;
+use crate::engine::{Engine, TreeBuilder, scrub};
 use crate::error::CloseError;
-use crate::inspector::Inspector;
-use crate::open::OpenedStore;
-use crate::queue::Queue;
-use crate::reader::Task;
-use crate::scrub;
+use crate::handle::inspector::Inspector;
+use crate::lifecycle::open::OpenedStore;
+use crate::system::queue::Queue;
+use crate::worker::cancellations::Cancellations;
+use crate::worker::committer::{Committer, QueuedUpdate};
 use crate::worker::{Job, Worker, WorkerState, fail_on_panic};
-
-pub type Completions = Arc<dyn Fn(Vec<StorageCompletion>) + Send + Sync>;
 
 /// The most reads in flight. SSDs and network disks need dozens to reach their full speed.
 const READERS: usize = 64;
@@ -347,12 +347,5 @@ fn report_gaps(gaps: &Gaps, partitions: u32) -> StorageCompletion {
     StorageCompletion::Damaged {
         partitions: lacking.into_iter().map(Partition).collect(),
         may_hold_reaped: gaps.may_hold_reaped,
-    }
-}
-
-pub fn failed_update(ticket: Ticket) -> StorageCompletion {
-    StorageCompletion::Applied {
-        ticket,
-        result: Err(StorageError::Failed),
     }
 }

@@ -6,7 +6,8 @@ use std::path::Path;
 use tempfile::TempDir;
 
 use crate::database::{Builder, Database};
-use crate::{Identity, OpenedStore, Store};
+use crate::directory::identity::Identity;
+use crate::lifecycle::open::{OpenedStore, Store};
 
 thread_local! {
     static ENTRIES_READ: Cell<u64> = const { Cell::new(0) };

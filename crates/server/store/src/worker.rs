@@ -4,19 +4,22 @@
 //! committer as a real node. If the caller runs the workers, the store notifies it whenever a request is
 //! queued.
 
+pub mod cancellations;
+pub mod committer;
+pub mod reader;
+
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::sync::{Arc, Mutex};
 
 use cartwheel_core::internal::StorageCompletion;
 
-use crate::committer::{Committer, QueuedUpdate};
+use crate::engine::completions::Completions;
+use crate::engine::read_ahead::Task;
 use crate::engine::{Engine, TreeBuilder};
-use crate::handle::Completions;
-use crate::queue::Queue;
-use crate::reader;
-use crate::reader::Task;
-use crate::sync::lock;
+use crate::system::queue::Queue;
+use crate::system::sync::lock;
+use crate::worker::committer::{Committer, QueuedUpdate};
 
 const TREE_RECORDS_PER_STEP: usize = 1_024;
 

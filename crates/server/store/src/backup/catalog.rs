@@ -7,10 +7,12 @@ use std::{fs, io};
 use cartwheel_core::membership::base_name;
 
 use super::{FILES, PARTIAL};
+use crate::directory::identity::Identity;
+use crate::directory::state_file::StateFile;
 use crate::engine::Engine;
-use crate::file_system::{remove_directory, with_suffix};
-use crate::state_file::StateFile;
-use crate::{Identity, OpenError, Store};
+use crate::error::OpenError;
+use crate::lifecycle::open::Store;
+use crate::system::file_system::{remove_directory, with_suffix};
 
 /// What a backup has copied.
 #[derive(Clone, Copy, Debug)]

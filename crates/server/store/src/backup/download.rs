@@ -10,11 +10,17 @@ use cartwheel_core::membership::Cluster;
 
 use super::pages::{self, Page};
 use super::{FILES, PARTIAL};
-use crate::boot::BootFile;
-use crate::database::{Builder, EngineError, Entry, FIRST_SEQUENCE, Keyspace, Slice, Tokens, token_of};
-use crate::file_system::{parent_of, remove_directory, rename, replace, sync_directory, with_suffix};
-use crate::record::{decode_with_checksum, encode_with_checksum};
-use crate::{Identity, OpenError, Store, VerifiedBackup, cluster_file, create_private_directory, engine};
+use crate::backup::verify::VerifiedBackup;
+use crate::database::record::{decode_with_checksum, encode_with_checksum};
+use crate::database::{Builder, Entry, FIRST_SEQUENCE, Keyspace, Slice, Tokens, token_of};
+use crate::directory::boot::BootFile;
+use crate::directory::cluster_file;
+use crate::directory::identity::Identity;
+use crate::engine;
+use crate::error::{EngineError, OpenError};
+use crate::lifecycle::open::Store;
+use crate::system::file_system::{parent_of, remove_directory, rename, replace, sync_directory, with_suffix};
+use crate::system::permissions::create_private_directory;
 
 /// An unfinished backup, in a directory whose name ends in `.partial`.
 pub struct Download {

@@ -13,10 +13,10 @@ use bytes::{Buf, BufMut, Bytes};
 use cartwheel_core::ring::Token;
 
 use super::{BackupError, FILES};
-use crate::boot::BootFile;
 use crate::database::{Gaps, Keyspace, Tokens, with_checksum, without_checksum};
+use crate::directory::boot::BootFile;
 use crate::engine::{Engine, token_range};
-use crate::sync::lock;
+use crate::system::sync::lock;
 
 /// A page is full once it reaches this size.
 const PAGE_BYTES: usize = 1 << 20;

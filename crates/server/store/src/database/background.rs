@@ -24,7 +24,7 @@ use super::files::Directory;
 use super::lsm::STEP_TABLES_MAX;
 use super::memory::Generation;
 use super::{DatabaseState, EngineError, KEYSPACES, Keyspace};
-use crate::sync::lock;
+use crate::system::sync::lock;
 
 /// The writer stalls while this many generations are waiting to be flushed.
 const FROZEN_MAX: usize = 2;

@@ -21,8 +21,8 @@ use super::links::Links;
 use super::lsm::{KEY_BYTES_MAX, index_bytes};
 use super::removals::Removal;
 use super::{Database, EngineError, KEYSPACES, Keyspace, Slice};
-use crate::disk_space::AllowedUpdates;
-use crate::record::encode_with_checksum;
+use crate::database::disk_space::AllowedUpdates;
+use crate::database::record::encode_with_checksum;
 
 const HEAD_BYTES: usize = 8;
 const LINKS: u8 = 128;

@@ -8,8 +8,8 @@ use cartwheel_core::internal::Record;
 use cartwheel_wire::decode_record_with_delta;
 
 use super::Slice;
-use crate::record::{Damage, decode_with_checksum, encode_with_checksum};
-use crate::sync::lock;
+use crate::database::record::{Damage, decode_with_checksum, encode_with_checksum};
+use crate::system::sync::lock;
 
 /// Applying a delta takes about as long as decoding this many bytes of a full record.
 const DELTA_COST_BYTES: usize = 1 << 10;

@@ -12,7 +12,7 @@ use super::lsm::{Merge, STEP_TABLES_MAX, Tree};
 use super::opening::removals_in_tables;
 use super::removals::Removal;
 use super::{DatabaseState, EngineError, Keyspace};
-use crate::sync::lock;
+use crate::system::sync::lock;
 
 /// The fewest deleted bytes that are worth a compaction.
 const FREED_BYTES_MIN: u64 = 4 << 20;

@@ -14,7 +14,8 @@ use std::path::{Path, PathBuf};
 use cartwheel_journal::{FileError, Files};
 
 use super::EngineError;
-use crate::file_system::{device_and_inode, is_disk_full, sync_directory};
+use crate::error::is_disk_full;
+use crate::system::file_system::{device_and_inode, sync_directory};
 
 /// After a read error, the file is reread in chunks of this size.
 const CHUNK_BYTES: usize = 4096;

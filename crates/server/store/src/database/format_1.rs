@@ -18,7 +18,8 @@ use self::journal::Entry;
 use super::files::Directory;
 use super::lsm::{Caches, CheckedTree};
 use super::{Batch, Change, EngineError, KEYSPACES, Keyspace, Slice, salt};
-use crate::file_system::{is_unreadable, sync_directory};
+use crate::error::is_unreadable;
+use crate::system::file_system::sync_directory;
 
 /// The size of the batches in the new journal, in bytes. A single entry can be larger.
 const BATCH_BYTES: usize = 4 << 20;

@@ -11,7 +11,7 @@ use std::path::Path;
 
 use super::EngineError;
 use super::removals::{with_checksum, without_checksum};
-use crate::file_system::{replace, sync_directory};
+use crate::system::file_system::{replace, sync_directory};
 
 const FILE: &str = "gaps";
 /// Beyond this many ranges, a single range of all tokens is stored instead.

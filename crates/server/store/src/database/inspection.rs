@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 
 use super::{Database, EngineError, KEYSPACES, Keyspace, removals};
-use crate::sync::lock;
+use crate::system::sync::lock;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskUsage {

@@ -14,8 +14,8 @@ use super::chain::StoredValue;
 use super::links::{LastLinks, Link, Links};
 use super::lsm::{self, is_empty};
 use super::{KEYSPACES, KeyRange, Keyspace, Slice};
-use crate::sync::lock;
-use crate::yielding::{Turns, yielding};
+use crate::system::sync::lock;
+use crate::system::yielding::{Turns, yielding};
 
 /// The approximate memory overhead of an entry, excluding its key and value.
 const ENTRY_BYTES: usize = 128;

@@ -12,7 +12,7 @@ use super::lsm::{Caches, Entry, Table, Tree};
 use super::memory::Generation;
 use super::removals::{self, Header, Removal, Removals};
 use super::{Batch, Change, Database, EngineError, KEYSPACES, Keyspace, salt, try_each};
-use crate::file_system::{remove_directory, sync_directory};
+use crate::system::file_system::{remove_directory, sync_directory};
 
 /// A file that exists once damage has been found, with one line per damaged table. If it is empty, all tables
 /// are suspect.

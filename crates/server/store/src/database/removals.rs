@@ -20,8 +20,8 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::{Change, EngineError, Keyspace, Slice};
-use crate::file_system::{TEMPORARY, parent_of, sync_directory, with_suffix};
-use crate::sync::lock;
+use crate::system::file_system::{TEMPORARY, parent_of, sync_directory, with_suffix};
+use crate::system::sync::lock;
 
 pub const FILE: &str = "removals";
 

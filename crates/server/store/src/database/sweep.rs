@@ -30,7 +30,7 @@ use super::snapshot::Writes;
 use super::{
     Change, Database, DatabaseState, EngineError, KEYSPACES, KeyRange, Keyspace, Slice, Snapshot, StoredValue,
 };
-use crate::sync::lock;
+use crate::system::sync::lock;
 
 /// The shortest run of ignored entries that becomes a vacancy. A seek costs about as much as this many steps.
 const RUN_MIN: u64 = 16;

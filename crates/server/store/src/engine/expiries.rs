@@ -13,8 +13,9 @@ use cartwheel_core::time::WallTime;
 use cartwheel_wire::{decode_key, encode_key};
 
 use super::{Engine, decode_key_or_log, decode_stored};
-use crate::database::{BatchWriter, EngineError, Keyspace, end_of_prefix};
-use crate::read_ahead::read_ahead;
+use crate::database::{BatchWriter, Keyspace, end_of_prefix};
+use crate::engine::read_ahead::read_ahead;
+use crate::error::EngineError;
 
 /// No listing entry starts like this, because zeros in names are escaped.
 pub const PREFIX: &[u8] = &[0, 0];

@@ -13,7 +13,8 @@ use cartwheel_core::replica::HintTotal;
 use cartwheel_core::storage::StorageError;
 
 use super::{Engine, RecordChange, RecordChanges, decode_hint};
-use crate::database::{Batch, EngineError, Keyspace};
+use crate::database::{Batch, Keyspace};
+use crate::error::EngineError;
 
 /// The name of the entry in `meta`.
 pub const TOTALS: &str = "owed";

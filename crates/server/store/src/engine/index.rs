@@ -27,8 +27,8 @@ use cartwheel_wire::{decode_index_key, encode_index_key, encode_key, index_key_f
 use super::expiries::{self, expiry_entry, record_of_entry};
 use super::visibility::Visibility;
 use super::{Engine, RecordChange, decode_stored};
-use crate::database::{Batch, BatchWriter, EngineError, KeyRange, Keyspace, Sweep, end_of_prefix};
-use crate::error::OpenError;
+use crate::database::{Batch, BatchWriter, KeyRange, Keyspace, Sweep, end_of_prefix};
+use crate::error::{EngineError, OpenError};
 
 /// The name of the marker in `meta`.
 pub const MARKER: &str = "index";

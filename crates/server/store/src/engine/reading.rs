@@ -8,8 +8,8 @@ use cartwheel_core::version::Siblings;
 use cartwheel_wire::{encode_key, key_fits};
 
 use super::{Engine, copy_encoded, decode_or_log, log_damage};
+use crate::database::record::decode_with_checksum;
 use crate::database::{Keyspace, Slice, StoredValue};
-use crate::record::decode_with_checksum;
 
 /// A larger record takes longer to decode than to pass to another thread.
 const INLINE_BYTES_MAX: usize = 16 << 10;

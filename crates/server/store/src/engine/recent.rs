@@ -12,7 +12,7 @@ use quick_cache::Weighter;
 use quick_cache::unsync::Cache;
 
 use super::RecordChange;
-use crate::sync::lock;
+use crate::system::sync::lock;
 
 /// The cache's capacity. Approximate, because record sizes are estimated.
 const BYTES_MAX: u64 = 48 << 20;

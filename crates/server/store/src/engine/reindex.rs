@@ -9,7 +9,8 @@ use super::expiries::record_of_entry;
 use super::index::decode_index_entry;
 use super::tombstones::reindex_tombstone;
 use super::{Engine, HINT_TOTALS, INDEX_MARKER, UNINDEXED, decode_stored, hint_key, token_range};
-use crate::database::{ALL_TOKENS, Batch, BatchWriter, EngineError, Keyspace, Tokens, contains, token_of};
+use crate::database::{ALL_TOKENS, Batch, BatchWriter, Keyspace, Tokens, contains, token_of};
+use crate::error::EngineError;
 
 impl Engine {
     /// Removes the records within `tokens` that had been deleted but have reappeared, and returns how many

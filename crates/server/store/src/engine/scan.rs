@@ -15,8 +15,8 @@ use cartwheel_wire::{decode_key, encode_key};
 
 use super::{Engine, decode_hint, decode_stored, hint_key, partition_range, token_range};
 use crate::database::{KeyRange, Keyspace, Writes, end_of_prefix, token_of};
-use crate::read_ahead::read_ahead;
-use crate::yielding::yielding;
+use crate::engine::read_ahead::read_ahead;
+use crate::system::yielding::yielding;
 
 /// A page is full once its values reach this size.
 const PAGE_BYTES_MAX: u64 = 1 << 20;

@@ -14,9 +14,9 @@ use tempfile::TempDir;
 use super::*;
 use crate::backup::BackupError;
 use crate::database::contains;
-use crate::open::Store;
-use crate::rebuild::{self, RebuildReport};
-use crate::record::encode_with_checksum;
+use crate::database::record::encode_with_checksum;
+use crate::lifecycle::open::Store;
+use crate::lifecycle::rebuild::{self, RebuildReport};
 use crate::testing::{self, identity, new_store, open};
 
 const PARTITIONS: u32 = 8;

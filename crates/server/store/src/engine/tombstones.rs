@@ -5,7 +5,8 @@ use cartwheel_core::internal::Record;
 use cartwheel_core::version::Siblings;
 
 use super::{Engine, RecordChange, decode_stored};
-use crate::database::{Batch, BatchWriter, EngineError, Keyspace, Slice};
+use crate::database::{Batch, BatchWriter, Keyspace, Slice};
+use crate::error::EngineError;
 
 /// The name of the `meta` entry that marks the index as complete.
 pub const INDEXED: &str = "tombstones_indexed";

@@ -1,4 +1,4 @@
-//! Incremental building of the [Merkle trees](crate::trees) from the stored records, a few records at a time
+//! Incremental building of the [Merkle trees](crate::engine::trees) from the stored records, a few records at a time
 //! so that the worker can serve requests in between. The builder also fills the database's token filter.
 
 use std::time::{Duration, Instant};
@@ -8,8 +8,8 @@ use cartwheel_core::storage::StorageError;
 
 use super::{Engine, commits_in, decode_stored, partition_range};
 use crate::database::{Entries, Keyspace};
-use crate::trees::Trees;
-use crate::yielding::yielding;
+use crate::engine::trees::Trees;
+use crate::system::yielding::yielding;
 
 /// Keeps large records from delaying requests, or a stop.
 const STEP_BYTES_MAX: usize = 1 << 20;

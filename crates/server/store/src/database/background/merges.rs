@@ -5,10 +5,11 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::{RETRY_PAUSE, State};
+use crate::database::DatabaseState;
 use crate::database::compaction::{Activity, Schedule};
 use crate::database::lsm::{Merge, Tree};
-use crate::database::{DatabaseState, EngineError};
-use crate::sync::lock;
+use crate::error::EngineError;
+use crate::system::sync::lock;
 
 /// How often the merge thread checks whether a compaction is due.
 const IDLE_PAUSE: Duration = Duration::from_secs(1);

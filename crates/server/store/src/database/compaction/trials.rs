@@ -11,8 +11,9 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::database::{Batch, Builder, Database, EngineError, Entry, Keyspace, Slice};
-use crate::disk_space::AllowedUpdates;
+use crate::database::disk_space::AllowedUpdates;
+use crate::database::{Batch, Builder, Database, Entry, Keyspace, Slice};
+use crate::error::EngineError;
 use crate::testing::directory;
 
 const MIB: u64 = 1 << 20;

@@ -13,8 +13,8 @@ use lsm_tree::{Cache, Checksum, CompressionType, InternalValue, Table};
 use super::list::replace_checksum;
 use super::{EngineError, Slice, Tree};
 use crate::database::{ALL_TOKENS, Tokens, token_of};
-use crate::file_system::{parent_of, sync_directory};
-use crate::sync::lock;
+use crate::system::file_system::{parent_of, sync_directory};
+use crate::system::sync::lock;
 
 /// The search for the end of a gap compares only this many bytes of each key.
 const PREFIX_BYTES: usize = 16;

@@ -10,8 +10,8 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::runs::{LEVELS, Runs};
 use super::{EngineError, Tree};
-use crate::file_system::{TEMPORARY, replace, sync_directory, with_suffix};
-use crate::sync::lock;
+use crate::system::file_system::{TEMPORARY, replace, sync_directory, with_suffix};
+use crate::system::sync::lock;
 
 /// The code for the only kind of checksum.
 const XXH3: u8 = 0;

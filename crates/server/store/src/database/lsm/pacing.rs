@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use super::EngineError;
-use crate::yielding::Turns;
+use crate::system::yielding::Turns;
 
 const SYNC_STEP_BYTES: usize = 512 << 10;
 /// The length of a pause relative to the step before it. A request waits for the disk several times, and

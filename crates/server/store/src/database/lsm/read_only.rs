@@ -12,7 +12,7 @@ use super::list;
 use super::merge::latest_entries;
 use super::{Caches, EngineError, Entry, Slice, table, to_internal};
 use crate::database::ALL_TOKENS;
-use crate::sync::lock;
+use crate::system::sync::lock;
 
 /// A tree whose files all have valid checksums.
 pub struct CheckedTree(Vec<Table>);

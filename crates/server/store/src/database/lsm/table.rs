@@ -11,7 +11,8 @@ use xxhash_rust::xxh3::Xxh3Default;
 
 use super::damaged::Versions;
 use super::{EngineError, Entry, Slice, from_internal};
-use crate::file_system::{DIRECT_IO, is_unreadable};
+use crate::error::is_unreadable;
+use crate::system::file_system::DIRECT_IO;
 
 pub const FOLDER: &str = "tables";
 /// The size at which `lsm-tree` ends a data block, and also the allocation unit of file systems.

@@ -11,8 +11,8 @@ use super::list::{self, ListFiles};
 use super::runs::{Run, Runs};
 use super::writer::{NewTables, Purpose};
 use super::{EngineError, Entry, Slack, Table, table};
-use crate::file_system::sync_directory;
-use crate::sync::lock;
+use crate::system::file_system::sync_directory;
+use crate::system::sync::lock;
 
 /// The size of the block cache for all keyspaces.
 const CACHE_BYTES: u64 = 32 << 20;
@@ -33,7 +33,7 @@ pub struct Caches {
 impl Default for Caches {
     fn default() -> Self {
         // `FILES_MAX` alone reaches the default limit of macOS.
-        crate::open_files::raise_open_file_limit();
+        crate::system::open_files::raise_open_file_limit();
 
         Self {
             cache: Arc::new(Cache::with_capacity_bytes(CACHE_BYTES)),

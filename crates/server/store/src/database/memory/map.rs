@@ -12,8 +12,8 @@ use indexmap::IndexMap;
 use indexmap::map::Entry;
 
 use crate::database::{KeyRange, Slice, token_of};
-use crate::sync::lock;
-use crate::yielding::{Turns, yielding};
+use crate::system::sync::lock;
+use crate::system::yielding::{Turns, yielding};
 
 /// The number of comparisons after which a sort checks whether it should yield the CPU.
 const COMPARISONS_PER_STEP: usize = 1_024;

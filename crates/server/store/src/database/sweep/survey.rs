@@ -13,8 +13,8 @@ use cartwheel_wire::{decode_index_key, index_prefix};
 
 use super::vacancies::{BYTES_MAX, memory_of};
 use super::{Change, DatabaseState, EngineError, Filter, Keyspace, Layer};
-use crate::sync::lock;
-use crate::yielding::yielding;
+use crate::system::sync::lock;
+use crate::system::yielding::yielding;
 
 /// One in this many removals is sampled. The number is prime, so that the samples do not all land in the same
 /// secondary index.

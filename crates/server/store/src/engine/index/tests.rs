@@ -10,8 +10,8 @@ use cartwheel_core::version::{Expiry, Siblings, Version};
 
 use super::*;
 use crate::engine::tests::{commit_together, record_with};
+use crate::lifecycle::open::{OpenedStore, Store};
 use crate::testing::{directory, identity, with_steps};
-use crate::{OpenedStore, Store};
 
 const NOW: WallTime = WallTime(1_000);
 const PAGE: u64 = 10;

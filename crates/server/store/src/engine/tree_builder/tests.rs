@@ -4,8 +4,8 @@ use cartwheel_core::anti_entropy::{TreeHash, TreeNode};
 use cartwheel_wire::encode_key;
 
 use super::*;
-use crate::database::EngineError;
 use crate::engine::tests::{commit, key, record};
+use crate::error::EngineError;
 use crate::testing::{memory_directory, new_store, open};
 
 const PARTITIONS: u32 = 4;

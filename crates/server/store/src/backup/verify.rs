@@ -1,0 +1,103 @@
+//! Verifying and reading a backup without restoring it.
+
+use std::path::Path;
+
+use bytes::Bytes;
+use cartwheel_core::internal::Record;
+
+use crate::database::record::decode_with_checksum;
+use crate::database::{Database, Entry, format_1};
+use crate::directory::boot::BootFile;
+use crate::directory::cluster_file;
+use crate::directory::identity::Identity;
+use crate::directory::lock::DirectoryLock;
+use crate::engine;
+use crate::error::{EngineError, OpenError};
+use crate::lifecycle::open::Store;
+
+/// A backup whose files have valid checksums.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VerifiedBackup {
+    pub owner: Identity,
+    /// The number of records, or `None` for a format 1 backup, where only the tables are checked.
+    pub records: Option<u64>,
+    /// The number of records that were already damaged when the backup was made.
+    pub damaged_records: u64,
+    /// Whether the backup has a cluster state. A node that has never heard from its cluster has none, and
+    /// therefore no users or bucket types.
+    pub has_cluster_state: bool,
+}
+
+impl Store {
+    /// Reads all of `backup` without modifying it. `progress` is called with the number of records read so
+    /// far.
+    pub fn verify(backup: &Path, progress: impl Fn(u64)) -> Result<VerifiedBackup, OpenError> {
+        DirectoryLock::check_unused(backup)?;
+
+        let missing = |name: &str| OpenError::Damaged {
+            path: backup.join(name),
+            reason: "it is missing".into(),
+        };
+        let (owner, _) = Identity::read(backup)?.ok_or_else(|| missing("identity"))?;
+        BootFile::read(backup)?.ok_or_else(|| missing("boot"))?;
+        let has_cluster_state = cluster_file::check(backup)?;
+        if !engine::exists(backup)? {
+            return Err(missing("engine"));
+        }
+
+        let path = engine::directory(backup);
+        let mut verified = VerifiedBackup {
+            owner,
+            records: None,
+            damaged_records: 0,
+            has_cluster_state,
+        };
+        let checked = if format_1::exists(&path) {
+            format_1::check(&path)
+        } else {
+            count_records(&path, &mut verified, progress)
+        };
+        checked.map_err(|source| OpenError::Engine {
+            path,
+            source: Box::new(source),
+        })?;
+        Ok(verified)
+    }
+
+    /// Returns the records of `backup` with their disk keys, in order. A record that was already damaged when
+    /// the backup was made is `None`. A format 1 backup is first converted at a path from `scratch`.
+    pub fn read_backup(
+        backup: &Path,
+        scratch: &mut dyn FnMut() -> std::io::Result<std::path::PathBuf>,
+    ) -> Result<impl Iterator<Item = Result<(Bytes, Option<Record>), EngineError>> + use<>, EngineError> {
+        let mut path = engine::directory(backup);
+        if format_1::exists(&path) {
+            let converted = scratch()?;
+            if !format_1::convert(&path, &converted)? {
+                return Err(EngineError::damaged(&path, "its journal has lost data"));
+            }
+            path = converted;
+        }
+
+        Ok(Database::checked_records(&path)?.map(|entry| {
+            let Entry { key, value, .. } = entry?;
+            let record = decode_with_checksum(&key, &value.into()).ok();
+            Ok((key.into(), record))
+        }))
+    }
+}
+
+fn count_records(
+    path: &Path,
+    verified: &mut VerifiedBackup,
+    progress: impl Fn(u64),
+) -> Result<(), EngineError> {
+    let records = verified.records.insert(0);
+    for entry in Database::checked_records(path)? {
+        let Entry { key, value, .. } = entry?;
+        verified.damaged_records += u64::from(decode_with_checksum(&key, &value.into()).is_err());
+        *records += 1;
+        progress(*records);
+    }
+    Ok(())
+}

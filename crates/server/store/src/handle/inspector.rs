@@ -1,0 +1,118 @@
+use std::io;
+use std::path::Path;
+use std::sync::{Arc, Weak};
+use std::time::SystemTime;
+
+use cartwheel_core::Key;
+use cartwheel_core::internal::Record;
+use cartwheel_core::storage::StorageError;
+
+use crate::backup::catalog::{self, BackupScope, StoredBackup};
+use crate::backup::{Backup, BackupError};
+use crate::database::{DiskUsage, Tokens};
+use crate::engine::scrub::ScrubProgress;
+use crate::engine::trees::KeyCounts;
+use crate::engine::{Engine, PartitionStats};
+
+/// A handle for reading statistics and making backups of a running store, bypassing the core. It does not
+/// keep the store open: once the store is closed, it returns only errors.
+#[derive(Clone)]
+pub struct Inspector(pub(crate) Weak<Engine>);
+
+impl Inspector {
+    /// Returns the statistics of each partition, in order. Blocks while it reads the entire store.
+    pub fn partition_stats(&self) -> Result<Vec<PartitionStats>, StorageError> {
+        self.0.upgrade().ok_or(StorageError::Failed)?.partition_stats()
+    }
+
+    /// Reads a record, blocking until it is available. The record may not be durable yet.
+    pub fn record(&self, key: &Key) -> Result<Option<Record>, StorageError> {
+        self.0.upgrade().ok_or(StorageError::Failed)?.read(key)
+    }
+
+    /// Returns the key counts without reading the disk, or `None` until the store has built its Merkle trees.
+    pub fn key_counts(&self) -> Option<KeyCounts> {
+        self.0.upgrade()?.key_counts()
+    }
+
+    /// Copies the store to the directory `to`, blocking until it is done. The directory must not exist, and
+    /// its name must not end in `.partial`. The copy is a data directory in the state that a crash would
+    /// leave.
+    pub fn back_up(&self, to: &Path) -> Result<Backup, BackupError> {
+        self.0.upgrade().ok_or(BackupError::Closed)?.back_up(to)
+    }
+
+    /// Returns what a [`Download`](crate::Download) starts with.
+    pub fn backup_header(&self) -> Result<Vec<u8>, BackupError> {
+        self.0.upgrade().ok_or(BackupError::Closed)?.backup_header()
+    }
+
+    /// Returns a page of records for a [`Download`](crate::Download).
+    pub fn backup_page(&self, source: &str, tokens: &Tokens, after: Vec<u8>) -> Result<Vec<u8>, BackupError> {
+        self.0
+            .upgrade()
+            .ok_or(BackupError::Closed)?
+            .backup_page(source, tokens, after)
+    }
+
+    /// Returns this node's backups in `dir`, newest first.
+    pub fn backups(&self, dir: &Path) -> io::Result<Vec<StoredBackup>> {
+        self.engine()?.backups(dir)
+    }
+
+    /// Verifies the backup `kept`, and then deletes those with the given `names`.
+    pub fn prune_backups(&self, dir: &Path, kept: &str, names: &[String]) -> io::Result<()> {
+        // The store must be able to close during the verification.
+        let backups = self.backups(dir)?;
+        catalog::prune(dir, backups, kept, names)
+    }
+
+    /// Returns when the last backup of `scope` began, in seconds since the Unix epoch.
+    pub fn last_backup(&self, scope: BackupScope) -> Option<u64> {
+        self.0.upgrade()?.last_backup(scope)
+    }
+
+    /// Records a backup of the whole cluster that includes this node.
+    pub fn record_backup(&self, began: SystemTime) -> io::Result<()> {
+        for scope in [BackupScope::Node, BackupScope::Cluster] {
+            self.engine()?
+                .record_backup(scope, began)
+                .map_err(io::Error::other)?;
+        }
+        Ok(())
+    }
+
+    fn engine(&self) -> io::Result<Arc<Engine>> {
+        self.0
+            .upgrade()
+            .ok_or_else(|| io::Error::other(BackupError::Closed))
+    }
+
+    /// Returns the disk usage and scrub progress, or `None` if the store is closed.
+    pub fn health(&self) -> Option<(DiskUsage, ScrubProgress)> {
+        self.0
+            .upgrade()
+            .map(|engine| (engine.db.usage(), engine.scrub.progress()))
+    }
+
+    /// Checks that the store's files are still at their paths, which an idle store does not notice by itself.
+    /// Blocks on the disk. [`displaced_path`](crate::StoreHandle::displaced_path) has the result.
+    pub fn check_in_place(&self) {
+        if let Some(engine) = self.0.upgrade() {
+            // Any other error is reported by the next sync.
+            _ = engine.check_in_place();
+        }
+    }
+
+    /// Starts a scrub and returns its number, or `None` if the store is closed. A store that is run step by
+    /// step has no scrub thread.
+    pub fn scrub(&self) -> Option<u64> {
+        Some(self.0.upgrade()?.scrub.request())
+    }
+
+    /// Starts a compaction, which drops all deleted and overwritten values. Returns its number, or `None` if
+    /// the store is closed.
+    pub fn compact(&self) -> Option<u64> {
+        Some(self.0.upgrade()?.db.request_compaction())
+    }
+}

@@ -1,0 +1,8 @@
+//! Wrappers around the operating system: files, locks and threads. Nothing here knows about records.
+
+pub mod file_system;
+pub mod open_files;
+pub mod permissions;
+pub mod queue;
+pub mod sync;
+pub mod yielding;
