@@ -1,4 +1,4 @@
-"""Checks that each layer of `core` and `sim` uses only earlier layers, and names the layer that defines an item.
+"""Checks that each layer of a large crate uses only earlier layers, and names the layer that defines an item.
 
 It reads text that rustfmt has formatted. Comments, strings and items under `#[cfg(test)]` are ignored.
 """
@@ -11,6 +11,11 @@ from pathlib import Path
 LAYERS = {
     "core": "model io env machines node compat",
     "sim": "util streams scenario report workload world trace oracles run explain search compat",
+    "server/store": "error system directory database engine worker lifecycle backup handle testing",
+    "server/node": (
+        "error runtime planted_bugs util telemetry health config tls security peers admin metrics server clients"
+        " surveys http pb lifecycle fuzzing"
+    ),
 }
 DEFINED_AT_ROOT = {"BUILD", "COMMIT"}
 

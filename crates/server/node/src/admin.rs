@@ -1,4 +1,4 @@
-//! Operator requests and the reports they return. The routes are in `http`.
+//! Operator requests and the reports they return, as data. The routes are in `http`.
 
 pub mod backups;
 pub mod capacity;
@@ -6,7 +6,6 @@ pub(crate) mod cluster;
 pub mod data;
 pub(crate) mod disk;
 pub(crate) mod health;
-pub(crate) mod printable;
 pub(crate) mod replicas;
 pub(crate) mod report;
 pub(crate) mod status_page;

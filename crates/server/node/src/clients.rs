@@ -1,13 +1,9 @@
-//! Code shared by the HTTP and protocol buffers servers: ports, connections, and the channel to the server
-//! task.
+//! Code shared by the HTTP and protocol buffers servers: connections, and the channel to the server task.
 
 pub(crate) mod api;
 pub(crate) mod connection;
-pub(crate) mod current_defaults;
 pub(crate) mod ignored_props;
 pub(crate) mod linger;
 pub(crate) mod listing;
 pub(crate) mod pace;
-pub(crate) mod port;
-pub(crate) mod socket;
 pub(crate) mod write_timeout;

@@ -1,6 +1,7 @@
 //! A node's TOML configuration file. Unknown keys are errors. Every error is a single line that gives the
 //! file, the key, the problem and the allowed values.
 
+pub(crate) mod addresses;
 mod checks;
 mod core_settings;
 pub(crate) mod endpoint;
@@ -38,11 +39,11 @@ pub use tls::{ClientTls, PeerTls, is_provable};
 
 use self::core_settings::{CoreSetting, config_file};
 use self::endpoint::Endpoint;
+use crate::config::addresses::Addresses;
 use crate::error::FileError;
 use crate::health::Health;
-use crate::metrics::rejections::Rejections;
-use crate::peers::contact::Addresses;
 use crate::planted_bugs::PlantedBug;
+use crate::telemetry::rejections::Rejections;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -1,14 +1,12 @@
 //! The node's health checks.
 //!
-//! Once a second, [`monitor`] gathers [`Facts`], and [`verdict`] derives the outcome of each [`Check`] from
+//! Once a second, `lifecycle::monitor` gathers [`Facts`], and [`verdict`] derives the outcome of each [`Check`] from
 //! them. [`Health`] stores the result and logs changes. The routes, metrics, alerts, status page and
 //! `cluster status` all show that result, and have no thresholds of their own. Reading it never blocks on the
 //! disk or the server task.
 
 mod damping;
-mod disk_probe;
-pub(crate) mod monitor;
-pub(crate) mod settings;
+pub(crate) mod disk_probe;
 pub(crate) mod verdict;
 
 use std::sync::{Arc, Mutex};
@@ -18,7 +16,7 @@ use tokio::time::Instant;
 
 use self::damping::DampedOutcome;
 use self::verdict::{Facts, Outcome, verdict};
-use crate::sync::lock;
+use crate::util::sync::lock;
 
 /// A health check, named after the problem that it detects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -42,12 +42,12 @@ use crate::clients::api::{ClientApi, new_request_id};
 use crate::clients::connection::ClientConnection;
 use crate::clients::ignored_props::with_warning;
 use crate::clients::linger::discard_input;
-use crate::clients::socket::ClientSocket;
 use crate::clients::write_timeout::{WriteTimeout, WriteTimeoutStream};
-use crate::connection_limiter::{ConnectionState, EVICTED};
 use crate::runtime;
 use crate::security::{Access, Action, Denial, Origin, Principal, Reauthorization};
 use crate::tls::{Stream, Transport};
+use crate::util::connection_limiter::{ConnectionState, EVICTED};
+use crate::util::socket::ClientSocket;
 
 /// How long an evicted client has to read its last response.
 const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);

@@ -14,7 +14,6 @@
 mod admin;
 mod clients;
 mod config;
-mod connection_limiter;
 mod error;
 #[doc(hidden)]
 pub mod fuzzing;
@@ -28,8 +27,10 @@ mod planted_bugs;
 mod runtime;
 mod security;
 mod server;
-mod sync;
+mod surveys;
+mod telemetry;
 mod tls;
+mod util;
 
 pub use admin::backups;
 pub use admin::capacity;
@@ -42,6 +43,7 @@ pub use admin::data;
 pub use admin::disk::{DiskReport, RoundReport, Rounds};
 pub use admin::health::MemberHealth;
 pub use admin::replicas::{ObjectReport, ReplicaReport, ReplicaState, VersionReport};
+pub use admin::report::FlightReport;
 pub use admin::report::{
     BackgroundReport, BackupReport, BackupRequest, HintReport, NodeInfo, PartitionReport, PeerReport, Report,
 };
@@ -59,17 +61,17 @@ pub use lifecycle::degraded;
 pub use lifecycle::restore::{
     RestoreError, RestoreTarget, preview_read_back, read_back, restore, restore_as_empty,
 };
-pub use lifecycle::start::{RunError, RunningNode, StartError, check_files, rebuild, set_aside, start};
-pub use metrics::MemoryReport;
-pub use metrics::counters::Counters;
-pub use metrics::rejections::RejectionReport;
-pub use metrics::slow_requests::{SlowReport, SlowRequest, WaitReport};
-pub use peers::clocks::ClockReport;
+pub use lifecycle::start::{RunningNode, StartError, check_files, rebuild, set_aside, start};
 #[doc(hidden)]
 pub use planted_bugs::PlantedBug;
 pub use security::{
     Grant, GrantReport, PasswordHash, Role, RoleReport, SecurityFileError, SecurityReport, SecurityRequest,
     SourceReport, hash_password,
 };
-pub use server::flight::FlightReport;
+pub use server::error::RunError;
+pub use telemetry::clock_offset::ClockReport;
+pub use telemetry::counters::Counters;
+pub use telemetry::machine::MemoryReport;
+pub use telemetry::rejections::RejectionReport;
+pub use telemetry::slow_requests::{SlowReport, SlowRequest, WaitReport};
 pub use tls::{ByteStream, CallerTls, CertificateReport, Stream, TlsFileError};

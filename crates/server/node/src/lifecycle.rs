@@ -1,6 +1,7 @@
-//! Startup, shutdown, and the periods in which a node has no open store.
+//! Startup, shutdown, the tasks that run in between, and the periods in which a node has no open store.
 
 pub mod degraded;
+pub(crate) mod monitor;
+pub(crate) mod port;
 pub(crate) mod restore;
 pub(crate) mod start;
-pub(crate) mod stop;

@@ -4,20 +4,14 @@
 //! scrape time (see [`collector`]).
 
 mod collector;
-pub(crate) mod counters;
-mod machine;
-pub(crate) mod rejections;
 mod riak;
-pub(crate) mod slow_requests;
 
 use std::sync::{Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use cartwheel_core::listing::ListingError;
-use cartwheel_core::version::Value;
-use cartwheel_core::{Answer, ClientError, ClientOp, QuorumKind};
+use cartwheel_core::{Answer, ClientError, QuorumKind};
 use http::HeaderValue;
-pub use machine::MemoryReport;
 use prometheus_client::encoding::text::{encode, encode_registry};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -31,51 +25,11 @@ use self::collector::{DegradedCollector, ReportCollector};
 use self::riak::Requests;
 use crate::admin::report::Report;
 use crate::health::HealthReport;
-use crate::sync::lock;
+use crate::telemetry::{Labels, Operation, PREFIX};
+use crate::util::sync::lock;
 
-const PREFIX: &str = "cartwheel";
 pub(crate) const OPEN_METRICS: HeaderValue =
     HeaderValue::from_static("application/openmetrics-text; version=1.0.0; charset=utf-8");
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Operation {
-    Get,
-    Put,
-    Delete,
-    Update,
-    List,
-}
-
-impl Operation {
-    pub fn of(op: &ClientOp) -> Self {
-        match op {
-            ClientOp::Get(_) => Self::Get,
-            ClientOp::Put {
-                value: Value::Tombstone,
-                ..
-            } => Self::Delete,
-            ClientOp::Put {
-                value: Value::Data(_) | Value::DataType(_),
-                ..
-            }
-            | ClientOp::Merge { .. } => Self::Put,
-            ClientOp::Update { .. } => Self::Update,
-        }
-    }
-
-    /// Returns the value of the `operation` label.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Get => "get",
-            Self::Put => "put",
-            Self::Delete => "delete",
-            Self::Update => "update",
-            Self::List => "list",
-        }
-    }
-}
-
-type Labels<const N: usize> = [(&'static str, &'static str); N];
 
 #[derive(Debug)]
 pub(crate) struct Metrics {

@@ -3,7 +3,7 @@
 
 mod callers;
 pub(crate) mod clocks;
-pub(crate) mod contact;
+pub(crate) mod common_settings;
 mod dial;
 pub(crate) mod frame;
 pub(crate) mod generation;
@@ -25,12 +25,12 @@ use cartwheel_link::Priority;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use self::contact::Addresses;
 use self::handshake::{Caller, Credentials};
 use self::listener::PeerInput;
 use self::outgoing::Peer;
 use self::roster::{Roster, UNKNOWN_CALLERS_MAX};
 use crate::config::Settings;
+use crate::config::addresses::Addresses;
 use crate::config::endpoint::Endpoint;
 use crate::planted_bugs::PlantedBug;
 use crate::runtime::Clock;

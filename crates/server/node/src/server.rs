@@ -5,6 +5,8 @@
 //! that result are submitted together, so that they can share a sync.
 
 mod admin;
+pub(crate) mod current_defaults;
+pub(crate) mod error;
 pub(crate) mod events;
 pub(crate) mod flight;
 mod health;
@@ -47,21 +49,22 @@ use crate::admin::data::PropsLine;
 use crate::admin::replicas::KeyPlace;
 use crate::admin::report::{NodeInfo, Report};
 use crate::admin::types::TypeReport;
-use crate::clients::current_defaults::CurrentDefaults;
-use crate::clients::socket::SocketView;
-use crate::health::settings::CommonSettings;
 use crate::health::verdict::NodeFacts;
-use crate::lifecycle::start::RunError;
-use crate::lifecycle::stop::StopSignal;
-use crate::metrics::counters::CounterHistory;
-use crate::metrics::slow_requests::SlowRequests;
-use crate::metrics::{Operation, outcome};
+use crate::metrics::outcome;
 use crate::peers::Peers;
+use crate::peers::common_settings::CommonSettings;
 use crate::peers::inquiry::Directory;
 use crate::peers::listener::PeerInput;
 use crate::planted_bugs::PlantedBug;
 use crate::runtime::{Alarm, Clock};
 use crate::security::SharedPolicy;
+use crate::server::current_defaults::CurrentDefaults;
+use crate::server::error::RunError;
+use crate::telemetry::Operation;
+use crate::telemetry::counters::CounterHistory;
+use crate::telemetry::slow_requests::SlowRequests;
+use crate::util::socket::SocketView;
+use crate::util::stop::StopSignal;
 
 /// The maximum number of inputs taken from one channel before the others get a turn.
 const BATCH_MAX: usize = 256;
@@ -354,7 +357,7 @@ impl Server {
             NodeRequest::OwnProps(answer) => {
                 let status = self.node.status();
                 let defaults = status.effective_props_of_type(Key::DEFAULT_TYPE);
-                drop(answer.send(crate::data::own_props(status.cluster(), &defaults)));
+                drop(answer.send(crate::admin::data::own_props(status.cluster(), &defaults)));
             }
             NodeRequest::ImportTargets(keys, answer) => {
                 let status = self.node.status();

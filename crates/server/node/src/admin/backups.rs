@@ -7,11 +7,7 @@ use std::time::UNIX_EPOCH;
 use cartwheel_store::StoredBackup;
 use serde::{Deserialize, Serialize};
 
-use crate::AdminError;
-use crate::clients::api::ClientApi;
-use crate::data::UserBytes;
-use crate::peers::inquiry::Question;
-use crate::server::NodeRequest;
+use crate::admin::data::UserBytes;
 
 /// The response to `POST data/backup-header`.
 #[derive(Debug, Serialize, Deserialize)]
@@ -77,25 +73,3 @@ pub struct PruneRequest {
 /// The response to `GET cluster/backups`: when the last backup of each member's data began, as in
 /// [`backed_up_at`](crate::DiskReport::backed_up_at), or `None` if the member did not respond.
 pub type LastBackups = BTreeMap<String, Option<u64>>;
-
-impl ClientApi {
-    pub(crate) async fn last_backups(&self) -> Result<LastBackups, AdminError> {
-        let directory = self.send_request(NodeRequest::Directory).await?;
-
-        let mut times = LastBackups::new();
-        let mut of_cluster = 0;
-        for (node, summary) in self.survey(&directory, Question::summary()).await {
-            let summary: serde_json::Value =
-                serde_json::from_slice(&summary.unwrap_or_default()).unwrap_or_default();
-            let disk = &summary["status"]["disk"];
-            times.insert(directory.name(node), disk["backed_up_at"].as_u64());
-            of_cluster = of_cluster.max(disk["cluster_backed_up_at"].as_u64().unwrap_or(0));
-        }
-
-        // A usable backup also has the data of members that were down, or that have joined since.
-        for time in times.values_mut().flatten() {
-            *time = of_cluster.max(*time);
-        }
-        Ok(times)
-    }
-}

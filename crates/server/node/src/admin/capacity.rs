@@ -4,7 +4,6 @@
 //! partition count. A node drops a partition only after the change, so it needs room for its old and new
 //! partitions at the same time.
 
-mod survey;
 #[cfg(test)]
 mod tests;
 

@@ -443,7 +443,7 @@ pub(crate) fn fingerprint(plan: &Plan) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::peers::contact::Addresses;
+    use crate::config::addresses::Addresses;
     use cartwheel_core::ring::Ring;
 
     fn cluster() -> Cluster {

@@ -1,17 +1,9 @@
 //! The size and health of a node's disk.
 
-use std::sync::atomic::Ordering;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
-use cartwheel_store::{BackupScope, DiskUsage, KeyCounts, ScrubProgress};
+use cartwheel_store::{DiskUsage, KeyCounts, ScrubProgress};
 use serde::{Deserialize, Serialize};
-use tokio::time::timeout;
-
-use crate::clients::api::ClientApi;
-use crate::health::{Check, CheckState};
-use crate::runtime;
-
-const DISK_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskReport {
@@ -74,29 +66,12 @@ pub struct RoundReport {
     pub number: u64,
 }
 
-impl ClientApi {
-    /// Returns `None` if the disk hangs, so that the rest of the status can still be shown.
-    pub async fn disk_report(&self) -> Option<DiskReport> {
-        // Every request would leave one more thread blocked on the disk.
-        if self.health.report().state(Check::DiskHung) == CheckState::Failed {
-            return None;
-        }
-
-        let inspector = self.inspector.clone();
-        let damaged_files = self.damaged_files.load(Ordering::Relaxed);
-        let read = move || {
-            Some(DiskReport {
-                backed_up_at: inspector.last_backup(BackupScope::Node).or(Some(0)),
-                cluster_backed_up_at: inspector.last_backup(BackupScope::Cluster).or(Some(0)),
-                ..DiskReport::of(inspector.health()?, inspector.key_counts(), damaged_files)
-            })
-        };
-        timeout(DISK_TIMEOUT, runtime::blocking(read)).await.ok()?.ok()?
-    }
-}
-
 impl DiskReport {
-    fn of((usage, scrub): (DiskUsage, ScrubProgress), counts: Option<KeyCounts>, damaged_files: u64) -> Self {
+    pub(crate) fn of(
+        (usage, scrub): (DiskUsage, ScrubProgress),
+        counts: Option<KeyCounts>,
+        damaged_files: u64,
+    ) -> Self {
         Self {
             disk_bytes: usage.disk_bytes,
             free_bytes: usage.free_bytes,

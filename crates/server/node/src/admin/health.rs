@@ -1,14 +1,9 @@
 //! The health of all members (`GET /cartwheel/cluster/health`).
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 
-use crate::admin::cluster::AdminError;
-use crate::clients::api::ClientApi;
 use crate::health::HealthReport;
-use crate::peers::inquiry::{Content, InquiryError, Question};
-use crate::server::NodeRequest;
+use crate::peers::inquiry::{Content, InquiryError};
 
 /// The health that a member reported.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,7 +15,7 @@ pub enum MemberHealth {
 
 impl MemberHealth {
     /// Parses only the health, because the rest of the summary differs between releases.
-    fn of_summary(summary: Content) -> Self {
+    pub(crate) fn of_summary(summary: Content) -> Self {
         #[derive(Deserialize)]
         struct Summary {
             status: Status,
@@ -40,17 +35,6 @@ impl MemberHealth {
                 error: error.to_string(),
             },
         }
-    }
-}
-
-impl ClientApi {
-    /// Returns the health of each active member, by name.
-    pub async fn health_of_all(&self) -> Result<BTreeMap<String, MemberHealth>, AdminError> {
-        let directory = self.send_request(NodeRequest::Directory).await?;
-        let summaries = self.survey(&directory, Question::summary()).await.into_iter();
-        Ok(summaries
-            .map(|(node, summary)| (directory.name(node), MemberHealth::of_summary(summary)))
-            .collect())
     }
 }
 

@@ -17,10 +17,8 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::admin::cluster::AdminError;
-use crate::admin::printable::{printable, printable_key};
-use crate::clients::api::ClientApi;
-use crate::peers::inquiry::{Directory, InquiryError, Question};
-use crate::server::NodeRequest;
+use crate::peers::inquiry::{Directory, InquiryError};
+use crate::util::printable::{printable, printable_key};
 
 const PREVIEW_CHARS_MAX: usize = 60;
 /// The end of the year 9999, after which RFC 3339 has no dates, as a time since the Unix epoch.
@@ -135,24 +133,8 @@ pub(crate) fn key_in(query: Option<&str>) -> Result<Key, AdminError> {
     Ok(key)
 }
 
-impl ClientApi {
-    pub async fn replicas_of(&self, key: &Key) -> Result<ObjectReport, AdminError> {
-        let place = self
-            .send_request(|answer| NodeRequest::Place(key.clone(), answer))
-            .await??;
-        let directory = self.send_request(NodeRequest::Directory).await?;
-
-        let contents = self.survey(&directory, Question::record(key)).await;
-        let records = contents
-            .into_iter()
-            .map(|(node, content)| (node, content.and_then(decode)))
-            .collect();
-        Ok(compare(key, &place, records, &directory))
-    }
-}
-
 /// Decodes a member's response, which is empty if it has no record of the key.
-fn decode(content: bytes::Bytes) -> Result<Record, InquiryError> {
+pub(crate) fn decode(content: bytes::Bytes) -> Result<Record, InquiryError> {
     if content.is_empty() {
         return Ok(Record::default());
     }
@@ -160,7 +142,7 @@ fn decode(content: bytes::Bytes) -> Result<Record, InquiryError> {
 }
 
 /// Compares each member's record with the merged state of all of them.
-fn compare(
+pub(crate) fn compare(
     key: &Key,
     place: &KeyPlace,
     mut records: BTreeMap<NodeId, Result<Record, InquiryError>>,

@@ -9,13 +9,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::admin::disk::DiskReport;
 use crate::health::HealthReport;
-use crate::metrics::MemoryReport;
-use crate::metrics::counters::Counters;
-use crate::metrics::rejections::RejectionReport;
-use crate::metrics::slow_requests::SlowReport;
-use crate::peers::clocks::ClockReport;
 use crate::peers::outgoing::Peer;
-use crate::server::flight::FlightReport;
+use crate::telemetry::clock_offset::ClockReport;
+use crate::telemetry::counters::Counters;
+use crate::telemetry::machine::MemoryReport;
+use crate::telemetry::rejections::RejectionReport;
+use crate::telemetry::slow_requests::SlowReport;
 use crate::tls::CertificateReport;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -237,4 +236,18 @@ impl PartitionReport {
             })
             .collect()
     }
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct FlightReport {
+    pub recorded: u64,
+    /// The number of inputs dropped since startup because the disk was too slow or failed. Nothing after the
+    /// first dropped input can be replayed.
+    pub dropped: u64,
+    pub bytes: u64,
+    pub failed: Option<String>,
+    /// Whether this boot can be re-executed up to the present. `None` in the reports of older releases.
+    pub replayable: Option<bool>,
+    /// An estimate of how long the boot stays replayable or, if it is not, of how long summaries are kept.
+    pub lasts_seconds: Option<u64>,
 }

@@ -6,12 +6,6 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::HeaderValue;
 use ring::digest::{SHA256, digest};
-use serde_json::{Value, json};
-
-use crate::admin::cluster::AdminError;
-use crate::clients::api::ClientApi;
-use crate::peers::inquiry::Question;
-use crate::server::NodeRequest;
 
 const STYLE: &str = include_str!("status_page/style.css");
 /// In dependency order. The modules are concatenated into one script, so their top-level names must not
@@ -56,27 +50,3 @@ pub(crate) static PAGE: LazyLock<StatusPage> = LazyLock::new(|| {
         policy: policy.parse().expect("the policy is ASCII"),
     }
 });
-
-impl ClientApi {
-    /// Returns this node's part of the page.
-    pub async fn summary(&self) -> Result<Value, AdminError> {
-        let status = self.full_report().await?;
-        Ok(json!({ "status": status, "latencies": self.metrics.latencies() }))
-    }
-
-    /// Collects every member's summary. Summaries are passed through unchanged, because members may run
-    /// different releases.
-    pub async fn status_of_all(&self) -> Result<Value, AdminError> {
-        let directory = self.send_request(NodeRequest::Directory).await?;
-
-        let mut nodes = serde_json::Map::new();
-        for (node, content) in self.survey(&directory, Question::summary()).await {
-            let summary = content.and_then(|json| Ok(serde_json::from_slice(&json)?));
-            let entry = summary.unwrap_or_else(|error| json!({ "error": error.to_string() }));
-            nodes.insert(directory.name(node), entry);
-        }
-
-        let cluster = self.send_request(NodeRequest::Cluster).await?;
-        Ok(json!({ "cluster": cluster, "nodes": nodes }))
-    }
-}

@@ -18,18 +18,18 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
 
 use crate::admin::cluster::{AdminAnswer, AdminError};
-use crate::admin::report::Report;
 use crate::clients::connection::ClientConnection;
-use crate::clients::current_defaults::CurrentDefaults;
 use crate::clients::ignored_props;
 use crate::config::web_origin::WebOrigin;
 use crate::health::Health;
-use crate::health::settings::CommonSettings;
-use crate::metrics::rejections::Rejections;
-use crate::metrics::{MemoryReport, Metrics, Operation};
+use crate::metrics::Metrics;
+use crate::peers::common_settings::CommonSettings;
 use crate::runtime;
 use crate::security::{DenialReason, Gate, Origin};
+use crate::server::current_defaults::CurrentDefaults;
 use crate::server::{ClientCall, NodeRequest, OperatorOp};
+use crate::telemetry::Operation;
+use crate::telemetry::rejections::Rejections;
 use crate::tls::Certificates;
 
 /// How long to wait for the server task. A commit waits for the disk, so on a slow disk the operator can get
@@ -141,25 +141,6 @@ impl ClientApi {
             return Err(AdminError::new("timeout", message));
         };
         response.map_err(|_| stopping())
-    }
-
-    /// Returns the server task's report, plus the parts that the server task does not have or must not block
-    /// on.
-    pub async fn full_report(&self) -> Result<Report, AdminError> {
-        let report = self.send_request(NodeRequest::Status).await?;
-        let certificates = self.certificates.report();
-        let strangers = self.rejections.report();
-        let disk = self.disk_report().await;
-        let memory = MemoryReport::read();
-        let health = Some(self.health.report());
-        Ok(Report {
-            health,
-            disk,
-            memory,
-            certificates,
-            strangers,
-            ..report
-        })
     }
 
     /// Applies an operator's change, and returns once it is on this node's disk.
@@ -274,8 +255,8 @@ mod tests {
     use cartwheel_core::{Key, ReadOptions, WriteOptions};
 
     use super::*;
-    use crate::connection_limiter::ConnectionLimiter;
     use crate::security::in_process::{Node, connection};
+    use crate::util::connection_limiter::ConnectionLimiter;
 
     /// Returns the result of `future`, or `None` if it is pending.
     async fn poll_once<T>(future: impl Future<Output = T>) -> Option<T> {

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use tokio::time::timeout;
 
 use crate::clients::api::ClientApi;
-use crate::clients::socket::SocketView;
 use crate::clients::write_timeout::WriteTimeout;
-use crate::connection_limiter::{ConnectionPermit, EVICTED};
-use crate::lifecycle::stop::StopSignal;
 use crate::security::Origin;
 use crate::tls::{ByteStream, Stream, Transport, describe_io_error};
+use crate::util::connection_limiter::{ConnectionPermit, EVICTED};
+use crate::util::socket::SocketView;
+use crate::util::stop::StopSignal;
 
 pub(crate) struct ClientConnection {
     pub api: Arc<ClientApi>,

@@ -10,8 +10,8 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::timeout;
 
 use super::pace::Pace;
-use crate::connection_limiter::ConnectionPermit;
-use crate::lifecycle::stop::StopSignal;
+use crate::util::connection_limiter::ConnectionPermit;
+use crate::util::stop::StopSignal;
 
 /// A client that sends nothing for this long has probably read the response.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
@@ -59,7 +59,7 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::connection_limiter::ConnectionLimiter;
+    use crate::util::connection_limiter::ConnectionLimiter;
 
     const TIME_MAX: Duration = Duration::from_secs(30);
 

@@ -12,12 +12,12 @@ use tokio::time::Instant;
 
 use super::verdict::{DiskFacts, Space, WriteError};
 use crate::runtime;
-use crate::sync::lock;
+use crate::util::sync::lock;
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const FILE: &str = "probe.tmp";
 
-pub(super) struct DiskProbe {
+pub(crate) struct DiskProbe {
     path: PathBuf,
     inspector: Inspector,
     state: Mutex<State>,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::Check;
-use crate::peers::clocks::ClockReport;
+use crate::telemetry::clock_offset::ClockReport;
 
 /// A disk is considered hung if it has not completed a write for this long.
 const DISK_WAIT_MAX: Duration = Duration::from_secs(3);

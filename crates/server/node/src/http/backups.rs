@@ -11,11 +11,13 @@ use http::{HeaderValue, StatusCode};
 
 use super::admin::json;
 use super::{Response, pages};
-use crate::backups::{Header, NodeBackup, PageRequest, PruneRequest, RecordRequest};
+use crate::admin::backups::{Header, NodeBackup, PageRequest, PruneRequest, RecordRequest};
+use crate::admin::cluster::AdminError;
+use crate::admin::data::UserBytes;
+use crate::admin::report::{BackupReport, BackupRequest};
 use crate::clients::api::ClientApi;
-use crate::data::UserBytes;
+use crate::runtime;
 use crate::server::NodeRequest;
-use crate::{AdminError, BackupReport, BackupRequest, runtime};
 
 impl ClientApi {
     /// Fails if the node is still fetching its data, because the backup would wrongly appear complete.

@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
 
 use crate::clients::write_timeout::WriteTimeoutStream;
-use crate::connection_limiter::{ConnectionPermit, ConnectionState};
+use crate::util::connection_limiter::{ConnectionPermit, ConnectionState};
 
 /// How long the node has to respond to a half-closed client before treating it as disconnected.
 pub(crate) const RESPONSE_TIME_MAX: Duration = Duration::from_secs(1);

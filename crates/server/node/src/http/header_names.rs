@@ -21,7 +21,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 
 use super::HEADERS_MAX;
-use crate::sync::lock;
+use crate::util::sync::lock;
 
 /// All header names, except those of index entries (which are lower case) and metadata fields.
 const NAMES: [&str; 18] = [

@@ -19,8 +19,8 @@ use hyper::body::{Body, Frame};
 use tokio::sync::mpsc;
 
 use super::Response;
-use crate::connection_limiter::{ConnectionPermit, ConnectionState};
 use crate::security::Denial;
+use crate::util::connection_limiter::{ConnectionPermit, ConnectionState};
 
 const CHUNKS_MAX: usize = 2;
 
@@ -172,8 +172,8 @@ mod tests {
     use tokio::sync::oneshot;
 
     use super::*;
-    use crate::connection_limiter::ConnectionLimiter;
     use crate::security::DenialReason;
+    use crate::util::connection_limiter::ConnectionLimiter;
 
     async fn streamed_body() -> (ChunkSender, StreamedBody) {
         let permit = Arc::new(ConnectionLimiter::new(1, 1).acquire().await);

@@ -13,10 +13,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
 use crate::clients::pace::STEP_BYTES;
-use crate::connection_limiter::ConnectionLimiter;
 use crate::http::half_closed::RESPONSE_TIME_MAX;
-use crate::metrics::Operation;
 use crate::security::in_process::{Node, connection};
+use crate::telemetry::Operation;
+use crate::util::connection_limiter::ConnectionLimiter;
 
 #[tokio::test]
 async fn a_client_gets_the_response_even_if_it_first_sends_all_of_a_refused_body() {

@@ -28,11 +28,11 @@ use tokio::net::{TcpListener, TcpStream};
 use crate::clients::linger::discard;
 use crate::config::Settings;
 use crate::health::Health;
-use crate::health::monitor::watch_without_store;
 use crate::health::verdict::Facts;
-use crate::metrics::rejections::Rejections;
+use crate::lifecycle::monitor::watch_without_store;
 use crate::metrics::{self, OPEN_METRICS};
 use crate::runtime::{self, JoinSet};
+use crate::telemetry::rejections::Rejections;
 
 /// The backoff before the first restart. It doubles with each failure, up to `RETRY_MAX`.
 const RETRY_MIN: Duration = Duration::from_millis(500);

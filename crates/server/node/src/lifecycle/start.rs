@@ -14,7 +14,7 @@ use cartwheel_core::internal::{Node, Outbox, StorageCompletion};
 use cartwheel_core::membership::{BootId, Cluster, MemberStatus, base_name};
 use cartwheel_riak::index;
 use cartwheel_store::{
-    CloseError, Identity, Indexing, OpenError, OpenedStore, RebuildReport, ScrubSettings, Store, StoreHandle,
+    Identity, Indexing, OpenError, OpenedStore, RebuildReport, ScrubSettings, Store, StoreHandle,
 };
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -23,30 +23,30 @@ use tokio::time::timeout;
 
 use crate::admin::report::NodeInfo;
 use crate::clients::api::{BodyLimits, ClientApi};
-use crate::clients::current_defaults::CurrentDefaults;
-use crate::clients::port::{ClientPort, Protocol};
-use crate::config::{Member, Settings};
-use crate::connection_limiter::ConnectionLimiter;
+use crate::config::Settings;
 use crate::error::{FileError, REJOIN_ADVICE};
-use crate::health::monitor;
-use crate::health::settings::CommonSettings;
-use crate::lifecycle::degraded;
-use crate::lifecycle::stop::StopSignal;
+use crate::lifecycle::port::{ClientPort, Protocol};
+use crate::lifecycle::{degraded, monitor};
 use crate::metrics::Metrics;
-use crate::metrics::counters::CounterHistory;
-use crate::metrics::slow_requests::SlowRequests;
 use crate::peers::Peers;
+use crate::peers::common_settings::CommonSettings;
 use crate::peers::handshake::Credentials;
-use crate::peers::inquiry::SURVEYS_MAX;
 use crate::peers::listener::{self, Inbox};
 use crate::peers::saved_cluster::SavedCluster;
 use crate::planted_bugs::PlantedBug;
 use crate::runtime::{self, JoinSet};
 use crate::security::{Gate, SecurityFileError, SharedPolicy};
+use crate::server::current_defaults::CurrentDefaults;
+use crate::server::error::RunError;
 use crate::server::events::EventLog;
 use crate::server::flight::Flight;
 use crate::server::{ClientCall, Inputs, MESSAGES_MAX, NodeRequest, PauseDetector, Server};
+use crate::surveys::SURVEYS_MAX;
+use crate::telemetry::counters::CounterHistory;
+use crate::telemetry::slow_requests::SlowRequests;
 use crate::tls::{Certificates, TlsFileError, Transport};
+use crate::util::connection_limiter::ConnectionLimiter;
+use crate::util::stop::StopSignal;
 
 const NODE_REQUESTS_MAX: usize = 16;
 /// How long a stopping node waits for in-flight requests to finish and client connections to close.
@@ -98,47 +98,6 @@ impl StartError {
     pub fn is_disk_problem(&self) -> bool {
         matches!(self, Self::Store(error) if error.is_disk_problem())
     }
-}
-
-/// Why a running node stopped on its own.
-#[derive(Debug, thiserror::Error)]
-pub enum RunError {
-    /// Everything that was acknowledged is durable. The store rejects every operation until it is reopened,
-    /// so a node that kept running would fail every request immediately.
-    #[error("the store failed")]
-    StoreFailed,
-    /// The store's files are no longer at their paths. Only an operator may restart the node: a new store
-    /// could end up below an empty mount point, or in a directory that is still being copied or deleted.
-    #[error(
-        "{} was deleted, moved, replaced or unmounted while the node was running; stop the node, put its \
-         data directory back, and start the node again. With an empty directory, it fetches what the other \
-         members have, and any writes that only it had are lost",
-        path.display()
-    )]
-    Displaced { path: PathBuf },
-    /// The data directory is a stale copy: peers have seen a later boot of this store. It may contain data
-    /// that has since been deleted.
-    #[error(
-        "its data lacks writes that it had at start {seen}: it is a stale copy, or its disk has lost \
-         data; this was start {number}"
-    )]
-    Outdated { seen: u64, number: u64 },
-    /// The node has no data, and its name has left the cluster. It can rejoin as `name`, the next generation
-    /// of that name.
-    #[error("its name has left the cluster; it can join again as {name}")]
-    Gone { name: String, members: Vec<Member> },
-    /// The node hit a bug or a contract violation. Had it continued, it might have acknowledged writes that
-    /// are not durable.
-    #[error("the node crashed: {0}")]
-    Crashed(JoinError),
-    #[error("the node crashed: it stopped without being told to")]
-    Exited,
-    /// No acknowledged write is lost.
-    #[error("the store was not closed cleanly: {0}")]
-    Close(CloseError),
-    /// No acknowledged write is lost.
-    #[error("the store was not closed cleanly: {0}")]
-    ClosePanicked(JoinError),
 }
 
 /// A started node: the addresses that it has bound, and its tasks.
@@ -205,7 +164,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
         roster: peers.roster.clone(),
         rejections: Arc::clone(&settings.rejections),
         peer_inputs,
-        api: Arc::downgrade(&api),
+        responder: api.responder(),
     };
     let inputs = Inputs {
         client_calls: calls,

@@ -7,9 +7,10 @@ use hdrhistogram::Histogram;
 use serde_json::{Map, Value, json};
 use tokio::time::Instant;
 
-use super::{Metrics, Operation, machine};
+use super::Metrics;
 use crate::admin::cluster::ClusterReport;
 use crate::admin::report::Report;
+use crate::telemetry::{Operation, machine};
 
 /// Riak's statistics, except for totals, cover the last minute. Here, that minute is a sliding window of
 /// steps.

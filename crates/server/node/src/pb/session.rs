@@ -22,9 +22,9 @@ use super::{RequestFailure, dispatch};
 use crate::clients::connection::{ClientConnection, ConnectionEnd};
 use crate::clients::linger::discard_input;
 use crate::clients::write_timeout::WriteTimeoutStream;
-use crate::connection_limiter::{ConnectionState, EVICTED};
 use crate::security::{Denial, DenialReason, Login, Principal};
 use crate::tls::{Proof, Stream, Transport};
+use crate::util::connection_limiter::{ConnectionState, EVICTED};
 
 const FAILED_LOGINS_MAX: u8 = 3;
 /// Riak's client IDs are four bytes long.

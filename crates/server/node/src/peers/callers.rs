@@ -8,7 +8,7 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{BootConflict, BootId, PeerAdmission};
 
 use crate::runtime::Clock;
-use crate::sync::lock;
+use crate::util::sync::lock;
 
 /// The boot IDs that this node accepts messages from. Clones share the same state.
 #[derive(Clone, Debug)]

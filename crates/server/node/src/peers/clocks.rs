@@ -7,7 +7,6 @@ use std::time::Duration;
 use cartwheel_core::ClockReading;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::time::{Now, WallTime};
-use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
 use crate::peers::handshake::Credentials;
@@ -15,31 +14,11 @@ use crate::peers::inquiry::{self, Question};
 use crate::peers::listener::PeerInput;
 use crate::peers::outgoing::Peer;
 use crate::runtime::Clock;
+use crate::telemetry::clock_offset::ClockReport;
 
 /// The backoff after a failed measurement doubles from `RETRY_MIN` up to `RETRY_MAX`.
 const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(30);
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClockReport {
-    /// Positive if the peer's clock is ahead of this node's.
-    pub offset_us: i64,
-    /// The maximum error of `offset_us`: half the round-trip time.
-    pub error_us: u64,
-}
-
-impl ClockReport {
-    /// Computes the offset from a request sent at `asked_us` on this node's clock, and answered at
-    /// `answered_us` on the peer's.
-    pub(crate) fn measure(asked_us: u64, answered_us: u64, round_trip: Duration) -> Self {
-        let error_us = u64::try_from((round_trip / 2).as_micros()).unwrap_or(u64::MAX);
-        let signed = |us: u64| i64::try_from(us).unwrap_or(i64::MAX);
-        Self {
-            offset_us: signed(answered_us) - signed(asked_us.saturating_add(error_us)),
-            error_us,
-        }
-    }
-}
 
 /// A request sent at `asked_at` and `asked_us` on this node's monotonic and wall clocks, and answered at
 /// `answered_us` on the peer's clock.

@@ -13,8 +13,8 @@ use crate::peers::frame::{FrameError, FrameReader};
 use crate::peers::handshake::{Credentials, HELLO_BYTES_MAX, HandshakeError, Intent};
 use crate::peers::outgoing::Peer;
 use crate::runtime;
-use crate::sync::lock;
 use crate::tls::Stream;
+use crate::util::sync::lock;
 
 /// How long to wait for the first address before also trying a second one.
 const HEAD_START: Duration = Duration::from_millis(250);

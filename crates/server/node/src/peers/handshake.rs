@@ -14,11 +14,11 @@ use cartwheel_wire::limits::NAME_BYTES_MAX;
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
-use crate::connection_limiter::EVICTED;
 use crate::peers::callers::CallerTable;
 use crate::peers::frame::{self, FrameError, FrameReader};
 use crate::peers::saved_cluster::SavedCluster;
 use crate::tls::{Proof, TlsError, Transport};
+use crate::util::connection_limiter::EVICTED;
 
 /// The first bytes of the protocol. HTTP and other protocols never start with them.
 const MAGIC: [u8; 8] = *b"\x89cwheel\n";

@@ -5,44 +5,40 @@
 //! a key nor make a peer look alive.
 
 use std::collections::BTreeMap;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::storage::StorageError;
 use cartwheel_wire::{DecodeError, EncodeError};
 use prost::Message;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
-use crate::admin::cluster::AdminError;
-use crate::clients::api::ClientApi;
 use crate::peers::clocks::Measurement;
 use crate::peers::dial::{self, Connection};
 use crate::peers::frame::{self, FrameError};
 use crate::peers::handshake::{Credentials, HandshakeError, Intent};
 use crate::peers::outgoing::Peer;
-use crate::runtime::{self, JoinSet};
+use crate::runtime::{self};
 
 /// How long a node may take before it is considered unresponsive.
 pub(crate) const INQUIRY_TIMEOUT: Duration = Duration::from_secs(3);
 /// Large enough for the longest key.
 const QUESTION_BYTES_MAX: usize = 64 << 10;
-const REPLY_BYTES_MAX: usize = 64 << 20;
-/// The maximum number of concurrent requests that fan out to all members. Any more have to wait.
-pub(crate) const SURVEYS_MAX: usize = 4;
+pub(crate) const REPLY_BYTES_MAX: usize = 64 << 20;
 
 /// The request of an inquiry. Every reply includes the clock. The default question asks for the settings
 /// that must agree, which earlier releases leave out.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(crate) struct Question {
     #[prost(bool, tag = "1")]
-    wants_summary: bool,
+    pub wants_summary: bool,
     /// The key whose record the caller wants.
     #[prost(bytes = "bytes", optional, tag = "2")]
-    key: Option<Bytes>,
+    pub key: Option<Bytes>,
 }
 
 impl Question {
@@ -83,15 +79,13 @@ pub(crate) enum InquiryError {
     TimedOut,
     #[error(transparent)]
     Connection(#[from] HandshakeError),
-    /// The message that the other node replied with.
+    /// The error that the node reported.
     #[error("{0}")]
     Remote(String),
     #[error("it is stopping")]
     Stopping,
     #[error("it does not know the requesting node")]
     UnknownCaller,
-    #[error("{}", .0.message)]
-    Status(AdminError),
     #[error("its release does not report health")]
     NoHealth,
     #[error("its record fails the checksum")]
@@ -111,6 +105,10 @@ pub(crate) enum InquiryError {
 /// The content of a reply, or why there is none. The content is JSON or an encoded record, and is
 /// empty if the node has no record.
 pub(crate) type Content = Result<Bytes, InquiryError>;
+
+/// A function that answers a question about this node.
+pub(crate) type Responder =
+    Arc<dyn Fn(Question) -> Pin<Box<dyn Future<Output = Content> + Send>> + Send + Sync>;
 
 /// The nodes that the cluster knows, and the links to its active members.
 #[derive(Debug)]
@@ -191,59 +189,4 @@ async fn send(writer: &mut (impl AsyncWrite + Unpin), message: &impl Message) ->
     frame::put(&mut out, message);
     writer.write_all(&out).await?;
     Ok(writer.flush().await?)
-}
-
-impl ClientApi {
-    /// Asks all active members concurrently, including this node. The result has an entry for each.
-    pub async fn survey(&self, directory: &Directory, question: Question) -> BTreeMap<NodeId, Content> {
-        let _permit = self.surveys.acquire().await;
-
-        let mut contents = BTreeMap::new();
-        let mut inquiries = JoinSet::new();
-        for (node, peer) in directory.members.iter().cloned() {
-            contents.insert(node, Err(InquiryError::UnknownAddress));
-            let Some(peer) = peer else { continue };
-            let credentials = Arc::clone(&directory.credentials);
-            let question = question.clone();
-            inquiries.spawn(async move { (node, ask(&peer, &credentials, &question).await) });
-        }
-
-        let own = timeout(INQUIRY_TIMEOUT, self.reply_to(question)).await;
-        contents.insert(directory.me, own.unwrap_or(Err(InquiryError::TimedOut)));
-
-        while let Some(joined) = inquiries.join_next().await {
-            if let Ok((node, result)) = joined {
-                contents.insert(node, result.map(|(content, _)| content));
-            }
-        }
-        contents
-    }
-
-    pub async fn reply_to(&self, question: Question) -> Content {
-        match question.key {
-            Some(key) => self.own_record(&key).await,
-            None if question.wants_summary => {
-                let summary = self.summary().await.map_err(InquiryError::Status)?;
-                Ok(summary.to_string().into())
-            }
-            None => Ok(serde_json::to_vec(&self.settings.with_security(&self.gate))?.into()),
-        }
-    }
-
-    async fn own_record(&self, key: &[u8]) -> Content {
-        let key = cartwheel_wire::decode_key(key)?;
-        let inspector = self.inspector.clone();
-        let record = match runtime::blocking(move || inspector.record(&key)).await {
-            Ok(Ok(Some(record))) => record,
-            Ok(Ok(None)) => return Ok(Bytes::new()),
-            Ok(Err(StorageError::Corrupt)) => return Err(InquiryError::CorruptRecord),
-            _ => return Err(InquiryError::UnreadableStore),
-        };
-
-        let bytes = record.siblings.value_bytes();
-        if bytes > REPLY_BYTES_MAX as u64 {
-            return Err(InquiryError::TooLarge { bytes });
-        }
-        Ok(cartwheel_wire::encode_record(&record)?.into())
-    }
 }

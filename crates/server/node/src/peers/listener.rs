@@ -1,7 +1,7 @@
 //! The peer port, which accepts connections from peers and reads their messages.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use cartwheel_core::ClockReading;
@@ -14,16 +14,15 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::timeout;
 
-use crate::clients::api::ClientApi;
-use crate::connection_limiter::{ConnectionLimiter, ConnectionPermit, ConnectionState};
-use crate::metrics::rejections::Rejections;
 use crate::peers::callers::CallerConnection;
 use crate::peers::dial::Connection;
 use crate::peers::frame::{FrameError, FrameReader};
 use crate::peers::handshake::{Caller, Credentials, HELLO_BYTES_MAX, HandshakeError, Intent};
-use crate::peers::inquiry::{self, INQUIRY_TIMEOUT, InquiryError};
+use crate::peers::inquiry::{self, INQUIRY_TIMEOUT, InquiryError, Responder};
 use crate::peers::roster::{Roster, UNKNOWN_CALLERS_MAX};
 use crate::runtime::Clock;
+use crate::telemetry::rejections::Rejections;
+use crate::util::connection_limiter::{ConnectionLimiter, ConnectionPermit, ConnectionState};
 
 /// Each peer needs one connection.
 const PEER_CONNECTIONS_MAX: u32 = 1024;
@@ -68,8 +67,7 @@ pub(crate) struct Inbox {
     pub roster: Roster,
     pub rejections: Arc<Rejections>,
     pub peer_inputs: mpsc::Sender<PeerInput>,
-    /// Answers inquiries. Weak, because peer connections can outlive the API.
-    pub api: Weak<ClientApi>,
+    pub responder: Responder,
 }
 
 pub(crate) async fn run(listener: TcpListener, inbox: Inbox) {
@@ -152,15 +150,13 @@ async fn serve_peer(
 
 /// Failures are not logged here, because the caller reports them to whoever asked.
 async fn answer_inquiry(caller: &Caller, connection: Connection, inbox: &Inbox) {
-    let api = if inbox.roster.knows(NodeId::from_name(&caller.name)) {
-        inbox.api.upgrade().ok_or(InquiryError::Stopping)
-    } else {
-        Err(InquiryError::UnknownCaller)
-    };
-    let answer = inquiry::answer(
-        connection,
-        |question| async move { api?.reply_to(question).await },
-    );
+    let is_known = inbox.roster.knows(NodeId::from_name(&caller.name));
+    let answer = inquiry::answer(connection, |question| async move {
+        if !is_known {
+            return Err(InquiryError::UnknownCaller);
+        }
+        (inbox.responder)(question).await
+    });
     drop(timeout(INQUIRY_TIMEOUT, answer).await);
 }
 

@@ -23,15 +23,15 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::sleep_until;
 
 use crate::config::endpoint::Endpoint;
-use crate::health::settings::CommonSettings;
-use crate::peers::clocks::ClockReport;
+use crate::peers::common_settings::CommonSettings;
 use crate::peers::dial::{self, Connection, with_timeout};
 use crate::peers::frame::FrameError;
 use crate::peers::handshake::{Credentials, HandshakeError, Intent};
 use crate::peers::listener::PeerInput;
 use crate::planted_bugs::PlantedBug;
 use crate::runtime::{self, Clock};
-use crate::sync::lock;
+use crate::telemetry::clock_offset::ClockReport;
+use crate::util::sync::lock;
 
 /// A connection is considered broken if its socket accepts no data for this long. This covers earlier
 /// releases, which send no acknowledgements.

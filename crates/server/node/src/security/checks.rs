@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
-use crate::sync::lock;
+use crate::util::sync::lock;
 
 const RUNNING_MAX: usize = 2;
 const QUEUED_MAX: usize = 256;

@@ -26,8 +26,8 @@ use super::shared::SharedPolicy;
 use crate::config::reload::ReloadedFiles;
 use crate::error::FileError;
 use crate::runtime::random;
-use crate::sync::lock;
 use crate::tls::Proof;
+use crate::util::sync::lock;
 
 const REMEMBERED_PASSWORDS_MAX: usize = 1024;
 

@@ -19,15 +19,15 @@ use super::gate::{Gate, Origin};
 use super::policy::{Grantee, Method, Policy, Source, User};
 use crate::clients::api::{BodyLimits, ClientApi};
 use crate::clients::connection::ClientConnection;
-use crate::clients::socket::SocketView;
-use crate::connection_limiter::{ConnectionLimiter, ConnectionPermit};
-use crate::health::settings::CommonSettings;
 use crate::http::serve_connection;
-use crate::lifecycle::stop::StopSignal;
 use crate::metrics::Metrics;
-use crate::metrics::rejections::Rejections;
+use crate::peers::common_settings::CommonSettings;
 use crate::server::{ClientCall, NodeRequest};
+use crate::telemetry::rejections::Rejections;
 use crate::tls::{Certificates, Proof, Transport};
+use crate::util::connection_limiter::{ConnectionLimiter, ConnectionPermit};
+use crate::util::socket::SocketView;
+use crate::util::stop::StopSignal;
 
 /// The size of the buffer between client and node. Large enough for all test messages, so that neither side
 /// blocks.
@@ -70,7 +70,7 @@ impl Node {
             inspector: store.inspector(),
             damaged_files: Arc::default(),
             inspecting: Arc::new(Semaphore::new(1)),
-            defaults: crate::clients::current_defaults::CurrentDefaults::new(3),
+            defaults: crate::server::current_defaults::CurrentDefaults::new(3),
             node: "n1".to_owned(),
             bodies: BodyLimits::new(1 << 20, 1 << 20, Duration::from_secs(10)),
             metrics: Metrics::new(None),

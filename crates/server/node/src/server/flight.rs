@@ -10,23 +10,10 @@ use cartwheel_core::time::{Instant, Now};
 use cartwheel_flight::{BootStart, Limits, Origin, RecordOutcome, Recorder, Values, default_bytes_max};
 use serde::{Deserialize, Serialize};
 
+use crate::admin::report::FlightReport;
 use crate::config::{FlightValues, Settings};
 
 const DIRECTORY: &str = "flight";
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct FlightReport {
-    pub recorded: u64,
-    /// The number of inputs dropped since startup because the disk was too slow or failed. Nothing after the
-    /// first dropped input can be replayed.
-    pub dropped: u64,
-    pub bytes: u64,
-    pub failed: Option<String>,
-    /// Whether this boot can be re-executed up to the present. `None` in the reports of older releases.
-    pub replayable: Option<bool>,
-    /// An estimate of how long the boot stays replayable or, if it is not, of how long summaries are kept.
-    pub lasts_seconds: Option<u64>,
-}
 
 #[derive(Default)]
 pub(crate) struct Flight {

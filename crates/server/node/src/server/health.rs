@@ -7,8 +7,8 @@ use cartwheel_core::{Key, Quorum};
 use cartwheel_link::Priority;
 
 use super::Server;
-use crate::health::settings::CommonSettings;
 use crate::health::verdict::{NodeFacts, PeerFacts};
+use crate::peers::common_settings::CommonSettings;
 
 impl Server {
     pub(super) fn health_facts(&mut self, settings: &CommonSettings) -> NodeFacts {

@@ -4,9 +4,9 @@ use cartwheel_core::{ClientError, Key};
 
 use super::Server;
 use crate::admin::cluster::AdminError;
-use crate::admin::printable::printable;
 use crate::admin::replicas::KeyPlace;
 use crate::peers::inquiry::Directory;
+use crate::util::printable::printable;
 
 impl Server {
     pub(super) fn directory(&self) -> Directory {

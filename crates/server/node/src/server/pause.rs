@@ -11,7 +11,7 @@ use cartwheel_core::ClientOp;
 use cartwheel_riak::serve::Step;
 use tokio::time::Instant;
 
-use crate::clients::socket::SocketView;
+use crate::util::socket::SocketView;
 
 /// The server task runs at least this often.
 pub(super) const PULSE: Duration = Duration::from_millis(200);

@@ -6,8 +6,8 @@ use cartwheel_core::membership::{Cluster, NotReadyReason, Plan, PlanRisks};
 use super::Server;
 use crate::admin::cluster::{AdminError, Names};
 use crate::config::Member;
-use crate::lifecycle::start::RunError;
-use crate::peers::contact::{Addresses, can_raise_n};
+use crate::config::addresses::{Addresses, can_raise_n};
+use crate::server::error::RunError;
 
 impl Server {
     /// Compares the membership with this node's configuration.

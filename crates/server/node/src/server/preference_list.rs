@@ -6,7 +6,7 @@ use cartwheel_core::id::NodeId;
 use cartwheel_riak::pb::message::RpbBucketKeyPreflistItem;
 
 use super::Server;
-use crate::peers::contact::Addresses;
+use crate::config::addresses::Addresses;
 
 impl Server {
     /// Returns the preference list for `key`: its homes in order, with fallbacks in place of suspected ones.

@@ -5,7 +5,7 @@ use cartwheel_core::membership::NotReadyReason;
 
 use super::Server;
 use crate::admin::report::{BackgroundReport, HintReport, PeerReport, Report};
-use crate::metrics::rejections::RejectionReport;
+use crate::telemetry::rejections::RejectionReport;
 
 impl Server {
     pub(super) fn report(&self) -> Report {

@@ -8,12 +8,12 @@ use serde::{Deserialize, Serialize};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::files::{TlsFileError, chain};
-use crate::admin::printable::printable;
 use crate::config::reload::FileContent;
 use crate::error::FileError;
 use crate::health::verdict::FileFacts;
 use crate::runtime::unix_seconds;
-use crate::sync::lock;
+use crate::util::printable::printable;
+use crate::util::sync::lock;
 
 const DAY: i64 = 24 * 3_600;
 /// How many days before a certificate expires the warnings start.

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{ChangeReport, Names, changes, phase_name};
 use crate::admin::capacity::Holding;
+use crate::config::addresses::Addresses;
 use crate::health::verdict::describe_loss;
-use crate::peers::contact::Addresses;
 
 /// What one node knows about its cluster: the response to `GET /cartwheel/cluster`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

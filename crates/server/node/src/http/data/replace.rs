@@ -13,8 +13,8 @@ use xxhash_rust::xxh3::Xxh3Default;
 
 use super::import::Incoming;
 use super::{CALLS_MAX, ClientConnection};
-use crate::AdminError;
-use crate::data::replace::{ReplaceOutcome, ReplaceRequest, Replacement};
+use crate::admin::cluster::AdminError;
+use crate::admin::data::replace::{ReplaceOutcome, ReplaceRequest, Replacement};
 
 impl ClientConnection {
     pub(super) async fn replace(&self, request: &ReplaceRequest) -> Result<Vec<ReplaceOutcome>, AdminError> {

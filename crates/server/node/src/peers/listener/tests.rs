@@ -31,7 +31,7 @@ async fn start_listener() -> (SocketAddr, mpsc::Receiver<PeerInput>, Arc<Rejecti
         roster: Roster::default(),
         rejections: Arc::clone(&rejections),
         peer_inputs,
-        api: Weak::new(),
+        responder: Arc::new(|_| Box::pin(async { Err(InquiryError::Stopping) })),
     };
     tokio::spawn(run(listener, inbox));
     (address, inputs, rejections)
@@ -189,6 +189,6 @@ fn a_peer_is_reached_although_its_name_takes_longer_than_the_connect_timeout() {
         tokio::task::spawn_blocking(|| std::thread::sleep(cartwheel_link::CONNECT_TIMEOUT * 5 / 4));
         let connected = crate::peers::dial::connect(&peer, &credentials("n1"), Intent::Messages).await;
         connected.map(drop).expect("connected");
-        assert_eq!(*crate::sync::lock(&peer.link_address), Some(address));
+        assert_eq!(*crate::util::sync::lock(&peer.link_address), Some(address));
     });
 }

@@ -17,7 +17,7 @@ use cartwheel_core::storage::Ticket;
 use cartwheel_core::time::Instant;
 
 use super::{WaitReport, millis};
-use crate::metrics::Operation;
+use crate::telemetry::Operation;
 
 const WAITS_MAX: usize = 16;
 

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
-use super::Health;
-use super::disk_probe::DiskProbe;
-use super::verdict::{Facts, FileFacts};
 use crate::clients::api::ClientApi;
+use crate::health::Health;
+use crate::health::disk_probe::DiskProbe;
+use crate::health::verdict::{Facts, FileFacts};
 use crate::server::NodeRequest;
 
 const INTERVAL: Duration = Duration::from_secs(1);

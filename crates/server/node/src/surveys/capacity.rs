@@ -3,7 +3,7 @@
 use cartwheel_core::AdminOp;
 use serde::Deserialize;
 
-use super::{Fit, SpaceReport, estimate};
+use crate::admin::capacity::{Fit, SpaceReport, estimate};
 use crate::admin::cluster::{AdminAnswer, AdminError, CommitRequest, PlanReport};
 use crate::admin::disk::DiskReport;
 use crate::clients::api::ClientApi;

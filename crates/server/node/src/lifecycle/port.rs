@@ -7,11 +7,11 @@ use tokio::sync::{Mutex, Semaphore};
 
 use crate::clients::api::ClientApi;
 use crate::clients::connection::ClientConnection;
-use crate::clients::socket::ClientSocket;
-use crate::connection_limiter::{ConnectionLimiter, ConnectionPermit, accept};
-use crate::lifecycle::stop::StopSignal;
 use crate::security::Origin;
 use crate::tls::{Proof, Transport};
+use crate::util::connection_limiter::{ConnectionLimiter, ConnectionPermit, accept};
+use crate::util::socket::ClientSocket;
+use crate::util::stop::StopSignal;
 use crate::{http, pb, runtime};
 
 #[derive(Clone, Copy)]

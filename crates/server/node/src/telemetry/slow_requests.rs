@@ -11,8 +11,8 @@ use cartwheel_core::time::Now;
 use serde::{Deserialize, Serialize};
 
 use self::traces::Trace;
-use crate::admin::printable::printable_key;
-use crate::metrics::rejections::RejectionCounter;
+use crate::telemetry::rejections::RejectionCounter;
+use crate::util::printable::printable_key;
 
 pub(crate) use traces::Traces;
 

@@ -48,7 +48,7 @@ fn limit_files(groups: &str) -> impl Iterator<Item = PathBuf> {
 }
 
 /// Adds the machine's memory and load to `stats`, under Riak's names.
-pub(super) fn add_stats(stats: &mut Map<String, Value>) {
+pub(crate) fn add_stats(stats: &mut Map<String, Value>) {
     let read = |file: &str| fs::read_to_string(format!("/proc/{file}")).unwrap_or_default();
     let mut add = |name: &str, value: Option<u64>| {
         if let Some(value) = value {

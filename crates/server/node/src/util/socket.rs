@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 use crate::runtime;
-use crate::sync::lock;
+use crate::util::sync::lock;
 
 /// The limit on unsent data in the kernel's buffer, which hides a slow client's progress from the node.
 const UNSENT_BYTES_MAX: u32 = 128 << 10;

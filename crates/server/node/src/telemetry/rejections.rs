@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::{Labels, PREFIX};
-use crate::sync::lock;
+use crate::util::sync::lock;
 
 const LOG_BURST_MAX: u32 = 20;
 /// Each interval allows one more log line.

@@ -1,0 +1,112 @@
+//! Requests of operators that involve all members. The node sends each an
+//! [inquiry](crate::peers::inquiry), and combines the replies. `own_state` has the other end.
+
+mod capacity;
+mod own_state;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use cartwheel_core::Key;
+use cartwheel_core::id::NodeId;
+use serde_json::{Value, json};
+use tokio::time::timeout;
+
+use crate::admin::backups::LastBackups;
+use crate::admin::cluster::AdminError;
+use crate::admin::health::MemberHealth;
+use crate::admin::replicas::{self, ObjectReport};
+use crate::clients::api::ClientApi;
+use crate::peers::inquiry::{Content, Directory, INQUIRY_TIMEOUT, InquiryError, Question, ask};
+use crate::runtime::JoinSet;
+use crate::server::NodeRequest;
+
+/// The maximum number of concurrent requests that fan out to all members. Any more have to wait.
+pub(crate) const SURVEYS_MAX: usize = 4;
+
+impl ClientApi {
+    /// Asks all active members concurrently, including this node. The result has an entry for each.
+    pub async fn survey(&self, directory: &Directory, question: Question) -> BTreeMap<NodeId, Content> {
+        let _permit = self.surveys.acquire().await;
+
+        let mut contents = BTreeMap::new();
+        let mut inquiries = JoinSet::new();
+        for (node, peer) in directory.members.iter().cloned() {
+            contents.insert(node, Err(InquiryError::UnknownAddress));
+            let Some(peer) = peer else { continue };
+            let credentials = Arc::clone(&directory.credentials);
+            let question = question.clone();
+            inquiries.spawn(async move { (node, ask(&peer, &credentials, &question).await) });
+        }
+
+        let own = timeout(INQUIRY_TIMEOUT, self.reply_to(question)).await;
+        contents.insert(directory.me, own.unwrap_or(Err(InquiryError::TimedOut)));
+
+        while let Some(joined) = inquiries.join_next().await {
+            if let Ok((node, result)) = joined {
+                contents.insert(node, result.map(|(content, _)| content));
+            }
+        }
+        contents
+    }
+
+    /// Collects every member's summary. Summaries are passed through unchanged, because members may run
+    /// different releases.
+    pub async fn status_of_all(&self) -> Result<Value, AdminError> {
+        let directory = self.send_request(NodeRequest::Directory).await?;
+
+        let mut nodes = serde_json::Map::new();
+        for (node, content) in self.survey(&directory, Question::summary()).await {
+            let summary = content.and_then(|json| Ok(serde_json::from_slice(&json)?));
+            let entry = summary.unwrap_or_else(|error| json!({ "error": error.to_string() }));
+            nodes.insert(directory.name(node), entry);
+        }
+
+        let cluster = self.send_request(NodeRequest::Cluster).await?;
+        Ok(json!({ "cluster": cluster, "nodes": nodes }))
+    }
+
+    /// Returns the health of each active member, by name.
+    pub async fn health_of_all(&self) -> Result<BTreeMap<String, MemberHealth>, AdminError> {
+        let directory = self.send_request(NodeRequest::Directory).await?;
+        let summaries = self.survey(&directory, Question::summary()).await.into_iter();
+        Ok(summaries
+            .map(|(node, summary)| (directory.name(node), MemberHealth::of_summary(summary)))
+            .collect())
+    }
+
+    /// Compares the records that the members have of `key`.
+    pub async fn replicas_of(&self, key: &Key) -> Result<ObjectReport, AdminError> {
+        let place = self
+            .send_request(|answer| NodeRequest::Place(key.clone(), answer))
+            .await??;
+        let directory = self.send_request(NodeRequest::Directory).await?;
+
+        let contents = self.survey(&directory, Question::record(key)).await;
+        let records = contents
+            .into_iter()
+            .map(|(node, content)| (node, content.and_then(replicas::decode)))
+            .collect();
+        Ok(replicas::compare(key, &place, records, &directory))
+    }
+
+    /// Returns when each member's data was last backed up.
+    pub async fn last_backups(&self) -> Result<LastBackups, AdminError> {
+        let directory = self.send_request(NodeRequest::Directory).await?;
+
+        let mut times = LastBackups::new();
+        let mut of_cluster = 0;
+        for (node, summary) in self.survey(&directory, Question::summary()).await {
+            let summary: Value = serde_json::from_slice(&summary.unwrap_or_default()).unwrap_or_default();
+            let disk = &summary["status"]["disk"];
+            times.insert(directory.name(node), disk["backed_up_at"].as_u64());
+            of_cluster = of_cluster.max(disk["cluster_backed_up_at"].as_u64().unwrap_or(0));
+        }
+
+        // A usable backup also has the data of members that were down, or that have joined since.
+        for time in times.values_mut().flatten() {
+            *time = of_cluster.max(*time);
+        }
+        Ok(times)
+    }
+}

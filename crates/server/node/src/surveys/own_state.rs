@@ -1,0 +1,110 @@
+//! What this node reports about itself, to operators and to the inquiries of other members.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cartwheel_core::storage::StorageError;
+use cartwheel_store::BackupScope;
+use serde_json::{Value, json};
+use tokio::time::timeout;
+
+use crate::admin::cluster::AdminError;
+use crate::admin::disk::DiskReport;
+use crate::admin::report::Report;
+use crate::clients::api::ClientApi;
+use crate::health::{Check, CheckState};
+use crate::peers::inquiry::{Content, InquiryError, Question, REPLY_BYTES_MAX, Responder};
+use crate::runtime;
+use crate::server::NodeRequest;
+use crate::telemetry::machine::MemoryReport;
+
+const DISK_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl ClientApi {
+    /// Returns the function with which the peer port answers inquiries.
+    pub fn responder(self: &Arc<Self>) -> Responder {
+        // Peer connections can outlive the API, and must not keep its channels open.
+        let api = Arc::downgrade(self);
+        Arc::new(move |question| {
+            let api = api.upgrade().ok_or(InquiryError::Stopping);
+            Box::pin(async move { api?.reply_to(question).await })
+        })
+    }
+
+    pub async fn reply_to(&self, question: Question) -> Content {
+        match question.key {
+            Some(key) => self.own_record(&key).await,
+            None if question.wants_summary => {
+                let summary = self
+                    .summary()
+                    .await
+                    .map_err(|error| InquiryError::Remote(error.message))?;
+                Ok(summary.to_string().into())
+            }
+            None => Ok(serde_json::to_vec(&self.settings.with_security(&self.gate))?.into()),
+        }
+    }
+
+    async fn own_record(&self, key: &[u8]) -> Content {
+        let key = cartwheel_wire::decode_key(key)?;
+        let inspector = self.inspector.clone();
+        let record = match runtime::blocking(move || inspector.record(&key)).await {
+            Ok(Ok(Some(record))) => record,
+            Ok(Ok(None)) => return Ok(Bytes::new()),
+            Ok(Err(StorageError::Corrupt)) => return Err(InquiryError::CorruptRecord),
+            _ => return Err(InquiryError::UnreadableStore),
+        };
+
+        let bytes = record.siblings.value_bytes();
+        if bytes > REPLY_BYTES_MAX as u64 {
+            return Err(InquiryError::TooLarge { bytes });
+        }
+        Ok(cartwheel_wire::encode_record(&record)?.into())
+    }
+
+    /// Returns this node's part of the status page.
+    pub async fn summary(&self) -> Result<Value, AdminError> {
+        let status = self.full_report().await?;
+        Ok(json!({ "status": status, "latencies": self.metrics.latencies() }))
+    }
+
+    /// Returns the server task's report, plus the parts that the server task does not have or must not block
+    /// on.
+    pub async fn full_report(&self) -> Result<Report, AdminError> {
+        let report = self.send_request(NodeRequest::Status).await?;
+        let certificates = self.certificates.report();
+        let strangers = self.rejections.report();
+        let disk = self.disk_report().await;
+        let memory = MemoryReport::read();
+        let health = Some(self.health.report());
+        Ok(Report {
+            health,
+            disk,
+            memory,
+            certificates,
+            strangers,
+            ..report
+        })
+    }
+
+    /// Returns `None` if the disk hangs, so that the rest of the status can still be shown.
+    pub async fn disk_report(&self) -> Option<DiskReport> {
+        // Every request would leave one more thread blocked on the disk.
+        if self.health.report().state(Check::DiskHung) == CheckState::Failed {
+            return None;
+        }
+
+        let inspector = self.inspector.clone();
+        let damaged_files = self.damaged_files.load(Ordering::Relaxed);
+        let read = move || {
+            Some(DiskReport {
+                backed_up_at: inspector.last_backup(BackupScope::Node).or(Some(0)),
+                cluster_backed_up_at: inspector.last_backup(BackupScope::Cluster).or(Some(0)),
+                ..DiskReport::of(inspector.health()?, inspector.key_counts(), damaged_files)
+            })
+        };
+        timeout(DISK_TIMEOUT, runtime::blocking(read)).await.ok()?.ok()?
+    }
+}
