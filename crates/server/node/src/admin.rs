@@ -5,6 +5,7 @@ pub mod capacity;
 pub(crate) mod cluster;
 pub mod data;
 pub(crate) mod disk;
+pub(crate) mod error;
 pub(crate) mod health;
 pub(crate) mod replicas;
 pub(crate) mod report;

@@ -37,7 +37,7 @@ use tokio::time::timeout;
 use self::body::RequestBody;
 use self::half_closed::HalfClosedStream;
 use self::stream::{ApiResponse, ResponseBody};
-use crate::admin::cluster::AdminError;
+use crate::admin::error::AdminError;
 use crate::clients::api::{ClientApi, new_request_id};
 use crate::clients::connection::ClientConnection;
 use crate::clients::ignored_props::with_warning;

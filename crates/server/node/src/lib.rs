@@ -35,12 +35,12 @@ mod util;
 pub use admin::backups;
 pub use admin::capacity;
 pub use admin::cluster::{
-    AcceptedLoss, AdminAnswer, AdminError, BalanceReport, CancelRequest, ChangeKind, ChangeReport,
-    ClusterReport, CommitRequest, MemberReport, MoveReport, PlanReport, RaiseRequest, RingReport,
-    TransferReport,
+    AcceptedLoss, AdminAnswer, BalanceReport, CancelRequest, ChangeKind, ChangeReport, ClusterReport,
+    CommitRequest, MemberReport, MoveReport, PlanReport, RaiseRequest, RingReport, TransferReport,
 };
 pub use admin::data;
 pub use admin::disk::{DiskReport, RoundReport, Rounds};
+pub use admin::error::{AdminError, AdminErrorKind};
 pub use admin::health::MemberHealth;
 pub use admin::replicas::{ObjectReport, ReplicaReport, ReplicaState, VersionReport};
 pub use admin::report::FlightReport;

@@ -44,8 +44,9 @@ use tokio::sync::{mpsc, oneshot};
 
 use self::events::EventLog;
 use self::flight::Flight;
-use crate::admin::cluster::{AdminError, ClusterReport};
+use crate::admin::cluster::ClusterReport;
 use crate::admin::data::PropsLine;
+use crate::admin::error::AdminError;
 use crate::admin::replicas::KeyPlace;
 use crate::admin::report::{NodeInfo, Report};
 use crate::admin::types::TypeReport;

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use crate::admin::backups::LastBackups;
-use crate::admin::cluster::AdminError;
+use crate::admin::error::AdminError;
 use crate::admin::health::MemberHealth;
 use crate::admin::replicas::{self, ObjectReport};
 use crate::clients::api::ClientApi;

@@ -17,6 +17,7 @@ use xxhash_rust::xxh3::xxh3_64;
 pub(crate) use self::status::lost_partitions;
 pub use self::status::{ClusterReport, MemberReport, RingReport, TransferReport};
 use crate::admin::capacity::SpaceReport;
+use crate::admin::error::{AdminError, AdminErrorKind};
 
 /// A change to one node's membership, as an operator requests it and as reports list it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -145,27 +146,6 @@ pub struct AdminAnswer {
     pub staged_n: Option<u8>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AdminError {
-    /// The machine-readable kind of error.
-    pub error: String,
-    /// A one-line, human-readable description.
-    pub message: String,
-    /// The original error, which the Riak APIs translate into Riak's wording.
-    #[serde(skip)]
-    pub(crate) why: Option<Box<PlanError>>,
-}
-
-impl AdminError {
-    pub(crate) fn new(error: &str, message: impl Into<String>) -> Self {
-        Self {
-            error: error.to_owned(),
-            message: message.into(),
-            why: None,
-        }
-    }
-}
-
 pub(crate) fn phase_name(phase: Phase) -> &'static str {
     match phase {
         Phase::Copying => "copying",
@@ -244,7 +224,7 @@ impl ChangeReport {
         let change = match self.change {
             ChangeKind::Join => Change::Join(self.share(Share::default())),
             ChangeKind::Set if self.weight.is_none() && self.zone.is_none() => {
-                return Err(AdminError::new("invalid", "set: a weight or a zone is required"));
+                return Err(AdminError::invalid("set: a weight or a zone is required"));
             }
             ChangeKind::Set => {
                 // If a change to this member's share is already staged, start from its values.
@@ -258,7 +238,7 @@ impl ChangeReport {
             ChangeKind::Remove => Change::Remove,
             ChangeKind::Replace => {
                 let with = self.with.as_deref().ok_or_else(|| {
-                    AdminError::new("invalid", "replace: with, the name of the new node, is required")
+                    AdminError::invalid("replace: with, the name of the new node, is required")
                 })?;
                 let departure = if self.dead {
                     Departure::Dead
@@ -292,7 +272,7 @@ impl ChangeReport {
         } else {
             return Ok(());
         };
-        Err(AdminError::new("invalid", problem))
+        Err(AdminError::invalid(problem))
     }
 
     /// Returns the requested share, taking omitted values from `present`.
@@ -328,18 +308,18 @@ impl ChangeReport {
 pub(crate) fn refusal(cluster: &Cluster, error: &PlanError, requested: Option<&ChangeReport>) -> AdminError {
     let names = Names(cluster);
     let kind = match error {
-        PlanError::UnknownNode(_) => "unknown_node",
-        PlanError::Status { .. } => "status",
-        PlanError::Weight | PlanError::N { .. } => "invalid",
-        PlanError::NotCopying | PlanError::Departs(_) => "not_cancellable",
-        PlanError::TooFewMembers { .. } => "too_few_members",
-        PlanError::NothingToDo => "nothing_to_do",
-        PlanError::Moving => "moving",
-        PlanError::OldRelease(_) => "old_release",
-        PlanError::Changed => "changed",
-        PlanError::Props(_) | PlanError::Type(_) | PlanError::Metadata(_) => "invalid",
-        PlanError::NotKept => "not_kept",
-        PlanError::NotAMember => "not_a_member",
+        PlanError::UnknownNode(_) => AdminErrorKind::UnknownNode,
+        PlanError::Status { .. } => AdminErrorKind::Status,
+        PlanError::Weight | PlanError::N { .. } => AdminErrorKind::Invalid,
+        PlanError::NotCopying | PlanError::Departs(_) => AdminErrorKind::NotCancellable,
+        PlanError::TooFewMembers { .. } => AdminErrorKind::TooFewMembers,
+        PlanError::NothingToDo => AdminErrorKind::NothingToDo,
+        PlanError::Moving => AdminErrorKind::Moving,
+        PlanError::OldRelease(_) => AdminErrorKind::OldRelease,
+        PlanError::Changed => AdminErrorKind::Changed,
+        PlanError::Props(_) | PlanError::Type(_) | PlanError::Metadata(_) => AdminErrorKind::Invalid,
+        PlanError::NotKept => AdminErrorKind::NotKept,
+        PlanError::NotAMember => AdminErrorKind::NotAMember,
     };
 
     let is_new = |node| requested.is_some_and(|requested| requested.new_node(cluster) == Some(node));
@@ -467,7 +447,7 @@ mod tests {
     }
 
     fn change(json: &str) -> Result<(NodeId, Change), AdminError> {
-        let invalid = |error: serde_json::Error| AdminError::new("invalid", error.to_string());
+        let invalid = |error: serde_json::Error| AdminError::invalid(error.to_string());
         serde_json::from_str::<ChangeReport>(json)
             .map_err(invalid)?
             .to_change(&cluster())

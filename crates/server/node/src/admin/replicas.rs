@@ -16,7 +16,7 @@ use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::admin::cluster::AdminError;
+use crate::admin::error::AdminError;
 use crate::peers::inquiry::{Directory, InquiryError};
 use crate::util::printable::{printable, printable_key};
 
@@ -96,12 +96,8 @@ pub(crate) struct KeyPlace {
 
 /// Parses a key from a query string. Names are percent-encoded bytes, with `+` for a space.
 pub(crate) fn key_in(query: Option<&str>) -> Result<Key, AdminError> {
-    let invalid = |why: &str| {
-        AdminError::new(
-            "invalid",
-            format!("{why}; use ?bucket=B&key=K, and optionally &type=T"),
-        )
-    };
+    let invalid =
+        |why: &str| AdminError::invalid(format!("{why}; use ?bucket=B&key=K, and optionally &type=T"));
 
     let mut bucket_type = None;
     let mut bucket = None;
@@ -128,7 +124,7 @@ pub(crate) fn key_in(query: Option<&str>) -> Result<Key, AdminError> {
     let key = Key::typed(bucket_type.as_deref().unwrap_or(Key::DEFAULT_TYPE), &bucket, &key);
     if !cartwheel_wire::key_fits(&key) {
         let message = format!("type, bucket and key exceed {KEY_BYTES_MAX} bytes");
-        return Err(AdminError::new("invalid", message));
+        return Err(AdminError::invalid(message));
     }
     Ok(key)
 }
@@ -309,6 +305,7 @@ fn clock_text(clock: &VersionVector, names: &Directory) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::admin::error::AdminErrorKind;
 
     #[test]
     fn a_query_identifies_exactly_one_key() {
@@ -330,8 +327,8 @@ mod tests {
             &long,
         ] {
             assert_eq!(
-                key_in(Some(query)).map_err(|refused| refused.error),
-                Err("invalid".to_owned())
+                key_in(Some(query)).map_err(|refused| refused.kind),
+                Err(AdminErrorKind::Invalid)
             );
         }
     }

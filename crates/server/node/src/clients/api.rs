@@ -17,7 +17,8 @@ use cartwheel_store::Inspector;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
 
-use crate::admin::cluster::{AdminAnswer, AdminError};
+use crate::admin::cluster::AdminAnswer;
+use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::clients::connection::ClientConnection;
 use crate::clients::ignored_props;
 use crate::config::web_origin::WebOrigin;
@@ -127,20 +128,19 @@ impl ClientApi {
         request: impl FnOnce(oneshot::Sender<T>) -> NodeRequest,
     ) -> Result<T, AdminError> {
         let (answer, response) = oneshot::channel();
-        let stopping = || AdminError::new("stopping", "the node is stopping");
         self.node_requests
             .send(request(answer))
             .await
-            .map_err(|_| stopping())?;
+            .map_err(|_| AdminError::stopping())?;
 
         let Ok(response) = timeout(RESPONSE_TIMEOUT, response).await else {
             let message = format!(
                 "no answer within {} s; check the status",
                 RESPONSE_TIMEOUT.as_secs()
             );
-            return Err(AdminError::new("timeout", message));
+            return Err(AdminError::new(AdminErrorKind::Timeout, message));
         };
-        response.map_err(|_| stopping())
+        response.map_err(|_| AdminError::stopping())
     }
 
     /// Applies an operator's change, and returns once it is on this node's disk.

@@ -37,8 +37,9 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::body::{BufferedBody, RequestBody};
 use super::{Response, pages};
-use crate::admin::cluster::{AcceptedLoss, AdminError, RaiseRequest};
+use crate::admin::cluster::{AcceptedLoss, RaiseRequest};
 use crate::admin::disk::RoundReport;
+use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::admin::report::PartitionReport;
 use crate::clients::api::{BodyLimits, ClientApi};
 use crate::runtime;
@@ -184,7 +185,7 @@ impl ClientApi {
         let busy = "the store is already being scanned; try again later";
         Arc::clone(&self.inspecting)
             .try_acquire_owned()
-            .map_err(|_| AdminError::new("overloaded", busy))
+            .map_err(|_| AdminError::new(AdminErrorKind::Overloaded, busy))
     }
 
     async fn partitions(&self) -> Result<Response, AdminError> {
@@ -196,18 +197,24 @@ impl ClientApi {
         };
         match runtime::blocking(read).await {
             Ok(Ok(partition_stats)) => json(&PartitionReport::all(&partition_stats)),
-            _ => Err(AdminError::new("storage_failed", "the store cannot be read")),
+            _ => Err(AdminError::new(
+                AdminErrorKind::StorageFailed,
+                "the store cannot be read",
+            )),
         }
     }
 }
 
 pub(super) fn no_such_page(path: &str) -> AdminError {
-    AdminError::new("not_found", format!("/cartwheel/{path}: there is no such page"))
+    AdminError::new(
+        AdminErrorKind::NotFound,
+        format!("/cartwheel/{path}: there is no such page"),
+    )
 }
 
 /// Responds with the sequence number of a scrub or compaction that was requested.
 fn started(number: Option<u64>) -> Result<Response, AdminError> {
-    let number = number.ok_or_else(|| AdminError::new("stopping", "the node is stopping"))?;
+    let number = number.ok_or_else(AdminError::stopping)?;
     json(&RoundReport { number })
 }
 
@@ -226,14 +233,13 @@ pub(super) async fn parse_up_to<T: DeserializeOwned>(
     body: &mut RequestBody,
     bytes_max: usize,
 ) -> Result<(T, BufferedBody), AdminError> {
-    let invalid = |message: String| AdminError::new("invalid", message);
     if !is_json(&head.headers) {
         let content_type = head
             .headers
             .get(CONTENT_TYPE)
             .and_then(|value| value.to_str().ok())
             .unwrap_or_default();
-        return Err(invalid(format!(
+        return Err(AdminError::invalid(format!(
             "content-type {content_type:?}; expected application/json"
         )));
     }
@@ -241,25 +247,50 @@ pub(super) async fn parse_up_to<T: DeserializeOwned>(
     let body = bodies.read_up_to(body, bytes_max).await;
     let body = body.map_err(|refusal| match refusal {
         // The standard message mentions a setting that only applies to client requests.
-        Refusal::BodyTooLarge { limit } => invalid(format!("body too large: the limit is {limit} bytes")),
-        Refusal::BodiesTooLarge { .. } => AdminError::new("overloaded", refusal.to_string().trim_end()),
-        refusal => invalid(refusal.to_string().trim_end().to_owned()),
+        Refusal::BodyTooLarge { limit } => {
+            AdminError::invalid(format!("body too large: the limit is {limit} bytes"))
+        }
+        Refusal::BodiesTooLarge { .. } => {
+            AdminError::new(AdminErrorKind::Overloaded, refusal.to_string().trim_end())
+        }
+        refusal => AdminError::invalid(refusal.to_string().trim_end().to_owned()),
     })?;
 
     match serde_json::from_slice(&body.bytes) {
         Ok(parsed) => Ok((parsed, body)),
-        Err(error) => Err(invalid(format!("invalid request body: {error}"))),
+        Err(error) => Err(AdminError::invalid(format!("invalid request body: {error}"))),
     }
 }
 
 pub(super) fn status_of(refused: &AdminError) -> StatusCode {
-    match refused.error.as_str() {
-        "invalid" | "invalid_props" | "default_type" => StatusCode::BAD_REQUEST,
-        "not_found" | "unknown_node" | "undefined" => StatusCode::NOT_FOUND,
-        "already_active" | "not_active" | "status" | "too_few_members" | "nothing_to_do" | "changed"
-        | "exists" | "stopped" | "not_cancellable" | "no_room" => StatusCode::CONFLICT,
-        "not_kept" | "storage_failed" => StatusCode::INTERNAL_SERVER_ERROR,
-        _ => StatusCode::SERVICE_UNAVAILABLE,
+    use AdminErrorKind as Kind;
+
+    match refused.kind {
+        Kind::Invalid | Kind::InvalidProps | Kind::DefaultType => StatusCode::BAD_REQUEST,
+        Kind::NotFound | Kind::UnknownNode | Kind::Undefined => StatusCode::NOT_FOUND,
+        Kind::MethodNotAllowed => StatusCode::METHOD_NOT_ALLOWED,
+        Kind::AlreadyActive
+        | Kind::NotActive
+        | Kind::Status
+        | Kind::TooFewMembers
+        | Kind::NothingToDo
+        | Kind::Changed
+        | Kind::Exists
+        | Kind::Stopped
+        | Kind::NotCancellable
+        | Kind::NoRoom => StatusCode::CONFLICT,
+        Kind::Misdirected => StatusCode::MISDIRECTED_REQUEST,
+        Kind::NotKept | Kind::StorageFailed => StatusCode::INTERNAL_SERVER_ERROR,
+        Kind::LastCopy
+        | Kind::Moving
+        | Kind::OldRelease
+        | Kind::Incomplete
+        | Kind::NotAMember
+        | Kind::Overloaded
+        | Kind::Stopping
+        | Kind::Timeout
+        | Kind::Unavailable
+        | Kind::Unknown(_) => StatusCode::SERVICE_UNAVAILABLE,
     }
 }
 
@@ -267,10 +298,10 @@ pub(super) fn status_of(refused: &AdminError) -> StatusCode {
 impl From<AdminError> for Unavailable {
     fn from(refused: AdminError) -> Self {
         let status = status_of(&refused);
-        let code = match refused.error.as_str() {
-            "overloaded" => ErrorCode::Overloaded,
-            "not_a_member" => ErrorCode::NotServing,
-            "stopping" => ErrorCode::Stopping,
+        let code = match refused.kind {
+            AdminErrorKind::Overloaded => ErrorCode::Overloaded,
+            AdminErrorKind::NotAMember => ErrorCode::NotServing,
+            AdminErrorKind::Stopping => ErrorCode::Stopping,
             _ if status.is_client_error() => ErrorCode::Invalid,
             _ => ErrorCode::Failed,
         };
@@ -294,7 +325,10 @@ pub(super) fn render(status: StatusCode, value: &impl Serialize) -> Response {
 }
 
 pub(super) fn not_allowed(allow: &str) -> Response {
-    let refused = AdminError::new("method_not_allowed", format!("method not allowed; use {allow}"));
+    let refused = AdminError::new(
+        AdminErrorKind::MethodNotAllowed,
+        format!("method not allowed; use {allow}"),
+    );
     let mut response = render(StatusCode::METHOD_NOT_ALLOWED, &refused);
     // A method name is always a valid header value.
     if let Ok(allow) = HeaderValue::from_str(allow) {

@@ -12,8 +12,8 @@ use http::{HeaderValue, StatusCode};
 use super::admin::json;
 use super::{Response, pages};
 use crate::admin::backups::{Header, NodeBackup, PageRequest, PruneRequest, RecordRequest};
-use crate::admin::cluster::AdminError;
 use crate::admin::data::UserBytes;
+use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::admin::report::{BackupReport, BackupRequest};
 use crate::clients::api::ClientApi;
 use crate::runtime;
@@ -44,7 +44,7 @@ impl ClientApi {
         if !is_valid_name(&name) {
             let message =
                 format!("name {name:?}; expected 1 to 128 letters, digits, -, _ and ., not starting with .");
-            return Err(AdminError::new("invalid", message));
+            return Err(AdminError::invalid(message));
         }
         let permit = self.inspect()?;
         self.check_has_its_data().await?;
@@ -63,18 +63,23 @@ impl ClientApi {
                 tracing::info!(path, records, bytes, "backup complete");
                 json(&BackupReport { path, records, bytes })
             }
-            Ok(Err(error @ BackupError::Name { .. })) => Err(AdminError::new("invalid", error.to_string())),
+            Ok(Err(error @ BackupError::Name { .. })) => Err(AdminError::invalid(error.to_string())),
             Ok(Err(BackupError::Exists { is_own: true, .. })) if query == Some("keep=true") => json(&()),
-            Ok(Err(error @ BackupError::Exists { .. })) => Err(AdminError::new("exists", error.to_string())),
+            Ok(Err(error @ BackupError::Exists { .. })) => {
+                Err(AdminError::new(AdminErrorKind::Exists, error.to_string()))
+            }
             Ok(Err(error)) => {
                 let hint = if is_unwritable(&error) {
                     "; set `backups` in the node's configuration to a directory that it can write to"
                 } else {
                     ""
                 };
-                Err(AdminError::new("storage_failed", format!("{error}{hint}")))
+                Err(AdminError::new(
+                    AdminErrorKind::StorageFailed,
+                    format!("{error}{hint}"),
+                ))
             }
-            Err(_) => Err(AdminError::new("stopping", "the node is stopping")),
+            Err(_) => Err(AdminError::stopping()),
         }
     }
 
@@ -134,15 +139,15 @@ impl ClientApi {
     ) -> Result<T, AdminError> {
         let inspector = self.inspector.clone();
         let result = runtime::blocking(move || work(&inspector)).await;
-        let result = result.map_err(|_| AdminError::new("stopping", "the node is stopping"))?;
-        result.map_err(|error| AdminError::new("storage_failed", error.to_string()))
+        let result = result.map_err(|_| AdminError::stopping())?;
+        result.map_err(|error| AdminError::new(AdminErrorKind::StorageFailed, error.to_string()))
     }
 }
 
 fn refuse_if(lack_of_data: Option<String>) -> Result<(), AdminError> {
     let Some(why) = lack_of_data else { return Ok(()) };
     let message = format!("cannot back up yet: {why}; wait with `cartwheel cluster transfers --watch`");
-    Err(AdminError::new("incomplete", message))
+    Err(AdminError::new(AdminErrorKind::Incomplete, message))
 }
 
 /// Returns whether `name` is a plain file name, which cannot lead out of the directory of backups.

@@ -19,11 +19,11 @@ use tokio::sync::oneshot;
 use super::admin::{json, no_such_page, not_allowed, parse_up_to};
 use super::body::RequestBody;
 use super::{RequestFailure, Response};
-use crate::admin::cluster::AdminError;
 use crate::admin::data::{
     BucketSize, ImportOutcome, ImportRequest, KEYS_PER_REQUEST_MAX, KeyLine, LINE_BYTES_MAX, Page,
     PageRequest, ReplaceRequest, UserBytes, bucket_of,
 };
+use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::clients::api::new_request_id;
 use crate::clients::connection::ClientConnection;
 use crate::clients::listing::ListingParts;
@@ -116,7 +116,7 @@ impl ClientConnection {
             (Some(bucket), _) if action != Action::ListBuckets => Access::to_bucket(action, bucket),
             _ => {
                 let why = "every request except `buckets` needs a bucket";
-                return Err(AdminError::new("invalid", why).into());
+                return Err(AdminError::invalid(why).into());
             }
         };
         principal.authorize(&access)?;
@@ -134,7 +134,7 @@ impl ClientConnection {
                 .into_iter()
                 .map(|(key, answer)| KeyLine::encode(&key, answer.siblings));
             let lines: Result<Vec<KeyLine>, _> = lines.collect();
-            let found = lines.map_err(|error| AdminError::new("invalid", error.to_string()))?;
+            let found = lines.map_err(|error| AdminError::invalid(error.to_string()))?;
             return Ok(json(&Page { found, next })?);
         }
 
@@ -182,8 +182,10 @@ impl ClientConnection {
 
         let failed = |error| -> RequestFailure {
             match error {
-                ListingError::NoType => AdminError::new("not_found", no_type(&request.bucket_type.0)).into(),
-                _ => AdminError::new("unavailable", error.to_string()).into(),
+                ListingError::NoType => {
+                    AdminError::new(AdminErrorKind::NotFound, no_type(&request.bucket_type.0)).into()
+                }
+                _ => AdminError::new(AdminErrorKind::Unavailable, error.to_string()).into(),
             }
         };
         let mut parts = ListingParts::begin(&self.api, reauthorization, listing, None)
@@ -291,8 +293,6 @@ impl ClientConnection {
 
     /// Like [`Self::run_all`], but returns the result of each step.
     async fn run_each(&self, steps: Vec<Step>) -> Result<Vec<Result<Answer, AdminError>>, AdminError> {
-        let stopping = || AdminError::new("stopping", "the node is stopping");
-
         let mut responses = Vec::new();
         for step in steps {
             let (answer, response) = oneshot::channel();
@@ -304,12 +304,16 @@ impl ClientConnection {
                 answer,
                 received_at: tokio::time::Instant::now(),
             };
-            self.api.client_calls.send(call).await.map_err(|_| stopping())?;
+            self.api
+                .client_calls
+                .send(call)
+                .await
+                .map_err(|_| AdminError::stopping())?;
         }
 
         let mut answers = Vec::new();
         for (key, response) in responses {
-            let answer = match response.await.map_err(|_| stopping())? {
+            let answer = match response.await.map_err(|_| AdminError::stopping())? {
                 Ok(reply) => Ok(reply.answer),
                 Err(Failure { error, .. }) => {
                     Err(AdminError::new(kind_of(&error), format!("{key}: {error}")))
@@ -338,7 +342,7 @@ fn check_name_lengths(request: &PageRequest) -> Result<(), AdminError> {
     ];
     for name in names.into_iter().flatten() {
         if name.0.len() > cartwheel_wire::limits::KEY_BYTES_MAX {
-            return Err(AdminError::new("invalid", "a name is longer than any key can be"));
+            return Err(AdminError::invalid("a name is longer than any key can be"));
         }
     }
     Ok(())
@@ -356,7 +360,7 @@ fn admit_lines(principal: &Principal, action: Action, lines: &[KeyLine]) -> Resu
 
     if lines.len() > KEYS_PER_REQUEST_MAX {
         let why = format!("{} lines; the limit is {KEYS_PER_REQUEST_MAX}", lines.len());
-        return Err(AdminError::new("invalid", why).into());
+        return Err(AdminError::invalid(why).into());
     }
     Ok(())
 }
@@ -388,15 +392,17 @@ fn size_of_key(answer: Answer) -> BucketSize {
 }
 
 /// Returns the [`AdminError`] kind. Callers retry on `unavailable`, so use it only where a retry can succeed.
-fn kind_of(error: &ClientError) -> &'static str {
+fn kind_of(error: &ClientError) -> AdminErrorKind {
     match error {
         ClientError::Overloaded { .. }
         | ClientError::Timeout { .. }
         | ClientError::QuorumUnmet { .. }
         | ClientError::Unfit(_)
         | ClientError::NotAMember
-        | ClientError::StorageFailed => "unavailable",
-        ClientError::NoType => "not_found",
-        ClientError::Invalid(_) | ClientError::Refused(_) | ClientError::SiblingsTooLarge { .. } => "invalid",
+        | ClientError::StorageFailed => AdminErrorKind::Unavailable,
+        ClientError::NoType => AdminErrorKind::NotFound,
+        ClientError::Invalid(_) | ClientError::Refused(_) | ClientError::SiblingsTooLarge { .. } => {
+            AdminErrorKind::Invalid
+        }
     }
 }

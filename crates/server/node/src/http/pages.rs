@@ -21,7 +21,7 @@ use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode};
 
 use super::{Response, admin, health};
-use crate::admin::cluster::AdminError;
+use crate::admin::error::AdminError;
 use crate::admin::replicas::{ObjectReport, key_in};
 use crate::admin::status_page::PAGE;
 use crate::clients::api::ClientApi;

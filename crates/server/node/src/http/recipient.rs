@@ -7,7 +7,7 @@ use cartwheel_core::id::NodeId;
 use http::{HeaderMap, HeaderValue, StatusCode};
 
 use super::{RequestFailure, admin};
-use crate::admin::cluster::AdminError;
+use crate::admin::error::{AdminError, AdminErrorKind};
 
 pub(super) const HEADER: &str = "x-cartwheel-node";
 
@@ -19,7 +19,10 @@ pub(super) fn id_of(node: &str) -> HeaderValue {
 pub(super) fn check(headers: &HeaderMap, node: &str) -> Result<(), RequestFailure> {
     match headers.get(HEADER) {
         Some(wanted) if wanted != "*" && *wanted != id_of(node) => {
-            let error = AdminError::new("misdirected", "the request is meant for another node");
+            let error = AdminError::new(
+                AdminErrorKind::Misdirected,
+                "the request is meant for another node",
+            );
             Err(admin::render(StatusCode::MISDIRECTED_REQUEST, &error).into())
         }
         _ => Ok(()),

@@ -7,7 +7,7 @@ use cartwheel_riak::props;
 
 use super::Response;
 use super::admin::json;
-use crate::admin::cluster::AdminError;
+use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::admin::types::TypeRequest;
 use crate::clients::api::ClientApi;
 use crate::clients::ignored_props::with_warning;
@@ -17,7 +17,7 @@ impl ClientApi {
     pub(super) async fn create_type(&self, request: TypeRequest) -> Result<Response, AdminError> {
         if means_any_type(&request.name) {
             let why = format!("The name '{}' may not be used for bucket types", request.name);
-            return Err(AdminError::new("invalid", why));
+            return Err(AdminError::invalid(why));
         }
 
         let props = self.read_props(&request)?;
@@ -39,10 +39,7 @@ impl ClientApi {
 
     pub(super) async fn activate_type(&self, request: TypeRequest) -> Result<Response, AdminError> {
         if !request.props.is_empty() {
-            return Err(AdminError::new(
-                "invalid",
-                "props: must be set when the type is created",
-            ));
+            return Err(AdminError::invalid("props: must be set when the type is created"));
         }
 
         let name = request.name.into_bytes();
@@ -51,7 +48,7 @@ impl ClientApi {
 
     fn read_props(&self, request: &TypeRequest) -> Result<Props, AdminError> {
         props::read(&request.props, self.defaults.n)
-            .map_err(|error| AdminError::new("invalid_props", error.to_string()))
+            .map_err(|error| AdminError::new(AdminErrorKind::InvalidProps, error.to_string()))
     }
 
     async fn change_type(&self, op: AdminOp) -> Result<Response, AdminError> {
@@ -68,22 +65,15 @@ fn with_riak_error_name(refused: AdminError) -> AdminError {
     };
 
     let (kind, message) = match error {
-        TypeError::Default => ("default_type", None),
-        TypeError::Undefined => ("undefined", None),
-        TypeError::AlreadyActive => ("already_active", None),
-        TypeError::NotActive => ("not_active", None),
-        TypeError::Name { .. } | TypeError::TooMany { .. } => ("invalid", None),
-        TypeError::Props(error) => (
-            "invalid_props",
-            props::PropertyError::of(error).map(|error| error.to_string()),
-        ),
-    };
-
-    let message = message.unwrap_or_else(|| error.to_string());
-    let message = if kind.starts_with("invalid") {
-        message
-    } else {
-        format!("{kind}: {message}")
+        TypeError::Default => (AdminErrorKind::DefaultType, format!("default_type: {error}")),
+        TypeError::Undefined => (AdminErrorKind::Undefined, format!("undefined: {error}")),
+        TypeError::AlreadyActive => (AdminErrorKind::AlreadyActive, format!("already_active: {error}")),
+        TypeError::NotActive => (AdminErrorKind::NotActive, format!("not_active: {error}")),
+        TypeError::Name { .. } | TypeError::TooMany { .. } => (AdminErrorKind::Invalid, error.to_string()),
+        TypeError::Props(cause) => match props::PropertyError::of(cause) {
+            Some(problem) => (AdminErrorKind::InvalidProps, problem.to_string()),
+            None => (AdminErrorKind::InvalidProps, error.to_string()),
+        },
     };
     AdminError::new(kind, message)
 }

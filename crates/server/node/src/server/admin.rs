@@ -7,9 +7,9 @@ use tokio::sync::oneshot;
 
 use super::Server;
 use crate::admin::cluster::{
-    AdminAnswer, AdminError, CancelRequest, ChangeReport, CommitRequest, fingerprint, lost_partitions,
-    refusal,
+    AdminAnswer, CancelRequest, ChangeReport, CommitRequest, fingerprint, lost_partitions, refusal,
 };
+use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::security::{self, SecurityRequest};
 
 /// The maximum number of pending admin calls. A commit waits for the disk, but operators rarely run more than
@@ -59,7 +59,7 @@ impl Server {
     fn to_admin_op(&self, op: OperatorOp) -> Result<(AdminOp, Option<ChangeReport>), AdminError> {
         if self.admin_calls.len() >= CALLS_MAX {
             let message = format!("{CALLS_MAX} admin requests are in progress; try again later");
-            return Err(AdminError::new("overloaded", message));
+            return Err(AdminError::new(AdminErrorKind::Overloaded, message));
         }
 
         let status = self.node.status();
@@ -72,7 +72,7 @@ impl Server {
             OperatorOp::Core(op) => (op, None),
             OperatorOp::Security(request) => {
                 let changes = security::changes(&cluster.metadata, request)
-                    .map_err(|error| AdminError::new("invalid", error.to_string()))?;
+                    .map_err(|error| AdminError::invalid(error.to_string()))?;
                 (AdminOp::SetMetadata { changes }, None)
             }
             // Let the core report why a node that is not serving cannot do these.
@@ -103,7 +103,7 @@ impl Server {
             let node = cluster.member_id(name);
             if !cluster.members.contains_key(&node) {
                 let message = format!("{name} is not a node of this cluster");
-                return Err(AdminError::new("unknown_node", message));
+                return Err(AdminError::new(AdminErrorKind::UnknownNode, message));
             }
             dead.push(node);
         }
@@ -141,12 +141,12 @@ impl Server {
 fn accept_loss(cluster: &Cluster, partitions: &[u32]) -> Result<AdminOp, AdminError> {
     if lost_partitions(cluster) != partitions {
         let message = "the lost partitions have changed; review them with `cartwheel cluster status`";
-        return Err(AdminError::new("changed", message));
+        return Err(AdminError::new(AdminErrorKind::Changed, message));
     }
 
     let Some(changes) = cluster.acceptance_of_loss() else {
         let message = "some lost partitions have no living home yet; try again after the membership change";
-        return Err(AdminError::new("moving", message));
+        return Err(AdminError::new(AdminErrorKind::Moving, message));
     };
     Ok(AdminOp::SetMetadata { changes })
 }

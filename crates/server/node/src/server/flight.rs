@@ -8,7 +8,6 @@ use cartwheel_core::Boot;
 use cartwheel_core::internal::{Input, Output};
 use cartwheel_core::time::{Instant, Now};
 use cartwheel_flight::{BootStart, Limits, Origin, RecordOutcome, Recorder, Values, default_bytes_max};
-use serde::{Deserialize, Serialize};
 
 use crate::admin::report::FlightReport;
 use crate::config::{FlightValues, Settings};

@@ -3,7 +3,7 @@
 use cartwheel_core::{ClientError, Key};
 
 use super::Server;
-use crate::admin::cluster::AdminError;
+use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::admin::replicas::KeyPlace;
 use crate::peers::inquiry::Directory;
 use crate::util::printable::printable;
@@ -34,14 +34,14 @@ impl Server {
         let status = self.node.status();
         if !status.serves() {
             return Err(AdminError::new(
-                "not_a_member",
+                AdminErrorKind::NotAMember,
                 ClientError::NotAMember.to_string(),
             ));
         }
         if !status.cluster().has_type(key.bucket_type()) {
             let name = printable(key.bucket_type(), 100);
             return Err(AdminError::new(
-                "not_found",
+                AdminErrorKind::NotFound,
                 format!("there is no active bucket type \"{name}\""),
             ));
         }

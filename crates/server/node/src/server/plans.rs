@@ -4,7 +4,8 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{Cluster, NotReadyReason, Plan, PlanRisks};
 
 use super::Server;
-use crate::admin::cluster::{AdminError, Names};
+use crate::admin::cluster::Names;
+use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::config::Member;
 use crate::config::addresses::{Addresses, can_raise_n};
 use crate::server::error::RunError;
@@ -62,7 +63,7 @@ impl Server {
                     {last_copies} partitions; restart their homes and `clear` the plan, or abandon that \
                     data with --force"
             );
-            return Err(AdminError::new("last_copy", message));
+            return Err(AdminError::new(AdminErrorKind::LastCopy, message));
         }
 
         let stopped = Names(cluster).all(&awaited).join(", ");
@@ -74,7 +75,7 @@ impl Server {
             start it, or `clear` the plan; if it is dead, stage `remove`, which loses any writes that only it \
             has; with --force, the change waits for it"
         );
-        Err(AdminError::new("stopped", message))
+        Err(AdminError::new(AdminErrorKind::Stopped, message))
     }
 
     /// Rejects a cancellation that must wait for an unreachable node.
@@ -90,7 +91,7 @@ impl Server {
             "{stopped} would have to hand over its copies, but this node cannot reach it; \
              start it, or name it with --dead, which loses any writes that only it has"
         );
-        Err(AdminError::new("stopped", message))
+        Err(AdminError::new(AdminErrorKind::Stopped, message))
     }
 
     fn unreachable(&self) -> Vec<NodeId> {
@@ -112,5 +113,5 @@ fn check_releases(cluster: &Cluster, nodes: &[NodeId]) -> Result<(), AdminError>
         "{} runs an earlier release, which only supports the original n; upgrade it first",
         Names(cluster).of(*old)
     );
-    Err(AdminError::new("old_release", message))
+    Err(AdminError::new(AdminErrorKind::OldRelease, message))
 }

@@ -4,7 +4,7 @@ use cartwheel_core::{ClientError, Key};
 use cartwheel_riak::props::{Owner, OwnerProps, render};
 
 use super::Server;
-use crate::admin::cluster::AdminError;
+use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::admin::types::TypeReport;
 
 impl Server {
@@ -18,7 +18,7 @@ impl Server {
             Ok(None)
         } else {
             Err(AdminError::new(
-                "not_a_member",
+                AdminErrorKind::NotAMember,
                 ClientError::NotAMember.to_string(),
             ))
         }

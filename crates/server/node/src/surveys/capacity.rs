@@ -4,8 +4,9 @@ use cartwheel_core::AdminOp;
 use serde::Deserialize;
 
 use crate::admin::capacity::{Fit, SpaceReport, estimate};
-use crate::admin::cluster::{AdminAnswer, AdminError, CommitRequest, PlanReport};
+use crate::admin::cluster::{AdminAnswer, CommitRequest, PlanReport};
 use crate::admin::disk::DiskReport;
+use crate::admin::error::{AdminError, AdminErrorKind};
 use crate::clients::api::ClientApi;
 use crate::peers::inquiry::{Content, InquiryError, Question};
 use crate::server::{NodeRequest, OperatorOp};
@@ -92,5 +93,5 @@ fn check_fit(plan: &PlanReport) -> Result<(), AdminError> {
          disks are full",
         names.join(", ")
     );
-    Err(AdminError::new("no_room", message))
+    Err(AdminError::new(AdminErrorKind::NoRoom, message))
 }

@@ -10,8 +10,8 @@ use cartwheel_store::BackupScope;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use crate::admin::cluster::AdminError;
 use crate::admin::disk::DiskReport;
+use crate::admin::error::AdminError;
 use crate::admin::report::Report;
 use crate::clients::api::ClientApi;
 use crate::health::{Check, CheckState};

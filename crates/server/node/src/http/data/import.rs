@@ -7,8 +7,8 @@ use cartwheel_core::{Answer, ClientOp, Key, WriteOptions};
 use cartwheel_riak::props::Owner;
 
 use super::{CALLS_MAX, no_type};
-use crate::admin::cluster::AdminError;
 use crate::admin::data::{ImportOutcome, ImportRequest, KeyLine};
+use crate::admin::error::AdminError;
 use crate::clients::connection::ClientConnection;
 use crate::server::NodeRequest;
 

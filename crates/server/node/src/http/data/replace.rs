@@ -13,8 +13,8 @@ use xxhash_rust::xxh3::Xxh3Default;
 
 use super::import::Incoming;
 use super::{CALLS_MAX, ClientConnection};
-use crate::admin::cluster::AdminError;
 use crate::admin::data::replace::{ReplaceOutcome, ReplaceRequest, Replacement};
+use crate::admin::error::{AdminError, AdminErrorKind};
 
 impl ClientConnection {
     pub(super) async fn replace(&self, request: &ReplaceRequest) -> Result<Vec<ReplaceOutcome>, AdminError> {
@@ -77,7 +77,7 @@ impl ClientConnection {
                 match result {
                     Ok(_) => {}
                     // A retry cannot succeed, so give up on this key alone.
-                    Err(error) if error.error == "invalid" => {
+                    Err(error) if error.kind == AdminErrorKind::Invalid => {
                         outcomes[index] = ReplaceOutcome::Failed(error.message);
                         writes[index].clear();
                     }
