@@ -186,6 +186,13 @@ pub struct Tally {
     second: Option<SetTally>,
 }
 
+/// A quorum that has fewer votes than it needs.
+pub(crate) struct Shortfall {
+    pub quorum: QuorumKind,
+    pub needed: u8,
+    pub got: u8,
+}
+
 /// The votes in one set of homes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct SetTally {
@@ -283,7 +290,7 @@ impl Tally {
     /// Returns the error for a request that has timed out. If enough nodes have replied, but too few of them
     /// are homes, more time would not have helped, so the quorum is reported as unmet instead.
     pub fn timeout(&self, total: QuorumKind, homes: QuorumKind) -> ClientError {
-        let (quorum, needed, got) = self.missed(total, homes);
+        let Shortfall { quorum, needed, got } = self.missed(total, homes);
         if quorum == homes {
             ClientError::QuorumUnmet { quorum, needed, got }
         } else {
@@ -295,7 +302,7 @@ impl Tally {
     ///
     /// The quorum is `total` if too few nodes have replied, and otherwise `homes`. The numbers are those of
     /// the first set of homes that falls short.
-    pub fn missed(&self, total: QuorumKind, homes: QuorumKind) -> (QuorumKind, u8, u8) {
+    pub fn missed(&self, total: QuorumKind, homes: QuorumKind) -> Shortfall {
         let set = match &self.second {
             Some(second) if self.first.meets(self.needs, 0) => second,
             _ => &self.first,
@@ -303,9 +310,17 @@ impl Tally {
 
         let needs = set.part_of(self.needs);
         if set.reply_count() < needs.total {
-            (total, needs.total, set.reply_count())
+            Shortfall {
+                quorum: total,
+                needed: needs.total,
+                got: set.reply_count(),
+            }
         } else {
-            (homes, needs.homes, set.homes)
+            Shortfall {
+                quorum: homes,
+                needed: needs.homes,
+                got: set.homes,
+            }
         }
     }
 }
@@ -448,7 +463,7 @@ mod tests {
             for &(node, home) in &votes {
                 tally.add_vote(NodeId(node.into()), if home { Role::Home } else { Role::Fallback });
             }
-            let (_, needed, got) = tally.missed(QuorumKind::R, QuorumKind::Pr);
+            let Shortfall { needed, got, .. } = tally.missed(QuorumKind::R, QuorumKind::Pr);
             tally.is_met() || got < needed
         }
     }
@@ -682,7 +697,10 @@ mod tests {
     #[test]
     fn a_missed_quorum_is_reported_for_the_homes_that_miss_it() {
         let mut tally = Tally::joint(needs(2, 1));
-        let missed = |tally: &Tally| tally.missed(QuorumKind::W, QuorumKind::Pw);
+        let missed = |tally: &Tally| {
+            let Shortfall { quorum, needed, got } = tally.missed(QuorumKind::W, QuorumKind::Pw);
+            (quorum, needed, got)
+        };
         tally.add_vote_in(NodeId(1), Role::Fallback, HomeSet::Both);
         tally.add_vote_in(NodeId(2), Role::Fallback, HomeSet::Second);
         assert_eq!(

@@ -312,8 +312,10 @@ impl Gossip {
     /// Adopts the fence of a request, unless this disk may be stale. The request may predate a rollback of its
     /// sender, whose current state then lacks the reapings that the fence would hide.
     pub fn adopt_fence_of_request(&mut self, cx: &mut Cx, from: NodeId, fence: u64) {
-        // `has_compared_with` comes first, because it starts the comparison that brings the fence instead.
-        if fence > cx.env.cluster.fence && self.has_compared_with(cx, from) && cx.startup.trusts_disk(cx.env)
+        // `ensure_compared_with` comes first, because it starts the comparison that brings the fence instead.
+        if fence > cx.env.cluster.fence
+            && self.ensure_compared_with(cx, from)
+            && cx.startup.trusts_disk(cx.env)
         {
             self.raise_fence(cx, fence);
         }
@@ -321,7 +323,7 @@ impl Gossip {
 
     /// Adopts the fence with which `from` has rejected a write.
     pub fn adopt_fence(&mut self, cx: &mut Cx, from: NodeId, fence: u64) {
-        if fence > cx.env.cluster.fence && self.has_compared_with(cx, from) {
+        if fence > cx.env.cluster.fence && self.ensure_compared_with(cx, from) {
             self.raise_fence(cx, fence);
         }
     }

@@ -42,7 +42,7 @@ impl Machines {
             ListingMessage::Ask { op, n, scan } => {
                 // Comparing cluster states with `from` may reveal that this node's disk is out of date.
                 let is_serving = cx.startup.is_serving()
-                    && self.gossip.has_compared_with(cx, from)
+                    && self.gossip.ensure_compared_with(cx, from)
                     && !cx.env.awaits_clocks(cx.now);
                 LocalScan::on_ask(cx, from, op, n, scan, is_serving);
             }

@@ -58,7 +58,7 @@ impl Machines {
             // While this store may be stale, a recovering home gets no reply: it must not catch up without
             // the writes that only this store may have. Comparing cluster states shows if it is behind.
             Message::AntiEntropy(message) => {
-                if cx.startup.is_serving() && self.gossip.has_compared_with(cx, from) {
+                if cx.startup.is_serving() && self.gossip.ensure_compared_with(cx, from) {
                     self.on_anti_entropy(cx, from, message);
                 }
             }

@@ -47,7 +47,7 @@ impl Machines {
     }
 
     pub(super) fn on_dots(&mut self, cx: &mut Cx, from: NodeId, message: DotsMessage) {
-        let is_trusted = cx.startup.is_serving() && self.gossip.has_compared_with(cx, from);
+        let is_trusted = cx.startup.is_serving() && self.gossip.ensure_compared_with(cx, from);
         match message {
             DotsMessage::Ask { op, key } => CopyChecks::on_ask(cx, from, op, key, is_trusted),
             DotsMessage::Reply { op, dots } => {

@@ -22,7 +22,7 @@ impl Machines {
             // new data could end up in quarantine. A stale disk, such as a restored snapshot, shows when the
             // node compares cluster states with a peer, and may then be set aside.
             ReplicaMessage::Read { op, .. } | ReplicaMessage::ReadDigest { op, .. }
-                if !is_serving || !self.gossip.has_compared_with(cx, from) =>
+                if !is_serving || !self.gossip.ensure_compared_with(cx, from) =>
             {
                 ReplicaServer::read_reply(cx, from, op, Err(cx.startup.reason_against_reads()));
             }
@@ -50,7 +50,7 @@ impl Machines {
             } => {
                 // The *fence* is a cluster-wide number that rises before tombstones are *reaped* (removed for
                 // good). A write with a lower one could restore a deleted value.
-                if ReplicaServer::is_fenced(cx, from, op, &key, fence) {
+                if ReplicaServer::reject_if_fenced(cx, from, op, &key, fence) {
                     return;
                 }
                 if fence != UNFENCED {
@@ -73,7 +73,7 @@ impl Machines {
             // The peer's reply would make this node's value look current, although it may have been deleted
             // and reaped.
             ReplicaMessage::ReadReply { op, result: Ok(_) } | ReplicaMessage::DigestReply { op, .. }
-                if !self.gossip.has_compared_with(cx, from) && self.gets.contains(op) => {}
+                if !self.gossip.ensure_compared_with(cx, from) && self.gets.contains(op) => {}
             ReplicaMessage::ReadReply { op, result } => self.on_read_reply(cx, from, op, result),
             ReplicaMessage::DigestReply { op, digest } => {
                 let checked = self.gets.on_digest_reply(cx, from, op, digest);
@@ -96,9 +96,9 @@ impl Machines {
             }
             Some(Requester::Forwards) => {
                 let Ok(state) = result else { return };
-                let orphan = self.forwards.on_read_reply(cx, from, op, state);
-                if let Some((caller, put, state, dot)) = orphan {
-                    self.puts.adopt(cx, caller, put, state, dot);
+                if let Some(orphan) = self.forwards.on_read_reply(cx, from, op, state) {
+                    self.puts
+                        .adopt(cx, orphan.caller, orphan.put, orphan.state, orphan.dot);
                 }
             }
             Some(Requester::Exchange(exchange)) => self.exchanges.on_read_reply(cx, exchange, op, result),

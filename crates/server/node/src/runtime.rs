@@ -7,11 +7,14 @@
 //! (`runtime/simulated.rs`).
 
 #[cfg(not(madsim))]
-#[path = "runtime/real.rs"]
-mod machine;
+mod real;
 #[cfg(madsim)]
-#[path = "runtime/simulated.rs"]
-mod machine;
+mod simulated;
+
+#[cfg(not(madsim))]
+use self::real as machine;
+#[cfg(madsim)]
+use self::simulated as machine;
 
 use std::pin::Pin;
 use std::task::{Context, Poll};

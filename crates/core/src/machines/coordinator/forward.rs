@@ -91,8 +91,14 @@ struct Coordinator {
 /// A put that this node must coordinate itself, because it is the next candidate.
 pub(crate) type ReturnedPut = Option<(Caller, PutRequest)>;
 
-/// A put whose coordinator did not reply, with a state that contains its write, and the dot of that write.
-pub(crate) type OrphanedPut = Option<(Caller, PutRequest, Siblings, Dot)>;
+/// A put whose coordinator did not reply, although it has applied the write.
+pub(crate) struct OrphanedPut {
+    pub caller: Caller,
+    pub put: PutRequest,
+    /// A state that contains the write.
+    pub state: Siblings,
+    pub dot: Dot,
+}
 
 impl ForwardedPuts {
     pub fn requests(&self) -> impl Iterator<Item = &PutRequest> {
@@ -323,7 +329,13 @@ impl ForwardedPuts {
     }
 
     /// Ends the forward if `state`, which a home has sent, contains the write.
-    pub fn on_read_reply(&mut self, cx: &mut Cx, from: NodeId, op: OpId, state: Siblings) -> OrphanedPut {
+    pub fn on_read_reply(
+        &mut self,
+        cx: &mut Cx,
+        from: NodeId,
+        op: OpId,
+        state: Siblings,
+    ) -> Option<OrphanedPut> {
         let forward = self.running.get_mut(&op)?;
         let coordinator = forward.coordinator.as_mut()?;
 
@@ -334,7 +346,12 @@ impl ForwardedPuts {
             && is_complete
         {
             let ForwardedPut { caller, put, .. } = self.end(cx, op)?;
-            return Some((caller, put, state, dot));
+            return Some(OrphanedPut {
+                caller,
+                put,
+                state,
+                dot,
+            });
         }
 
         let may_be_working = from == coordinator.node && !coordinator.has_ended;

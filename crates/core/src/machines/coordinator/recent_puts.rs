@@ -35,15 +35,20 @@ impl Retention {
     }
 }
 
-/// A key can be long, so a slot has only its hash.
-type Slot<T> = Option<(RequestId, u128, T)>;
+#[derive(Debug)]
+struct Entry<T> {
+    request: RequestId,
+    /// The hash of the key, which itself can be long.
+    key: u128,
+    value: T,
+}
 
 /// The key is part of a put's identity, because clients choose request IDs independently: the same ID for
 /// another key is a different put.
 #[derive(Debug)]
 pub(crate) struct RecentPuts<T> {
     /// Oldest first. A removed put leaves an empty slot.
-    slots: VecDeque<Slot<T>>,
+    slots: VecDeque<Option<Entry<T>>>,
     /// The time at which each slot was filled.
     times: VecDeque<Instant>,
     /// The number of the first slot. Slots are numbered in order, and the numbers wrap around.
@@ -73,7 +78,7 @@ impl<T> RecentPuts<T> {
     pub fn get(&self, request: RequestId, key: &Key) -> Option<&T> {
         self.slots[self.position(request, key)?]
             .as_ref()
-            .map(|(_, _, value)| value)
+            .map(|entry| &entry.value)
     }
 
     pub fn get_mut(&mut self, request: RequestId, key: &Key) -> Option<&mut T> {
@@ -82,15 +87,18 @@ impl<T> RecentPuts<T> {
 
     /// Returns the content of the slot at `position`, counted from the oldest one.
     pub fn at_mut(&mut self, position: usize) -> Option<&mut T> {
-        self.slots.get_mut(position)?.as_mut().map(|(_, _, value)| value)
+        self.slots
+            .get_mut(position)?
+            .as_mut()
+            .map(|entry| &mut entry.value)
     }
 
-    /// The put must not be in the queue yet.
+    /// Appends a put, which must not be in the queue yet.
     pub fn push(&mut self, now: Instant, request: RequestId, key: &Key, value: T) {
         let key = key.digest();
         self.index
             .insert(self.index_entry(request, key, self.slots.len()));
-        self.slots.push_back(Some((request, key, value)));
+        self.slots.push_back(Some(Entry { request, key, value }));
         self.times.push_back(now);
     }
 
@@ -114,7 +122,7 @@ impl<T> RecentPuts<T> {
     }
 
     fn take_at(&mut self, position: usize) -> Option<T> {
-        let (request, key, value) = self.slots.get_mut(position)?.take()?;
+        let Entry { request, key, value } = self.slots.get_mut(position)?.take()?;
         self.index.remove(&self.index_entry(request, key, position));
         Some(value)
     }
@@ -132,7 +140,7 @@ impl<T> RecentPuts<T> {
             .map(|entry| (*entry as u32).wrapping_sub(self.first) as usize)
             .find(|position| {
                 let slot = self.slots[*position].as_ref();
-                slot.is_some_and(|(id, hash, _)| *id == request && *hash == key)
+                slot.is_some_and(|put| put.request == request && put.key == key)
             })
     }
 
@@ -171,7 +179,7 @@ mod tests {
                 first: u32::MAX - 3,
                 ..RecentPuts::default()
             };
-            let mut model: VecDeque<Slot<usize>> = VecDeque::new();
+            let mut model: VecDeque<Option<(RequestId, u128, usize)>> = VecDeque::new();
             steps
                 .into_iter()
                 .enumerate()

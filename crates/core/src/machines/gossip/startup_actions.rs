@@ -155,9 +155,9 @@ impl Gossip {
         }
     }
 
-    /// Returns [`Startup::is_compared_with`](crate::env::startup::Startup::is_compared_with), and starts the
-    /// comparison if it is missing.
-    pub fn has_compared_with(&mut self, cx: &mut Cx, peer: NodeId) -> bool {
+    /// Starts to compare cluster states with `peer` unless that
+    /// [has been done](crate::env::startup::Startup::is_compared_with). Returns `true` if it has.
+    pub fn ensure_compared_with(&mut self, cx: &mut Cx, peer: NodeId) -> bool {
         let has_compared = cx.startup.is_compared_with(cx.env, peer);
         if !has_compared && cx.startup.is_serving() && self.peers_to_greet.insert(peer) {
             self.send_digest(cx, peer);

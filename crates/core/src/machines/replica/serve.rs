@@ -87,7 +87,7 @@ impl ReplicaServer {
     /// Rejects a write that may be older than a reaped tombstone of its key. Returns `true` if it was
     /// rejected. The *fence* is a cluster-wide number that rises before tombstones are *reaped* (removed for
     /// good), and each write carries its sender's.
-    pub fn is_fenced(cx: &mut Cx, from: NodeId, op: OpId, key: &Key, fence: u64) -> bool {
+    pub fn reject_if_fenced(cx: &mut Cx, from: NodeId, op: OpId, key: &Key, fence: u64) -> bool {
         let own = cx.env.cluster.fence;
         // Only a planted bug sends `UNFENCED`.
         let is_unfenced = fence == UNFENCED;

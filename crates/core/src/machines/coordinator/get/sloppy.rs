@@ -11,7 +11,7 @@ use super::replica_read::ReplicaRead;
 use super::{Get, GetCaller};
 use crate::env::cx::Cx;
 use crate::io::boundary::{Answer, ClientError, QuorumKind, WriteOptions};
-use crate::io::quorum::{Needs, NotFoundRules, Role};
+use crate::io::quorum::{Needs, NotFoundRules, Role, Shortfall};
 use crate::model::id::OpId;
 
 /// Whether fallbacks that do not have the key may complete the quorum of a get.
@@ -178,7 +178,7 @@ impl Get {
     }
 
     fn unmet_quorum(&self) -> ClientError {
-        let (quorum, needed, got) = self.tally.missed(QuorumKind::R, QuorumKind::Pr);
+        let Shortfall { quorum, needed, got } = self.tally.missed(QuorumKind::R, QuorumKind::Pr);
         ClientError::QuorumUnmet { quorum, needed, got }
     }
 

@@ -9,7 +9,7 @@ use super::timeouts::{Backoff, LocalWrite};
 use super::{PutRequest, answer_caller};
 use crate::env::cx::{Caller, Cx};
 use crate::io::boundary::{Answer, ClientError, QuorumKind};
-use crate::io::quorum::{HomeSet, Needs, Role, Tally};
+use crate::io::quorum::{HomeSet, Needs, Role, Shortfall, Tally};
 use crate::model::flaw::Flaw;
 use crate::model::id::{NodeId, OpId, RequestId};
 use crate::model::ring::{Placement, RingVersion};
@@ -200,7 +200,7 @@ impl Put {
     /// Returns whether some node could still provide a missing copy. It may only be slow, or wrongly
     /// suspected.
     pub fn awaits_vote(&self, cx: &Cx) -> bool {
-        let (quorum, ..) = self.tally.missed(QuorumKind::W, QuorumKind::Pw);
+        let Shortfall { quorum, .. } = self.tally.missed(QuorumKind::W, QuorumKind::Pw);
         let takes_fallbacks = self.request.needs.sloppy && quorum == QuorumKind::W;
         cx.env.cluster.active().any(|node| {
             (takes_fallbacks || self.slots.is_home(node))
@@ -239,7 +239,7 @@ impl Put {
 
     /// Fails the put. Callers that need a different quorum keep waiting.
     pub fn report_unmet_quorum(&mut self, cx: &mut Cx) {
-        let (quorum, needed, got) = self.tally.missed(QuorumKind::W, QuorumKind::Pw);
+        let Shortfall { quorum, needed, got } = self.tally.missed(QuorumKind::W, QuorumKind::Pw);
         for waiting in self
             .callers
             .extract_if(.., |waiting| waiting.needs == self.request.needs)
