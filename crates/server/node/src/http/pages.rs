@@ -20,6 +20,7 @@ use http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE};
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode};
 
+use crate::health::HealthReport;
 use super::{Response, admin, health};
 use crate::admin::error::AdminError;
 use crate::admin::replicas::{ObjectReport, key_in};
@@ -107,7 +108,7 @@ impl ClientApi {
     }
 
     /// Returns as much of the health report as a client without credentials may see.
-    fn public_health(&self) -> crate::HealthReport {
+    fn public_health(&self) -> HealthReport {
         let report = self.health.report();
         if self.gate.is_on() {
             report.for_strangers()
