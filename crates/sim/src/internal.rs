@@ -12,6 +12,7 @@ pub use crate::scenario::faults::{DiskDamage, Fault, Stall, Trigger};
 pub use crate::scenario::file::Scenario;
 pub use crate::scenario::nemesis::{FaultKind, NemesisSpec};
 pub use crate::scenario::promise::Promise;
+pub use crate::scenario::suggestions::sections_with;
 pub use crate::search::{corpus, fuzz, saved_runs, shrink, swarm, triage};
 pub use crate::trace::describe::fault as fault_in_words;
 pub use crate::trace::fault_name::fault_name;
@@ -30,5 +31,3 @@ pub mod text {
 
 /// Whether the simulator was compiled with optimizations.
 pub const IS_OPTIMIZED: bool = option_env!("CARTWHEEL_BUILD_IS_OPTIMIZED").is_some();
-
-pub use crate::scenario::suggestions::sections_with;

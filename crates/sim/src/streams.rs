@@ -13,6 +13,9 @@ use rand_core::{Rng, SeedableRng, TryRng};
 #[doc(hidden)]
 pub use crate::compat::former_names::Mixer;
 
+/// 2^53. An `f64` represents all integers up to this one exactly.
+const FRACTION_SCALE: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;
+
 /// A component with its own random stream. Nodes and clients are numbered from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Component {
@@ -42,6 +45,7 @@ pub enum Component {
 }
 
 impl Component {
+    /// Returns the words that distinguish this component's seed. Changing them changes the runs of all seeds.
     fn label(self) -> [u32; 4] {
         match self {
             Self::Luck => [1, 0, 0, 0],
@@ -59,6 +63,7 @@ impl Component {
     }
 }
 
+/// The source of all random streams of one run.
 #[derive(Clone, Copy, Debug)]
 pub struct Streams {
     seed: u64,
@@ -117,6 +122,7 @@ pub struct Stream<R = ChaCha8Rng>(R);
 pub type Draws = Stream<SplitMix64>;
 
 impl<R: Rng> Stream<R> {
+    /// Returns 64 random bits.
     pub fn bits(&mut self) -> u64 {
         self.0.next_u64()
     }
@@ -147,13 +153,24 @@ impl<R: Rng> Stream<R> {
         low + self.below(high.saturating_sub(low).saturating_add(1))
     }
 
+    /// Returns `true` with a probability of 1 / `n`.
+    pub(crate) fn one_in(&mut self, n: u64) -> bool {
+        self.below(n) == 0
+    }
+
+    /// Returns `true` with the probability `chance`.
     pub fn happens(&mut self, chance: Chance) -> bool {
-        chance.0 != 0 && (self.bits() >> 11) < chance.0
+        chance != Chance::NEVER && self.fraction() < chance.0
     }
 
     /// Returns a random float in (0, 1] with 53 random bits.
     pub fn unit(&mut self) -> f64 {
-        ((self.bits() >> 11) + 1) as f64 / (1_u64 << 53) as f64
+        (self.fraction() + 1) as f64 / FRACTION_SCALE
+    }
+
+    /// Returns a random number in [0, 1), in units of 2^-53.
+    fn fraction(&mut self) -> u64 {
+        self.bits() >> (u64::BITS - f64::MANTISSA_DIGITS)
     }
 }
 
@@ -192,6 +209,7 @@ impl TryRng for SplitMix64 {
 /// 2^64 divided by the golden ratio.
 const GOLDEN: u64 = 0x9E37_79B9_7F4A_7C15;
 
+/// Derives a new seed from `seed` and `word`.
 pub fn mix(seed: u64, word: u64) -> u64 {
     scatter(seed.wrapping_add(GOLDEN) ^ word.wrapping_mul(0xD6E8_FEB8_6659_FD93))
 }
@@ -215,10 +233,11 @@ impl Chance {
     /// Converts `probability`, rounding down to a multiple of 2^-53. Returns `None` if it is not between 0
     /// and 1.
     pub fn from_probability(probability: f64) -> Option<Self> {
+        if !(0.0..=1.0).contains(&probability) {
+            return None;
+        }
         // Multiplying by a power of two is exact.
-        (0.0..=1.0)
-            .contains(&probability)
-            .then_some(Self((probability * (1_u64 << 53) as f64) as u64))
+        Some(Self((probability * FRACTION_SCALE) as u64))
     }
 }
 

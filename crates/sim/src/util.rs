@@ -7,7 +7,11 @@ pub mod words;
 
 /// Defines enums, and in the module `released` their frozen copies, which lack the variants under `added`.
 macro_rules! growing_enum {
-    ($($(#[$attribute:meta])* pub enum $name:ident { $($released:tt)* } $(added { $($added:tt)* })?)+) => {
+    ($(
+        $(#[$attribute:meta])*
+        pub enum $name:ident { $($released:tt)* }
+        $(added { $($added:tt)* })?
+    )+) => {
         $(
             $(#[$attribute])*
             #[allow(missing_docs, reason = "the added variants are internal")]

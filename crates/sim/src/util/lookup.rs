@@ -58,7 +58,9 @@ impl<K: std::hash::Hash + Eq, V> Lookup<K, V> {
     }
 
     /// Updates every value. The order is arbitrary, so `change` must depend only on its argument.
-    pub fn change_each(&mut self, change: impl FnMut(&mut V)) {
-        self.0.values_mut().for_each(change);
+    pub fn change_each(&mut self, mut change: impl FnMut(&mut V)) {
+        for value in self.0.values_mut() {
+            change(value);
+        }
     }
 }

@@ -19,6 +19,7 @@ pub fn map<I: Send, T: Send>(
     if threads <= 1 {
         return items.map(work).collect();
     }
+
     let pool = ThreadPoolBuilder::new()
         .num_threads(threads)
         .build()
@@ -30,6 +31,7 @@ pub fn map<I: Send, T: Send>(
             .map(|(index, item)| (index, work(item)))
             .collect()
     });
+
     results.sort_unstable_by_key(|(index, _)| *index);
     results.into_iter().map(|(_, result)| result).collect()
 }
@@ -43,6 +45,8 @@ pub fn with_ticker<T>(interval: Duration, tick: impl Fn() + Send, work: impl FnO
                 tick();
             }
         });
+
+        // Dropping the sender ends the ticker, even if `work` panics.
         let _working = working;
         work()
     })

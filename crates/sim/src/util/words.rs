@@ -18,6 +18,7 @@ pub fn join(items: impl IntoIterator<Item = impl ToString>, separator: &str) -> 
         .join(separator)
 }
 
+/// The length of the longest list that [`and`] names in full.
 const NAMED_MAX: usize = 7;
 
 /// Returns a list such as `n1, n2 and n3`. The tail of a long list is replaced with a count.
@@ -27,38 +28,49 @@ pub fn and(items: impl IntoIterator<Item = impl ToString>) -> String {
         let others = format!("{} others", items.len() - (NAMED_MAX - 1));
         items.splice(NAMED_MAX - 1.., [others]);
     }
+
     match items.pop() {
         Some(last) if !items.is_empty() => format!("{} and {last}", items.join(", ")),
         last => last.unwrap_or_default(),
     }
 }
 
+/// Returns `number` followed by a noun with a regular plural, such as `1 key` or `2 keys`.
 pub fn counted(number: usize, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+    let suffix = if number == 1 { "" } else { "s" };
+    format!("{number} {noun}{suffix}")
 }
 
 /// Returns `number` followed by the words that agree with it, such as `1 key differs` or `2 keys differ`.
 pub fn plural(number: u64, one: &str, many: &str) -> String {
-    format!("{number} {}", if number == 1 { one } else { many })
+    let words = if number == 1 { one } else { many };
+    format!("{number} {words}")
 }
 
 /// Formats `value` with `Debug`, but shows each list of printable bytes as a string. The names of buckets,
 /// types and properties are such lists.
 pub fn readable(value: &impl std::fmt::Debug) -> String {
-    let as_name = |piece: &str| {
-        let (list, rest) = piece.split_once(']')?;
-        let bytes: Vec<u8> = list.split(", ").map(str::parse).collect::<Result<_, _>>().ok()?;
-        let name = String::from_utf8(bytes)
-            .ok()
-            .filter(|name| !name.contains(char::is_control))?;
-        Some(format!("{name:?}{rest}"))
-    };
     let text = format!("{value:?}");
     let mut pieces = text.split('[');
-    let start = pieces.next().unwrap_or_default().to_owned();
-    pieces.fold(start, |all, piece| {
-        all + &as_name(piece).unwrap_or_else(|| format!("[{piece}"))
-    })
+    let mut readable = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        if let Some((list, rest)) = piece.split_once(']')
+            && let Some(name) = printable_bytes(list)
+        {
+            readable += &format!("{name:?}{rest}");
+        } else {
+            readable += &format!("[{piece}");
+        }
+    }
+    readable
+}
+
+/// Decodes a list such as `104, 105`, if it is UTF-8 without control characters.
+fn printable_bytes(list: &str) -> Option<String> {
+    let bytes: Vec<u8> = list.split(", ").map(str::parse).collect::<Result<_, _>>().ok()?;
+    String::from_utf8(bytes)
+        .ok()
+        .filter(|text| !text.contains(char::is_control))
 }
 
 #[cfg(test)]
