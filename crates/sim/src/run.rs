@@ -53,6 +53,9 @@ use crate::world::event_queue::{Event, EventQueue};
 use crate::world::network::Network;
 use crate::world::nodes::Nodes;
 
+/// The number of events between two reports of progress to the observers.
+const PROGRESS_INTERVAL_EVENTS: u64 = 4_096;
+
 impl Scenario {
     /// Runs the simulation. The same scenario and seed produce the same report on every machine with the same
     /// build.
@@ -71,6 +74,7 @@ impl Scenario {
         if self.has_leader() {
             return leader::simulate(self, seed, observers);
         }
+
         let mut simulator = Simulator::new(self, seed, observers);
         simulator.run();
         simulator.finish(seed)
@@ -101,13 +105,29 @@ impl Scenario {
             on_explicit_scenario: Some(&mut keep),
             ..Observers::default()
         };
-        (
-            self.run_observed(seed, observers),
-            explicit.expect("every run emits its explicit scenario"),
-        )
+        let report = self.run_observed(seed, observers);
+        (report, explicit.expect("every run emits its explicit scenario"))
+    }
+
+    /// Repeats an unfinished run without the limit of `settle`. If it is green then, notes in `report` how
+    /// long it needs.
+    pub fn diagnose_settle(&self, report: &mut Report) {
+        const TOLERANCE_NS: u64 = 1_000_000_000;
+
+        let has_run_out = report.simulated_ns + TOLERANCE_NS >= self.duration.ns() + self.settle.ns();
+        if report.verdict == "green" || !has_run_out || self.settles_while_progressing() {
+            return;
+        }
+
+        let mut unlimited = self.clone();
+        unlimited.settle_while_progressing();
+        let rerun = unlimited.run(report.seed);
+        let needed_us = rerun.simulated_ns.saturating_sub(self.duration.ns()) / 1_000;
+        report.measurements.settle_needed_us = (rerun.verdict == "green").then_some(needed_us);
     }
 }
 
+/// The state of one run of the leaderless design.
 pub(crate) struct Simulator<'a> {
     scenario: &'a Scenario,
     bug: Option<PlantedBug>,
@@ -136,10 +156,12 @@ impl<'a> Simulator<'a> {
             !scenario.has_leader(),
             "cluster.replication: leader; allowed in replays and applications: leaderless"
         );
+
         let streams = Streams::new(seed);
         let nodes = Nodes::new(scenario, streams);
         let mut clients = observers.clients(scenario, streams);
         clients.conditional_every = scenario.further.workload.conditional_every.unwrap_or(0);
+
         Self {
             scenario,
             bug: scenario.bug(),
@@ -162,11 +184,13 @@ impl<'a> Simulator<'a> {
         }
     }
 
+    /// Starts the founding members, and schedules the first events of the clients and the faults.
     fn begin(&mut self) {
         for node in NodeIndex::all(self.scenario.cluster.nodes as usize) {
             self.start(node);
         }
         self.request_bucket_ttls();
+
         if self.host.is_some() {
             self.notify_application(0, AppInput::Start);
         } else {
@@ -178,10 +202,12 @@ impl<'a> Simulator<'a> {
                 self.queue.schedule(0, Event::Ledger { owner });
             }
         }
+
         let cluster = &self.scenario.cluster;
         if cluster.replica_timeout.ns() / 4 > cluster.reap_after.max(cluster.gossip_interval).ns() {
             self.meter.features.note_until(Feature::LongTimeouts, u64::MAX);
         }
+
         self.faults.schedule_first_events(self.scenario, &mut self.queue);
         if let Some(listing) = self.scenario.listing {
             self.queue.schedule_at(listing.every.ns(), Event::BeginListing);
@@ -190,42 +216,56 @@ impl<'a> Simulator<'a> {
             .schedule_at(self.scenario.duration.ns(), Event::AllFaultsEnd);
     }
 
+    /// Executes events until the run is over or stopped.
     pub fn run(&mut self) {
         self.begin();
-        let mut end = self.scenario.duration.ns() + self.scenario.settle.ns();
-        while let Some(at) = self.queue.next_time() {
-            if at > end
-                && self.scenario.settles_while_progressing()
-                && self.rest.extends(self.meter.repairs())
-            {
-                end += self.scenario.settle.ns();
+
+        let mut end_ns = self.scenario.duration.ns() + self.scenario.settle.ns();
+        while let Some(at_ns) = self.queue.next_time() {
+            let may_extend = at_ns > end_ns && self.scenario.settles_while_progressing();
+            if may_extend && self.rest.try_extend(self.meter.repairs()) {
+                end_ns += self.scenario.settle.ns();
             }
-            let is_over = at > self.queue.stop_at_ns
-                || (at > end && !self.rest.has_begun() && !self.has_application_delayed_settling(at));
-            if is_over || self.rest.is_over() {
+            if self.stops_before(at_ns, end_ns) {
                 break;
             }
-            self.queue.advance_to(at);
-            if self.queue.events().is_multiple_of(4_096) && !self.audience.note_progress(at) {
-                break;
+
+            self.queue.advance_to(at_ns);
+            if self.queue.events().is_multiple_of(PROGRESS_INTERVAL_EVENTS) {
+                self.audience.note_progress(at_ns);
+                if self.audience.is_stopped() {
+                    break;
+                }
             }
             if self.inform(|oracle, snapshot| oracle.inspect(snapshot)) {
-                self.after_inspection(at);
+                self.after_inspection(at_ns);
             }
+
             let event = self.queue.pop().expect("an event is due");
             if let Event::AllFaultsEnd = event {
                 // A fault that delays messages is not over until they have arrived.
-                let late = self
-                    .queue
-                    .iter()
-                    .filter(|(_, event)| matches!(event, Event::Deliver { .. }));
-                end += late
-                    .map(|(due_ns, _)| due_ns.saturating_sub(at))
-                    .max()
-                    .unwrap_or(0);
+                end_ns += self.time_to_last_delivery_ns(at_ns);
             }
             self.execute(event);
         }
+    }
+
+    /// Returns whether the run stops before an event at `at_ns`, if the cluster must converge by `end_ns`.
+    fn stops_before(&self, at_ns: u64, end_ns: u64) -> bool {
+        if at_ns > self.queue.stop_at_ns || self.rest.is_over() {
+            return true;
+        }
+        // The rest phase has its own deadline.
+        at_ns > end_ns && !self.rest.has_begun() && !self.has_application_delayed_settling(at_ns)
+    }
+
+    fn time_to_last_delivery_ns(&self, now_ns: u64) -> u64 {
+        self.queue
+            .iter()
+            .filter(|(_, event)| matches!(event, Event::Deliver { .. }))
+            .map(|(due_ns, _)| due_ns.saturating_sub(now_ns))
+            .max()
+            .unwrap_or(0)
     }
 
     /// Does the periodic bookkeeping, which keeps the memory of a long run bounded.
@@ -236,6 +276,7 @@ impl<'a> Simulator<'a> {
         self.nodes
             .rings
             .forget(now_ns, self.scenario.cluster.request_timeout.ns());
+
         self.meter.features.end_moment(now_ns, &self.nodes);
         let (checkpoints, mut evidence) = self.evidence();
         checkpoints.forget_old_writes(&mut evidence);
@@ -249,8 +290,10 @@ impl<'a> Simulator<'a> {
             if let Event::Deliver { from, to, .. } = event {
                 self.record(|recorder, snapshot| recorder.record_delay(snapshot.at_ns, from, to, until));
             }
-            return self.queue.schedule_at(until, event);
+            self.queue.schedule_at(until, event);
+            return;
         }
+
         match event {
             Event::Deliver {
                 from,
@@ -283,19 +326,14 @@ impl<'a> Simulator<'a> {
                     self.inject(origin, &fault);
                 }
             }
-            Event::CheckHealing => {
-                let Self {
-                    faults,
-                    queue,
-                    meter,
-                    nodes,
-                    clients,
-                    network,
-                    operator,
-                    ..
-                } = self;
-                faults.check_healing(queue, meter, nodes, clients, network, operator);
-            }
+            Event::CheckHealing => self.faults.check_healing(
+                &mut self.queue,
+                &mut self.meter,
+                &self.nodes,
+                &self.clients,
+                &self.network,
+                &self.operator,
+            ),
             Event::NemesisFault => self.inject_random_fault(),
             Event::CoincidingFault { node, peer } => self.inject_coinciding_fault(node, peer),
             Event::FaultEnd(end) => self.end_fault(end),
@@ -319,67 +357,35 @@ impl<'a> Simulator<'a> {
         }
     }
 
+    /// Calls `event` with the oracles and a view of the cluster.
     pub fn inform<T>(&mut self, event: impl FnOnce(&mut Oracle, &ClusterSnapshot<'_>) -> T) -> T {
-        event(
-            &mut self.oracle,
-            &self
-                .nodes
-                .snapshot(&self.queue, self.clients.truth(), &self.network),
-        )
+        let snapshot = self
+            .nodes
+            .snapshot(&self.queue, self.clients.truth(), &self.network);
+        event(&mut self.oracle, &snapshot)
     }
 
+    /// Calls `event` with the recorder and a view of the cluster, if the run is being recorded.
     fn record(&mut self, event: impl FnOnce(&mut Recorder, &ClusterSnapshot<'_>)) {
         if let Some(recorder) = self.audience.recorder() {
-            event(
-                recorder,
-                &self
-                    .nodes
-                    .snapshot(&self.queue, self.clients.truth(), &self.network),
-            );
+            let snapshot = self
+                .nodes
+                .snapshot(&self.queue, self.clients.truth(), &self.network);
+            event(recorder, &snapshot);
         }
     }
 
     fn evidence(&mut self) -> (&mut Checkpoints, Evidence<'_>) {
-        let Self {
-            scenario,
-            queue,
-            nodes,
-            faults,
-            network,
-            clients,
-            oracle,
-            meter,
-            checkpoints,
-            ..
-        } = self;
-        (
-            checkpoints,
-            Evidence {
-                scenario,
-                queue,
-                nodes,
-                faults,
-                network,
-                clients,
-                oracle,
-                meter,
-            },
-        )
-    }
-}
-
-impl Scenario {
-    /// Repeats an unfinished run without the limit of `settle`. If it is green then, notes in `report` how long
-    /// it needs.
-    pub fn diagnose_settle(&self, report: &mut Report) {
-        let has_run_out = report.simulated_ns + 1_000_000_000 >= self.duration.ns() + self.settle.ns();
-        if report.verdict == "green" || !has_run_out || self.settles_while_progressing() {
-            return;
-        }
-        let mut patient = self.clone();
-        patient.settle_while_progressing();
-        let again = patient.run(report.seed);
-        let needed_us = again.simulated_ns.saturating_sub(self.duration.ns()) / 1_000;
-        report.measurements.settle_needed_us = (again.verdict == "green").then_some(needed_us);
+        let evidence = Evidence {
+            scenario: self.scenario,
+            queue: &self.queue,
+            nodes: &self.nodes,
+            faults: &self.faults,
+            network: &mut self.network,
+            clients: &mut self.clients,
+            oracle: &mut self.oracle,
+            meter: &mut self.meter,
+        };
+        (&mut self.checkpoints, evidence)
     }
 }

@@ -6,6 +6,9 @@
 //! with and without them, using the versions on disk as the final reads. The difference between the two
 //! verdicts belongs to the old writes, and is added to the final verdict.
 //!
+//! For example, a cart has had the writes w1 to w9, and the oldest one on any disk is w7. The checkpoint can
+//! forget w1 to w6. If a late message brings w5 to a disk before it closes, it forgets only w1 to w4.
+//!
 //! A forgotten write that turns up on a disk violates `NoResurrect`. Checkpoints use no random numbers and
 //! schedule no events.
 
@@ -55,6 +58,7 @@ struct Checkpoint {
     /// When the messages and pauses in progress at `at_ns` will have ended, unless a later fault or a queue
     /// delays them.
     quiet_ns: u64,
+    /// The number of requests that each client had started at `at_ns`.
     requests_begun: Vec<u64>,
     /// For each key, the position of the oldest write whose fate is undecided.
     floors: BTreeMap<usize, usize>,
@@ -65,71 +69,60 @@ struct Checkpoint {
 impl Checkpoint {
     fn new(run: &Evidence<'_>) -> Self {
         let truth = run.clients.truth();
-        let is_in_flight = |event: &Event| {
-            matches!(
-                event,
-                Event::Deliver { .. } | Event::Request { .. } | Event::Storage { .. }
-            )
-        };
-        let arrivals = run
-            .queue
-            .iter()
-            .filter(|(_, event)| is_in_flight(event))
-            .map(|(due_ns, _)| due_ns);
-        let waits = run.nodes.iter().map(|process| {
-            process
-                .downtime
-                .paused_until_ns
-                .max(process.disk_errors.stalled_until(None))
-        });
         let mut states: BTreeMap<&Key, Vec<&Siblings>> = BTreeMap::new();
-        for (key, state) in run
-            .nodes
-            .iter()
-            .flat_map(|process| process.disks())
-            .flat_map(|disk| disk.states())
-        {
-            states.entry(key).or_default().push(state);
+        for disk in run.nodes.iter().flat_map(|process| process.disks()) {
+            for (key, state) in disk.states() {
+                states.entry(key).or_default().push(state);
+            }
         }
+
+        // Each floor starts at the key's last write, and is lowered for every write that is still needed.
         let mut checkpoint = Self {
             at_ns: run.queue.now(),
-            quiet_ns: arrivals.chain(waits).fold(run.queue.now(), u64::max),
+            quiet_ns: quiet_time_ns(run),
             requests_begun: run.clients.requests_begun(),
             floors: truth.last_places().collect(),
             settled_changes: BTreeSet::new(),
         };
-        run.clients
-            .pending_writes()
-            .for_each(|write| checkpoint.keep(truth, write.id));
-        for (key, states) in &states {
-            let held: BTreeSet<WriteId> = states.iter().flat_map(|state| truth.of_siblings(state)).collect();
-            // An unacknowledged version may be the only one that carries an acknowledged write.
-            let carried = held
-                .iter()
-                .filter_map(|write| truth.latest_acknowledged_in(*write));
-            held.iter()
-                .copied()
-                .chain(carried)
-                .for_each(|write| checkpoint.keep(truth, write));
-            // If a single version wins, the writes that only the losers had seen are lost.
-            if run.oracle.findings.one_value.contains(key) {
-                truth
-                    .first_disputed(&held)
-                    .into_iter()
-                    .for_each(|write| checkpoint.keep(truth, write));
-            }
+        for write in run.clients.pending_writes() {
+            checkpoint.keep(truth, write.id);
         }
+        for (key, states) in &states {
+            checkpoint.keep_stored(run, key, states);
+        }
+
         // The last write to a reaped key may have lost on timestamp to an earlier delete that is no longer on
         // any disk.
         checkpoint.floors.retain(|key, _| {
             let key = &run.clients.keys()[*key];
             states.contains_key(key) || run.oracle.findings.one_value.period(key).is_none()
         });
+
         for (key, state) in run.clients.earlier_reads().filter(|(_, state)| !state.is_empty()) {
             states.entry(&run.clients.keys()[key]).or_default().push(state);
         }
         checkpoint.settled_changes = run.oracle.data_types.settled(truth, &states);
         checkpoint
+    }
+
+    /// Keeps the writes of `key` that its stored `states` hold, or whose fate depends on them.
+    fn keep_stored(&mut self, run: &Evidence<'_>, key: &Key, states: &[&Siblings]) {
+        let truth = run.clients.truth();
+        let held: BTreeSet<WriteId> = states.iter().flat_map(|state| truth.of_siblings(state)).collect();
+        for &write in &held {
+            self.keep(truth, write);
+            // An unacknowledged version may be the only one that carries an acknowledged write.
+            if let Some(carried) = truth.latest_acknowledged_in(write) {
+                self.keep(truth, carried);
+            }
+        }
+
+        // If a single version wins, the writes that only the losers had seen are lost.
+        if run.oracle.findings.one_value.contains(key)
+            && let Some(write) = truth.first_disputed(&held)
+        {
+            self.keep(truth, write);
+        }
     }
 
     /// Returns whether the nodes have finished all requests that had started by the checkpoint. A write still
@@ -144,10 +137,12 @@ impl Checkpoint {
                 .map(|process| process.downtime.paused_until_ns)
                 .fold(self.quiet_ns, u64::max);
         }
+
         let due_ns = self.quiet_ns.saturating_add(timeout_ns + MARGIN_NS);
         if now_ns < due_ns.max(self.at_ns + every_ns) || run.clients.waits_for_any(&self.requests_begun) {
             return false;
         }
+
         let truth = run.clients.truth();
         for payload in run.nodes.snapshot(run.queue, truth, run.network).payloads() {
             match payload {
@@ -157,10 +152,13 @@ impl Checkpoint {
                 }
                 Payload::Request(_) => {}
                 Payload::State(_, state) => {
-                    truth.of_siblings(state).for_each(|write| self.keep(truth, write));
+                    for write in truth.of_siblings(state) {
+                        self.keep(truth, write);
+                    }
                 }
             }
         }
+
         self.keep_not_yet_overwritten(run);
         true
     }
@@ -172,6 +170,7 @@ impl Checkpoint {
         if one_value.is_empty() {
             return;
         }
+
         let truth = run.clients.truth();
         let keys = run.clients.keys();
         let until_ns = run.clients.overwritten_until_ns(|key| {
@@ -181,6 +180,7 @@ impl Checkpoint {
                 .min();
             truth.known_to(oldest.into_iter())
         });
+
         for write in run.clients.history().acked() {
             if let Some(key) = truth.key_of(write.id)
                 && until_ns.get(&key).is_some_and(|ns| *ns < write.ended_ns)
@@ -191,16 +191,14 @@ impl Checkpoint {
         }
     }
 
+    /// Lowers the floor of the write's key, so that neither it nor any later write is forgotten.
     fn keep(&mut self, truth: &Truth, write: WriteId) {
-        if let Some((key, place)) = truth.key_of(write).zip(truth.place(write)) {
-            self.keep_from(key, place);
+        if let Some(key) = truth.key_of(write)
+            && let Some(place) = truth.place(write)
+            && let Some(floor) = self.floors.get_mut(&key)
+        {
+            *floor = place.min(*floor);
         }
-    }
-
-    fn keep_from(&mut self, key: usize, place: usize) {
-        self.floors
-            .entry(key)
-            .and_modify(|floor| *floor = place.min(*floor));
     }
 }
 
@@ -223,8 +221,11 @@ impl Checkpoints {
         if self.open.is_none() && self.judgement.guarantees.is_empty() {
             return;
         }
+
         for write in truth.of_siblings(state) {
-            self.open.iter_mut().for_each(|open| open.keep(truth, write));
+            if let Some(open) = &mut self.open {
+                open.keep(truth, write);
+            }
             if truth.is_forgotten(write) {
                 let facts = Violation::of(ViolationKind::Returned)
                     .key(key)
@@ -251,6 +252,8 @@ impl Checkpoints {
         judgement
     }
 
+    /// Closes the open checkpoint if it is due, and opens the next one.
+    ///
     /// Runs with listed visits have checkpoints too, so that an explicit scenario is checked exactly like the
     /// run it reproduces.
     pub fn forget_old_writes(&mut self, run: &mut Evidence<'_>) {
@@ -258,6 +261,7 @@ impl Checkpoints {
         if every_ns == 0 || !run.queue.is_fault_phase() {
             return;
         }
+
         let visits = run.clients.visits_ended();
         let is_crowded = visits - self.visits >= VISITS_MAX.max(run.clients.keys().len() as u64);
         let every_ns = if is_crowded {
@@ -265,6 +269,7 @@ impl Checkpoints {
         } else {
             every_ns
         };
+
         let timeout_ns = self
             .abandoned_ns_max
             .max(run.scenario.cluster.request_timeout.ns());
@@ -274,9 +279,10 @@ impl Checkpoints {
         {
             self.check_and_forget(run, checkpoint);
         }
-        let has_use = (is_crowded || run.queue.now() >= every_ns)
-            && run.queue.now() + every_ns < run.scenario.duration.ns();
-        if self.open.is_none() && has_use && run.faults.copy_processes.is_empty() {
+
+        let is_due = is_crowded || run.queue.now() >= every_ns;
+        let has_time_to_close = run.queue.now() + every_ns < run.scenario.duration.ns();
+        if self.open.is_none() && is_due && has_time_to_close && run.faults.copy_processes.is_empty() {
             self.open = Some(Checkpoint::new(run));
             self.visits = visits;
         }
@@ -290,6 +296,7 @@ impl Checkpoints {
             settled_changes,
             ..
         } = checkpoint;
+
         let undone = run.clients.undo(&run.faults.undone_periods());
         let truth = run.clients.truth();
         floors.retain(|key, floor| *floor > truth.first_place(*key));
@@ -298,18 +305,15 @@ impl Checkpoints {
             floors,
             ..run.oracle.data_types.obsolete(truth, &settled_changes)
         };
+
         let changed = truth
             .changes()
             .iter()
             .filter(|(change, _)| obsolete.changes.contains(&change.request));
-        let keys = obsolete
-            .floors
-            .keys()
-            .copied()
-            .chain(changed.map(|(change, _)| change.key));
-        let states: BTreeMap<usize, Siblings> = keys.map(|key| (key, Siblings::default())).collect();
-        let states = states
-            .into_keys()
+        let mut keys: BTreeSet<usize> = obsolete.floors.keys().copied().collect();
+        keys.extend(changed.map(|(change, _)| change.key));
+        let states = keys
+            .into_iter()
             .map(|key| (key, run.state_on_disks(key)))
             .collect();
 
@@ -324,25 +328,11 @@ impl Checkpoints {
             .forget(run.clients.truth(), run.clients.keys(), &obsolete, is_old);
         let old_gets = run.oracle.facts.service.take_gets_before(at_ns);
         self.judgement.add(&run.judge_service(&old_gets));
-        let delays = run.delays();
-        let gets = run
-            .oracle
-            .facts
-            .service
-            .log
-            .failed_gets
-            .iter()
-            .map(|get| get.attempt.began_ns);
-        let oldest_ns = gets
-            .chain(run.clients.log.first_failure_ns())
-            .fold(at_ns, u64::min);
-        let needed_ns = oldest_ns.saturating_sub(delays.detection_ns + delays.recovery_ns);
-        run.network.outages.forget_before(needed_ns);
-        run.oracle.node_outages.forget_before(needed_ns);
-        run.oracle.facts.forget_before(needed_ns);
+        forget_old_outages(run, at_ns);
         run.meter.count(Counter::Checkpoints);
     }
 
+    /// Checks that `states` have lost none of the `obsolete` writes, and adds those writes to the totals.
     fn check_obsolete_writes(
         &mut self,
         run: &mut Evidence<'_>,
@@ -352,14 +342,15 @@ impl Checkpoints {
     ) {
         let truth = run.clients.truth();
         let mut history = run.oracle.with_known_outcomes(run.clients.history(), undone);
-        run.clients
-            .pending_writes()
-            .for_each(|write| history.record(write));
+        for write in run.clients.pending_writes() {
+            history.record(write);
+        }
         history.retain(|write| {
             truth
                 .key_of(write.id)
                 .is_some_and(|key| states.contains_key(&key))
         });
+
         let copy = |state| {
             vec![Copy {
                 node: "all nodes".into(),
@@ -372,6 +363,7 @@ impl Checkpoints {
             .collect();
         let mut lost = run.check_history(&history, &copies).lost;
         lost.retain(|lost| truth.is_obsolete(lost.write.id, obsolete));
+
         history.retain(|write| truth.is_obsolete(write.id, obsolete));
         run.oracle.count_cases(&history);
         self.acked_writes += history.acked().count() as u64;
@@ -379,6 +371,7 @@ impl Checkpoints {
             .writes()
             .filter(|write| write.deletes && write.outcome == Outcome::Acked)
             .count() as u64;
+
         run.note_lost(&lost);
         self.lost.count += lost.len() as u64;
         self.lost.examples.extend(lost.into_iter().map(|lost| lost.why));
@@ -386,27 +379,59 @@ impl Checkpoints {
     }
 }
 
+/// Returns when the scheduled deliveries and storage requests, and the current pauses and stalls, are over.
+fn quiet_time_ns(run: &Evidence<'_>) -> u64 {
+    let mut quiet_ns = run.queue.now();
+    for (due_ns, event) in run.queue.iter() {
+        if let Event::Deliver { .. } | Event::Request { .. } | Event::Storage { .. } = event {
+            quiet_ns = quiet_ns.max(due_ns);
+        }
+    }
+    for process in run.nodes.iter() {
+        quiet_ns = quiet_ns
+            .max(process.downtime.paused_until_ns)
+            .max(process.disk_errors.stalled_until(None));
+    }
+    quiet_ns
+}
+
+/// Forgets the outages and facts that are too old to explain any failure that has yet to be checked.
+fn forget_old_outages(run: &mut Evidence<'_>, checkpoint_ns: u64) {
+    let delays = run.delays();
+    let failed_gets = &run.oracle.facts.service.log.failed_gets;
+    let oldest_ns = failed_gets
+        .iter()
+        .map(|get| get.attempt.began_ns)
+        .chain(run.clients.log.first_failure_ns())
+        .fold(checkpoint_ns, u64::min);
+    let needed_ns = oldest_ns.saturating_sub(delays.detection_ns + delays.recovery_ns);
+
+    run.network.outages.forget_before(needed_ns);
+    run.oracle.node_outages.forget_before(needed_ns);
+    run.oracle.facts.forget_before(needed_ns);
+}
+
+/// Returns whether `request` is among those counted for its client in `requests_begun`.
 fn has_begun(requests_begun: &[u64], request: RequestId) -> bool {
     let id = if request.is_anonymous() {
         request.0 ^ RequestId::anonymous(0).0
     } else {
         request.0
     };
-    requests_begun
-        .get((id >> 64) as usize)
-        .is_some_and(|begun| id as u64 <= *begun)
+    let client = (id >> 64) as usize;
+    let sequence = id as u64;
+    requests_begun.get(client).is_some_and(|begun| sequence <= *begun)
 }
 
 /// Returns the cases, violations and exemptions that are in `whole` but not in `part`.
 fn difference(whole: &Judgement, part: &Judgement) -> Judgement {
     let mut rest = Judgement::default();
-    rest.violations.extend(
-        whole
-            .violations
-            .iter()
-            .filter(|violation| !part.violations.contains(violation))
-            .cloned(),
-    );
+    for violation in &whole.violations {
+        if !part.violations.contains(violation) {
+            rest.violations.push(violation.clone());
+        }
+    }
+
     for ((guarantee, whole), part) in whole.guarantees.iter().zip(part.guarantees.values()) {
         let examples = whole
             .examples()
@@ -421,17 +446,14 @@ fn difference(whole: &Judgement, part: &Judgement) -> Judgement {
         let ruling: Ruling = violations.ruling(whole.cases().saturating_sub(part.cases()), "");
         rest.guarantees.insert(*guarantee, ruling);
     }
+
     for (reason, cases) in &whole.skipped {
-        rest.skip(
-            *reason,
-            cases.saturating_sub(part.skipped.get(reason).copied().unwrap_or(0)),
-        );
+        let in_part = part.skipped.get(reason).copied().unwrap_or(0);
+        rest.skip(*reason, cases.saturating_sub(in_part));
     }
     for (exemption, uses) in &whole.exemptions {
-        rest.exempt(
-            *exemption,
-            uses.saturating_sub(part.exemptions.get(exemption).copied().unwrap_or(0)),
-        );
+        let in_part = part.exemptions.get(exemption).copied().unwrap_or(0);
+        rest.exempt(*exemption, uses.saturating_sub(in_part));
     }
     rest
 }

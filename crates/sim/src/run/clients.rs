@@ -10,6 +10,7 @@ use cartwheel_core::internal::Input;
 use cartwheel_core::listing::{ListingOp, ListingRequest};
 use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest};
 
+use self::application::CallEnd;
 use self::calls::{Call, call_expires_ns};
 use super::Simulator;
 use crate::report::Feature;
@@ -21,28 +22,30 @@ use crate::world::event_queue::Event;
 use crate::world::event_queue::event_seeds::{EventPlace, Subject};
 
 impl Simulator<'_> {
+    /// Starts the next visit of `client`, unless its visits are over.
     pub fn begin_visit(&mut self, client: usize) {
         let now_ns = self.queue.now();
-        match (
-            self.queue.is_fault_phase() || self.clients.has_late_visit(client, now_ns),
-            &self.host,
-        ) {
-            (true, Some(_)) => self.begin_application_visit(client),
-            (true, None) => {
-                if self.clients.is_ring_due(now_ns) {
-                    self.clients.learn_ring(&self.nodes.latest_ring());
-                }
-                let request = self.clients.begin(client, now_ns);
-                self.send_request(client, request);
+        let may_begin = self.queue.is_fault_phase() || self.clients.has_late_visit(client, now_ns);
+        if self.host.is_some() {
+            if may_begin {
+                self.begin_application_visit(client);
             }
-            (false, Some(_)) => {}
-            (false, None) => {
-                self.clients
-                    .end_visits(client, now_ns, &mut |row| self.audience.emit_operation(|| row));
-            }
+            return;
         }
+        if !may_begin {
+            self.clients
+                .end_visits(client, now_ns, &mut |row| self.audience.emit_operation(|| row));
+            return;
+        }
+
+        if self.clients.is_ring_due(now_ns) {
+            self.clients.learn_ring(&self.nodes.latest_ring());
+        }
+        let request = self.clients.begin(client, now_ns);
+        self.send_request(client, request);
     }
 
+    /// Sends one attempt of a client's request to its node.
     pub fn send_request(&mut self, client: usize, ask: OutgoingRequest) -> CallId {
         let call = self.calls.next_id();
         let node = NodeIndex::from_position(ask.node);
@@ -50,6 +53,7 @@ impl Simulator<'_> {
             .queue
             .seed(EventPlace::Request { node }, Subject::key(&ask.key));
         let arrives_ns = self.queue.now() + self.network.request_latency_ns(client, node, &mut seed.draws());
+
         // An application's client has its own timeouts.
         let from_ns = if self.host.is_some() {
             arrives_ns.max(self.scenario.duration.ns())
@@ -74,6 +78,7 @@ impl Simulator<'_> {
                 seed,
             },
         );
+
         let timeout = ask.timeout.map(Span::duration);
         let request = ClientRequest {
             call,
@@ -86,7 +91,9 @@ impl Simulator<'_> {
         if let Some(after) = ask.crash_after {
             self.queue.schedule(after.ns(), Event::ClientCrash { call });
         }
-        if let [true, _] = self.network.cuts_off(client, node) {
+
+        let [is_request_lost, _] = self.network.cuts_off(client, node);
+        if is_request_lost {
             self.lose_client_message(call, expires_ns);
             return call;
         }
@@ -97,16 +104,21 @@ impl Simulator<'_> {
                 request: Box::new(request),
             },
         );
+
+        // A running node reports a timeout itself, but a paused one cannot.
         if self.nodes[node].downtime.paused_until_ns > self.queue.now() {
             self.queue.schedule_at(expires_ns, Event::ClientTimeout { call });
         }
         call
     }
 
+    /// Passes a request to the node at which it has just arrived.
     pub fn on_request(&mut self, node: NodeIndex, request: ClientRequest) {
         if self.nodes[node].node.is_none() {
-            return self.break_connection(request.call);
+            self.break_connection(request.call);
+            return;
         }
+
         // After a pause, a real node checks whether the client of a write has disconnected.
         let is_abandoned = self.nodes[node].downtime.paused_until_ns == self.queue.now()
             && self.calls.get(request.call).is_none()
@@ -114,6 +126,7 @@ impl Simulator<'_> {
         if is_abandoned && !matches!(request.op, ClientOp::Get(_)) {
             return;
         }
+
         if let Some(call) = self.calls.get_mut(request.call) {
             call.has_reached_node = true;
         }
@@ -121,29 +134,38 @@ impl Simulator<'_> {
         if let Some(status) = self.nodes[node].status() {
             self.meter.features.on_request(status, &request);
         }
-        self.nodes[node].client_requests += u64::from(self.clients.is_measuring(self.queue.now()));
-        let is_ledger_get = matches!(request.op, ClientOp::Get(_)) && self.ledger.awaits(request.call);
-        if is_ledger_get
-            || self
-                .host
-                .as_mut()
-                .is_some_and(|host| host.gets_for_write.remove(&request.call))
-        {
+        if self.clients.is_measuring(self.queue.now()) {
+            self.nodes[node].client_requests += 1;
+        }
+
+        if self.take_get_for_write(&request) {
             self.handle(node, Input::GetForWrite(request));
         } else {
             self.handle(node, Input::Client(request));
         }
     }
 
+    /// Returns whether `request` is a get on which a write depends, and clears an application's mark on it.
+    fn take_get_for_write(&mut self, request: &ClientRequest) -> bool {
+        if matches!(request.op, ClientOp::Get(_)) && self.ledger.awaits(request.call) {
+            return true;
+        }
+        match &mut self.host {
+            Some(host) => host.gets_for_write.remove(&request.call),
+            None => false,
+        }
+    }
+
     /// Sends the response to `call`. `None` breaks the connection instead, which also takes time to reach the
     /// client.
     pub fn respond(&mut self, call: CallId, result: Option<Result<Answer, ClientError>>) {
-        self.meter
-            .features
-            .on_response(call, matches!(result, Some(Ok(_))));
+        let has_succeeded = matches!(result, Some(Ok(_)));
+        self.meter.features.on_response(call, has_succeeded);
         if self.ledger.awaits(call) {
-            return self.ledger.on_response(call, result);
+            self.ledger.on_response(call, result);
+            return;
         }
+
         let Some(&Call {
             seed,
             client,
@@ -152,38 +174,40 @@ impl Simulator<'_> {
             ..
         }) = self.calls.get(call)
         else {
+            // No client is waiting, but this may be one of the simulator's own reads.
+            let now_ns = self.queue.now();
+            self.rest.pace.on_response(now_ns, call, has_succeeded);
             self.rest
-                .pace
-                .on_response(self.queue.now(), call, matches!(result, Some(Ok(_))));
-            return self
-                .rest
                 .final_reads
-                .on_response(self.queue.now(), &mut self.clients, call, result);
+                .on_response(now_ns, &mut self.clients, call, result);
+            return;
         };
+
         let seed = self.queue.reply_seed(seed, u8::from(result.is_some()));
-        if let [_, true] = self.network.cuts_off(client, node) {
-            return self.lose_client_message(call, expires_ns);
+        let [_, is_response_lost] = self.network.cuts_off(client, node);
+        if is_response_lost {
+            self.lose_client_message(call, expires_ns);
+            return;
         }
         let latency_ns = self.network.response_latency_ns(client, node, &mut seed.draws());
         self.queue.schedule(latency_ns, Event::Response { call, result });
     }
 
-    pub fn on_response(&mut self, call: CallId, result: Option<Result<Answer, ClientError>>) {
-        self.record(|recorder, snapshot| recorder.record_response(snapshot, call, result.as_ref()));
-        let id = call;
-        let Some(
-            call @ Call {
-                client,
-                has_reached_node,
-                ..
-            },
-        ) = self.calls.remove(id)
-        else {
+    /// Passes a response to its client, if that is still waiting. `None` is a broken connection.
+    pub fn on_response(&mut self, id: CallId, result: Option<Result<Answer, ClientError>>) {
+        self.record(|recorder, snapshot| recorder.record_response(snapshot, id, result.as_ref()));
+        let Some(call) = self.calls.remove(id) else {
             return;
         };
+        let client = call.client;
+        let has_reached_node = call.has_reached_node;
+
         if self.host.is_some() {
-            return self.end_application_call(id, &call, AttemptFailure::of(result, has_reached_node), false);
+            let result = AttemptFailure::of(result, has_reached_node);
+            self.end_application_call(id, &call, CallEnd::Completed(result));
+            return;
         }
+
         match &result {
             Some(Ok(_)) => self.note_success(&call),
             Some(Err(error)) => self.note_failure(&call, Some(error)),
@@ -198,6 +222,7 @@ impl Simulator<'_> {
                 .timeline
                 .record_request(self.queue.now(), self.queue.now() - began);
         }
+
         if call.is_not_applied && result.is_some() {
             self.clients.note_not_applied(client);
         }
@@ -268,8 +293,10 @@ impl Simulator<'_> {
                 return;
             };
             self.record(|recorder, snapshot| recorder.record_client_timeout(snapshot, call));
-            return self.end_application_call(call, &running, Err(AttemptFailure::Disconnected), true);
+            self.end_application_call(call, &running, CallEnd::Abandoned);
+            return;
         }
+
         let Some(client) = self.abandon_call(call) else {
             return;
         };
@@ -285,6 +312,7 @@ impl Simulator<'_> {
         let Some(request) = self.clients.finished.take() else {
             return;
         };
+
         let staleness = self
             .meter
             .measure_request(&mut self.clients, &self.oracle, &request);
@@ -295,6 +323,7 @@ impl Simulator<'_> {
             (self.queue.now(), &request),
             missed,
         );
+
         self.audience
             .emit_operation(|| self.clients.row(self.queue.now(), &request, staleness));
     }
@@ -306,6 +335,7 @@ impl Simulator<'_> {
             return;
         }
         self.queue.schedule(spec.every.ns(), Event::BeginListing);
+
         let number = self.calls.listings.begun();
         let nodes = u64::from(self.scenario.cluster.nodes);
         let call = self.calls.next_id();
@@ -334,6 +364,7 @@ impl Simulator<'_> {
         let Some(number) = self.calls.listings.next_final(self.scenario) else {
             return self.calls.listings.are_complete();
         };
+
         let nodes = self.nodes.serving();
         if let Some(node) = nodes.get(number as usize % nodes.len().max(1)) {
             // The node may reply immediately, so register the call first.
@@ -345,11 +376,8 @@ impl Simulator<'_> {
     }
 
     pub fn begin_listing(&mut self, call: CallId, node: NodeIndex, number: u64) {
-        if let Some(request) =
-            self.calls
-                .listings
-                .begin(&self.nodes, call, node, listings::query(self.scenario, number))
-        {
+        let query = listings::query(self.scenario, number);
+        if let Some(request) = self.calls.listings.begin(&self.nodes, call, node, query) {
             self.meter.features.note(Feature::Listing);
             self.handle(node, Input::Coverage(request));
         }

@@ -16,11 +16,13 @@ const ROUND_NS: u64 = 500_000_000;
 
 impl Simulator<'_> {
     /// Returns whether nodes read each other's clocks. That slows down the simulation, so it is skipped if
-    /// nothing can expire. An application can set a time to live in any scenario, and real nodes always read them.
+    /// nothing can expire. An application can set a time to live in any scenario, and real nodes always read
+    /// them.
     pub(crate) fn compares_clocks(&self) -> bool {
         self.scenario.expiry.is_some() || self.host.is_some() || self.scenario.has_real_defaults()
     }
 
+    /// Begins the rounds of a node that has just started, and lets all running peers query it.
     pub(crate) fn begin_clock_readings(&mut self, started: NodeIndex) {
         for (process, node) in self.nodes.indexed().filter(|(process, _)| process.node.is_some()) {
             let event = if node == started {
@@ -44,11 +46,10 @@ impl Simulator<'_> {
         if !process.runs_since(start) {
             return;
         }
+
         match event {
             ClockEvent::Round => {
-                self.nodes
-                    .indexes()
-                    .for_each(|peer| self.ask_for_time_if_due(node, peer));
+                self.ask_peers_for_time(node);
                 self.queue.schedule(ROUND_NS, Event::Clock { node, start, event });
             }
             ClockEvent::Call(peer) => {
@@ -88,11 +89,16 @@ impl Simulator<'_> {
     pub(crate) fn follow_clock_jumps(&mut self, node: NodeIndex) {
         let process = &mut self.nodes[node];
         let jumps = process.status().map_or(0, |status| status.clock_jumps());
-        if std::mem::replace(&mut process.peer_clocks.jumps, jumps) != jumps {
+        if process.peer_clocks.jumps != jumps {
+            process.peer_clocks.jumps = jumps;
             process.peer_clocks.due_ns.clear();
-            self.nodes
-                .indexes()
-                .for_each(|peer| self.ask_for_time_if_due(node, peer));
+            self.ask_peers_for_time(node);
+        }
+    }
+
+    fn ask_peers_for_time(&mut self, node: NodeIndex) {
+        for peer in self.nodes.indexes() {
+            self.ask_for_time_if_due(node, peer);
         }
     }
 
@@ -105,18 +111,18 @@ impl Simulator<'_> {
             .due_ns
             .get(&peer)
             .is_none_or(|due_ns| *due_ns <= asked_ns);
-        if node == peer
-            || !is_due
-            || [asker, asked]
-                .iter()
-                .any(|process| process.up_since(asked_ns).is_none())
-        {
+        if node == peer || !is_due {
             return;
         }
+        if asker.up_since(asked_ns).is_none() || asked.up_since(asked_ns).is_none() {
+            return;
+        }
+
         let delays = [(node, peer), (peer, node)].map(|link| self.network.inquiry_delay(asked_ns, link));
         let [Some(there_ns), Some(back_ns)] = delays else {
             return;
         };
+
         let arrived_ns = asked_ns + there_ns + back_ns;
         let shown = asked.clock.read(asked_ns + there_ns).wall;
         let reading = ClockReading::new(peer.id(), asker.clock.read(asked_ns), shown);
@@ -127,6 +133,7 @@ impl Simulator<'_> {
             peer_lead_us: asked.clock.lead_us(asked_ns),
             peer_drift_ppb: asked.clock.drift_ppb,
         };
+
         let event = ClockEvent::Answer(Box::new(reading), Box::new(measurement));
         self.queue.schedule_at(
             arrived_ns,
@@ -136,9 +143,8 @@ impl Simulator<'_> {
                 event,
             },
         );
-        self.nodes[node]
-            .peer_clocks
-            .due_ns
-            .insert(peer, asked_ns + reading.repeat_after().as_nanos() as u64);
+
+        let due_ns = asked_ns + reading.repeat_after().as_nanos() as u64;
+        self.nodes[node].peer_clocks.due_ns.insert(peer, due_ns);
     }
 }

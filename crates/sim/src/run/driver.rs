@@ -1,6 +1,7 @@
 //! The driver of each node's protocol core: it starts the core, feeds it inputs, and executes its outputs.
 
 use std::mem;
+use std::num::NonZeroU32;
 
 use cartwheel_core::ClientError;
 use cartwheel_core::id::{NodeId, StoreId};
@@ -24,6 +25,7 @@ use crate::util::node_index::NodeIndex;
 use crate::world::event_queue::Event;
 
 impl Simulator<'_> {
+    /// Starts the process of `node` on its current disk.
     pub fn start(&mut self, node: NodeIndex) {
         // Without a founding wait, a sole founding member would bootstrap a second cluster on an empty disk.
         let may_found_again = node == NodeIndex::FIRST
@@ -32,18 +34,10 @@ impl Simulator<'_> {
         if may_found_again || self.nodes.lists_only_former_members(node) {
             self.nodes.list_other_members(node);
         }
-        let process = &mut self.nodes[node];
-        if process.disk.has_lost_data {
-            let uncovered = process
-                .disk
-                .repair(StoreId(process.store_ids.bits()), self.scenario.flaw);
-            self.meter.count(Counter::StoresRenewed);
-            for key in &uncovered {
-                self.meter.count(Counter::UncoveredValuesRemoved);
-                self.inform(|oracle, snapshot| oracle.on_key_lost(snapshot, node, key));
-            }
-            self.inform(|oracle, snapshot| oracle.on_store_renewed(snapshot, node));
+        if self.nodes[node].disk.has_lost_data {
+            self.repair_store(node);
         }
+
         self.nodes[node].config.compares_clocks = self.compares_clocks();
         let seed = self.nodes.streams.seed(Component::Boot {
             node: node.index(),
@@ -55,6 +49,7 @@ impl Simulator<'_> {
             self.oracle.in_doubt.insert(node.id());
         }
         process.reset_for_start(self.queue.now());
+
         let start = NodeStart {
             store: boot.store,
             boot: boot.number,
@@ -64,6 +59,7 @@ impl Simulator<'_> {
         self.oracle.facts.hint_room.on_start(node, &self.nodes[node].disk);
         self.meter.on_start(node);
         self.record(|recorder, snapshot| recorder.record_start(snapshot, node, boot.number));
+
         let process = &mut self.nodes[node];
         let now = process.clock.read(self.queue.now());
         let mut outbox = Outbox::new();
@@ -76,11 +72,34 @@ impl Simulator<'_> {
             next: core.next_timeout(),
         });
         process.node = Some(core);
+
         if process.config.compares_clocks {
             self.begin_clock_readings(node);
         }
         self.nodes.update_ring(self.queue.now(), node);
         self.execute_outputs(node, &mut outbox);
+        self.report_store_at_start(node);
+        self.nodes.schedule_timer(&mut self.queue, node);
+        self.faults
+            .on_trigger(&mut self.queue, &mut self.meter, node, Trigger::Started);
+    }
+
+    /// Repairs a store that has lost data, which gives it a new ID.
+    fn repair_store(&mut self, node: NodeIndex) {
+        let process = &mut self.nodes[node];
+        let store = StoreId(process.store_ids.bits());
+        let uncovered = process.disk.repair(store, self.scenario.flaw);
+
+        self.meter.count(Counter::StoresRenewed);
+        for key in &uncovered {
+            self.meter.count(Counter::UncoveredValuesRemoved);
+            self.inform(|oracle, snapshot| oracle.on_key_lost(snapshot, node, key));
+        }
+        self.inform(|oracle, snapshot| oracle.on_store_renewed(snapshot, node));
+    }
+
+    /// Tells a core that has just started how many commits its store holds, and where it has gaps.
+    fn report_store_at_start(&mut self, node: NodeIndex) {
         let commits = self.nodes[node].disk.log.written();
         self.handle(node, Input::Storage(StorageCompletion::Holds { commits }));
         if let Some(gaps) = &self.nodes[node].disk.gaps {
@@ -89,11 +108,9 @@ impl Simulator<'_> {
         if self.nodes[node].disk.log.known_synced() < commits {
             self.report_durable_commits(node);
         }
-        self.nodes.schedule_timer(&mut self.queue, node);
-        self.faults
-            .on_trigger(&mut self.queue, &mut self.meter, node, Trigger::Started);
     }
 
+    /// Handles a timer event, unless a restart or another timer has made it obsolete.
     pub fn on_timer(&mut self, node: NodeIndex, start: u32) {
         let process = &mut self.nodes[node];
         if process.starts != start || process.timer_at.is_none_or(|due_ns| due_ns > self.queue.now()) {
@@ -101,27 +118,26 @@ impl Simulator<'_> {
         }
         process.timer_at = None;
         process.timer_for = None;
+
         let now = process.clock.read(self.queue.now()).monotonic;
-        if process
-            .node
-            .as_ref()
-            .and_then(Node::next_timeout)
-            .is_some_and(|wanted| wanted <= now)
-        {
+        let timeout = process.node.as_ref().and_then(Node::next_timeout);
+        if timeout.is_some_and(|timeout| timeout <= now) {
             self.handle(node, Input::Timeout);
         } else {
             self.nodes.schedule_timer(&mut self.queue, node);
         }
     }
 
+    /// Passes a peer's message to its receiver.
     #[inline(always)]
     pub fn deliver(
         &mut self,
         (from, to): (NodeIndex, NodeIndex),
         traffic: Traffic,
-        delta_bytes: Option<std::num::NonZeroU32>,
+        delta_bytes: Option<NonZeroU32>,
         mut message: Message,
     ) {
+        // Without links, nothing has encoded and decoded the delta yet.
         if DeltaWriter::uses_delta(&message) && self.nodes.links.is_none() {
             let starts = [from, to].map(|node| self.nodes[node].starts);
             let decoded = self.nodes[to].connections.carry(from, starts, &message);
@@ -132,10 +148,12 @@ impl Simulator<'_> {
             message = codecs::check(origin, "a delta", &message, decoded, &mut self.oracle.findings)
                 .unwrap_or(message);
         }
+
         self.faults
             .copy_processes
             .note_original_heard(self.queue.now(), &self.nodes, from, to);
         self.report_attached_load(from, to, &message);
+
         let bytes_before = self.meter.bytes_received();
         self.handle(
             to,
@@ -150,6 +168,7 @@ impl Simulator<'_> {
             bytes_before,
             delta_bytes,
         );
+
         self.ask_for_missing_time(to, from);
         if traffic == Traffic::Gossip {
             self.meter.measure_spread(self.queue.now(), &self.nodes);
@@ -166,6 +185,7 @@ impl Simulator<'_> {
             self.meter.on_input(self.queue.now(), node, input);
             self.inform(|oracle, snapshot| oracle.on_input(snapshot, node, input));
         }
+
         let process = &mut self.nodes.processes[node.position()];
         let now = process.clock.read(self.queue.now());
         let Some(core) = &mut process.node else { return };
@@ -182,6 +202,7 @@ impl Simulator<'_> {
                 next: core.next_timeout(),
             });
         }
+
         if process.config.compares_clocks {
             self.follow_clock_jumps(node);
             self.inform(|oracle, snapshot| oracle.expiry.on_step(snapshot, node, outbox.outputs()));
@@ -195,18 +216,8 @@ impl Simulator<'_> {
         let mut starts_over = false;
         // Outputs are large, so instead of moving them, take their contents and leave placeholders.
         for output in outbox.outputs_mut() {
-            self.inform(|oracle, snapshot| oracle.on_output(snapshot, node, output));
-            self.record(|recorder, snapshot| recorder.record_output(snapshot, node, output));
-            if let Some((state, peer)) = self.nodes[node]
-                .status()
-                .and_then(|status| state_of(output, status))
-            {
-                self.note_state(node, state, peer);
-            }
-            if self.faults.has_aimed_faults() {
-                self.faults
-                    .watch_output(&mut self.queue, &mut self.meter, node, output);
-            }
+            self.observe_output(node, output);
+
             match output {
                 Output::Reply(reply) => {
                     let result = mem::replace(&mut reply.result, Err(ClientError::NoType));
@@ -237,35 +248,11 @@ impl Simulator<'_> {
                 Output::StartOver { .. } => starts_over = true,
                 // Simulated nodes need no addresses to reach each other.
                 Output::Contact { .. } => {}
-                &mut Output::Event(CoreEvent::StoreStalled { ticket }) => {
-                    self.queue.schedule(
-                        0,
-                        Event::CancelUpdate {
-                            node,
-                            start: self.nodes[node].starts,
-                            ticket,
-                        },
-                    );
-                }
-                Output::Event(CoreEvent::NotApplied { call }) => {
-                    if let Some(call) = self.calls.get_mut(*call) {
-                        call.is_not_applied = true;
-                    }
-                }
-                Output::Event(event) => {
-                    self.observe_membership(node, event);
-                    if let CoreEvent::Reaped { key } = event {
-                        self.oracle.ledger.on_reaped(key);
-                        self.meter.features.note_key(key.clone(), Feature::Reaping.bit());
-                    }
-                    // Siblings found by the simulator's own gets were not seen by clients.
-                    if !(matches!(event, CoreEvent::SiblingsRead { .. }) && self.rest.has_read_keys()) {
-                        self.meter.count_event(self.queue.now(), event);
-                    }
-                }
+                Output::Event(event) => self.on_core_event(node, event),
             }
         }
         outbox.clear();
+
         if starts_over {
             self.queue.schedule_at(
                 self.queue.now(),
@@ -274,6 +261,48 @@ impl Simulator<'_> {
                     start: self.nodes[node].starts,
                 },
             );
+        }
+    }
+
+    /// Shows an output to the oracles, the recorder, and the faults that wait for a trigger.
+    #[inline(always)]
+    fn observe_output(&mut self, node: NodeIndex, output: &Output) {
+        self.inform(|oracle, snapshot| oracle.on_output(snapshot, node, output));
+        self.record(|recorder, snapshot| recorder.record_output(snapshot, node, output));
+
+        if let Some(status) = self.nodes[node].status()
+            && let Some((state, peer)) = state_of(output, status)
+        {
+            self.note_state(node, state, peer);
+        }
+        if self.faults.has_aimed_faults() {
+            self.faults
+                .watch_output(&mut self.queue, &mut self.meter, node, output);
+        }
+    }
+
+    fn on_core_event(&mut self, node: NodeIndex, event: &CoreEvent) {
+        match *event {
+            CoreEvent::StoreStalled { ticket } => {
+                let start = self.nodes[node].starts;
+                self.queue
+                    .schedule(0, Event::CancelUpdate { node, start, ticket });
+            }
+            CoreEvent::NotApplied { call } => {
+                if let Some(call) = self.calls.get_mut(call) {
+                    call.is_not_applied = true;
+                }
+            }
+            // Siblings found by the simulator's own gets were not seen by clients.
+            CoreEvent::SiblingsRead { .. } if self.rest.has_read_keys() => {}
+            _ => {
+                self.observe_membership(node, event);
+                if let CoreEvent::Reaped { key } = event {
+                    self.oracle.ledger.on_reaped(key);
+                    self.meter.features.note_key(key.clone(), Feature::Reaping.bit());
+                }
+                self.meter.count_event(self.queue.now(), event);
+            }
         }
     }
 
@@ -286,6 +315,7 @@ impl Simulator<'_> {
         } else {
             self.nodes.names.receiver(from, to, message)
         };
+
         if let Message::Replica(ReplicaMessage::DigestReply { .. }) = message {
             self.meter.count(Counter::DigestReplies);
         }
@@ -294,12 +324,11 @@ impl Simulator<'_> {
             .meter
             .traffic_of(self.queue.now(), &self.nodes, from, to, message);
         if self.nodes.links.is_some() {
-            return self.send_on_link(
-                (from, to),
-                traffic,
-                mem::replace(message, Message::Liveness(LivenessMessage::Ping)),
-            );
+            self.send_on_link((from, to), traffic, take_message(message));
+            return;
         }
+
+        // A lost message has no arrival, and a duplicated one has two.
         let mut arrivals = self.network.send(self.queue.now(), (from, to), message);
         let first = arrivals.next();
         let second = arrivals.next();
@@ -307,6 +336,7 @@ impl Simulator<'_> {
         self.record(|recorder, snapshot| {
             recorder.record_send(snapshot, from, to, traffic, message, arrivals);
         });
+
         if let Some(second) = second {
             self.queue.schedule(
                 second,
@@ -320,7 +350,7 @@ impl Simulator<'_> {
             );
         }
         if let Some(first) = first {
-            let message = mem::replace(message, Message::Liveness(LivenessMessage::Ping));
+            let message = take_message(message);
             self.queue.schedule(
                 first,
                 Event::Deliver {
@@ -350,13 +380,16 @@ impl Simulator<'_> {
         let now_ns = self.queue.now();
         let cluster = &self.scenario.cluster;
         let since_ns = now_ns.saturating_sub(cluster.request_timeout.max(cluster.swim_interval).ns());
+
         let has_run = self.nodes[suspect]
             .up_since(now_ns)
             .is_some_and(|up_ns| up_ns <= since_ns);
         let was_cut = [(node, suspect), (suspect, node)]
             .iter()
             .any(|link| self.network.was_cut_since(*link, since_ns));
-        self.meter.false_suspicions += u64::from(has_run && !was_cut);
+        if has_run && !was_cut {
+            self.meter.false_suspicions += 1;
+        }
     }
 
     fn observe_membership(&mut self, node: NodeIndex, event: &CoreEvent) {
@@ -373,10 +406,10 @@ impl Simulator<'_> {
             CoreEvent::Suspected { node: suspect } => {
                 self.meter.on_suspicion(self.queue.now(), *suspect, &self.nodes);
                 self.note_suspicion(node, NodeIndex::from_id(*suspect));
-                self.notify_link_of_suspicion((node, NodeIndex::from_id(*suspect)), true);
+                self.notify_link_of_suspicion((node, NodeIndex::from_id(*suspect)));
             }
             CoreEvent::Alive { node: peer } => {
-                self.notify_link_of_suspicion((node, NodeIndex::from_id(*peer)), false);
+                self.notify_link_of_return((node, NodeIndex::from_id(*peer)));
             }
             CoreEvent::MemberChanged { .. } => {
                 self.inform(|oracle, snapshot| oracle.on_members_changed(snapshot, node));
@@ -384,4 +417,10 @@ impl Simulator<'_> {
             _ => {}
         }
     }
+}
+
+/// Takes `message`, and leaves a placeholder.
+#[inline(always)]
+fn take_message(message: &mut Message) -> Message {
+    mem::replace(message, Message::Liveness(LivenessMessage::Ping))
 }

@@ -8,6 +8,7 @@
 pub(crate) mod final_reads;
 mod pace;
 mod pending_work;
+mod report;
 
 use std::time::Duration;
 
@@ -20,11 +21,7 @@ use self::final_reads::FinalReads;
 use self::pace::Pace;
 use self::pending_work::{Work, WorkKind, work_in_cluster};
 use super::Simulator;
-use crate::report::{Measurements, Report};
-use crate::run::verdict::promises;
-use crate::scenario::promise::Promise;
 use crate::util::node_index::NodeIndex;
-use crate::util::words::counted;
 use crate::world::event_queue::Event;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -45,26 +42,31 @@ const ACTIVITY_NS_MAX: u64 = 60_000_000_000;
 pub(crate) struct RestPhase {
     /// When the cluster converged.
     began_ns: Option<u64>,
+    /// Whether any check has found no pending work.
     has_drained: bool,
     /// The total of the cluster's repairs at each extension of `settle`.
     extensions: Vec<u64>,
     is_over: bool,
+    /// The number of gets that the simulator has sent itself.
     reads: u64,
     pub final_reads: FinalReads,
     pub pace: Pace,
 }
 
 impl RestPhase {
-    /// Returns whether `settle` starts again, because the total of `repairs` has grown. Nodes that repair each
-    /// other forever must not keep the run from ending.
-    pub fn extends(&mut self, repairs: u64) -> bool {
+    /// Starts `settle` again if the total of `repairs` has grown. Returns `true` if it was extended.
+    pub fn try_extend(&mut self, repairs: u64) -> bool {
+        /// Nodes that repair each other forever must not keep the run from ending.
         const EXTENSIONS_MAX: usize = 100;
-        let extends = !self.has_begun()
-            && self.extensions.len() < EXTENSIONS_MAX
-            && self.extensions.last() < Some(&repairs);
-        self.extensions.extend(extends.then_some(repairs));
-        extends
+
+        let has_progressed = self.extensions.last().is_none_or(|last| *last < repairs);
+        if self.has_begun() || self.extensions.len() >= EXTENSIONS_MAX || !has_progressed {
+            return false;
+        }
+        self.extensions.push(repairs);
+        true
     }
+
     pub fn is_over(&self) -> bool {
         self.is_over
     }
@@ -87,12 +89,13 @@ impl Simulator<'_> {
             operator.repeat_lost_removals(console);
             None
         });
-        let cluster = &self.scenario.cluster;
-        let needs_reads = cluster.read_repair && !cluster.anti_entropy;
-        let mut interval = CHECK_INTERVAL;
         if self.meter.converged_ns.is_none() && self.clients.is_quiet() && self.all_keys_agree() {
             self.meter.converged_ns = Some(self.queue.now());
         }
+
+        let cluster = &self.scenario.cluster;
+        let needs_reads = cluster.read_repair && !cluster.anti_entropy;
+        let mut interval = CHECK_INTERVAL;
         if self.rest.has_begun() {
             self.continue_rest();
         } else if self.pending_work().next().is_none() {
@@ -102,33 +105,36 @@ impl Simulator<'_> {
             } else if needs_reads {
                 self.read_keys(CHECKS_PER_PASS);
             }
-        } else if needs_reads
-            && self.queue.now() + self.scenario.settle.ns() / 2 > self.time_limit_ns()
-            && !self.homes_agree()
-        {
+        } else if needs_reads && self.is_in_second_half_of_settle() && !self.homes_agree() {
             // Homes that disagree would keep their reapers busy forever.
             self.read_keys(CHECKS_PER_PASS);
         } else if self.pending_work().all(|work| work.kind == WorkKind::Storage) {
             interval += CHECK_SHIFT;
         }
+
         if !self.rest.is_over {
             self.queue
                 .schedule(interval.as_nanos() as u64, Event::CheckConvergence);
         }
     }
 
+    fn is_in_second_half_of_settle(&self) -> bool {
+        self.queue.now() + self.scenario.settle.ns() / 2 > self.time_limit_ns()
+    }
+
+    /// Returns whether the homes of all keys agree, or need not, because no mechanism makes them converge.
     fn homes_agree(&self) -> bool {
         !self.scenario.cluster.converges() || self.all_keys_agree()
     }
 
     fn all_keys_agree(&self) -> bool {
         let ring = self.nodes.latest_ring();
-        let ledger = self.ledger.keys().filter(|_| self.scenario.cluster.anti_entropy);
-        self.clients
-            .keys()
-            .iter()
-            .chain(ledger)
-            .all(|key| self.nodes.homes_agree_on(&ring, key))
+        let agrees = |key| self.nodes.homes_agree_on(&ring, key);
+        if !self.clients.keys().iter().all(agrees) {
+            return false;
+        }
+        // `read_keys` leaves out the ledger's keys, so read repair cannot be relied on for them.
+        !self.scenario.cluster.anti_entropy || self.ledger.keys().all(agrees)
     }
 
     /// Returns the work that must finish before the cluster can converge.
@@ -140,6 +146,8 @@ impl Simulator<'_> {
         if !self.operator.is_idle() {
             waiting.push(Work::other("operators are waiting"));
         }
+
+        // An application's values may keep expiring for days.
         let in_cluster = work_in_cluster(self.scenario, &self.queue, &self.nodes)
             .filter(|work| self.host.is_none() || work.kind != WorkKind::Expiry);
         waiting.into_iter().chain(in_cluster)
@@ -147,7 +155,8 @@ impl Simulator<'_> {
 
     /// Notifies the oracles the first time that no work is pending.
     fn report_drained(&mut self) {
-        if !std::mem::replace(&mut self.rest.has_drained, true) {
+        if !self.rest.has_drained {
+            self.rest.has_drained = true;
             let ring = self.nodes.latest_ring();
             self.inform(|oracle, snapshot| oracle.on_drained(snapshot, &ring));
         }
@@ -168,10 +177,13 @@ impl Simulator<'_> {
         } else {
             0
         };
+
+        let are_reads_done = self.continue_final_reads();
         // The run must not end while members are still gossiping a new cluster state.
-        let mut may_end = self.continue_final_reads() && (rest_ns > 0 || self.nodes.cluster_states_agree());
+        let mut may_end = are_reads_done && (rest_ns > 0 || self.nodes.cluster_states_agree());
         let since_ns = self.rest.began_ns.unwrap_or(0).max(self.rest.final_reads.last_ns);
         let is_overdue = self.queue.now() > since_ns + rest_ns + ACTIVITY_NS_MAX;
+
         // Without anti-entropy, the run has not waited for tombstones, so some homes may just have reaped
         // one. With it, a final read may have dropped a sibling under last-write-wins, and only on the first
         // `n_val` homes.
@@ -185,6 +197,7 @@ impl Simulator<'_> {
             self.rest.is_over = may_end || is_overdue;
             return;
         }
+
         // Each key is read about twice during the phase, if the cluster is fast enough.
         self.read_keys((rest_ns / 2 / CHECK_INTERVAL.as_nanos() as u64).max(1));
         if is_overdue || self.queue.now() >= self.oracle.rest.last_work_ns + rest_ns {
@@ -201,10 +214,12 @@ impl Simulator<'_> {
             .div_ceil(checks)
             .min(allowance as u64);
         let nodes = self.nodes.serving();
+
         // Only a get that requires all homes is certain to query and repair them.
         let repairs_all = self.scenario.read_policy() == ReadPolicy::AllAtOnce
             && self.scenario.further.cluster.read_repair_chance.is_none();
         let r = if repairs_all { Quorum::Default } else { Quorum::All };
+
         for _ in 0..count {
             let Some(key) = (self.rest.reads as usize).checked_rem(self.clients.keys().len()) else {
                 return;
@@ -213,21 +228,18 @@ impl Simulator<'_> {
                 return;
             };
             let call = self.calls.next_id();
-            self.read_key(
-                call,
-                node,
-                key,
-                ReadOptions {
-                    r,
-                    ..ReadOptions::default()
-                },
-            );
+            let options = ReadOptions {
+                r,
+                ..ReadOptions::default()
+            };
+            self.read_key(call, node, key, options);
         }
     }
 
     fn read_key(&mut self, call: CallId, node: NodeIndex, key: usize, options: ReadOptions) {
         self.rest.reads += 1;
         self.rest.pace.begin(call);
+
         // Client request IDs never get this high.
         let request = RequestId(u128::MAX - u128::from(self.rest.reads));
         let key = self.clients.keys()[key].clone();
@@ -253,12 +265,14 @@ impl Simulator<'_> {
         } else {
             self.nodes.serving()
         };
+
         // If no mechanism makes the homes converge, the state of a key is only known by reading all of them.
         let r = if self.scenario.cluster.converges() {
             Quorum::Default
         } else {
             Quorum::All
         };
+
         for key in keys {
             let call = self.calls.next_id();
             let node = nodes
@@ -297,93 +311,5 @@ impl Simulator<'_> {
 
     fn time_limit_ns(&self) -> u64 {
         self.scenario.duration.ns() + self.scenario.settle.ns() * (1 + self.rest.extensions.len() as u64)
-    }
-
-    /// Sends the observers their remaining output, and checks the run.
-    pub fn finish(mut self, seed: u64) -> Report {
-        self.audience.emit_last_part(&self.queue, self.end_ns());
-        self.audience
-            .emit_results(self.scenario, seed, &self.clients, &self.faults);
-        let (gets, puts) = self.clients.requests();
-        let (checkpoints, mut evidence) = self.evidence();
-        let verdict = evidence.check_disks(checkpoints);
-        let violations = evidence.violations(&verdict);
-        let unfinished = self.unfinished();
-        let listings =
-            self.calls
-                .listings
-                .final_listings(self.scenario, &self.clients, &self.rest.final_reads);
-        let earlier = self.checkpoints.take_judgement(&self.rest.final_reads);
-        let mut judgement = self.evidence().1.judge_guarantees(listings);
-        if self.host.is_none() {
-            let log = std::mem::take(&mut self.oracle.facts.service.log);
-            judgement.add(&self.evidence().1.judge_service(&log));
-        }
-        judgement.add(&earlier);
-        judgement.violations.extend(violations);
-        let findings = &self.oracle.findings;
-        for (exemption, uses) in &findings.exemptions {
-            judgement.exempt(*exemption, *uses);
-        }
-        for (reason, cases) in &findings.skipped {
-            judgement.skip(*reason, *cases);
-        }
-        let counts = self.meter.take_counts();
-        let mut report = Report {
-            judgement,
-            build: crate::BUILD.into(),
-            missed_faults: self.faults.log.missed_faults(),
-            oracles: Promise::ALL
-                .iter()
-                .map(|promise| (promise.to_string(), findings.ruling(*promise)))
-                .collect(),
-            scenario: self.scenario.name.clone(),
-            seed,
-            flaw: self.bug.map(|bug| bug.to_string()),
-            simulated_ns: self.queue.now(),
-            events: self.queue.events(),
-            messages_sent: self.network.sent,
-            gets,
-            puts,
-            hints_left: self.nodes.hints_left(),
-            unfinished,
-            measurements: Measurements {
-                unused_fault_kinds: self.faults.log.unused_kinds(),
-                ..self
-                    .meter
-                    .measurements(self.scenario, &self.nodes, &self.network, &self.clients)
-            },
-            acked_writes: self.checkpoints.acked_writes,
-            lost_writes: self.checkpoints.lost.count,
-            lost: self.checkpoints.lost.examples,
-            ..self.meter.into_report(self.queue.now())
-        };
-        report.set_counts(&counts);
-        report.set_violations(&promises(self.scenario, &self.oracle));
-        report.add_linearizability(self.scenario, &self.clients);
-        let mut report = report.judge(verdict, self.scenario, self.clients.keys().len() as u64);
-        report.acked_writes += report.measurements.acked_changes;
-        report
-    }
-
-    fn unfinished(&self) -> Vec<String> {
-        let mut work = Vec::new();
-        if !self.rest.is_over {
-            work.extend(self.pending_work().map(|work| work.description));
-        }
-        if work.is_empty() && !self.rest.is_over && self.homes_agree() {
-            work.push("no check found the cluster idle, with all its listings done".into());
-        }
-        let ring = self.nodes.latest_ring();
-        for key in self.ledger.keys() {
-            if self.scenario.cluster.anti_entropy && !self.nodes.homes_agree_on(&ring, key) {
-                work.push(format!("the homes of {key} differ"));
-            }
-        }
-        if let unread @ 1.. = self.rest.final_reads.missing() {
-            work.push(format!("{} cannot be read", counted(unread, "key")));
-        }
-        work.extend(self.clients.file_error().map(str::to_owned));
-        work
     }
 }

@@ -26,7 +26,7 @@ use crate::world::nemesis::coinciding::Beginning;
 
 const NO_SUCH_NODE: Strike = Err("the node had not been started yet, or was destroyed");
 
-const NODE_IS_DOWN: Strike = Err("the node was down");
+const NODE_IS_DOWN: &str = "the node was down";
 
 /// An operator's restore of stale copies on all nodes, which undoes the writes between the two times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +48,7 @@ pub(crate) struct Faults {
     nemesis: Option<Nemesis>,
     /// The faults that the nemesis has injected.
     drawn: Vec<Fault>,
+    /// The `after` faults that are waiting for their triggers.
     aimed: Vec<AimedFault>,
     healing: Healing,
     rollbacks: Vec<Rollback>,
@@ -92,6 +93,7 @@ impl Faults {
         faults
     }
 
+    /// Returns the periods whose writes an operator has undone by restoring all nodes.
     pub fn undone_periods(&self) -> Vec<RangeInclusive<u64>> {
         self.rollbacks
             .iter()
@@ -101,10 +103,11 @@ impl Faults {
 
     /// Returns the time of the first random fault, if the scenario has any.
     pub fn first_draw_ns(&mut self, scenario: &Scenario) -> Option<u64> {
-        self.nemesis
-            .as_mut()
-            .filter(|_| scenario.nemesis.is_some_and(|spec| spec.has_weights()))
-            .map(Nemesis::pause)
+        let nemesis = self.nemesis.as_mut()?;
+        if !scenario.nemesis?.has_weights() {
+            return None;
+        }
+        Some(nemesis.pause())
     }
 
     /// Asks the nemesis for a fault. Returns the delay until its next turn, and the fault.
@@ -115,13 +118,18 @@ impl Faults {
             .expect("only a scenario with a nemesis generates faults");
         let (kind, fault) = nemesis.draw(&census.up, census.down);
         let pause_ns = nemesis.pause();
+
         let origin = self.log.drawn(kind);
-        let fault = fault
-            .inspect_err(|reason| self.log.note(origin, Err(reason)))
-            .ok();
-        self.drawn
-            .extend(fault.clone().map(|fault| fault.struck_at(Span::from_ns(now_ns))));
-        (pause_ns, fault.map(|fault| (origin, fault)))
+        match fault {
+            Ok(fault) => {
+                self.drawn.push(fault.clone().struck_at(Span::from_ns(now_ns)));
+                (pause_ns, Some((origin, fault)))
+            }
+            Err(reason) => {
+                self.log.note(origin, Err(reason));
+                (pause_ns, None)
+            }
+        }
     }
 
     /// Lets the nemesis decide whether to inject a fault that coincides with a state that `node` has just
@@ -148,13 +156,17 @@ impl Faults {
         node: NodeIndex,
         peer: Option<NodeIndex>,
     ) -> Option<(Origin, Fault)> {
-        let nemesis = self.nemesis.as_mut().filter(|_| queue.is_fault_phase())?;
+        if !queue.is_fault_phase() {
+            return None;
+        }
+        let nemesis = self.nemesis.as_mut()?;
         let (kind, fault) = nemesis.draw_coinciding(
             node.number(),
             peer.map(NodeIndex::number),
             &census.up,
             census.down,
         )?;
+
         self.drawn
             .push(fault.clone().struck_at(Span::from_ns(queue.now())));
         Some((self.log.drawn(kind), fault))

@@ -47,6 +47,7 @@ impl Process {
 }
 
 impl Simulator<'_> {
+    /// Remembers the sender's load, if `message` is the reply to a read.
     #[inline(always)]
     pub fn attach_load(&mut self, from: NodeIndex, to: NodeIndex, message: &Message) {
         if let Some(feedback) = &mut self.feedback
@@ -58,10 +59,12 @@ impl Simulator<'_> {
         }
     }
 
+    /// Tells the receiver of `message` the load that was attached to it.
     #[inline(always)]
     pub fn report_attached_load(&mut self, from: NodeIndex, to: NodeIndex, message: &Message) {
         if let Some(feedback) = &mut self.feedback
-            && let Some(load) = read_of_reply(message).and_then(|op| feedback.0.remove((from, to), op))
+            && let Some(op) = read_of_reply(message)
+            && let Some(load) = feedback.0.remove((from, to), op)
         {
             self.nodes[to].report_load(from, load);
         }

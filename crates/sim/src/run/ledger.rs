@@ -17,6 +17,7 @@ use cartwheel_core::{
 };
 
 use super::Simulator;
+use crate::oracles::Oracle;
 use crate::oracles::versions::ledger::Intent;
 use crate::report::Feature;
 use crate::report::states::State;
@@ -28,6 +29,7 @@ use crate::workload::AttemptFailure;
 use crate::workload::entries::{self, ENTRIES_MAX};
 use crate::world::event_queue::Event;
 
+/// How often an owner checks for its response.
 const POLL_NS: u64 = 10_000_000;
 /// The maximum wait of an owner that wants to import right after a reap.
 const REAPING_WAIT_NS: u64 = 3_000_000_000;
@@ -42,31 +44,45 @@ pub(crate) struct Ledger {
     listing: Option<CallId>,
 }
 
+/// A client that works on one key.
 #[derive(Debug)]
 struct Owner {
     key: Key,
+    /// The key's data type, or `None` for plain values.
     kind: Option<Kind>,
     is_shared: bool,
     stream: Stream,
+    /// The number of entries created so far.
     entries: u8,
     export: Option<Siblings>,
     /// Whether the export comes from another cluster and has not been sent to a node yet.
     is_export_new: bool,
+    /// Whether the ledger's listing has returned the key, which the owner has yet to delete.
     is_listed: bool,
     step: Step,
-    /// The last request, with its node and that node's start count.
-    sent: Option<(ClientRequest, NodeIndex, u32)>,
+    sent: Option<SentRequest>,
     response: Option<Result<Answer, AttemptFailure>>,
+}
+
+/// An owner's request in flight.
+#[derive(Debug)]
+struct SentRequest {
+    request: ClientRequest,
+    node: NodeIndex,
+    /// The node's start count when the request was sent.
+    start: u32,
 }
 
 #[derive(Debug)]
 enum Step {
     Idle,
+    /// The get with which a task begins is in flight.
     Reading(Task),
     /// A write in flight. `features` has a bit for each feature that cannot be inferred from the request.
     Writing {
         features: u64,
     },
+    /// The owner has deleted its key, and imports it again once a home has no tombstone, or at `until_ns`.
     AwaitingReaping {
         until_ns: u64,
     },
@@ -80,6 +96,36 @@ enum Task {
     BucketDelete,
     Export,
     Import(Target, Homes),
+}
+
+/// The write with which a task ends.
+struct PlannedWrite {
+    intent: Intent,
+    op: ClientOp,
+    /// The request ID, or `None` for a unique one.
+    id: Option<RequestId>,
+    /// A feature that cannot be inferred from the request.
+    feature: Option<Feature>,
+}
+
+impl PlannedWrite {
+    fn new(intent: Intent, op: ClientOp) -> Self {
+        Self {
+            intent,
+            op,
+            id: None,
+            feature: None,
+        }
+    }
+
+    fn delete(read: &Answer, options: WriteOptions) -> Self {
+        let op = ClientOp::Put {
+            context: read.context(),
+            value: Value::Tombstone,
+            options,
+        };
+        Self::new(Intent::Delete, op)
+    }
 }
 
 impl Ledger {
@@ -99,6 +145,7 @@ impl Ledger {
             sent: None,
             response: None,
         };
+
         let keys = entries::keys(scenario)
             .into_iter()
             .chain((0..writers).flat_map(|_| shared.clone()));
@@ -129,14 +176,11 @@ impl Ledger {
     }
 
     pub fn on_listing(&mut self, reply: &ListingReply) {
-        let Some(part) = reply
-            .result
-            .as_ref()
-            .ok()
-            .filter(|_| self.listing == Some(reply.call))
-        else {
+        if self.listing != Some(reply.call) {
             return;
-        };
+        }
+        let Ok(part) = &reply.result else { return };
+
         for owner in &mut self.owners {
             owner.is_listed |= part.entries.iter().any(|entry| entry.key == owner.key.key());
         }
@@ -145,41 +189,99 @@ impl Ledger {
 
 impl Owner {
     fn awaits(&self, call: CallId) -> bool {
-        self.sent
-            .as_ref()
-            .is_some_and(|(request, ..)| request.call == call)
+        self.sent.as_ref().is_some_and(|sent| sent.request.call == call)
+    }
+
+    /// Draws the options of a write. One in five is conditional on the key being unchanged since `read`.
+    fn draw_options(&mut self, read: &Answer) -> WriteOptions {
+        let condition = if read.siblings.is_found() {
+            Condition::NotModified(read.context())
+        } else {
+            Condition::NoneMatch
+        };
+        WriteOptions {
+            condition: self.stream.one_in(5).then_some(condition),
+            ..WriteOptions::default()
+        }
+    }
+
+    /// Plans the removal of one of the last three entries.
+    fn plan_removal(&mut self) -> PlannedWrite {
+        let number = (self.entries - 1).saturating_sub(self.stream.below(3) as u8);
+        let op = entries::remove(self.kind, number, None);
+        PlannedWrite::new(Intent::Remove(entries::entry(number)), op)
+    }
+
+    /// Plans the write of the next entry.
+    fn plan_entry(&mut self, scenario: &Scenario, read: &Answer, mut options: WriteOptions) -> PlannedWrite {
+        let number = self.entries;
+        self.entries += 1;
+
+        let expires = scenario.expiry.is_some() && self.stream.one_in(3);
+        options.ttl = Some(u32::from(expires));
+        let op = entries::write(self.kind, number, read.context(), options);
+        let mut write = PlannedWrite::new(Intent::Write(entries::entry(number)), op);
+
+        if number.is_multiple_of(2) {
+            // All owners use the same request ID for their entry with this number.
+            write.id = Some(RequestId(u128::from(FIRST_CLIENT) << 65 | u128::from(number)));
+            write.feature = Some(Feature::SharedName);
+        }
+        write
+    }
+
+    /// Plans the import of the owner's export. Returns `None` if there is nothing to merge.
+    fn plan_import(
+        &mut self,
+        oracle: &Oracle,
+        target: &Target,
+        read: &Answer,
+        homes: Homes,
+    ) -> Option<PlannedWrite> {
+        let export = self.export.as_ref()?;
+        let deletes = if self.stream.one_in(2) {
+            Deletes::Keep
+        } else {
+            Deletes::Undo
+        };
+        let (outcome, siblings) = target.decide(export, (read, homes), deletes);
+        let op = ClientOp::Merge {
+            siblings: siblings?,
+            options: WriteOptions::default(),
+        };
+
+        let is_new = std::mem::take(&mut self.is_export_new);
+        let entries = entries::of(export);
+        let intent = match outcome {
+            Outcome::Imported if is_new => Intent::ForeignImport(entries),
+            Outcome::Imported | Outcome::Undeleted if oracle.has_rival_rings() => {
+                Intent::DoubtfulImport(entries, outcome)
+            }
+            _ => Intent::Import(entries, outcome),
+        };
+        Some(PlannedWrite {
+            feature: (outcome == Outcome::Undeleted).then_some(Feature::Undelete),
+            ..PlannedWrite::new(intent, op)
+        })
     }
 }
 
 impl Simulator<'_> {
     /// Checks for an owner's response, and takes its next step.
     pub fn on_ledger_timer(&mut self, index: usize) {
-        let owner = &mut self.ledger.owners[index];
-        let is_broken = |(_, node, start): &(ClientRequest, NodeIndex, u32)| {
-            self.nodes[*node].starts != *start || !self.nodes[*node].exists
-        };
-        if let Some((request, node, _)) = owner
-            .sent
-            .take_if(|sent| owner.response.is_some() || is_broken(sent))
-        {
-            let result = owner.response.take().unwrap_or(Err(AttemptFailure::Disconnected));
-            match (std::mem::replace(&mut owner.step, Step::Idle), result) {
-                (Step::Writing { features }, result) => {
-                    self.end_ledger_write(index, request, features, &result);
-                }
-                (Step::Reading(_), Ok(read)) if owner.is_shared => self.write_shared_key(index, node, &read),
-                (Step::Reading(task), Ok(read)) => self.finish_ledger_task(index, node, task, &read),
-                (Step::Reading(Task::Import(target, Homes::All)), Err(_)) => {
-                    self.read_ledger(index, node, Task::Import(target, Homes::Majority));
-                }
-                _ => {}
+        let owner = &self.ledger.owners[index];
+        if let Some(sent) = &owner.sent {
+            let process = &self.nodes[sent.node];
+            let is_broken = process.starts != sent.start || !process.exists;
+            if owner.response.is_some() || is_broken {
+                self.end_ledger_request(index);
             }
-        } else if owner.sent.is_none() {
-            if !self.queue.is_fault_phase() {
-                return;
-            }
+        } else if self.queue.is_fault_phase() {
             self.begin_ledger_task(index);
+        } else {
+            return;
         }
+
         let owner = &mut self.ledger.owners[index];
         let pause_ns = if let Step::Idle = owner.step {
             owner.stream.between(0, self.ledger.every_ns.saturating_mul(2))
@@ -188,6 +290,26 @@ impl Simulator<'_> {
         };
         self.queue
             .schedule(pause_ns.max(POLL_NS), Event::Ledger { owner: index });
+    }
+
+    /// Continues the task of an owner whose request has a response, or has lost its node.
+    fn end_ledger_request(&mut self, index: usize) {
+        let owner = &mut self.ledger.owners[index];
+        let Some(SentRequest { request, node, .. }) = owner.sent.take() else {
+            return;
+        };
+        let result = owner.response.take().unwrap_or(Err(AttemptFailure::Disconnected));
+        let step = std::mem::replace(&mut owner.step, Step::Idle);
+
+        match (step, result) {
+            (Step::Writing { features }, result) => self.end_ledger_write(index, request, features, &result),
+            (Step::Reading(_), Ok(read)) if owner.is_shared => self.write_shared_key(index, node, &read),
+            (Step::Reading(task), Ok(read)) => self.finish_ledger_task(index, node, task, &read),
+            (Step::Reading(Task::Import(target, Homes::All)), Err(_)) => {
+                self.read_ledger(index, node, Task::Import(target, Homes::Majority));
+            }
+            _ => {}
+        }
     }
 
     fn draw_ledger_node(&mut self, index: usize) -> Option<NodeIndex> {
@@ -204,34 +326,37 @@ impl Simulator<'_> {
         let owner = &mut self.ledger.owners[index];
         let process = &self.nodes[node];
         let Some(status) = process.status() else { return };
+
         let import = || {
             let target = status.import_target(&owner.key, process.clock.read(self.queue.now()));
             let homes = target.homes_to_read();
             Task::Import(target, homes)
         };
-        let task = match (&owner.step, owner.stream.below(40)) {
-            (&Step::AwaitingReaping { until_ns }, _) => {
-                let reaped = self
-                    .nodes
-                    .home_states(&status.cluster().ring, &owner.key)
-                    .any(|(_, held)| held.is_empty());
-                if !reaped && self.queue.now() < until_ns {
+
+        // The ranges overlap, so that a later arm takes the share of a task that is not possible now.
+        let task = match owner.stream.below(40) {
+            _ if let Step::AwaitingReaping { until_ns } = owner.step => {
+                let mut states = self.nodes.home_states(&status.cluster().ring, &owner.key);
+                let is_reaped = states.any(|(_, held)| held.is_empty());
+                if !is_reaped && self.queue.now() < until_ns {
                     return;
                 }
                 import()
             }
             _ if owner.is_shared => Task::Write,
-            _ if std::mem::take(&mut owner.is_listed) => Task::BucketDelete,
-            (_, 0) if owner.kind.is_none() => {
-                let call = *self.ledger.listing.insert(self.calls.next_id());
-                return self.begin_listing(
-                    call,
-                    node,
-                    index as u64 % u64::from(self.scenario.workload.buckets),
-                );
+            _ if owner.is_listed => {
+                owner.is_listed = false;
+                Task::BucketDelete
             }
-            (_, 0..8) if owner.export.is_some() => import(),
-            (_, 8..11) if owner.entries < ENTRIES_MAX => {
+            0 if owner.kind.is_none() => {
+                let call = self.calls.next_id();
+                self.ledger.listing = Some(call);
+                let bucket = index as u64 % u64::from(self.scenario.workload.buckets);
+                self.begin_listing(call, node, bucket);
+                return;
+            }
+            0..8 if owner.export.is_some() => import(),
+            8..11 if owner.entries < ENTRIES_MAX => {
                 let import = import();
                 let now = process.clock.read(self.queue.now()).wall;
                 owner.export = Some(entries::foreign_export(owner.kind, owner.entries, now));
@@ -239,13 +364,15 @@ impl Simulator<'_> {
                 owner.entries += 1;
                 import
             }
-            (_, 0..16) => Task::Export,
-            (_, 16..23) => Task::Delete,
-            (_, 23..27) if matches!(owner.kind, Some(Kind::Set | Kind::Map)) => Task::Remove,
-            (_, 23..31) => Task::Write,
+            0..16 => Task::Export,
+            16..23 => Task::Delete,
+            23..27 if matches!(owner.kind, Some(Kind::Set | Kind::Map)) => Task::Remove,
+            23..31 => Task::Write,
+            // A blind write, with an empty context.
             _ => {
                 let unread = Answer::new(&Siblings::default(), Policy::KeepSiblings, None, Vec::new());
-                return self.finish_ledger_task(index, node, Task::Write, &unread);
+                self.finish_ledger_task(index, node, Task::Write, &unread);
+                return;
             }
         };
         self.read_ledger(index, node, task);
@@ -260,113 +387,43 @@ impl Simulator<'_> {
         self.send_ledger_request(index, node, Step::Reading(task), None, ClientOp::Get(options));
     }
 
+    /// Sends the write that `task` needs after `read`, if any.
     fn finish_ledger_task(&mut self, index: usize, node: NodeIndex, task: Task, read: &Answer) {
         let owner = &mut self.ledger.owners[index];
         let is_found = read.siblings.is_found();
-        let condition = if is_found {
-            Condition::NotModified(read.context())
-        } else {
-            Condition::NoneMatch
-        };
-        let options = WriteOptions {
-            condition: (owner.stream.below(5) == 0).then_some(condition),
-            ..WriteOptions::default()
-        };
-        let delete = |options| ClientOp::Put {
-            context: read.context(),
-            value: Value::Tombstone,
-            options,
-        };
-        let (intent, op, name, feature) = match (task, &owner.export) {
-            (Task::Export, _) if is_found => {
+        let options = owner.draw_options(read);
+        let write = match task {
+            Task::Export if is_found => {
                 owner.is_export_new = false;
-                return owner.export = Some(read.siblings.clone());
+                owner.export = Some(read.siblings.clone());
+                None
             }
-            (Task::Delete, _) if is_found => (Intent::Delete, delete(options), None, None),
-            (Task::BucketDelete, _) if is_found => (
-                Intent::Delete,
-                delete(WriteOptions::default()),
-                None,
-                Some(Feature::BucketDelete),
-            ),
-            (Task::Remove, _) if owner.entries > 0 => {
-                let number = (owner.entries - 1).saturating_sub(owner.stream.below(3) as u8);
-                (
-                    Intent::Remove(entries::entry(number)),
-                    entries::remove(owner.kind, number, None),
-                    None,
-                    None,
-                )
+            Task::Delete if is_found => Some(PlannedWrite::delete(read, options)),
+            Task::BucketDelete if is_found => Some(PlannedWrite {
+                feature: Some(Feature::BucketDelete),
+                ..PlannedWrite::delete(read, WriteOptions::default())
+            }),
+            Task::Remove if owner.entries > 0 => Some(owner.plan_removal()),
+            Task::Write if owner.entries < ENTRIES_MAX => {
+                Some(owner.plan_entry(self.scenario, read, options))
             }
-            (Task::Write, _) if owner.entries < ENTRIES_MAX => {
-                let number = owner.entries;
-                owner.entries += 1;
-                let ttl = u32::from(self.scenario.expiry.is_some() && owner.stream.below(3) == 0);
-                let op = entries::write(
-                    owner.kind,
-                    number,
-                    read.context(),
-                    WriteOptions {
-                        ttl: Some(ttl),
-                        ..options
-                    },
-                );
-                // All owners use the same request ID for their entry with this number.
-                let name = number
-                    .is_multiple_of(2)
-                    .then_some(RequestId(u128::from(FIRST_CLIENT) << 65 | u128::from(number)));
-                (
-                    Intent::Write(entries::entry(number)),
-                    op,
-                    name,
-                    name.map(|_| Feature::SharedName),
-                )
-            }
-            (Task::Import(target, homes), Some(export)) => {
-                let deletes = if owner.stream.below(2) == 0 {
-                    Deletes::Keep
-                } else {
-                    Deletes::Undo
-                };
-                let (outcome, Some(siblings)) = target.decide(export, (read, homes), deletes) else {
-                    return;
-                };
-                let op = ClientOp::Merge {
-                    siblings,
-                    options: WriteOptions::default(),
-                };
-                let intent = if std::mem::take(&mut owner.is_export_new) && outcome == Outcome::Imported {
-                    Intent::ForeignImport(entries::of(export))
-                } else if self.oracle.has_rival_rings()
-                    && matches!(outcome, Outcome::Imported | Outcome::Undeleted)
-                {
-                    Intent::DoubtfulImport(entries::of(export), outcome)
-                } else {
-                    Intent::Import(entries::of(export), outcome)
-                };
-                (
-                    intent,
-                    op,
-                    None,
-                    (outcome == Outcome::Undeleted).then_some(Feature::Undelete),
-                )
-            }
-            _ => return,
+            Task::Import(target, homes) => owner.plan_import(&self.oracle, &target, read, homes),
+            _ => None,
         };
+        let Some(write) = write else { return };
+
         let key = owner.key.clone();
-        if let Intent::ForeignImport(_) = intent {
+        if let Intent::ForeignImport(_) = write.intent {
             self.note_state(node, State::ForeignKeyImported, None);
         }
-        self.inform(|oracle, snapshot| oracle.ledger.on_write(snapshot, &key, read, intent, &op));
-        self.send_ledger_request(
-            index,
-            node,
-            Step::Writing {
-                features: feature.map_or(0, Feature::bit),
-            },
-            name,
-            op,
-        );
+        self.inform(|oracle, snapshot| {
+            oracle
+                .ledger
+                .on_write(snapshot, &key, read, write.intent, &write.op);
+        });
+
+        let features = write.feature.map_or(0, Feature::bit);
+        self.send_ledger_request(index, node, Step::Writing { features }, write.id, write.op);
     }
 
     /// Deletes a shared key, or writes or removes one of a few entries, so that the owners' requests conflict.
@@ -377,6 +434,7 @@ impl Simulator<'_> {
             ttl: Some(0),
             ..WriteOptions::default()
         };
+
         let op = match stream.below(8) {
             0 | 1 if read.siblings.is_found() => ClientOp::Put {
                 context: read.context(),
@@ -408,15 +466,18 @@ impl Simulator<'_> {
         if let Ok(answer) = result {
             self.oracle.log_acknowledgement(&sent.key, answer);
         }
+
         let is_first = features & Feature::RepeatedName.bit() == 0;
-        let repeats = is_first && (result.is_err() || self.ledger.owners[index].stream.below(20) == 0);
-        if result
-            .as_ref()
-            .map_or_else(AttemptFailure::is_maybe_done, |_| repeats)
-        {
+        let retries = is_first && (result.is_err() || self.ledger.owners[index].stream.one_in(20));
+        let is_outcome_unknown = match result {
+            Ok(_) => retries,
+            Err(failure) => failure.is_maybe_done(),
+        };
+        if is_outcome_unknown {
             self.oracle.ledger.on_unknown_outcome(&sent.key);
         }
-        if repeats && let Some(node) = self.draw_ledger_node(index) {
+
+        if retries && let Some(node) = self.draw_ledger_node(index) {
             let step = Step::Writing {
                 features: features | Feature::RepeatedName.bit(),
             };
@@ -424,16 +485,10 @@ impl Simulator<'_> {
         } else if result.is_ok() {
             self.oracle.ledger.on_acknowledged(&sent.key);
             self.meter.features.note_key(sent.key, features);
+
             let owner = &mut self.ledger.owners[index];
-            if matches!(
-                sent.op,
-                ClientOp::Put {
-                    value: Value::Tombstone,
-                    ..
-                }
-            ) && owner.export.is_some()
-                && owner.stream.below(2) == 0
-            {
+            let is_delete = matches!(&sent.op, ClientOp::Put { value, .. } if *value == Value::Tombstone);
+            if is_delete && owner.export.is_some() && owner.stream.one_in(2) {
                 owner.step = Step::AwaitingReaping {
                     until_ns: self.queue.now() + REAPING_WAIT_NS,
                 };
@@ -446,12 +501,12 @@ impl Simulator<'_> {
         index: usize,
         node: NodeIndex,
         step: Step,
-        name: Option<RequestId>,
+        id: Option<RequestId>,
         op: ClientOp,
     ) {
         let owner = &mut self.ledger.owners[index];
         let call = self.calls.next_id();
-        let request = name.unwrap_or(RequestId(u128::from(FIRST_CLIENT) << 64 | u128::from(call.0)));
+        let request = id.unwrap_or(RequestId(u128::from(FIRST_CLIENT) << 64 | u128::from(call.0)));
         let request = ClientRequest {
             call,
             request,
@@ -459,8 +514,13 @@ impl Simulator<'_> {
             op,
             timeout: None,
         };
+
         owner.step = step;
-        owner.sent = Some((request.clone(), node, self.nodes[node].starts));
+        owner.sent = Some(SentRequest {
+            request: request.clone(),
+            node,
+            start: self.nodes[node].starts,
+        });
         self.queue.schedule(
             0,
             Event::Request {

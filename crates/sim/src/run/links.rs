@@ -1,4 +1,9 @@
 //! The production [links](cartwheel_link), run over simulated TCP connections if the scenario enables them.
+//!
+//! A link carries one node's messages to one peer. Its connection has two pipes: `forward` for the messages,
+//! and `backward` for their acknowledgements. One event, [`Event::Link`], runs whatever is due at either end.
+//! While it runs, the link is taken out of [`Nodes`](crate::world::nodes::Nodes), so that its steps can
+//! borrow the whole simulator.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -10,6 +15,7 @@ use cartwheel_core::time::Instant;
 use cartwheel_link::{
     CONNECT_TIMEOUT, DropCause, Event as LinkEvent, HANDSHAKE_TIMEOUT, LinkError, MessageId, Priority, Sender,
 };
+use cartwheel_wire::DecodeError;
 
 use crate::oracles::codecs::{self, Origin};
 use crate::report::Traffic;
@@ -22,6 +28,15 @@ use crate::world::network::links::{Connection, Ends, Link, LinkOracle, Tracked};
 /// A socket blocks writes while this many bytes are unread by the peer.
 const SOCKET_BYTES_MAX: u64 = 4 << 20;
 
+/// A reason why the bytes on a connection cannot be turned into messages.
+#[derive(Debug, thiserror::Error)]
+enum ReceiveError {
+    #[error(transparent)]
+    Link(#[from] LinkError),
+    #[error(transparent)]
+    Decode(#[from] DecodeError),
+}
+
 impl Simulator<'_> {
     /// Queues a message that the core of `ends.0` has sent.
     pub(crate) fn send_on_link(&mut self, ends: Ends, traffic: Traffic, message: Message) {
@@ -30,13 +45,16 @@ impl Simulator<'_> {
             return;
         };
         let priority = Priority::of(&message, |op| status.purpose_of(op));
+
         let mut recorded = None;
         self.record(|recorder, snapshot| {
             recorded = recorder.record_queued(snapshot, ends, traffic, &message);
         });
         if !self.network.admit_to_link(ends, &message) {
-            return self.record(|recorder, _| recorder.record_end_of_link(recorded, ends, None));
+            self.record(|recorder, _| recorder.record_end_of_link(recorded, ends, None));
+            return;
         }
+
         self.with_link(ends, |_, link| {
             let turn = link.oracle.on_queued(now_ns, &message, priority);
             let id = link.sender.push(message.clone(), priority);
@@ -53,18 +71,19 @@ impl Simulator<'_> {
         });
     }
 
-    /// Tells a link that the core of `ends.0` has started or stopped suspecting `ends.1`.
-    pub(crate) fn notify_link_of_suspicion(&mut self, ends: Ends, is_suspected: bool) {
+    /// Tells a link that the core of `ends.0` has started suspecting `ends.1`.
+    pub(crate) fn notify_link_of_suspicion(&mut self, ends: Ends) {
+        let now = Instant(self.queue.now());
         self.with_link(ends, |simulator, link| {
-            if !is_suspected {
-                link.sender.on_peer_returned();
-            } else if link
-                .sender
-                .is_stalled_if_suspected(Instant(simulator.queue.now()))
-            {
+            if link.sender.is_stalled_if_suspected(now) {
                 simulator.close(link);
             }
         });
+    }
+
+    /// Tells a link that `ends.1` is reachable again, which cancels its backoff.
+    pub(crate) fn notify_link_of_return(&mut self, ends: Ends) {
+        self.with_link(ends, |_, link| link.sender.on_peer_returned());
     }
 
     /// Runs everything that is due on a link.
@@ -73,7 +92,10 @@ impl Simulator<'_> {
         let Some(mut link) = self.take_link(ends) else {
             return;
         };
-        link.wake_ns.take_if(|at| *at <= now_ns);
+
+        if link.wake_ns.is_some_and(|at_ns| at_ns <= now_ns) {
+            link.wake_ns = None;
+        }
         self.receive(&mut link);
         if self.nodes[ends.0].up_since(now_ns).is_some() {
             self.take_acknowledgements(&mut link);
@@ -98,6 +120,7 @@ impl Simulator<'_> {
         }
     }
 
+    /// Runs `act` on a link, and schedules its next event for now. A sender that is down has no link.
     fn with_link(&mut self, ends: Ends, act: impl FnOnce(&mut Self, &mut Link)) {
         let Some(mut link) = self.take_link(ends) else {
             return;
@@ -108,10 +131,8 @@ impl Simulator<'_> {
 
     /// Takes the link of the running process, dropping any link of an earlier process.
     fn take_link(&mut self, ends: Ends) -> Option<Box<Link>> {
-        let start = self.nodes[ends.0]
-            .node
-            .is_some()
-            .then_some(self.nodes[ends.0].starts);
+        let process = &self.nodes[ends.0];
+        let start = process.node.is_some().then_some(process.starts);
         let links = self.nodes.links.as_mut()?;
         let limits = links.limits;
         let bandwidth_kib = if links.has_chunks {
@@ -119,11 +140,17 @@ impl Simulator<'_> {
         } else {
             0
         };
+
         match links.by_ends.remove(&ends) {
             Some(link) if Some(link.start) == start => return Some(link),
-            Some(link) => link.tracked().for_each(|tracked| self.lose(ends, tracked)),
+            Some(link) => {
+                for tracked in link.tracked() {
+                    self.lose(ends, tracked);
+                }
+            }
             None => {}
         }
+
         Some(Box::new(Link {
             ends,
             start: start?,
@@ -148,7 +175,24 @@ impl Simulator<'_> {
                 LinkEvent::Dropped { id, cause, .. } => self.on_dropped(&mut link, id, cause),
             }
         }
+
+        if let Some(due_ns) = wake_ns.into_iter().chain(self.next_work_ns(&link)).min() {
+            let at_ns = due_ns.max(now_ns);
+            if link.wake_ns.is_none_or(|scheduled| at_ns < scheduled) {
+                link.wake_ns = Some(at_ns);
+                self.queue.schedule_at(at_ns, Event::Link { from, to });
+            }
+        }
+
+        let links = self.nodes.links.as_mut().expect("the run has links");
+        links.by_ends.insert(link.ends, link);
+    }
+
+    /// Returns when either end of the link next has work, and is not paused.
+    fn next_work_ns(&self, link: &Link) -> Option<u64> {
+        let (from, to) = link.ends;
         let connection = link.connection.as_ref();
+
         let sender_times = [
             link.sender.connect_at().map(|at| at.0),
             link.sender.stalls_at().map(|at| at.0),
@@ -158,29 +202,12 @@ impl Simulator<'_> {
                 .filter(|connection| self.has_room(connection) && link.sender.can_transmit())
                 .map(|connection| connection.writable_ns),
         ];
-        let of_sender = sender_times
-            .into_iter()
-            .flatten()
-            .min()
-            .map(|at| at.max(self.nodes[from].downtime.paused_until_ns));
+        let earliest = sender_times.into_iter().flatten().min();
+        let of_sender = earliest.map(|at| at.max(self.nodes[from].downtime.paused_until_ns));
+
         let arrival = connection.and_then(|connection| connection.forward.next_arrival_ns());
         let of_receiver = arrival.map(|at| at.max(self.nodes[to].downtime.paused_until_ns));
-        if let Some(at_ns) = [wake_ns, of_sender, of_receiver]
-            .into_iter()
-            .flatten()
-            .min()
-            .map(|at| at.max(now_ns))
-            && link.wake_ns.is_none_or(|scheduled| at_ns < scheduled)
-        {
-            link.wake_ns = Some(at_ns);
-            self.queue.schedule_at(at_ns, Event::Link { from, to });
-        }
-        self.nodes
-            .links
-            .as_mut()
-            .expect("the run has links")
-            .by_ends
-            .insert(link.ends, link);
+        of_sender.into_iter().chain(of_receiver).min()
     }
 
     fn on_dropped(&mut self, link: &mut Link, id: MessageId, cause: DropCause) {
@@ -189,6 +216,7 @@ impl Simulator<'_> {
             link.oracle
                 .on_full_queue(self.queue.now(), queued, &mut self.oracle.findings);
         }
+
         if matches!(cause, DropCause::TooManyBytes | DropCause::TooManyMessages) {
             self.meter.count(Counter::QueueOverflows);
             let keys = &self.scenario.further.network;
@@ -196,6 +224,7 @@ impl Simulator<'_> {
                 self.network.outages.hinder(link.ends, self.queue.now());
             }
         }
+
         let tracked = link.queued.remove(&id).expect("a message is dropped once");
         if cause.is_loss() {
             self.lose(link.ends, &tracked);
@@ -237,58 +266,66 @@ impl Simulator<'_> {
         self.close(link);
     }
 
-    fn close_with(&mut self, link: &mut Link, record: fn(&mut Sender, Instant, u64)) {
+    /// Closes the connection, which loses the messages on it, and tells the sender through `notify`.
+    fn close_with(&mut self, link: &mut Link, notify: fn(&mut Sender, Instant, u64)) {
         let now_ns = self.queue.now();
         if let Some(connection) = link.connection.take() {
             self.meter.count(Counter::ConnectionsClosed);
-            connection
-                .written
-                .iter()
-                .for_each(|tracked| self.lose(link.ends, tracked));
+            for tracked in &connection.written {
+                self.lose(link.ends, tracked);
+            }
         }
+
         self.network.set_disrupted(now_ns, link.ends, true);
         link.oracle.on_obstacle(u64::MAX);
-        record(
-            &mut link.sender,
-            Instant(now_ns),
-            self.network.draws_of_link(now_ns, link.ends).bits(),
-        );
+        let random = self.network.draws_of_link(now_ns, link.ends).bits();
+        notify(&mut link.sender, Instant(now_ns), random);
     }
 
+    /// Starts a connection attempt, and decides when and how it will end.
+    fn begin_connecting(&mut self, link: &mut Link) {
+        let (from, to) = link.ends;
+        let now_ns = self.queue.now();
+        link.sender.on_connecting();
+
+        let delays = [(from, to), (to, from)].map(|ends| self.network.inquiry_delay(now_ns, ends));
+        let [Some(there_ns), Some(back_ns)] = delays else {
+            let timeout = Instant(now_ns) + CONNECT_TIMEOUT;
+            link.attempt = Some((timeout.0, false));
+            return;
+        };
+
+        let round_trip_ns = there_ns + back_ns;
+        let answered_ns = (now_ns + 2 * round_trip_ns).max(self.nodes[to].downtime.paused_until_ns);
+        if answered_ns > now_ns + self.network.outages.late_ns {
+            self.network.outages.hinder(link.ends, answered_ns);
+        }
+        let limit_ns = (Instant(now_ns) + HANDSHAKE_TIMEOUT).0;
+        link.attempt = Some((answered_ns.min(limit_ns), answered_ns <= limit_ns));
+    }
+
+    /// Starts or completes a connection attempt, if either is due.
     fn connect(&mut self, link: &mut Link) {
         let (from, to) = link.ends;
         let now_ns = self.queue.now();
         if link.sender.connect_at().is_some_and(|at| at.0 <= now_ns) {
-            link.sender.on_connecting();
-            let delays = [(from, to), (to, from)].map(|ends| self.network.inquiry_delay(now_ns, ends));
-            link.attempt = Some(match delays {
-                [Some(there), Some(back)] => {
-                    let answered_ns =
-                        (now_ns + 2 * (there + back)).max(self.nodes[to].downtime.paused_until_ns);
-                    let limit_ns = (Instant(now_ns) + HANDSHAKE_TIMEOUT).0;
-                    if answered_ns > now_ns + self.network.outages.late_ns {
-                        self.network.outages.hinder(link.ends, answered_ns);
-                    }
-                    (answered_ns.min(limit_ns), answered_ns <= limit_ns)
-                }
-                _ => ((Instant(now_ns) + CONNECT_TIMEOUT).0, false),
-            });
+            self.begin_connecting(link);
         }
+
         let Some((_, has_answer)) = link.attempt.take_if(|(at_ns, _)| *at_ns <= now_ns) else {
             return;
         };
         if !has_answer || self.nodes[to].node.is_none() {
             self.network.outages.hinder(link.ends, now_ns);
             link.failed_ns = Some(now_ns);
-            return self.close_with(
-                link,
-                if has_answer {
-                    Sender::on_refused
-                } else {
-                    Sender::on_failed
-                },
-            );
+            if has_answer {
+                self.close_with(link, Sender::on_refused);
+            } else {
+                self.close(link);
+            }
+            return;
         }
+
         if let Some(period) = link.time_without_connection(now_ns) {
             self.network.outages.on_disruption(link.ends, period);
         }
@@ -301,9 +338,10 @@ impl Simulator<'_> {
             start: self.nodes[to].starts,
             ..Connection::default()
         });
+
         link.oracle.on_connected(now_ns);
         self.network.set_disrupted(now_ns, link.ends, false);
-        self.with_link((to, from), |_, back| back.sender.on_peer_returned());
+        self.notify_link_of_return((to, from));
     }
 
     fn has_room(&self, connection: &Connection) -> bool {
@@ -315,6 +353,7 @@ impl Simulator<'_> {
         connection.forward.bytes() < SOCKET_BYTES_MAX.min(queue_bytes_max)
     }
 
+    /// Writes queued messages to the socket, if it can take more.
     fn transmit(&mut self, link: &mut Link) {
         let now_ns = self.queue.now();
         let Some(connection) = link.connection.as_mut() else {
@@ -323,14 +362,17 @@ impl Simulator<'_> {
         if !self.has_room(connection) || now_ns < connection.writable_ns || !link.sender.can_transmit() {
             return;
         }
+
         let mut bytes = BytesMut::new();
         let mut sent = Vec::new();
         link.sender.transmit(Instant(now_ns), &mut bytes, |id| {
-            sent.extend(link.queued.remove(&id))
+            sent.extend(link.queued.remove(&id));
         });
         if bytes.is_empty() {
             return;
         }
+
+        // The socket is writable again once at most `unsent_max` of these bytes are still unsent.
         let segment = self.network.send_segment(now_ns, link.ends, bytes.len() as u64);
         let unsent_max = self
             .nodes
@@ -340,11 +382,13 @@ impl Simulator<'_> {
         let buffered_ns = segment.transmission_ns.saturating_mul(unsent_max) / bytes.len() as u64;
         connection.writable_ns =
             now_ns + (segment.queued_ns + segment.transmission_ns).saturating_sub(buffered_ns);
+
         link.oracle.on_latency(segment.latency_ns);
         for turn in sent.iter().filter_map(|tracked| tracked.turn) {
             link.oracle
                 .on_written(turn, now_ns + segment.queued_ns, &mut self.oracle.findings);
         }
+
         connection.written.extend(
             sent.into_iter()
                 .filter(|tracked| !matches!(tracked.message, Message::Link(_))),
@@ -355,63 +399,52 @@ impl Simulator<'_> {
         }
     }
 
+    /// Reads the bytes that have reached the receiver, delivers their messages, and acknowledges them.
     fn receive(&mut self, link: &mut Link) {
         let (from, to) = link.ends;
         let now_ns = self.queue.now();
         let Some(connection) = &mut link.connection else {
             return;
         };
+
         let process = &self.nodes[to];
-        link.oracle.on_obstacle(
-            process
-                .downtime
-                .paused_until_ns
-                .max(self.nodes[from].downtime.paused_until_ns),
-        );
-        if process.downtime.paused_until_ns > now_ns
-            || connection.forward.next_arrival_ns().is_none_or(|at| at > now_ns)
-        {
+        let paused_until_ns = process.downtime.paused_until_ns;
+        link.oracle
+            .on_obstacle(paused_until_ns.max(self.nodes[from].downtime.paused_until_ns));
+        if paused_until_ns > now_ns || connection.forward.next_arrival_ns().is_none_or(|at| at > now_ns) {
             return;
         }
+
+        // A cut only delays the bytes, because TCP retransmits them.
         let is_cut = self.network.is_cut(link.ends);
         self.network.set_disrupted(now_ns, link.ends, is_cut);
         if is_cut {
             let retry_ns = connection.forward.hold_back(now_ns);
             self.network.outages.hinder(link.ends, retry_ns);
-            return link.oracle.on_obstacle(retry_ns);
+            link.oracle.on_obstacle(retry_ns);
+            return;
         }
         if process.node.is_none() || process.starts != connection.start {
             self.network.outages.hinder(link.ends, now_ns);
-            return self.close(link);
+            self.close(link);
+            return;
         }
+
         connection
             .forward
             .take_arrived(now_ns, connection.receiver.buffer());
-        loop {
-            let received = match connection.receiver.next_message() {
-                Ok(Some(received)) => received,
-                Ok(None) => break,
-                Err(LinkError::NoBase(_)) => return self.close(link),
-                Err(error) => return self.close_undecodable(link, from, &error),
-            };
-            let message = match received.message {
-                Ok(message) => message,
-                Err(error) => return self.close_undecodable(link, from, &error),
-            };
-            if let Message::Link(_) = message {
-                self.deliver_report(link.ends, message);
-                continue;
+        match self.deliver_messages(link.ends, connection) {
+            Ok(()) => {}
+            Err(ReceiveError::Link(LinkError::NoBase(_))) => {
+                self.close(link);
+                return;
             }
-            let tracked = connection.written.pop_front().expect("a message arrives once");
-            if received.priority == Priority::Background {
-                self.with_link((to, from), |_, back| {
-                    back.sender.on_background_request(&message);
-                    back.oracle.on_background_request(&message);
-                });
+            Err(error) => {
+                self.close_undecodable(link, from, &error);
+                return;
             }
-            let delta_bytes = NonZeroU32::new(received.bytes as u32).filter(|_| received.encoding.is_none());
-            self.arrive(link.ends, tracked, delta_bytes, message);
         }
+
         if let Some(report) = connection.receiver.report(Instant(now_ns)) {
             self.deliver_report(link.ends, report);
         }
@@ -424,6 +457,36 @@ impl Simulator<'_> {
         }
     }
 
+    /// Delivers all complete messages in the receiver's buffer.
+    fn deliver_messages(&mut self, ends: Ends, connection: &mut Connection) -> Result<(), ReceiveError> {
+        let (from, to) = ends;
+        while let Some(received) = connection.receiver.next_message()? {
+            let message = received.message?;
+            if let Message::Link(_) = message {
+                self.deliver_report(ends, message);
+                continue;
+            }
+
+            let tracked = connection.written.pop_front().expect("a message arrives once");
+            if received.priority == Priority::Background {
+                self.with_link((to, from), |_, back| {
+                    back.sender.on_background_request(&message);
+                    back.oracle.on_background_request(&message);
+                });
+            }
+
+            let is_delta = received.encoding.is_none();
+            let delta_bytes = if is_delta {
+                NonZeroU32::new(received.bytes as u32)
+            } else {
+                None
+            };
+            self.arrive(ends, tracked, delta_bytes, message);
+        }
+        Ok(())
+    }
+
+    /// Checks that `message` equals the one that was sent, and schedules its delivery to the core.
     fn arrive(
         &mut self,
         (from, to): Ends,
@@ -444,6 +507,7 @@ impl Simulator<'_> {
             &mut self.oracle.findings,
         );
         let message = decoded.unwrap_or(tracked.message);
+
         let faults_ns = self.oracle.facts.queues.strained_until_ns();
         self.network
             .note_time_on_link((from, to), tracked.sent_ns..now_ns, faults_ns);
@@ -460,17 +524,16 @@ impl Simulator<'_> {
         );
     }
 
+    /// Passes the acknowledgements that have arrived to the sender, and closes a connection that has stalled.
     fn take_acknowledgements(&mut self, link: &mut Link) {
         let (from, to) = link.ends;
         let now_ns = self.queue.now();
         let Some(connection) = &mut link.connection else {
             return;
         };
-        if connection
-            .backward
-            .next_arrival_ns()
-            .is_some_and(|at| at <= now_ns)
-        {
+
+        let arrival_ns = connection.backward.next_arrival_ns();
+        if arrival_ns.is_some_and(|at_ns| at_ns <= now_ns) {
             if self.network.is_cut((to, from)) {
                 let retry_ns = connection.backward.hold_back(now_ns);
                 self.network.outages.hinder(link.ends, retry_ns);
@@ -479,10 +542,12 @@ impl Simulator<'_> {
                 let mut bytes = BytesMut::new();
                 connection.backward.take_arrived(now_ns, &mut bytes);
                 if let Err(error) = link.sender.on_bytes(Instant(now_ns), &mut bytes) {
-                    return self.close_undecodable(link, to, &error);
+                    self.close_undecodable(link, to, &error);
+                    return;
                 }
             }
         }
+
         if link.sender.is_stalled(Instant(now_ns)) {
             self.close(link);
         }

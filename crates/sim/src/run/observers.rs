@@ -109,16 +109,14 @@ impl<'a> Audience<'a> {
         }
     }
 
-    /// Publishes the simulated time. Returns whether the run should continue.
-    pub fn note_progress(&self, now_ns: u64) -> bool {
-        self.observers
-            .now_ns
-            .inspect(|clock| clock.store(now_ns, Ordering::Relaxed));
-        self.observers.on_progress.inspect(|report| report(now_ns));
-        !self
-            .observers
-            .is_stopped
-            .is_some_and(|flag| flag.load(Ordering::Relaxed))
+    /// Tells the observers the simulated time.
+    pub fn note_progress(&self, now_ns: u64) {
+        self.observers.publish_time(now_ns);
+        self.observers.report_progress(now_ns);
+    }
+
+    pub fn is_stopped(&self) -> bool {
+        self.observers.wants_stop()
     }
 
     pub fn emit_operation<'r, R: Borrow<OperationRow<'r>>>(&mut self, row: impl FnOnce() -> R) {
@@ -150,10 +148,12 @@ impl<'a> Audience<'a> {
         }
     }
 
+    /// Ends the recording, and adds when the clients' messages still in flight will arrive.
     pub fn finish_recording(&mut self, queue: &EventQueue, end_ns: u64) -> Recording {
         let Some(mut recorder) = self.recorder.take() else {
             return Recording::default();
         };
+
         for (due_ns, event) in queue.iter() {
             match event {
                 Event::Request { request, .. } => recorder.set_request_due(request.call, due_ns),
@@ -170,6 +170,22 @@ impl<'a> Audience<'a> {
 }
 
 impl Observers<'_> {
+    pub(super) fn publish_time(&self, now_ns: u64) {
+        if let Some(clock) = self.now_ns {
+            clock.store(now_ns, Ordering::Relaxed);
+        }
+    }
+
+    pub(super) fn report_progress(&self, now_ns: u64) {
+        if let Some(on_progress) = self.on_progress {
+            on_progress(now_ns);
+        }
+    }
+
+    pub(super) fn wants_stop(&self) -> bool {
+        self.is_stopped.is_some_and(|flag| flag.load(Ordering::Relaxed))
+    }
+
     /// Creates the clients of `scenario`, which retain only what these observers and the checkers need.
     pub(super) fn clients(&self, scenario: &Scenario, streams: Streams) -> Clients {
         let mut clients = Clients::with_visits(scenario, streams);
@@ -188,9 +204,12 @@ impl Observers<'_> {
         clients: &Clients,
         faults: &Faults,
     ) {
-        if let Some((on_transcript, transcript)) = self.on_transcript.as_mut().zip(clients.transcript()) {
+        if let Some(on_transcript) = &mut self.on_transcript
+            && let Some(transcript) = clients.transcript()
+        {
             on_transcript(transcript);
         }
+
         let Some(on_scenario) = &mut self.on_explicit_scenario else {
             return;
         };

@@ -38,7 +38,9 @@ pub(crate) struct Operator {
     settings: Vec<SettingTask>,
     /// The joining nodes of cancelled changes, which do not remain members.
     dismissed: BTreeSet<NodeId>,
+    /// Whether operators hold back restarts, commits and cancels that the cluster reports as risky.
     is_careful: bool,
+    /// Whether a new node takes the name of one that is gone.
     reuses_names: bool,
 }
 
@@ -52,6 +54,7 @@ pub(crate) struct Console<'a> {
     meter: &'a mut Meter,
 }
 
+/// An admin request, with the node that it is sent to.
 pub(crate) type Command = (NodeIndex, AdminRequest);
 
 impl Operator {
@@ -74,11 +77,13 @@ impl Simulator<'_> {
     /// Runs one step of the operator, and passes the resulting command to its node.
     pub fn operate(&mut self, step: impl FnOnce(&mut Operator, &mut Console<'_>) -> Option<Command>) {
         let (operator, mut console) = self.console();
-        if let Some((node, request)) = step(operator, &mut console)
-            && !(operator.is_careful && needs_unreachable_node(console.nodes, node, &request.op))
-        {
-            self.handle(node, Input::Admin(request));
+        let Some((node, request)) = step(operator, &mut console) else {
+            return;
+        };
+        if operator.is_careful && needs_unreachable_node(console.nodes, node, &request.op) {
+            return;
         }
+        self.handle(node, Input::Admin(request));
     }
 
     /// Offers a reply to all tasks. At most one is waiting for it.
@@ -112,18 +117,14 @@ impl Simulator<'_> {
                 } else {
                     Departure::Alive
                 };
-                (
-                    Counter::Replacements,
-                    Change::Replace {
-                        with: NodeIndex::from_number(with).id(),
-                        departure,
-                    },
-                )
+                let with = NodeIndex::from_number(with).id();
+                (Counter::Replacements, Change::Replace { with, departure })
             }
             _ => (Counter::Removals, Change::Remove),
         };
         self.operator
             .check_possible(self.scenario, &self.nodes, node, &change)?;
+
         match change {
             Change::Join(_) => self.start_new_node(node),
             Change::Replace { with, .. } => self.start_new_node(NodeIndex::from_id(with)),
@@ -132,6 +133,7 @@ impl Simulator<'_> {
         if change.is_forced() {
             self.destroy(node);
         }
+
         self.operator
             .add_membership_task(&mut self.queue, node, change, origin, counter);
         Err("the cluster never accepted the change")
@@ -152,16 +154,11 @@ impl Simulator<'_> {
     fn reuse_name(&mut self, heir: NodeIndex) {
         let nodes = &self.nodes;
         let serving = self.nodes.serving();
-        let is_free = |node: &NodeIndex| {
-            let is_known = serving
-                .iter()
-                .filter_map(|member| nodes[*member].status())
-                .all(|status| status.cluster().is_gone(node.id()));
-            is_known && !serving.is_empty() && nodes[*node].is_gone() && nodes.names.heir(*node).is_none()
-        };
+        let is_free = |node: &NodeIndex| is_name_free(nodes, &serving, *node);
         let Some(gone) = nodes.indexes().find(is_free) else {
             return;
         };
+
         if nodes[gone].exists {
             self.destroy(gone);
         }
@@ -179,29 +176,24 @@ impl Simulator<'_> {
         self.add_setting_task(node, op, Some(origin));
     }
 
+    /// Sets the scenario's `bucket_ttl`, if it has one, on all buckets.
     pub fn request_bucket_ttls(&mut self) {
-        let Some(ttl) = self
+        let ttl = self
             .scenario
             .expiry
             .as_ref()
-            .map(|expiry| expiry.bucket_ttl)
-            .filter(|ttl| *ttl > 0)
-        else {
+            .map_or(0, |expiry| expiry.bucket_ttl);
+        if ttl == 0 {
             return;
-        };
+        }
+
         for number in 0..self.scenario.workload.buckets {
             let props = Props {
                 ttl: Some(ttl),
                 ..Props::default()
             };
-            self.add_setting_task(
-                NodeIndex::FIRST,
-                AdminOp::SetProps {
-                    bucket: bucket_of(self.scenario, number),
-                    props,
-                },
-                None,
-            );
+            let bucket = bucket_of(self.scenario, number);
+            self.add_setting_task(NodeIndex::FIRST, AdminOp::SetProps { bucket, props }, None);
         }
     }
 
@@ -210,28 +202,25 @@ impl Simulator<'_> {
     }
 
     fn console(&mut self) -> (&mut Operator, Console<'_>) {
-        let Self {
-            operator,
-            scenario,
-            nodes,
-            queue,
-            calls,
-            faults,
-            meter,
-            ..
-        } = self;
-        (
-            operator,
-            Console {
-                scenario,
-                nodes,
-                queue,
-                calls,
-                fault_log: &mut faults.log,
-                meter,
-            },
-        )
+        let console = Console {
+            scenario: self.scenario,
+            nodes: &self.nodes,
+            queue: &mut self.queue,
+            calls: &mut self.calls,
+            fault_log: &mut self.faults.log,
+            meter: &mut self.meter,
+        };
+        (&mut self.operator, console)
     }
+}
+
+/// Returns whether `node` is gone, all `serving` members know that, and no other node has taken its name.
+fn is_name_free(nodes: &Nodes, serving: &[NodeIndex], node: NodeIndex) -> bool {
+    let is_known = serving
+        .iter()
+        .filter_map(|member| nodes[*member].status())
+        .all(|status| status.cluster().is_gone(node.id()));
+    is_known && !serving.is_empty() && nodes[node].is_gone() && nodes.names.heir(node).is_none()
 }
 
 /// Returns whether `op` would have to wait for an unreachable node. Operators ignore risks to last copies,
@@ -242,6 +231,7 @@ fn needs_unreachable_node(nodes: &Nodes, asked: NodeIndex, op: &AdminOp) -> bool
     };
     let unreachable = status.unreachable(|node| nodes[NodeIndex::from_id(node)].node.is_none());
     let cluster = status.cluster();
+
     let risks = match op {
         AdminOp::Commit { .. } => cluster
             .plan()

@@ -4,8 +4,6 @@
 mod text;
 
 use cartwheel_core::Status;
-use cartwheel_core::id::NodeId;
-use cartwheel_core::membership::Member;
 use serde::{Deserialize, Serialize};
 
 use crate::scenario::Span;
@@ -36,7 +34,11 @@ pub enum ReplayError {
     #[error("--key {given}: no such key; allowed: {}", abbreviate(.keys))]
     Key { given: String, keys: Vec<String> },
     /// The requested time is after the end of the run.
-    #[error("--until {}: the run is over by then; allowed: 0s to {}", exact_seconds(.given.ns()), exact_seconds(*.end_ns))]
+    #[error(
+        "--until {}: the run is over by then; allowed: 0s to {}",
+        exact_seconds(.given.ns()),
+        exact_seconds(*.end_ns)
+    )]
     After { given: Span, end_ns: u64 },
 }
 
@@ -209,21 +211,24 @@ impl View {
     pub fn of_status(status: Status<'_>) -> Self {
         let suspected = status.suspected();
         let down = status.down();
-        let member = |(name, member): (&NodeId, &Member)| MemberView {
-            node: name.to_string(),
-            status: status
-                .cluster()
-                .status(*name)
-                .unwrap_or(member.status)
-                .to_string(),
-            liveness: match () {
-                () if down.contains(name) => "down",
-                () if suspected.contains(name) => "suspect",
-                () => "alive",
-            }
-            .into(),
-        };
         let cluster = status.cluster();
+
+        let mut members = Vec::new();
+        for (name, member) in cluster.members.iter() {
+            let liveness = if down.contains(name) {
+                "down"
+            } else if suspected.contains(name) {
+                "suspect"
+            } else {
+                "alive"
+            };
+            members.push(MemberView {
+                node: name.to_string(),
+                status: cluster.status(*name).unwrap_or(member.status).to_string(),
+                liveness: liveness.into(),
+            });
+        }
+
         Self {
             serves: status.serves(),
             ring: cluster.ring.version().to_string(),
@@ -231,7 +236,7 @@ impl View {
                 .ring
                 .phase()
                 .map(|phase| format!("{phase:?}").to_lowercase()),
-            members: cluster.members.iter().map(member).collect(),
+            members,
             requests_running: status.requests_running() as u64,
         }
     }

@@ -31,35 +31,41 @@ impl Simulator<'_> {
         let is_counted = matches!(request.op, StorageOp::Read { .. } | StorageOp::Apply { .. })
             && self.queue.is_fault_phase()
             && self.clients.is_measuring(self.queue.now());
-        self.nodes[node].disk_requests += u64::from(is_counted);
-        if let StorageOp::Apply { .. } = request.op {
+        if is_counted {
+            self.nodes[node].disk_requests += 1;
+        }
+
+        let is_update = matches!(request.op, StorageOp::Apply { .. });
+        if is_update {
             self.nodes[node].queued_updates.push_back(request.ticket);
         }
         if self.scenario.disk.device.is_some() {
             self.nodes[node].device.enqueue(request);
-            return self.start_next_job(node);
+            self.start_next_job(node);
+            return;
         }
+
         let mut draws = storage_draws(&mut self.queue, node, &request.op);
         let took = latency_of(&self.scenario.disk, &request.op).sample(&mut draws);
-        let is_update = matches!(request.op, StorageOp::Apply { .. });
-        let begins_ns = self.queue.now().max(if is_update {
-            self.nodes[node].disk_free_at
-        } else {
-            0
-        });
+        let mut begins_ns = self.queue.now();
+        if is_update {
+            begins_ns = begins_ns.max(self.nodes[node].disk_free_at);
+        }
         let took = self.disk_speeds.took_ns(node.number(), begins_ns, took);
         self.oracle
             .facts
             .on_disk_work(self.queue.now(), node, Some(&request.op), took);
+
         let process = &mut self.nodes[node];
         if let StorageOp::Read { .. } = request.op {
             process.read_took_ns = took;
             // A real read can return what a later update, or a later read, has already overtaken.
-            if draws.below(2) == 0 {
+            if draws.one_in(2) {
                 let completion = process.disk.execute(request.ticket, request.op.clone(), false);
                 process.early_reads.push((request.ticket, completion));
             }
         }
+
         let at = begins_ns + took;
         if is_update {
             process.disk_free_at = at;
@@ -74,25 +80,33 @@ impl Simulator<'_> {
         );
     }
 
+    /// Executes a storage request whose latency has passed, and passes the result to the core.
     pub fn on_storage(&mut self, node: NodeIndex, start: u32, request: StorageRequest) {
         let process = &mut self.nodes[node];
         if !process.runs_since(start) {
             return;
         }
+
         let StorageRequest { ticket, op } = request;
         self.oracle
             .facts
             .queues
             .on_completed(self.queue.now(), node, ticket);
-        if matches!(op, StorageOp::Apply { .. }) && process.take_update(ticket, 0).is_none() {
-            return self.finish_job(node);
+        if let StorageOp::Apply { .. } = op {
+            let is_cancelled = process.take_update(ticket, 0).is_none();
+            if is_cancelled {
+                self.finish_job(node);
+                return;
+            }
         }
+
         let early = process
             .early_reads
             .extract_if(.., |(read, _)| *read == ticket)
             .next();
         let rate = process.disk_errors.rate_of(&op);
-        let fails = self.fails(node, rate, classify(&op).1);
+        let (_, subject) = classify(&op);
+        let fails = self.fails(node, rate, subject);
         let completion = match op {
             StorageOp::Read { .. } if !fails && let Some((_, completion)) = early => completion,
             StorageOp::Apply { key, update } if !fails => StorageCompletion::Applied {
@@ -106,33 +120,23 @@ impl Simulator<'_> {
             // An application's values may keep expiring for days, so their homes would never agree. Reads
             // still hide them.
             StorageOp::ScanExpired { limit, .. } if self.host.is_some() && !self.queue.is_fault_phase() => {
-                self.nodes[node].disk.execute(
-                    ticket,
-                    StorageOp::ScanExpired {
-                        now: WallTime(0),
-                        stamped_by: WallTime(0),
-                        limit,
-                    },
-                    fails,
-                )
+                let op = StorageOp::ScanExpired {
+                    now: WallTime(0),
+                    stamped_by: WallTime(0),
+                    limit,
+                };
+                self.nodes[node].disk.execute(ticket, op, fails)
             }
             op => self.nodes[node].disk.execute(ticket, op, fails),
         };
-        if let StorageCompletion::Applied {
-            result: Err(error), ..
-        }
-        | StorageCompletion::Read {
-            result: Err(error), ..
-        }
-        | StorageCompletion::Saved {
-            result: Err(error), ..
-        } = completion
+        if let Some(error) = error_of(&completion)
             && (fails || error == StorageError::Corrupt)
         {
             self.oracle
                 .facts
                 .on_disk_fault(node, self.queue.now(), self.queue.now());
         }
+
         self.finish_job(node);
         self.report_own_load(node);
         self.handle(node, Input::Storage(completion));
@@ -157,19 +161,20 @@ impl Simulator<'_> {
 
     /// Decides whether a disk operation fails, and counts it if so.
     fn fails(&mut self, node: NodeIndex, (rate, counter): (ErrorRate, Counter), subject: Subject) -> bool {
-        let fails = self.queue.now() < rate.until_ns
-            && self
-                .queue
-                .disk_draws(node, DiskWork::Fail, subject)
-                .below(rate.one_in.into())
-                == 0;
-        if let Some(origin) = rate.origin.filter(|_| fails) {
+        if self.queue.now() >= rate.until_ns {
+            return false;
+        }
+
+        let mut draws = self.queue.disk_draws(node, DiskWork::Fail, subject);
+        let fails = draws.one_in(rate.one_in.into());
+        if fails && let Some(origin) = rate.origin {
             self.meter.count(counter);
             self.faults.log.note(origin, Ok(()));
         }
         fails
     }
 
+    /// Applies an update to the node's disk, reports it to the oracles and the recorder, and starts a sync.
     fn apply(
         &mut self,
         node: NodeIndex,
@@ -179,12 +184,13 @@ impl Simulator<'_> {
     ) -> Result<Result<Change, UpdateError>, StorageError> {
         let disk = &mut self.nodes[node].disk;
         let before = disk.read(key).clone();
-        let result = disk.try_apply(ticket, key, update).inspect_err(|error| {
-            if *error == StorageError::Failed {
-                self.meter.count(Counter::RecordsTooLarge);
-                self.oracle.facts.note(self.queue.now(), key, KeyFact::TooLarge);
-            }
-        })?;
+        let applied = disk.try_apply(ticket, key, update);
+        if let Err(StorageError::Failed) = applied {
+            self.meter.count(Counter::RecordsTooLarge);
+            self.oracle.facts.note(self.queue.now(), key, KeyFact::TooLarge);
+        }
+        let result = applied?;
+
         if let Ok(change) = &result {
             if self.nodes[node].disk.log.ends_with_delta() {
                 self.note_state(node, State::LargeValueChanged, None);
@@ -206,6 +212,7 @@ impl Simulator<'_> {
                 .too_large
                 .insert(write.request, self.queue.now());
         }
+
         self.record(|recorder, snapshot| {
             recorder.record_update(snapshot, node, key, &before, update, &result);
         });
@@ -216,15 +223,14 @@ impl Simulator<'_> {
     pub fn begin_sync(&mut self, node: NodeIndex) {
         if self.scenario.disk.device.is_some() {
             self.nodes[node].device.enqueue_sync();
-            return self.start_next_job(node);
+            self.start_next_job(node);
+            return;
         }
+
         if self.write_batch(node) {
             let start = self.nodes[node].starts;
-            let took = self.scenario.disk.sync.sample(&mut self.queue.disk_draws(
-                node,
-                DiskWork::Sync,
-                Subject::NONE,
-            ));
+            let mut draws = self.queue.disk_draws(node, DiskWork::Sync, Subject::NONE);
+            let took = self.scenario.disk.sync.sample(&mut draws);
             let took = self.disk_speeds.took_ns(node.number(), self.queue.now(), took);
             self.oracle.facts.on_disk_work(self.queue.now(), node, None, took);
             self.queue.schedule(took, Event::Synced { node, start });
@@ -233,11 +239,11 @@ impl Simulator<'_> {
 
     /// Writes a batch to the journal. Returns whether a sync must be scheduled.
     fn write_batch(&mut self, node: NodeIndex) -> bool {
-        let written = self.nodes[node].disk.write_batch();
-        written.unwrap_or_else(|_| {
+        let Ok(needs_sync) = self.nodes[node].disk.write_batch() else {
             _ = self.crash(node, DISK_FAILURE_DOWNTIME);
-            false
-        })
+            return false;
+        };
+        needs_sync
     }
 
     pub fn on_synced(&mut self, node: NodeIndex, start: u32) {
@@ -245,14 +251,20 @@ impl Simulator<'_> {
         if !process.runs_since(start) {
             return;
         }
+
         let errors = (process.disk_errors.syncs, Counter::SyncErrors);
         let fails = self.fails(node, errors, Subject::NONE);
         // The journal then writes the batch to a new file, whose sync can fail too.
         let fails_again = fails && self.fails(node, errors, Subject::number(1));
-        let Some(Ok(through)) = (!fails_again).then(|| self.nodes[node].disk.log.sync(fails)) else {
+        if fails_again {
+            _ = self.crash(node, DISK_FAILURE_DOWNTIME);
+            return;
+        }
+        let Ok(through) = self.nodes[node].disk.log.sync(fails) else {
             _ = self.crash(node, DISK_FAILURE_DOWNTIME);
             return;
         };
+
         self.finish_job(node);
         if let Some(through) = through {
             if self.scenario.disk.device.is_none() {
@@ -273,36 +285,29 @@ impl Simulator<'_> {
         self.start_next_job(node);
     }
 
+    /// Starts the next job of a disk that is simulated as a single device, if it is idle.
     fn start_next_job(&mut self, node: NodeIndex) {
         let disk_spec = &self.scenario.disk;
         let Some(spec) = &disk_spec.device else { return };
         let start = self.nodes[node].starts;
+
         while let Some(job) = self.nodes[node].device.next_job() {
             let (took, event) = match job {
-                // A cancelled update takes no time.
-                Job::Request(request)
-                    if matches!(request.op, StorageOp::Apply { .. })
-                        && self.nodes[node]
-                            .queued_updates
-                            .binary_search(&request.ticket)
-                            .is_err() =>
-                {
-                    continue;
-                }
                 Job::Request(request) => {
+                    // A cancelled update takes no time.
+                    let queued = &self.nodes[node].queued_updates;
+                    let is_update = matches!(request.op, StorageOp::Apply { .. });
+                    if is_update && queued.binary_search(&request.ticket).is_err() {
+                        continue;
+                    }
+
                     let (accesses, records, bytes) = work(&self.nodes[node].disk, &request.op);
                     let mut draws = storage_draws(&mut self.queue, node, &request.op);
                     let latency = latency_of(disk_spec, &request.op);
                     let waits: u64 = (0..accesses).map(|_| latency.sample(&mut draws)).sum();
                     let took = waits + records as u64 * spec.scanned.ns() + bytes * spec.kib.ns() / 1_024;
-                    (
-                        took,
-                        Event::Storage {
-                            node,
-                            start,
-                            request: *request,
-                        },
-                    )
+                    let request = *request;
+                    (took, Event::Storage { node, start, request })
                 }
                 Job::Sync => {
                     if !self.write_batch(node) {
@@ -312,6 +317,7 @@ impl Simulator<'_> {
                     (disk_spec.sync.sample(&mut draws), Event::Synced { node, start })
                 }
             };
+
             let took = self.disk_speeds.took_ns(node.number(), self.queue.now(), took);
             let op = if let Event::Storage { request, .. } = &event {
                 Some(&request.op)
@@ -322,9 +328,20 @@ impl Simulator<'_> {
             if let Some(StorageOp::Read { .. }) = op {
                 self.nodes[node].read_took_ns = took;
             }
+
             self.nodes[node].device.is_busy = true;
             self.queue.schedule(took, event);
         }
+    }
+}
+
+/// Returns the error of a failed update, read, or save of the cluster state.
+fn error_of(completion: &StorageCompletion) -> Option<StorageError> {
+    match completion {
+        StorageCompletion::Applied { result, .. } => result.as_ref().err().copied(),
+        StorageCompletion::Read { result, .. } => result.as_ref().err().copied(),
+        StorageCompletion::Saved { result, .. } => result.as_ref().err().copied(),
+        _ => None,
     }
 }
 

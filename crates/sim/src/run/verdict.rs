@@ -44,13 +44,34 @@ impl Evidence<'_> {
         let undone = self.clients.undo(&self.faults.undone_periods());
         let mut history = self.oracle.with_known_outcomes(self.clients.history(), &undone);
         // If `settle` ran out, a write that is still pending may have superseded acknowledged ones.
-        self.clients
-            .pending_writes()
-            .for_each(|write| history.record(write));
-        let copies = self.copies(self.scenario.cluster.converges());
+        for write in self.clients.pending_writes() {
+            history.record(write);
+        }
+
+        // If no mechanism makes the homes converge, it is enough that one of them has a write.
+        let copies = if self.scenario.cluster.converges() {
+            self.copies_by_home()
+        } else {
+            self.merged_copies()
+        };
         let mut verdict = self.check_history(&history, &copies);
         self.note_lost(&verdict.lost);
         verdict.diverged = self.diverged_keys();
+        self.finish_counters(&history, &verdict, checkpoints);
+
+        let ring = self.nodes.latest_ring();
+        let snapshot = self
+            .nodes
+            .snapshot(self.queue, self.clients.truth(), self.network);
+        let shared = self.oracle.ledger.shared_states(&snapshot);
+        self.oracle
+            .check_change_logs(shared.iter(), &self.faults.undone_periods());
+        self.oracle.finish(&snapshot, &ring, &history, &copies, &verdict);
+        verdict
+    }
+
+    /// Gives the meter the totals of the network, the oracles and the clients.
+    fn finish_counters(&mut self, history: &History, verdict: &Verdict, checkpoints: &Checkpoints) {
         let deletes = history
             .writes()
             .filter(|write| write.deletes && write.outcome == Outcome::Acked);
@@ -71,15 +92,6 @@ impl Evidence<'_> {
             }
         }
         self.meter.set_counts(self.clients.counts().clone());
-        let ring = self.nodes.latest_ring();
-        let snapshot = self
-            .nodes
-            .snapshot(self.queue, self.clients.truth(), self.network);
-        let shared = self.oracle.ledger.shared_states(&snapshot);
-        self.oracle
-            .check_change_logs(shared.iter(), &self.faults.undone_periods());
-        self.oracle.finish(&snapshot, &ring, &history, &copies, &verdict);
-        verdict
     }
 
     pub(crate) fn note_lost(&mut self, lost: &[LostWrite]) {
@@ -111,13 +123,10 @@ impl Evidence<'_> {
                 let Some(key) = keys.first() else { continue };
                 let facts = Violation::of(ViolationKind::HintLeft)
                     .key(key)
-                    .node(node.number());
+                    .node(node.number())
+                    .peer(NodeIndex::from_id(*home).number());
                 let sentence = format!("{node} still has a hint with {key} for {home} at the end");
-                return Some(
-                    facts
-                        .peer(NodeIndex::from_id(*home).number())
-                        .found_by(CONVERGE, sentence),
-                );
+                return Some(facts.found_by(CONVERGE, sentence));
             }
         }
         None
@@ -147,6 +156,7 @@ impl Evidence<'_> {
             ));
             survivors
         });
+
         lost.retain(|LostWrite { write, .. }| {
             let Some((_, dropped_ns)) = self.oracle.version_drops.replacement(write.id) else {
                 return true;
@@ -161,7 +171,7 @@ impl Evidence<'_> {
         });
     }
 
-    /// Two homes also count as diverged if they hold different versions of the same write.
+    /// Returns the keys whose homes differ, even if only by holding different versions of the same write.
     fn diverged_keys(&self) -> Vec<DivergedKey> {
         let ring = self.nodes.latest_ring();
         let keys = self
@@ -170,34 +180,38 @@ impl Evidence<'_> {
             .iter()
             .filter(|key| !self.nodes.homes_agree_on(&ring, key));
         let names: BTreeSet<String> = keys.map(Key::to_string).collect();
-        let copies = if names.is_empty() {
-            Copies::new()
-        } else {
-            self.copies(true)
-        };
-        copies
+        if names.is_empty() {
+            return Vec::new();
+        }
+
+        self.copies_by_home()
             .into_iter()
             .filter(|(key, _)| names.contains(key))
             .map(|(key, copies)| DivergedKey { key, copies })
             .collect()
     }
 
-    /// Returns the final state of each key: per home if `is_by_home`, otherwise merged across its homes.
-    fn copies(&self, is_by_home: bool) -> Copies {
+    /// Returns the final state of each key on each of its homes.
+    fn copies_by_home(&self) -> Copies {
+        let ring = self.nodes.latest_ring();
+        let mut copies = Copies::new();
+        for key in self.clients.keys() {
+            let states = self.nodes.home_states(&ring, key);
+            let of_key = states.map(|(home, state)| self.copy(home.to_string(), state));
+            copies.insert(key.to_string(), of_key.collect());
+        }
+        copies
+    }
+
+    /// Returns the final state of each key, merged across its homes.
+    fn merged_copies(&self) -> Copies {
         let ring = self.nodes.latest_ring();
         let policy = self.scenario.cluster.policy();
         let mut copies = Copies::new();
         for key in self.clients.keys() {
             let states = self.nodes.home_states(&ring, key);
-            let of_key = if is_by_home {
-                states
-                    .map(|(home, state)| self.copy(home.to_string(), state))
-                    .collect()
-            } else {
-                let merged = states.fold(Siblings::default(), |all, (_, state)| all.merge(state, policy));
-                vec![self.copy("all homes".into(), &merged)]
-            };
-            copies.insert(key.to_string(), of_key);
+            let merged = states.fold(Siblings::default(), |all, (_, state)| all.merge(state, policy));
+            copies.insert(key.to_string(), vec![self.copy("all homes".into(), &merged)]);
         }
         copies
     }
@@ -252,9 +266,11 @@ impl Evidence<'_> {
         observations
             .expired
             .extend(changes.filter_map(|request| self.clients.log.change_of(*request)));
+
         observations.has_exact_clocks = self.oracle.undo.has_exact_clocks;
         observations.rollbacks = self.faults.undone_periods();
         observations.delays = self.delays();
+
         let internals = observations
             .internals
             .insert(self.oracle.facts.internals(self.queue.now()));
@@ -263,14 +279,16 @@ impl Evidence<'_> {
             .filter_map(|request| self.clients.log.change_of(*request))
             .collect();
         internals.message_times = self.network.outages.times.clone();
+
         observations.outages = self.oracle.node_outages.until(self.queue.now());
-        observations
-            .outages
-            .extend(self.network.outages.iter().map(|outage| Outage {
-                part: Part::Link(outage.link.0.number(), outage.link.1.number()),
+        for outage in self.network.outages.iter() {
+            let (from, to) = outage.link;
+            observations.outages.push(Outage {
+                part: Part::Link(from.number(), to.number()),
                 period: outage.from_ns..=outage.until_ns,
                 is_total: outage.fault == Some(LinkFault::Cut),
-            }));
+            });
+        }
         observations
     }
 
@@ -300,6 +318,7 @@ impl Evidence<'_> {
         let all = states.fold(Siblings::default(), |all, state| {
             all.merge(state, Policy::KeepSiblings)
         });
+
         let is_reaped = |write| self.oracle.reaped_tombstones().is_optional(truth, key, write);
         let versions = all
             .versions()
@@ -308,6 +327,7 @@ impl Evidence<'_> {
         Siblings::from_versions(versions.cloned().collect())
     }
 
+    /// Checks the guarantees for the keys of `states`, as if those were their final reads.
     pub(crate) fn check_keys(&mut self, states: &BTreeMap<usize, Siblings>) -> Judgement {
         let mut observations = self.observations();
         for (key, state) in states {
@@ -338,6 +358,7 @@ pub fn promises(scenario: &Scenario, oracle: &Oracle) -> BTreeMap<Promise, Viola
         Promise::Expires => scenario.expiry.is_some() || oracle.data_types.is_of_application,
         _ => true,
     };
+
     Promise::ALL
         .iter()
         .filter(applies)
@@ -348,7 +369,9 @@ pub fn promises(scenario: &Scenario, oracle: &Oracle) -> BTreeMap<Promise, Viola
 impl Report {
     /// Adds the linearizability verdict, if the scenario asks for one.
     pub(crate) fn add_linearizability(&mut self, scenario: &Scenario, clients: &Clients) {
-        if let Some(transcript) = clients.transcript().filter(|_| scenario.checks_linearizability()) {
+        if scenario.checks_linearizability()
+            && let Some(transcript) = clients.transcript()
+        {
             let (ruling, facts) = transcript.judge_linearizability(scenario);
             self.oracles.insert(Self::LINEARIZABLE.into(), ruling);
             self.judgement.violations.extend(facts);

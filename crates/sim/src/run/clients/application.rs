@@ -1,6 +1,7 @@
 //! Support for replacing a scenario's workload with an application's visits. `cartwheel-app` is built on
 //! this.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -30,6 +31,7 @@ use crate::world::event_queue::event_seeds::{EventPlace, Subject};
 /// The true wall-clock time at the start of every run, in nanoseconds since 1970.
 pub const EPOCH_NS: u64 = EPOCH_US as u64 * 1_000;
 
+/// The code that acts as the clients of a run.
 pub trait Application {
     /// Returns the names of the visits. The simulator picks one at random each time.
     fn visits(&self) -> &[String];
@@ -41,6 +43,7 @@ pub trait Application {
     /// bound its visits itself.
     fn is_busy(&self) -> bool;
 
+    /// Handles one input. The application sends its requests through `cluster`.
     fn handle(&mut self, cluster: &mut Cluster<'_, '_>, input: AppInput);
 }
 
@@ -66,31 +69,9 @@ pub fn run<'a>(
     simulator.clients.serve_application();
     simulator.nodes.repairs_only_n_val = !scenario.cluster.anti_entropy;
     simulator.oracle.serve_application(application.indexer());
-    let indexer = application.indexer();
-    let mut listed = BTreeMap::<_, Vec<_>>::new();
-    for visit in &scenario.app_visit {
-        listed
-            .entry(visit.client as usize - 1)
-            .or_default()
-            .push(visit.clone());
-    }
-    listed
-        .values_mut()
-        .for_each(|visits| visits.sort_by_key(|visit| std::cmp::Reverse(visit.at)));
-    simulator.host = Some(Box::new(Host {
-        application: Some(application),
-        indexer,
-        listed,
-        visits: Vec::new(),
-        attempts: BTreeMap::new(),
-        gets_for_write: BTreeSet::new(),
-        calls: BTreeMap::new(),
-        not_applied: BTreeSet::new(),
-        entries: BTreeMap::new(),
-        last_input_ns: 0,
-        has_converged: false,
-    }));
+    simulator.host = Some(Box::new(Host::new(scenario, application)));
     simulator.run();
+
     let fault = simulator.faults.spelled_out(scenario);
     let app_visit = std::mem::take(&mut simulator.host().visits);
     let Simulator {
@@ -101,16 +82,16 @@ pub fn run<'a>(
     } = &mut simulator;
     oracle.check_change_logs(clients.final_states(), &faults.undone_periods());
     clients.complete_application_writes(&oracle.data_types.destroyed, |key| oracle.has_expired(key));
-    (
-        simulator.finish(seed),
-        Scenario {
-            seed: Some(seed),
-            app_visit,
-            fault,
-            nemesis: None,
-            ..scenario.clone()
-        },
-    )
+
+    let report = simulator.finish(seed);
+    let explicit = Scenario {
+        seed: Some(seed),
+        app_visit,
+        fault,
+        nemesis: None,
+        ..scenario.clone()
+    };
+    (report, explicit)
 }
 
 /// The simulator's side of an application.
@@ -120,16 +101,66 @@ pub(crate) struct Host<'a> {
     pub indexer: Indexer,
     /// The remaining visits of each client in reverse order, if the scenario lists them.
     listed: BTreeMap<usize, Vec<AppVisit>>,
+    /// The visits that have begun, for the explicit scenario.
     visits: Vec<AppVisit>,
     attempts: BTreeMap<CallId, (Ticket, AppAttempt)>,
     /// The in-flight calls that their node receives as `Input::GetForWrite`.
     pub gets_for_write: BTreeSet<CallId>,
+    /// The failed attempts that their node has reported as having had no effect.
     not_applied: BTreeSet<Ticket>,
-    /// The listings and property changes in progress, each with its node and that node's start count.
-    calls: BTreeMap<CallId, (Ticket, NodeIndex, u32)>,
+    calls: BTreeMap<CallId, NodeCall>,
+    /// The entries that each listing in progress has returned so far.
     entries: BTreeMap<CallId, Vec<Entry>>,
     last_input_ns: u64,
     has_converged: bool,
+}
+
+/// A listing or property change in progress.
+struct NodeCall {
+    ticket: Ticket,
+    node: NodeIndex,
+    /// The node's start count when the call began.
+    start: u32,
+}
+
+/// The way in which an attempt ends for the application.
+pub(crate) enum CallEnd {
+    /// A response has arrived, or the connection has broken.
+    Completed(Result<Answer, AttemptFailure>),
+    /// The client has stopped waiting.
+    Abandoned,
+}
+
+impl<'a> Host<'a> {
+    fn new(scenario: &Scenario, application: &'a mut dyn Application) -> Self {
+        let mut listed = BTreeMap::<_, Vec<_>>::new();
+        for visit in &scenario.app_visit {
+            let client = visit.client as usize - 1;
+            listed.entry(client).or_default().push(visit.clone());
+        }
+        for visits in listed.values_mut() {
+            visits.sort_by_key(|visit| Reverse(visit.at));
+        }
+
+        Self {
+            indexer: application.indexer(),
+            application: Some(application),
+            listed,
+            visits: Vec::new(),
+            attempts: BTreeMap::new(),
+            gets_for_write: BTreeSet::new(),
+            calls: BTreeMap::new(),
+            not_applied: BTreeSet::new(),
+            entries: BTreeMap::new(),
+            last_input_ns: 0,
+            has_converged: false,
+        }
+    }
+
+    /// Returns the time of the client's next listed visit.
+    fn next_visit_ns(&self, client: usize) -> Option<u64> {
+        Some(self.listed.get(&client)?.last()?.at.ns())
+    }
 }
 
 /// An application's handle to the run. Clients and nodes are numbered from 0. All results arrive later, as an
@@ -171,28 +202,21 @@ impl Cluster<'_, '_> {
         let now = self.0.queue.now();
         let simulator = &mut *self.0;
         let pause = if simulator.scenario.app_visit.is_empty() {
-            let Some(pause) = simulator.clients.draw_pause(client, now) else {
-                return;
-            };
-            pause
+            simulator.clients.draw_pause(client, now)
         } else {
-            let Some(visit) = simulator
-                .host()
-                .listed
-                .get(&client)
-                .and_then(|visits| visits.last())
-            else {
-                return;
-            };
-            visit.at.ns().saturating_sub(now)
+            let at_ns = simulator.host().next_visit_ns(client);
+            at_ns.map(|at_ns| at_ns.saturating_sub(now))
         };
-        simulator.queue.schedule(pause, Event::Visit { client });
+        if let Some(pause) = pause {
+            simulator.queue.schedule(pause, Event::Visit { client });
+        }
     }
 
     pub fn count_visit(&mut self, has_succeeded: bool) {
         self.0.clients.count_visit(has_succeeded);
     }
 
+    /// Schedules an [`AppInput::Woken`] with this ticket.
     pub fn wake(&mut self, ticket: Ticket, after_ns: u64) {
         self.0.notify_application(after_ns, AppInput::Woken(ticket));
     }
@@ -228,29 +252,30 @@ impl Cluster<'_, '_> {
             })
     }
 
+    /// Returns what `client` would find if it connected to `node` now.
     pub fn link(&mut self, client: usize, node: u32) -> Link {
         let node = NodeIndex::new(node);
         let simulator = &mut *self.0;
         if simulator.network.cuts_off(client, node).contains(&true) {
             return Link::Cut;
         }
+
         let seed = simulator
             .queue
             .seed(EventPlace::Request { node }, Subject::number(0));
         let mut draws = seed.draws();
         let round_trip_ns = simulator.network.request_latency_ns(client, node, &mut draws)
             + simulator.network.response_latency_ns(client, node, &mut draws);
+
         let process = &simulator.nodes[node];
-        match process.node {
-            Some(_) => Link::Open(
-                round_trip_ns
-                    + process
-                        .downtime
-                        .paused_until_ns
-                        .saturating_sub(simulator.queue.now()),
-            ),
-            None => Link::Refused(round_trip_ns),
+        if process.node.is_none() {
+            return Link::Refused(round_trip_ns);
         }
+        let paused_ns = process
+            .downtime
+            .paused_until_ns
+            .saturating_sub(simulator.queue.now());
+        Link::Open(round_trip_ns + paused_ns)
     }
 
     /// Sends one attempt of a request. Returns an ID for [`abandon`](Self::abandon).
@@ -272,6 +297,7 @@ impl Cluster<'_, '_> {
             crash_after: None,
             timeout,
         };
+
         let attempt = simulator
             .clients
             .begin_application_attempt(client, simulator.queue.now(), sent);
@@ -323,7 +349,7 @@ impl Cluster<'_, '_> {
     fn begin_call(&mut self, ticket: Ticket, node: NodeIndex) -> CallId {
         let call = self.0.calls.next_id();
         let start = self.0.nodes[node].starts;
-        self.0.host().calls.insert(call, (ticket, node, start));
+        self.0.host().calls.insert(call, NodeCall { ticket, node, start });
         call
     }
 }
@@ -384,56 +410,63 @@ impl<'a> Simulator<'a> {
     /// Notifies the application of convergence, once. Returns `true` if it had already been notified, because
     /// the final reads must follow its last writes.
     pub fn finish_application(&mut self) -> bool {
-        let is_new = self
-            .host
-            .as_mut()
-            .is_some_and(|host| !std::mem::replace(&mut host.has_converged, true));
-        if is_new {
-            self.run_application(AppInput::Converged);
+        let Some(host) = &mut self.host else { return true };
+        if host.has_converged {
+            return true;
         }
-        !is_new
+
+        host.has_converged = true;
+        self.run_application(AppInput::Converged);
+        false
     }
 
     pub fn begin_application_visit(&mut self, client: usize) {
         let at = Span::from_ns(self.queue.now());
         let listed = self.host().listed.get_mut(&client).and_then(Vec::pop);
-        let visit = listed.map(|visit| AppVisit { at, ..visit }).unwrap_or_else(|| {
-            let drawn = self.clients.draw(client);
-            let host = self.host();
-            let names = host
-                .application
-                .as_ref()
-                .map_or(&[][..], |application| application.visits());
-            let name = names[(drawn >> 32) as usize % names.len()].clone();
-            AppVisit {
-                at,
-                client: client as u32 + 1,
-                name,
-                id: host.visits.len() as u64 + 1,
-                seed: drawn as u32,
-                pause: None,
-                pause_after: None,
-            }
-        });
+        let visit = match listed {
+            Some(visit) => AppVisit { at, ..visit },
+            None => self.draw_application_visit(client, at),
+        };
+
         self.host().visits.push(visit.clone());
         self.run_application(AppInput::Visit(visit));
     }
 
+    /// Draws a visit from one random number. Its upper half picks the name, and its lower half is the seed.
+    fn draw_application_visit(&mut self, client: usize, at: Span) -> AppVisit {
+        let drawn = self.clients.draw(client);
+        let host = self.host();
+        let names = host
+            .application
+            .as_ref()
+            .map_or(&[][..], |application| application.visits());
+        AppVisit {
+            at,
+            client: client as u32 + 1,
+            name: names[(drawn >> 32) as usize % names.len()].clone(),
+            id: host.visits.len() as u64 + 1,
+            seed: drawn as u32,
+            pause: None,
+            pause_after: None,
+        }
+    }
+
     /// Reports the result of `call`, which was just removed from the running calls.
-    pub fn end_application_call(
-        &mut self,
-        id: CallId,
-        call: &Call,
-        result: Result<Answer, AttemptFailure>,
-        is_abandoned: bool,
-    ) {
+    pub fn end_application_call(&mut self, id: CallId, call: &Call, end: CallEnd) {
         let Some((ticket, mut attempt)) = self.host().attempts.remove(&id) else {
             return;
         };
-        if call.is_not_applied && !is_abandoned && matches!(result, Err(AttemptFailure::Error(_))) {
+        let is_abandoned = matches!(end, CallEnd::Abandoned);
+        let result = match end {
+            CallEnd::Completed(result) => result,
+            CallEnd::Abandoned => Err(AttemptFailure::Disconnected),
+        };
+
+        if call.is_not_applied && matches!(result, Err(AttemptFailure::Error(_))) {
             attempt.is_not_applied = true;
             self.host().not_applied.insert(ticket);
         }
+
         let failure = match &result {
             _ if call.is_get || !is_unconditional(&attempt.request.op) => None,
             Err(AttemptFailure::Error(
@@ -445,6 +478,7 @@ impl<'a> Simulator<'a> {
             }
             _ => None,
         };
+
         if result.is_ok() {
             self.meter
                 .timeline
@@ -456,30 +490,34 @@ impl<'a> Simulator<'a> {
         self.notify_application(0, AppInput::Executed(ticket, result));
     }
 
+    /// Collects one part of a listing. The application receives all entries together, after the last part.
     pub fn on_application_listing(&mut self, reply: &ListingReply) {
-        let (Some(host), call) = (&mut self.host, reply.call) else {
+        let Some(host) = &mut self.host else { return };
+        let call = reply.call;
+        let Some(&NodeCall { ticket, node, start }) = host.calls.get(&call) else {
             return;
         };
-        let Some(&(ticket, node, start)) = host.calls.get(&call) else {
-            return;
-        };
+
         let mut entries = host.entries.remove(&call).unwrap_or_default();
         if let Ok(part) = &reply.result {
             entries.extend(part.entries.iter().cloned());
             if !part.is_last {
                 host.entries.insert(call, entries);
-                return self
-                    .queue
+                self.queue
                     .schedule(0, Event::ContinueListing { node, start, call });
+                return;
             }
         }
+
         host.calls.remove(&call);
         let result = reply.result.as_ref().map(|_| entries).map_err(Clone::clone);
         self.notify_application(0, AppInput::Listed(ticket, result));
     }
 
     pub fn on_application_change(&mut self, reply: &AdminReply) {
-        if let Some((ticket, ..)) = self.host.as_mut().and_then(|host| host.calls.remove(&reply.call)) {
+        if let Some(host) = &mut self.host
+            && let Some(NodeCall { ticket, .. }) = host.calls.remove(&reply.call)
+        {
             self.notify_application(0, AppInput::Changed(ticket, reply.result.clone().map(drop)));
         }
     }

@@ -19,6 +19,7 @@ use crate::world::event_queue::{Event, EventQueue};
 /// How long a client waits beyond its request's timeout, so that the node can report the timeout itself.
 const RESPONSE_TIME_NS: u64 = 100_000_000;
 
+/// One attempt of a client's request.
 #[derive(Clone, Debug)]
 pub(crate) struct Call {
     pub client: usize,
@@ -75,6 +76,7 @@ impl Calls {
         self.running.remove(&id)
     }
 
+    /// Returns the pending calls whose request has reached `node`.
     pub fn received_by(&self, node: NodeIndex) -> Vec<CallId> {
         let received = self
             .running
@@ -85,11 +87,11 @@ impl Calls {
 
     /// Schedules the timeouts of pending calls to `node`, which has just been paused.
     pub fn schedule_timeouts(&mut self, queue: &mut EventQueue, node: NodeIndex) {
-        for (call, Call { expires_ns, .. }) in self.running.iter().filter(|(_, call)| call.node == node) {
-            queue.schedule_at(
-                (*expires_ns).max(queue.now()),
-                Event::ClientTimeout { call: *call },
-            );
+        for (&id, call) in &self.running {
+            if call.node == node {
+                let at_ns = call.expires_ns.max(queue.now());
+                queue.schedule_at(at_ns, Event::ClientTimeout { call: id });
+            }
         }
     }
 }

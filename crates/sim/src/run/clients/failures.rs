@@ -1,10 +1,15 @@
 //! What a failed attempt would have needed to succeed, as input for the availability checkers. They use the
 //! error itself only in their messages.
+//!
+//! Within the documented limits, a request may fail only if too few of the nodes that it needed were
+//! available. For example, a put with W = 2 and a sloppy quorum needs any two members, but with PW = 2 it
+//! needs two of the key's homes. This file records the quorum and the nodes that could count towards it. The
+//! checkers compare them with the outages.
 
 use cartwheel_check::{Attempt, Exemption, FailedGet, Failure, Outcome, Violation};
 use cartwheel_core::id::NodeId;
-use cartwheel_core::membership::MemberStatus;
-use cartwheel_core::ring::RingEpoch;
+use cartwheel_core::membership::{Cluster, MemberStatus};
+use cartwheel_core::ring::{Ring, RingEpoch};
 use cartwheel_core::version::{Siblings, Value};
 use cartwheel_core::{ClientError, ClientOp, ClientRequest, Key, Needs, ReadOptions, Status};
 
@@ -25,6 +30,7 @@ impl Simulator<'_> {
         let Some(needs) = needs_of(&status, &request.key, &request.op) else {
             return;
         };
+
         let ring = &status.cluster().ring;
         let accesses: &[Access] = match request.op {
             ClientOp::Get(_) => &[Access::Read],
@@ -40,11 +46,13 @@ impl Simulator<'_> {
                     .on_demand(self.queue.now(), NodeIndex::from_id(*home), *access);
             }
         }
+
         if self.nodes.links.is_some() {
             let states = self.nodes.home_states(ring, &request.key);
             let bytes = states.map(|(_, state)| bytes_to_transfer(request, state)).max();
             self.network.note_demand(self.queue.now(), bytes.unwrap_or(0));
         }
+
         if let Some(call) = self.calls.get_mut(request.call) {
             call.needs = Some(needs);
             call.ring = Some(ring.clone());
@@ -65,8 +73,10 @@ impl Simulator<'_> {
             return;
         };
         if matches!(&request.op, ClientOp::Put { options, .. } if options.condition.is_some()) {
-            return self.note_failed_conditional_put(call, failure, error);
+            self.note_failed_conditional_put(call, failure, error);
+            return;
         }
+
         // A failure says nothing about load if it could also have happened in an idle cluster.
         let mut shows_load = failure.limit != Some(Exemption::SizeLimit)
             && failure.timeout_ns >= self.scenario.cluster.request_timeout.ns()
@@ -79,6 +89,7 @@ impl Simulator<'_> {
         } else {
             self.clients.explain_failure(call.client, failure);
         }
+
         if shows_load {
             let facts = Violation::default()
                 .key(&call.key)
@@ -95,32 +106,30 @@ impl Simulator<'_> {
         let notfound_ok = self.nodes[call.node]
             .status()
             .map(|status| status.effective_props_of_key(&call.key).notfound_ok);
-        let get = self.failed_get(
-            call,
-            &ReadOptions {
-                notfound_ok,
-                ..ReadOptions::default()
-            },
-            failure.clone(),
-        );
+        let options = ReadOptions {
+            notfound_ok,
+            ..ReadOptions::default()
+        };
+        let get = self.failed_get(call, &options, failure.clone());
+
         let homes = failure.homes.concat();
-        if homes.iter().all(|home| get.fillers.contains(home))
-            && !matches!(error, Some(ClientError::Unfit(_)))
-        {
-            let all = failure.homes.iter().map(Vec::len).max().unwrap_or(0);
-            let timeout_ns = failure.timeout_ns / 2;
-            self.clients.explain_failure(
-                call.client,
-                Failure {
-                    w: all,
-                    pw: all,
-                    timeout_ns,
-                    ..failure
-                },
-            );
+        let can_all_answer = homes.iter().all(|home| get.fillers.contains(home));
+        if !can_all_answer || matches!(error, Some(ClientError::Unfit(_))) {
+            return;
         }
+
+        let all = failure.homes.iter().map(Vec::len).max().unwrap_or(0);
+        let failure = Failure {
+            w: all,
+            pw: all,
+            timeout_ns: failure.timeout_ns / 2,
+            ..failure
+        };
+        self.clients.explain_failure(call.client, failure);
     }
 
+    /// Describes what the failed attempt needed. Returns `None` if that is unknown, for example because all
+    /// nodes are down.
     pub fn failure_of(
         &self,
         call: &Call,
@@ -132,52 +141,22 @@ impl Simulator<'_> {
         let status = nodes[call.node]
             .status()
             .or_else(|| nodes.iter().find_map(|process| process.status()))?;
-        let needs = needs_of(&status, key, &request.op)?;
+        let cluster = status.cluster();
+
         // If the bucket properties or the ring changed in the meantime, the node may have used either
         // version.
-        let needs = [call.needs.unwrap_or(needs), needs];
-        let most = |of: fn(&Needs) -> u8| of(&needs[0]).max(of(&needs[1]));
-        let cluster = status.cluster();
-        // A peer that is down or starting still counts as a member, because a request may wait for it.
-        let is_member = |node: NodeIndex| {
-            let is_starting = node != call.node && self.oracle.node_outages.is_starting(node);
-            cluster.is_active(node.id())
-                && (is_starting || nodes[node].status().is_none_or(|status| status.serves()))
-        };
-        // A member that has handed off everything does not accept new writes on behalf of a failing disk.
-        let is_drained = |node: NodeIndex| {
-            cluster.status(node.id()) == Some(MemberStatus::Leaving)
-                && !cluster
-                    .ring
-                    .preference_list(key.token(), needs[0].n)
-                    .nodes()
-                    .contains(&node.id())
-                && self.oracle.facts.had_disk_fault(call.sent_ns, call.node)
-        };
-        let partition = cluster.ring.partition(key.token());
-        let has_met = |fact| !call.is_get && self.oracle.facts.has_happened(call.sent_ns, key, fact);
-        let is_coordinator = |node| has_met(KeyFact::PassedOn(call.node, node));
-        // A coordinator may learn of new homes before the node that received the request.
-        let coordinators = nodes
-            .indexes()
-            .filter(|node| is_coordinator(*node))
-            .filter_map(|node| nodes[node].status());
-        let rings = call
-            .ring
-            .iter()
-            .chain([&cluster.ring])
-            .chain(coordinators.map(|status| &status.cluster().ring));
-        let homes: Vec<Vec<u32>> = if call.is_get {
-            rings
-                .map(|ring| numbers(ring.read_homes(partition, needs[0].n)))
-                .collect()
-        } else {
-            rings
-                .flat_map(|ring| ring.write_home_sets(partition, needs[0].n))
-                .map(numbers)
-                .collect()
-        };
-        let is_fallback = |node: NodeIndex| !homes.iter().flatten().any(|home| *home == node.number());
+        let needs_now = needs_of(&status, key, &request.op)?;
+        let needs_then = call.needs.unwrap_or(needs_now);
+        let homes = self.possible_homes(call, key, &cluster.ring, needs_then.n);
+
+        let members = self.select(|node| {
+            self.counts_as_member(call, cluster, node)
+                && !self.is_drained(call, key, cluster, needs_then.n, node)
+        });
+        let full_fallbacks = self.select(|node| {
+            let is_home = homes.iter().flatten().any(|home| *home == node.number());
+            !is_home && self.happened_during_write(call, key, KeyFact::NoRoom(node))
+        });
 
         Some(Failure {
             error: error.map_or_else(|| "the connection broke".into(), ToString::to_string),
@@ -186,67 +165,116 @@ impl Simulator<'_> {
                 .timeout
                 .unwrap_or(self.scenario.cluster.request_timeout)
                 .ns(),
-            w: most(|needs| needs.total).into(),
-            pw: most(|needs| {
-                if needs.sloppy {
-                    needs.homes
-                } else {
-                    needs.homes.max(needs.total)
-                }
-            })
-            .into(),
-            members: self.select(|node| is_member(node) && !is_drained(node)),
-            offered_to: self.select(is_coordinator),
-            full_fallbacks: self.select(|node| is_fallback(node) && has_met(KeyFact::NoRoom(node))),
+            w: needs_then.total.max(needs_now.total).into(),
+            pw: homes_needed(needs_then).max(homes_needed(needs_now)).into(),
+            members,
+            offered_to: self.select(|node| self.was_asked_to_coordinate(call, key, node)),
+            full_fallbacks,
             homes,
         })
     }
 
+    /// Returns the sets of homes in every ring that the attempt may have used.
+    fn possible_homes(&self, call: &Call, key: &Key, current_ring: &Ring, n: u8) -> Vec<Vec<u32>> {
+        // A coordinator may learn of new homes before the node that received the request.
+        let coordinator_rings = self
+            .nodes
+            .indexes()
+            .filter(|node| self.was_asked_to_coordinate(call, key, *node))
+            .filter_map(|node| self.nodes[node].status())
+            .map(|status| &status.cluster().ring);
+        let rings = call.ring.iter().chain([current_ring]).chain(coordinator_rings);
+
+        let partition = current_ring.partition(key.token());
+        if call.is_get {
+            rings.map(|ring| numbers(ring.read_homes(partition, n))).collect()
+        } else {
+            rings
+                .flat_map(|ring| ring.write_home_sets(partition, n))
+                .map(numbers)
+                .collect()
+        }
+    }
+
+    /// Returns whether `node` counts as a member. A peer that is down or starting does, because a request may
+    /// wait for it.
+    fn counts_as_member(&self, call: &Call, cluster: &Cluster, node: NodeIndex) -> bool {
+        let is_starting = node != call.node && self.oracle.node_outages.is_starting(node);
+        cluster.is_active(node.id())
+            && (is_starting || self.nodes[node].status().is_none_or(|status| status.serves()))
+    }
+
+    /// Returns whether `node` is leaving and has handed off the key, while the disk of the call's node had a
+    /// fault. Such a member does not accept new writes on behalf of a failing disk.
+    fn is_drained(&self, call: &Call, key: &Key, cluster: &Cluster, n: u8, node: NodeIndex) -> bool {
+        if cluster.status(node.id()) != Some(MemberStatus::Leaving) {
+            return false;
+        }
+        let list = cluster.ring.preference_list(key.token(), n);
+        !list.nodes().contains(&node.id()) && self.oracle.facts.had_disk_fault(call.sent_ns, call.node)
+    }
+
+    fn was_asked_to_coordinate(&self, call: &Call, key: &Key, node: NodeIndex) -> bool {
+        self.happened_during_write(call, key, KeyFact::PassedOn(call.node, node))
+    }
+
+    fn happened_during_write(&self, call: &Call, key: &Key, fact: KeyFact) -> bool {
+        !call.is_get && self.oracle.facts.has_happened(call.sent_ns, key, fact)
+    }
+
+    /// Returns the documented limit that excuses the failure, if any.
     fn reached_limit(&self, call: &Call, request: &OutgoingRequest) -> Option<Exemption> {
         let facts = &self.oracle.facts;
         if facts.too_large.get(&request.request) >= Some(&call.sent_ns)
-            || (!call.is_get && facts.has_happened(call.sent_ns, &call.key, KeyFact::TooLarge))
+            || self.happened_during_write(call, &call.key, KeyFact::TooLarge)
         {
             return Some(Exemption::SizeLimit);
         }
+
         // A request occupies both the node that received it and its coordinator.
-        (2 * call.concurrent >= self.nodes[call.node].config.requests_max as usize)
-            .then_some(Exemption::Overloaded)
+        let requests_max = self.nodes[call.node].config.requests_max as usize;
+        (2 * call.concurrent >= requests_max).then_some(Exemption::Overloaded)
     }
 
+    /// Describes a failed get by its *witnesses*, whose reply would have been authoritative, and its
+    /// *fillers*, whose "not found" could have counted towards the quorum.
     fn failed_get(&self, call: &Call, options: &ReadOptions, failure: Failure) -> FailedGet {
         let Call { key, sent_ns, .. } = call;
-        let facts = &self.oracle.facts;
         let list = call
             .ring
             .as_ref()
             .zip(call.needs)
             .map(|(ring, needs)| ring.preference_list(key.token(), needs.n));
-        let may_answer = |node: NodeIndex| {
-            list.as_ref()
-                .is_some_and(|list| list.nodes().contains(&node.id()))
-                && !facts.has_withheld(*sent_ns, node, call.node)
-                && self.nodes[node]
-                    .status()
-                    .is_some_and(|status| !status.cluster().is_gone(call.node.id()))
-        };
-        let has_copy = |node: NodeIndex| {
-            !self.nodes[node].disk.read(key).is_empty()
-                && !self.nodes[node].disk.is_damaged(key)
-                && !facts.has_happened(*sent_ns, key, KeyFact::NewCopy(node))
-        };
         let has_ring_changed = self.nodes.latest_ring().epoch() > RingEpoch::FIRST;
-        let recovers = |node| {
-            facts.was_recovering(*sent_ns, node) && (has_ring_changed || self.oracle.may_lack_data(node.id()))
-        };
-        let may_lack_key = |node| options.notfound_ok == Some(true) && !recovers(node);
-        let is_home = |node: NodeIndex| failure.homes.iter().all(|homes| homes.contains(&node.number()));
         // Once it has received a digest, the node knows that "not found" would be wrong.
-        let needs_copy = facts.has_happened(*sent_ns, key, KeyFact::Digest(call.node));
-        let is_witness = |node| has_copy(node) || (!needs_copy && is_home(node) && may_lack_key(node));
-        let witnesses = self.select(|node| may_answer(node) && is_witness(node));
-        let may_fill = |node| self.nodes[call.node].config.fallbacks_fill_reads || is_home(node);
-        let fillers = self.select(|node| may_fill(node) && may_answer(node) && may_lack_key(node));
+        let needs_copy = self
+            .oracle
+            .facts
+            .has_happened(*sent_ns, key, KeyFact::Digest(call.node));
+        let fallbacks_fill_reads = self.nodes[call.node].config.fallbacks_fill_reads;
+
+        let mut witnesses = Vec::new();
+        let mut fillers = Vec::new();
+        for node in self.nodes.indexes() {
+            let is_listed = list
+                .as_ref()
+                .is_some_and(|list| list.nodes().contains(&node.id()));
+            if !is_listed || !self.may_answer(call, node) {
+                continue;
+            }
+
+            let is_home = failure.homes.iter().all(|homes| homes.contains(&node.number()));
+            let was_recovering = self.oracle.facts.was_recovering(*sent_ns, node)
+                && (has_ring_changed || self.oracle.may_lack_data(node.id()));
+            let may_lack_key = options.notfound_ok == Some(true) && !was_recovering;
+            if self.had_copy(call, node) || (!needs_copy && is_home && may_lack_key) {
+                witnesses.push(node.number());
+            }
+            if (fallbacks_fill_reads || is_home) && may_lack_key {
+                fillers.push(node.number());
+            }
+        }
+
         let attempt = Attempt {
             node: call.node.number(),
             began_ns: *sent_ns,
@@ -260,6 +288,24 @@ impl Simulator<'_> {
         get
     }
 
+    /// Returns whether `node` is running, and its replies could count at the node that received `call`.
+    fn may_answer(&self, call: &Call, node: NodeIndex) -> bool {
+        !self.oracle.facts.has_withheld(call.sent_ns, node, call.node)
+            && self.nodes[node]
+                .status()
+                .is_some_and(|status| !status.cluster().is_gone(call.node.id()))
+    }
+
+    /// Returns whether `node` has an intact copy of the key, and already had one when `call` was sent.
+    fn had_copy(&self, call: &Call, node: NodeIndex) -> bool {
+        let disk = &self.nodes[node].disk;
+        let facts = &self.oracle.facts;
+        !disk.read(&call.key).is_empty()
+            && !disk.is_damaged(&call.key)
+            && !facts.has_happened(call.sent_ns, &call.key, KeyFact::NewCopy(node))
+    }
+
+    /// Returns the numbers of the selected nodes.
     fn select(&self, is_selected: impl Fn(NodeIndex) -> bool) -> Vec<u32> {
         self.nodes
             .indexes()
@@ -273,6 +319,7 @@ impl Simulator<'_> {
 fn bytes_to_transfer(request: &ClientRequest, state: &Siblings) -> u64 {
     /// A generous size for the delta of a large data type.
     const DELTA_BYTES: u64 = 4_096;
+
     let written = match &request.op {
         ClientOp::Put {
             value: Value::Data(data),
@@ -281,16 +328,27 @@ fn bytes_to_transfer(request: &ClientRequest, state: &Siblings) -> u64 {
         ClientOp::Update { op, .. } => op.value_bytes(),
         _ => 0,
     };
+
     // Sending the base of a delta extends only the default timeout.
     let needs_only_delta = request.timeout.is_none()
         && state
             .versions()
             .iter()
             .all(|version| matches!(version.value, Value::DataType(_)));
-    written
-        + state
-            .value_bytes()
-            .min(if needs_only_delta { DELTA_BYTES } else { u64::MAX })
+    if needs_only_delta {
+        written + state.value_bytes().min(DELTA_BYTES)
+    } else {
+        written + state.value_bytes()
+    }
+}
+
+/// Returns how many replies must come from homes. Without a sloppy quorum, all must.
+fn homes_needed(needs: Needs) -> u8 {
+    if needs.sloppy {
+        needs.homes
+    } else {
+        needs.homes.max(needs.total)
+    }
 }
 
 fn numbers(nodes: &[NodeId]) -> Vec<u32> {
@@ -301,5 +359,8 @@ fn numbers(nodes: &[NodeId]) -> Vec<u32> {
 }
 
 fn needs_of(status: &Status<'_>, key: &Key, op: &ClientOp) -> Option<Needs> {
-    requested_needs(status, key, op).filter(|_| !matches!(op, ClientOp::Merge { .. }))
+    match op {
+        ClientOp::Merge { .. } => None,
+        _ => requested_needs(status, key, op),
+    }
 }

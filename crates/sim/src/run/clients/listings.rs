@@ -40,6 +40,7 @@ pub(crate) struct Listings {
 struct FinalRound {
     /// The numbers of the listings that have not succeeded yet.
     remaining: Vec<u64>,
+    /// The running listing, which is the last of `remaining`.
     call: Option<CallId>,
     /// The names that the running listing has returned so far.
     names: BTreeSet<Bytes>,
@@ -63,6 +64,7 @@ impl Listings {
         self.begun += 1;
         nodes[node].node.as_ref()?;
         self.running.insert(call, (node, nodes[node].starts));
+
         let mut listing = Listing {
             query,
             after: None,
@@ -80,10 +82,12 @@ impl Listings {
         })
     }
 
+    /// Handles one part of a listing, and asks for the next unless the listing has ended.
     pub fn on_reply(&mut self, queue: &mut EventQueue, meter: &mut Meter, reply: &ListingReply) {
         let Some((node, start)) = self.running.get(&reply.call).copied() else {
             return;
         };
+
         if let (Some(round), Ok(part)) = (&mut self.final_round, &reply.result)
             && round.call == Some(reply.call)
         {
@@ -96,6 +100,7 @@ impl Listings {
         {
             self.cursor = Some(entries[entries.len() / 3].clone());
         }
+
         match &reply.result {
             Ok(Part { is_last: false, .. }) => {
                 queue.schedule(
@@ -111,15 +116,16 @@ impl Listings {
             Ok(_) => meter.count(Counter::Listings),
             Err(_) => meter.count(Counter::ListingsFailed),
         }
+
         self.running.remove(&reply.call);
-        if let Some(round) = self
-            .final_round
-            .as_mut()
-            .filter(|round| round.call == Some(reply.call))
+        if let Some(round) = &mut self.final_round
+            && round.call == Some(reply.call)
         {
             round.call = None;
             let names = std::mem::take(&mut round.names);
-            if let Some(number) = round.remaining.pop_if(|_| reply.result.is_ok()) {
+            if reply.result.is_ok()
+                && let Some(number) = round.remaining.pop()
+            {
                 round.results.insert(number, (node, names));
             }
         }
@@ -127,12 +133,15 @@ impl Listings {
 
     /// Returns the number of the next listing of the final round, unless one is running.
     pub fn next_final(&mut self, scenario: &Scenario) -> Option<u64> {
-        let remaining = (0..queries(scenario)).collect();
+        let remaining = (0..query_count(scenario)).collect();
         let round = self.final_round.get_or_insert(FinalRound {
             remaining,
             ..FinalRound::default()
         });
-        round.remaining.last().copied().filter(|_| round.call.is_none())
+        if round.call.is_some() {
+            return None;
+        }
+        round.remaining.last().copied()
     }
 
     pub fn set_final_call(&mut self, call: CallId) {
@@ -152,21 +161,26 @@ impl Listings {
         clients: &Clients,
         reads: &FinalReads,
     ) -> Vec<cartwheel_check::Listing> {
-        // A listing queries only one home per key, so it may differ from a get if no mechanism makes the
-        // homes converge.
-        let is_comparable = reads.are_complete() && scenario.cluster.converges();
-        let Some(round) = self.final_round.as_ref().filter(|_| is_comparable) else {
+        let Some(round) = &self.final_round else {
             return Vec::new();
         };
+        // A listing queries only one home per key, so it may differ from a get if no mechanism makes the
+        // homes converge.
+        if !reads.are_complete() || !scenario.cluster.converges() {
+            return Vec::new();
+        }
+
         let keys = clients.keys();
         let buckets = scenario.workload.buckets;
-        let compare = |(number, (node, names)): (&u64, &(NodeIndex, BTreeSet<Bytes>))| {
+        let mut listings = Vec::new();
+        for (number, (node, names)) in round.results.range(..u64::from(buckets)) {
+            // The workload's keys are assigned to its buckets in turn.
             let of_bucket = (*number as usize..keys.len()).step_by(buckets as usize);
             let (found, deleted): (Vec<usize>, Vec<usize>) = of_bucket
                 .filter(|key| clients.log.is_written(*key))
                 .partition(|key| reads.found.contains(key));
             let bucket = keys[*number as usize].bucket();
-            cartwheel_check::Listing {
+            listings.push(cartwheel_check::Listing {
                 node: node.number(),
                 listed: names
                     .iter()
@@ -175,16 +189,16 @@ impl Listings {
                     .collect(),
                 found: found.into_iter().map(|key| keys[key].to_string()).collect(),
                 deleted: deleted.len() as u64,
-            }
-        };
-        round.results.range(..u64::from(buckets)).map(compare).collect()
+            });
+        }
+        listings
     }
 }
 
 /// Returns the query for listing `number`. The queries cycle through the keys of each bucket, and then the
 /// buckets.
 pub fn query(scenario: &Scenario, number: u64) -> Query {
-    let number = number % queries(scenario);
+    let number = number % query_count(scenario);
     if number == u64::from(scenario.workload.buckets) {
         return Query::Buckets {
             bucket_type: Bytes::from_static(Key::DEFAULT_TYPE),
@@ -196,7 +210,7 @@ pub fn query(scenario: &Scenario, number: u64) -> Query {
     }
 }
 
-fn queries(scenario: &Scenario) -> u64 {
+fn query_count(scenario: &Scenario) -> u64 {
     u64::from(scenario.workload.buckets) + 1
 }
 

@@ -58,6 +58,7 @@ impl FinalReads {
         let Some((key, node)) = self.running.remove(&call) else {
             return;
         };
+
         let answer = match result {
             Some(Ok(answer)) => answer,
             // Such a key has no value. The checkers report a violation if a write to it was acknowledged.
@@ -67,8 +68,12 @@ impl FinalReads {
                 dot: None,
                 by: Vec::new(),
             },
-            _ => return self.unread.get_or_insert_default().push_back(key),
+            _ => {
+                self.unread.get_or_insert_default().push_back(key);
+                return;
+            }
         };
+
         self.last_ns = now_ns;
         if answer.siblings.is_found() {
             self.found.insert(key);

@@ -15,24 +15,26 @@ const ROUND_MAX: usize = 256;
 /// How much queueing may add to a round's median latency, unless that would come close to `replica_timeout`.
 const QUEUE_NS_MAX: u64 = 25_000_000;
 
+/// The state of the current round of reads.
 #[derive(Debug)]
 pub(crate) struct Pace {
     size: usize,
     began_ns: u64,
     running: BTreeSet<CallId>,
+    /// The latencies of the successful reads.
     took_ns: Vec<u64>,
     has_failed: bool,
+    /// The lowest median latency of all rounds so far.
     quickest_ns: u64,
 }
 
 impl Default for Pace {
     fn default() -> Self {
-        let (running, took_ns) = Default::default();
         Self {
             size: FIRST_ROUND,
             began_ns: 0,
-            running,
-            took_ns,
+            running: BTreeSet::new(),
+            took_ns: Vec::new(),
             has_failed: false,
             quickest_ns: u64::MAX,
         }
@@ -46,6 +48,7 @@ impl Pace {
         if !self.running.is_empty() && now_ns - self.began_ns <= cluster.request_timeout.ns() {
             return 0;
         }
+
         self.took_ns.sort_unstable();
         let median_ns = self
             .took_ns
@@ -53,12 +56,14 @@ impl Pace {
             .copied()
             .unwrap_or(self.quickest_ns);
         self.quickest_ns = self.quickest_ns.min(median_ns);
+
         let has_queued = median_ns - self.quickest_ns > QUEUE_NS_MAX.min(cluster.replica_timeout.ns() / 4);
         if has_queued || self.has_failed || !self.running.is_empty() {
             self.size = self.size.div_ceil(2);
         } else if self.took_ns.len() == self.size {
             self.size = ROUND_MAX.min(2 * self.size);
         }
+
         *self = Self {
             size: self.size,
             began_ns: now_ns,
@@ -73,9 +78,13 @@ impl Pace {
     }
 
     pub fn on_response(&mut self, now_ns: u64, call: CallId, has_succeeded: bool) {
-        if self.running.remove(&call) {
-            self.took_ns.extend(has_succeeded.then(|| now_ns - self.began_ns));
-            self.has_failed |= !has_succeeded;
+        if !self.running.remove(&call) {
+            return;
+        }
+        if has_succeeded {
+            self.took_ns.push(now_ns - self.began_ns);
+        } else {
+            self.has_failed = true;
         }
     }
 }

@@ -47,9 +47,10 @@ pub fn work_in_cluster(scenario: &Scenario, queue: &EventQueue, nodes: &Nodes) -
         .existing_processes()
         .flat_map(|(process, node)| work_of(scenario, queue, nodes, process, node));
     // This check comes last, because it is the slowest.
-    let disagree = iter::once_with(|| nodes.cluster_states_agree())
-        .filter(|agree| !agree)
-        .map(|_| "nodes disagree on the cluster's state".to_owned());
+    let disagree = iter::once_with(|| {
+        (!nodes.cluster_states_agree()).then(|| "nodes disagree on the cluster's state".to_owned())
+    })
+    .flatten();
     of_nodes.chain(changes_in_flight(queue, nodes).chain(disagree).map(Work::other))
 }
 
@@ -67,30 +68,28 @@ fn changes_in_flight(queue: &EventQueue, nodes: &Nodes) -> impl Iterator<Item = 
         let is_received = !nodes[to].is_gone();
         is_received.then(|| format!("{what} is in flight to {to} until {}", seconds(due_ns)))
     });
-    let on_links =
-        nodes
-            .links
-            .iter()
-            .flat_map(|links| links.messages())
-            .filter_map(|((from, to), message)| {
-                let what = change_in(nodes, from, to, message).filter(|_| !nodes[to].is_gone())?;
-                Some(format!("{what} is on the link from {from} to {to}"))
-            });
+
+    let queued = nodes.links.iter().flat_map(|links| links.messages());
+    let on_links = queued.filter_map(|((from, to), message)| {
+        let what = change_in(nodes, from, to, message)?;
+        let is_received = !nodes[to].is_gone();
+        is_received.then(|| format!("{what} is on the link from {from} to {to}"))
+    });
     scheduled.chain(on_links)
 }
 
+/// Describes `message`, if it can change data or membership.
 fn change_in(nodes: &Nodes, from: NodeIndex, to: NodeIndex, message: &Message) -> Option<&'static str> {
     match message {
         Message::Forward(_) => Some("a forwarded put"),
         Message::Replica(ReplicaMessage::Write { .. }) => Some("the state of a key"),
         Message::Reap(_) => Some("a message about tombstones"),
         // A node ignores the state of a former member, which may keep sending it forever.
-        Message::Membership(MembershipMessage::State { .. })
-            if !nodes[to]
+        Message::Membership(MembershipMessage::State { .. }) => {
+            let is_ignored = nodes[to]
                 .status()
-                .is_some_and(|status| status.cluster().is_gone(from.id())) =>
-        {
-            Some("the state of the cluster")
+                .is_some_and(|status| status.cluster().is_gone(from.id()));
+            (!is_ignored).then_some("the state of the cluster")
         }
         _ => None,
     }
@@ -126,12 +125,49 @@ fn wall_time_near_deadline(
     if !process.config.compares_clocks {
         return process.clock.read(end_ns).wall;
     }
+
+    // A node that compares clocks uses a time that a majority of them have reached.
     let mut times: Vec<WallTime> = nodes
         .remaining()
         .map(|other| other.clock.read(end_ns).wall)
         .collect();
     times.sort_unstable();
     times[(times.len() - 1) / 2]
+}
+
+/// Returns whether the run waits for `process` to reap its tombstones.
+fn reaps(scenario: &Scenario, process: &Process) -> bool {
+    // Nodes reap a tombstone once all homes have it. A node that has left can still have some on a stale
+    // copy of its disk.
+    let cluster = &scenario.cluster;
+    !cluster.reap_after.is_zero() && cluster.anti_entropy && !process.is_gone()
+}
+
+/// Returns whether `node` has values that expire, or tombstones whose retention ends, before the deadline.
+fn awaits_expiry(
+    scenario: &Scenario,
+    queue: &EventQueue,
+    nodes: &Nodes,
+    node: NodeIndex,
+    status: &Status<'_>,
+) -> bool {
+    let process = &nodes[node];
+    if process.config.expiry_interval.is_none() || process.is_gone() {
+        return false;
+    }
+
+    // A tombstone may have to wait several times.
+    let retention = process.config.tombstone_retention;
+    let is_brief = retention.is_some_and(|retention| retention <= scenario.settle.duration() / 8);
+    let awaits_retained = reaps(scenario, process) && is_brief;
+
+    let end = wall_time_near_deadline(scenario, queue, nodes, process);
+    let retention_us = retention.unwrap_or_default().as_micros() as u64;
+    let stamped_by = WallTime(end.0.saturating_sub(retention_us));
+    let due = process.disk.scan_expired(end, stamped_by, u32::MAX);
+    due.records.iter().any(|(key, state)| {
+        state.is_found() || (awaits_retained && status.cluster().ring.is_home(node.id(), key.token(), 1))
+    })
 }
 
 fn work_of(
@@ -144,75 +180,50 @@ fn work_of(
     let Some(status) = process.status() else {
         return vec![Work::other(format!("{node} is down"))];
     };
-    let cluster = &scenario.cluster;
-    // Nodes reap a tombstone once all homes have it. A node that has left can still have some on a stale
-    // copy of its disk.
-    let reaps = !cluster.reap_after.is_zero() && cluster.anti_entropy && !process.is_gone();
-    // A tombstone may have to wait several times.
-    let is_brief = |retention| retention <= scenario.settle.duration() / 8;
-    let awaits_retained = reaps && process.config.tombstone_retention.is_some_and(is_brief);
-    let will_expire = process.config.expiry_interval.is_some() && !process.is_gone() && {
-        let end = wall_time_near_deadline(scenario, queue, nodes, process);
-        let retention = process.config.tombstone_retention.unwrap_or_default();
-        let stamped_by = WallTime(end.0.saturating_sub(retention.as_micros() as u64));
-        process
-            .disk
-            .scan_expired(end, stamped_by, u32::MAX)
-            .records
-            .iter()
-            .any(|(key, state)| {
-                state.is_found()
-                    || (awaits_retained && status.cluster().ring.is_home(node.id(), key.token(), 1))
-            })
+
+    let tombstones = if reaps(scenario, process) {
+        process.disk.tombstones.len()
+    } else {
+        0
     };
+    let misjudged = misjudged_members(nodes, &status);
     let hints_counted = status.hints().iter().map(|(_, total)| total.keys as usize).sum();
-    let is_leaving = status.cluster().status(status.node()) == Some(MemberStatus::Leaving);
 
     let mut work = Vec::new();
-    for (kind, count, noun, rest) in [
-        (Other, process.disk.hints(), "hint", ""),
-        // This total must also be zero: a node cannot leave the cluster while it counts any hints.
-        (Other, hints_counted, "hint", " by its own count"),
-        (Other, status.requests_running(), "request", ""),
-        (Storage, status.storage_in_flight(), "request", " for its store"),
-        (Other, status.fetches(), "exchange", " to fetch missing data"),
-        (Other, status.handoff_open(), "partition", " to hand off"),
-        (Other, status.rebuilding(), "record", " to rebuild"),
-        (
-            Other,
-            if reaps { process.disk.tombstones.len() } else { 0 },
-            "tombstone",
-            "",
-        ),
-        (
-            Other,
-            misjudged_members(nodes, &status),
-            "live member",
-            " that it suspects or considers down",
-        ),
-    ] {
+    let mut add = |kind, count, noun, suffix| {
         if count > 0 {
-            work.push(Work {
-                kind,
-                description: format!("{node} has {}{rest}", counted(count, noun)),
-            });
+            let things = counted(count, noun);
+            let description = format!("{node} has {things}{suffix}");
+            work.push(Work { kind, description });
         }
+    };
+    add(Other, process.disk.hints(), "hint", "");
+    // This total must also be zero: a node cannot leave the cluster while it counts any hints.
+    add(Other, hints_counted, "hint", " by its own count");
+    add(Other, status.requests_running(), "request", "");
+    add(Storage, status.storage_in_flight(), "request", " for its store");
+    add(Other, status.fetches(), "exchange", " to fetch missing data");
+    add(Other, status.handoff_open(), "partition", " to hand off");
+    add(Other, status.rebuilding(), "record", " to rebuild");
+    add(Other, tombstones, "tombstone", "");
+    add(
+        Other,
+        misjudged,
+        "live member",
+        " that it suspects or considers down",
+    );
+
+    if awaits_expiry(scenario, queue, nodes, node, &status) {
+        work.push(Work {
+            kind: Expiry,
+            description: format!("{node} has values that will expire, or retained tombstones"),
+        });
     }
-    for (kind, holds, what) in [
-        (
-            Expiry,
-            will_expire,
-            "values that will expire, or retained tombstones",
-        ),
-        (Other, !status.membership_idle(), "pending membership updates"),
-        (Other, is_leaving, "not left yet"),
-    ] {
-        if holds {
-            work.push(Work {
-                kind,
-                description: format!("{node} has {what}"),
-            });
-        }
+    if !status.membership_idle() {
+        work.push(Work::other(format!("{node} has pending membership updates")));
+    }
+    if status.cluster().status(status.node()) == Some(MemberStatus::Leaving) {
+        work.push(Work::other(format!("{node} has not left yet")));
     }
     work
 }

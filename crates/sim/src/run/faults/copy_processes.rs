@@ -26,6 +26,9 @@ const CONNECT_NS: u64 = 1_000_000;
 /// The delay before a rejected copy process reconnects, as the driver of a real node does.
 const RECONNECT_NS: u64 = 500_000_000;
 
+/// The minimum delay of a timer, so that something is due at each timer event.
+const TIMER_NS_MIN: u64 = 1_000;
+
 #[derive(Debug, Default)]
 pub(crate) struct CopyProcesses {
     by_node: BTreeMap<NodeIndex, CopyProcess>,
@@ -38,11 +41,13 @@ pub(crate) struct CopyProcesses {
 struct CopyProcess {
     node: Node,
     disk: Disk,
+    /// The number of this copy process, which tells its events from those of earlier ones.
     start: u32,
     /// The original's boot ID when the copy process last connected to a peer.
     original: Option<BootId>,
 }
 
+/// A peer's response to a connection from a copy process.
 pub(crate) enum Admission {
     Accepted,
     Rejected(MembershipMessage),
@@ -69,6 +74,7 @@ impl CopyProcesses {
         if process.node.is_none() || self.by_node.contains_key(&node) {
             return Err("the node was down, or a copy of it was already running");
         }
+
         let seed = nodes.boot_seed_of_copy(queue.now(), node);
         let config = process.config.clone();
         let boot = disk.next_boot(seed);
@@ -77,6 +83,7 @@ impl CopyProcesses {
         let mut outbox = Outbox::new();
         let damage = disk.gaps.as_ref().map(|gaps| Input::Storage(gaps.report()));
         let core = Node::start(config, boot, now, &mut outbox);
+
         self.started += 1;
         let start = self.started;
         self.by_node.insert(
@@ -88,6 +95,7 @@ impl CopyProcesses {
                 original: None,
             },
         );
+
         self.execute_outputs(queue, nodes, node, outbox);
         self.handle(
             queue,
@@ -95,9 +103,10 @@ impl CopyProcesses {
             node,
             Input::Storage(StorageCompletion::Holds { commits }),
         );
-        damage
-            .into_iter()
-            .for_each(|damage| self.handle(queue, nodes, node, damage));
+        if let Some(damage) = damage {
+            self.handle(queue, nodes, node, damage);
+        }
+
         queue.schedule(
             lasts.ns(),
             Event::Copy {
@@ -115,12 +124,8 @@ impl CopyProcesses {
 
     pub fn on_timer(&mut self, queue: &mut EventQueue, nodes: &Nodes, of: NodeIndex) {
         let now = nodes[of].clock.read(queue.now()).monotonic;
-        if self
-            .by_node
-            .get(&of)
-            .and_then(|copy| copy.node.next_timeout())
-            .is_some_and(|due| due <= now)
-        {
+        let timeout = self.by_node.get(&of).and_then(|copy| copy.node.next_timeout());
+        if timeout.is_some_and(|timeout| timeout <= now) {
             self.handle(queue, nodes, of, Input::Timeout);
         } else {
             self.schedule_timer(queue, nodes, of);
@@ -156,15 +161,21 @@ impl CopyProcesses {
         let copy = by_node.get_mut(&of)?;
         let name = of.id();
         let own = copy.node.status().boot_id();
-        if let Some(ended) = copy.original.filter(|known| original != Some(*known)) {
-            callers
-                .values_mut()
-                .for_each(|callers| callers.ended(name, ended));
+
+        // If the original has stopped or restarted, its old connections have ended.
+        if let Some(ended) = copy.original
+            && original != Some(ended)
+        {
+            for admission in callers.values_mut() {
+                admission.ended(name, ended);
+            }
         }
         copy.original = original;
+
         if network.clear_since(of, peer).is_none() || nodes[peer].node.is_none() {
             return None;
         }
+
         let now = Instant(now_ns);
         let callers = callers.entry(peer).or_default();
         // The original connected before the copy started. This call only registers that.
@@ -233,6 +244,7 @@ impl CopyProcesses {
                 _ => {}
             }
         }
+
         for peer in receivers.into_iter().map(NodeIndex::from_id) {
             self.schedule_connection(queue, of, peer, CONNECT_NS);
         }
@@ -244,8 +256,11 @@ impl CopyProcesses {
         let Some(wanted) = copy.node.next_timeout() else {
             return;
         };
-        // Wait at least a microsecond, so that something is due at each timer event.
-        let at = nodes[of].clock.true_time_of(wanted).max(queue.now() + 1_000);
+
+        let at = nodes[of]
+            .clock
+            .true_time_of(wanted)
+            .max(queue.now() + TIMER_NS_MIN);
         queue.schedule_at(
             at,
             Event::Copy {

@@ -9,9 +9,10 @@ use crate::run::Simulator;
 use crate::scenario::Span;
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::{DiskDamage, Fault};
+use crate::streams::Draws;
 use crate::util::node_index::NodeIndex;
-use crate::world::disk::Disk;
 use crate::world::disk::errors::ErrorRate;
+use crate::world::disk::{Disk, Loss};
 use crate::world::event_queue::event_seeds::{DiskWork, Subject};
 use crate::world::event_queue::{Event, FaultEnd, Origin};
 use crate::world::nodes::process::Process;
@@ -27,6 +28,7 @@ impl Simulator<'_> {
             one_in,
             origin: Some(origin),
         };
+
         match *fault {
             Fault::ReadErrors { lasts, one_in, .. } => errors.reads = rate(lasts, one_in),
             Fault::WriteErrors { lasts, one_in, .. } => errors.writes = rate(lasts, one_in),
@@ -52,6 +54,7 @@ impl Simulator<'_> {
             Fault::DamageDisk { lasts, what, .. } => self.damage_disk(node, lasts, what),
             _ => unreachable!("{} is not a disk fault", fault.name()),
         }
+
         // These faults take effect only when an operation fails.
         let waits = matches!(
             fault,
@@ -94,16 +97,19 @@ impl Simulator<'_> {
         self.meter.count(Counter::DiskWipes);
     }
 
+    /// Crashes the node, and restores the copy of its disk from `back` ago, as if that copy had been started
+    /// `starts` more times. Without any copy, the node gets an empty disk.
     fn restore_disk(&mut self, node: NodeIndex, lasts: Span, back: Span, starts: u32) {
         _ = self.crash(node, lasts);
+
         let process = &mut self.nodes[node];
-        let disk = process
-            .copy_of(self.queue.now().saturating_sub(back.ns()))
-            .map(|mut copy| {
+        let disk = match process.copy_of(self.queue.now().saturating_sub(back.ns())) {
+            Some(mut copy) => {
                 copy.boots += u64::from(starts);
                 copy
-            });
-        let disk = disk.unwrap_or_else(|| process.new_disk());
+            }
+            None => process.new_disk(),
+        };
         self.replace_disk(node, disk);
     }
 
@@ -119,9 +125,11 @@ impl Simulator<'_> {
     /// Restarts a node on an empty disk after it has detected that its disk is a stale copy.
     pub fn start_over(&mut self, node: NodeIndex, start: u32) {
         let process = &mut self.nodes[node];
-        if process.starts != start || process.node.take().is_none() {
+        if !process.runs_since(start) {
             return;
         }
+
+        process.node = None;
         process.wipe_disk();
         self.finish_stop(node);
         self.inform(|oracle, snapshot| oracle.on_disk_lost(snapshot, node));
@@ -135,30 +143,28 @@ impl Simulator<'_> {
         /// The minimum time for which snapshots are kept. The nemesis needs only newer ones, but damage can
         /// expose versions this old.
         const KEPT_NS_MIN: u64 = 30_000_000_000;
-        let back = |fault: &Fault| match fault {
-            Fault::RestoreDisk { back, .. }
-            | Fault::StartCopy { back, .. }
-            | Fault::CopyBeside { back, .. }
-            | Fault::RestoreCluster { back, .. } => back.ns(),
-            _ => 0,
-        };
+
         let now = self.queue.now();
-        let kept_ns = self.scenario.all_faults().map(back).fold(KEPT_NS_MIN, u64::max);
+        let kept_ns = self
+            .scenario
+            .all_faults()
+            .map(snapshot_age_ns)
+            .fold(KEPT_NS_MIN, u64::max);
         for process in self.nodes.iter_mut() {
-            process
-                .copies
-                .extend(process.node.is_some().then(|| (now, process.disk.snapshot())));
-            let older = process
+            if process.node.is_some() {
+                process.copies.push((now, process.disk.snapshot()));
+            }
+
+            let mut expired = process
                 .copies
                 .partition_point(|(taken_ns, _)| *taken_ns + kept_ns <= now);
-            process.copies.drain(
-                ..if process.exists {
-                    older.saturating_sub(1)
-                } else {
-                    older
-                },
-            );
+            // A fault that goes back by all of `kept_ns` needs the newest of these.
+            if process.exists {
+                expired = expired.saturating_sub(1);
+            }
+            process.copies.drain(..expired);
         }
+
         if self.queue.is_fault_phase() {
             self.queue.schedule_at(now + COPY_INTERVAL_NS, Event::CopyDisks);
         }
@@ -175,32 +181,14 @@ impl Simulator<'_> {
     fn damage_disk(&mut self, node: NodeIndex, lasts: Span, what: DiskDamage) {
         if what == DiskDamage::PageBeforeRecovery {
             // Cut the power together with the damage, so that nothing opens the journal in between.
-            return self.damage_with_power_cut(node, lasts);
+            self.damage_with_power_cut(node, lasts);
+            return;
         }
+
         _ = self.crash(node, lasts);
         let mut draws = self.queue.disk_draws(node, DiskWork::Damage, Subject::NONE);
-        // Each node's block covers different keys, so together they destroy at most one copy of each key.
-        let share = u64::MAX / self.nodes.count() as u64;
-        let Process { disk, copies, .. } = &mut self.nodes[node];
-        let earlier: Vec<&Disk> = copies
-            .iter()
-            .map(|(_, copy)| copy)
-            .filter(|copy| copy.store == disk.store)
-            .collect();
-        let loss = match what {
-            DiskDamage::Block => {
-                let parts = 1 << draws.below(3);
-                let first = share * u64::from(node.index());
-                let first = first + share / parts * draws.below(parts);
-                let earlier = earlier.get(draws.index(earlier.len() + 1));
-                disk.damage_tables(first..=first + share / parts - 1, earlier.copied())
-            }
-            DiskDamage::Table => disk.damage_tables(
-                0..=u64::MAX,
-                earlier.get(draws.index(earlier.len().max(1))).copied(),
-            ),
-            _ => disk.damage(what, &mut draws),
-        };
+        let loss = self.apply_damage(node, what, &mut draws);
+
         if what == DiskDamage::ClusterFile {
             self.oracle
                 .operator_acts
@@ -210,16 +198,57 @@ impl Simulator<'_> {
         self.report_loss(node, &loss);
     }
 
+    /// Damages the disk of a stopped node. Damaged tables can expose the records of an earlier snapshot.
+    fn apply_damage(&mut self, node: NodeIndex, what: DiskDamage, draws: &mut Draws) -> Loss {
+        // Each node's block covers different keys, so together they destroy at most one copy of each key.
+        let share = u64::MAX / self.nodes.count() as u64;
+        let Process { disk, copies, .. } = &mut self.nodes[node];
+        let earlier: Vec<&Disk> = copies
+            .iter()
+            .map(|(_, copy)| copy)
+            .filter(|copy| copy.store == disk.store)
+            .collect();
+
+        match what {
+            DiskDamage::Block => {
+                // The block covers all, half or a quarter of the node's share of the tokens.
+                let parts = 1 << draws.below(3);
+                let tokens = share / parts;
+                let first = share * u64::from(node.index()) + tokens * draws.below(parts);
+                // The index past the end exposes nothing.
+                let exposed = earlier.get(draws.index(earlier.len() + 1));
+                disk.damage_tables(first..=first + tokens - 1, exposed.copied())
+            }
+            DiskDamage::Table => {
+                let exposed = earlier.get(draws.index(earlier.len().max(1)));
+                disk.damage_tables(0..=u64::MAX, exposed.copied())
+            }
+            _ => disk.damage(what, draws),
+        }
+    }
+
     fn damage_with_power_cut(&mut self, node: NodeIndex, lasts: Span) {
         let mut draws = self.queue.disk_draws(node, DiskWork::Damage, Subject::NONE);
         let process = &mut self.nodes[node];
         let was_running = process.node.take().is_some();
         let loss = process.disk.damage(DiskDamage::PageBeforeRecovery, &mut draws);
+
         self.count_loss(node, &loss, Counter::DamagedDisks);
         if was_running {
             self.meter.count(Counter::Crashes);
             self.finish_stop(node);
         }
         _ = self.keep_down(node, was_running, lasts);
+    }
+}
+
+/// Returns the age of the snapshot that `fault` needs, or 0 if it needs none.
+fn snapshot_age_ns(fault: &Fault) -> u64 {
+    match fault {
+        Fault::RestoreDisk { back, .. }
+        | Fault::StartCopy { back, .. }
+        | Fault::CopyBeside { back, .. }
+        | Fault::RestoreCluster { back, .. } => back.ns(),
+        _ => 0,
     }
 }

@@ -13,6 +13,7 @@ use crate::world::event_queue::Origin;
 /// Whether a fault took effect, with the reason if it did not.
 pub(crate) type Strike = Result<(), &'static str>;
 
+/// The outcome of each fault, indexed by its [`Origin`].
 #[derive(Debug)]
 pub(crate) struct FaultLog(Vec<Entry>);
 
@@ -24,9 +25,11 @@ struct Entry {
 
 #[derive(Debug)]
 enum Source {
+    /// A fault that the scenario lists.
     Listed(Fault),
     /// A fault in the `then` of a listed `after` fault whose trigger has fired.
     Aimed(Fault),
+    /// All of the nemesis's faults of one kind, with the kind's name.
     Drawn(FaultKind, &'static str),
 }
 
@@ -48,6 +51,7 @@ impl FaultLog {
         Self(listed.chain(drawn).collect())
     }
 
+    /// Returns the origin for the scenario's fault with this index.
     pub fn listed(index: usize) -> Origin {
         Origin(index)
     }
@@ -69,6 +73,7 @@ impl FaultLog {
             return whole;
         };
         *strike = Ok(());
+
         self.0.push(Entry {
             source: Source::Aimed(part.clone()),
             strike: TOO_LATE,
@@ -85,39 +90,38 @@ impl FaultLog {
 
     /// Describes each listed fault, and each weighted kind of nemesis fault, that never took effect.
     pub fn missed_faults(&self) -> Vec<String> {
-        let sentence = |Entry { source, strike }: &Entry| {
-            let reason = strike.err()?;
-            Some(match source {
-                Source::Listed(fault) => {
-                    format!(
-                        "the fault at {} ({}) never struck: {reason}",
-                        fault.at(),
-                        describe::fault(fault)
-                    )
-                }
-                Source::Aimed(fault) => {
-                    format!(
-                        "the fault after an event ({}) never struck: {reason}",
-                        describe::fault(fault)
-                    )
-                }
-                Source::Drawn(_, name) => unused_fault_kind(name, reason),
-            })
-        };
-        self.0.iter().filter_map(sentence).collect()
+        self.0.iter().filter_map(Entry::describe_miss).collect()
     }
 
+    /// Returns the name of each weighted kind of nemesis fault that never took effect, with the reason.
     pub fn unused_kinds(&self) -> BTreeMap<String, String> {
         let mut kinds = BTreeMap::new();
         for entry in &self.0 {
-            if let Entry {
-                source: Source::Drawn(_, name),
-                strike: Err(reason),
-            } = *entry
+            if let Source::Drawn(_, name) = entry.source
+                && let Err(reason) = entry.strike
             {
                 kinds.insert(name.into(), reason.into());
             }
         }
         kinds
+    }
+}
+
+impl Entry {
+    /// Says why the fault never took effect, or returns `None` if it did.
+    fn describe_miss(&self) -> Option<String> {
+        let reason = self.strike.err()?;
+        Some(match &self.source {
+            Source::Listed(fault) => {
+                let at = fault.at();
+                let what = describe::fault(fault);
+                format!("the fault at {at} ({what}) never struck: {reason}")
+            }
+            Source::Aimed(fault) => {
+                let what = describe::fault(fault);
+                format!("the fault after an event ({what}) never struck: {reason}")
+            }
+            Source::Drawn(_, name) => unused_fault_kind(name, reason),
+        })
     }
 }

@@ -6,8 +6,7 @@
 //! acknowledged by W healthy disks.
 
 use cartwheel_core::Key;
-use cartwheel_core::id::NodeId;
-use cartwheel_core::version::Siblings;
+use cartwheel_core::ring::Ring;
 
 use crate::scenario::faults::Fault;
 use crate::scenario::file::Scenario;
@@ -53,36 +52,37 @@ impl Healing {
         self.unequal_keys = None;
     }
 
+    /// Returns whether all nodes are healthy, and each key has been in sync since the last loss.
     pub fn has_healed(&mut self, snapshot: &ClusterSnapshot<'_>, nodes: &Nodes, clients: &Clients) -> bool {
         let now_ns = snapshot.at_ns;
-        let ring = nodes.latest_ring();
-        let is_healthy = |process: &Process| {
-            let is_idle = process
-                .status()
-                .is_some_and(|status| status.recovering() == 0 && status.membership_idle());
-            is_idle
-                && process.takes_part(now_ns)
-                && !process.disk.has_lied
-                && !process.disk.has_damaged_records()
-        };
-        let is_steady = now_ns >= self.earliest_ns && nodes.remaining().all(is_healthy);
+        let is_steady =
+            now_ns >= self.earliest_ns && nodes.remaining().all(|process| is_healthy(process, now_ns));
         if !is_steady {
             return false;
         }
-        let mut keys = self
-            .unequal_keys
-            .take()
-            .unwrap_or_else(|| clients.keys().to_vec());
-        keys.retain(|key| {
-            let homes = ring.read_homes(ring.partition(key.token()), nodes.rings.n);
-            let first = nodes[NodeIndex::from_id(homes[0])].disk.read(key);
-            let is_settled = |(node, copy): (NodeId, &Siblings)| {
-                copy.is_same_set(first)
-                    || (copy.is_empty() && !homes.contains(&node))
-                    || nodes[NodeIndex::from_id(node)].is_gone()
-            };
-            !snapshot.copies(key).all(is_settled)
-        });
-        self.unequal_keys.insert(keys).is_empty()
+
+        let ring = nodes.latest_ring();
+        let keys = self.unequal_keys.get_or_insert_with(|| clients.keys().to_vec());
+        keys.retain(|key| !is_in_sync(snapshot, nodes, &ring, key));
+        keys.is_empty()
     }
+}
+
+/// Returns whether the node is serving from an intact disk, with no recovery or membership work pending.
+fn is_healthy(process: &Process, now_ns: u64) -> bool {
+    let is_idle = process
+        .status()
+        .is_some_and(|status| status.recovering() == 0 && status.membership_idle());
+    is_idle && process.takes_part(now_ns) && !process.disk.has_lied && !process.disk.has_damaged_records()
+}
+
+/// Returns whether all remaining copies of `key` are equal. A node that is not a home may also have none.
+fn is_in_sync(snapshot: &ClusterSnapshot<'_>, nodes: &Nodes, ring: &Ring, key: &Key) -> bool {
+    let homes = ring.read_homes(ring.partition(key.token()), nodes.rings.n);
+    let first = nodes[NodeIndex::from_id(homes[0])].disk.read(key);
+    snapshot.copies(key).all(|(node, copy)| {
+        copy.is_same_set(first)
+            || (copy.is_empty() && !homes.contains(&node))
+            || nodes[NodeIndex::from_id(node)].is_gone()
+    })
 }

@@ -22,6 +22,7 @@ impl Simulator<'_> {
         if !self.queue.is_fault_phase() {
             return;
         }
+
         let census = self.census();
         let (pause_ns, drawn) = self.faults.draw(self.queue.now(), &census);
         self.queue.schedule(pause_ns, Event::NemesisFault);
@@ -58,25 +59,28 @@ impl Simulator<'_> {
                 .on_fault(self.queue.now(), fault, self.scenario.duration.ns());
             self.faults.healing.note_possible_loss(self.queue.now(), fault, 0);
         }
-        let counters = [
-            (Counter::Crashes, matches!(fault, Fault::Crash { .. })),
-            (Counter::KeyWipes, true),
-        ];
-        let before = counters.map(|(counter, _)| self.meter.count_of(counter));
-        self.strike(origin, fault);
-        for ((counter, is_own), before) in counters.into_iter().zip(before) {
-            if let parts @ 1.. = self
-                .meter
-                .count_of(counter)
-                .saturating_sub(before + u64::from(is_own))
-            {
-                *self.meter.parts_of_faults.entry(counter.name()).or_default() += parts;
-            }
-        }
+
+        let crashes = self.meter.count_of(Counter::Crashes);
+        let key_wipes = self.meter.count_of(Counter::KeyWipes);
+        self.apply_fault(origin, fault);
+
+        // One fault can crash nodes as a side effect, or wipe several keys.
+        let is_crash = matches!(fault, Fault::Crash { .. });
+        self.count_parts_of_fault(Counter::Crashes, crashes + u64::from(is_crash));
+        self.count_parts_of_fault(Counter::KeyWipes, key_wipes + 1);
         self.record(|recorder, snapshot| recorder.record_effects(snapshot));
     }
 
-    fn strike(&mut self, origin: Origin, fault: &Fault) {
+    /// Counts the excess of `counter` over `expected` as parts of a fault, rather than faults of their own.
+    fn count_parts_of_fault(&mut self, counter: Counter, expected: u64) {
+        let parts = self.meter.count_of(counter).saturating_sub(expected);
+        if parts > 0 {
+            *self.meter.parts_of_faults.entry(counter.name()).or_default() += parts;
+        }
+    }
+
+    /// Applies `fault`, and logs whether it took effect. The arms that return early do their own logging.
+    fn apply_fault(&mut self, origin: Origin, fault: &Fault) {
         let strike = match fault {
             Fault::Join { .. }
             | Fault::Leave { .. }
@@ -90,11 +94,15 @@ impl Simulator<'_> {
             | Fault::SetProps { .. }
             | Fault::SetQuorums { .. }
             | Fault::ResetProps { .. }
-            | Fault::SetType { .. } => return self.request_setting(origin, fault),
+            | Fault::SetType { .. } => {
+                self.request_setting(origin, fault);
+                return;
+            }
             Fault::After {
                 event, node, then, ..
             } => {
-                return self.faults.aim(&mut self.queue, origin, *event, *node, then);
+                self.faults.aim(&mut self.queue, origin, *event, *node, then);
+                return;
             }
             Fault::Partition { .. }
             | Fault::PartialPartition { .. }
@@ -105,7 +113,8 @@ impl Simulator<'_> {
             | Fault::OneWay { .. }
             | Fault::PowerCut { .. } => self.inject_common_fault(fault),
             Fault::CrashLoop { .. } | Fault::Flapping { .. } | Fault::RollingRestart { .. } => {
-                return self.inject_repeatedly(origin, fault);
+                self.inject_repeatedly(origin, fault);
+                return;
             }
             Fault::RestoreCluster {
                 lasts, back, empty, ..
@@ -114,6 +123,7 @@ impl Simulator<'_> {
             Fault::RollBack { lasts, nodes, .. } => self.roll_back(*lasts, nodes),
             _ => self.inject_node_fault(origin, fault),
         };
+
         if strike.is_ok() {
             self.meter.features.on_fault(self.queue.now(), fault);
         }
@@ -126,17 +136,21 @@ impl Simulator<'_> {
         if !self.nodes[node].exists {
             return NO_SUCH_NODE;
         }
+
         match *fault {
             Fault::Crash { .. } | Fault::Kill { .. } | Fault::Pause { .. } | Fault::DiskStall { .. } => {
                 self.inject_common_fault(fault)
             }
-            Fault::Restart { .. } => self
-                .check_stop(node)
-                .and_then(|()| self.inject_common_fault(fault)),
-            Fault::Suspend { lasts, .. } => self.pause(node, lasts).map(|paused_ns| {
+            Fault::Restart { .. } => {
+                self.check_stop(node)?;
+                self.inject_common_fault(fault)
+            }
+            Fault::Suspend { lasts, .. } => {
+                let paused_ns = self.pause(node, lasts)?;
                 self.nodes[node].clock.suspended_ns += paused_ns;
                 self.meter.count(Counter::Suspends);
-            }),
+                Ok(())
+            }
             Fault::ClockJump { by_ms: 0, .. } => Err("the clock jumped by 0 ms"),
             Fault::ClockJump { by_ms, .. } => {
                 self.nodes[node].clock.jump(by_ms * 1_000);
@@ -160,30 +174,31 @@ impl Simulator<'_> {
         }
     }
 
+    /// Handles an event of the copy process of `of`, unless that process has stopped.
     pub fn on_copy(&mut self, of: NodeIndex, start: u32, event: &CopyEvent) {
         let copies = &mut self.faults.copy_processes;
         if !copies.is_running(of, start) {
             return;
         }
+
         match *event {
             CopyEvent::Stop => _ = copies.stop(of),
             CopyEvent::Timer => copies.on_timer(&mut self.queue, &self.nodes, of),
-            CopyEvent::Connect { peer } => {
-                match copies.connect(self.queue.now(), &self.nodes, &self.network, of, peer) {
-                    Some(Admission::Accepted) => self.replace_original(of),
-                    Some(Admission::Rejected(reply)) => {
-                        self.send(peer, of.id(), &mut Message::Liveness(LivenessMessage::Ping));
-                        self.faults.copy_processes.on_rejection(
-                            &mut self.queue,
-                            &self.nodes,
-                            of,
-                            peer,
-                            reply,
-                        );
-                    }
-                    None => {}
-                }
+            CopyEvent::Connect { peer } => self.connect_copy(of, peer),
+        }
+    }
+
+    fn connect_copy(&mut self, of: NodeIndex, peer: NodeIndex) {
+        let copies = &mut self.faults.copy_processes;
+        match copies.connect(self.queue.now(), &self.nodes, &self.network, of, peer) {
+            Some(Admission::Accepted) => self.replace_original(of),
+            Some(Admission::Rejected(reply)) => {
+                self.send(peer, of.id(), &mut Message::Liveness(LivenessMessage::Ping));
+                self.faults
+                    .copy_processes
+                    .on_rejection(&mut self.queue, &self.nodes, of, peer, reply);
             }
+            None => {}
         }
     }
 
@@ -225,22 +240,21 @@ impl Simulator<'_> {
         self.network.heal(self.queue.now());
         self.faults.copy_processes.stop_all();
         self.faults.aimed.clear();
+
         for process in self.nodes.iter_mut() {
             process.disk.set_lying(false);
             process.disk_errors.end(self.queue.now());
             if self.host.is_some() {
                 continue;
             }
-            // Otherwise, a value written under a clock that was far ahead would not expire before the run
-            // ends.
-            let behind_us = self
-                .oracle
-                .expiry
-                .latest_wall
-                .0
-                .saturating_sub(process.clock.read(self.queue.now()).wall.0);
+
+            // Unless the clocks catch up, a value written under one that was far ahead would not expire
+            // before the run ends.
+            let wall = process.clock.read(self.queue.now()).wall;
+            let behind_us = self.oracle.expiry.latest_wall.0.saturating_sub(wall.0);
             process.clock.jump(behind_us as i64);
         }
+
         for node in self.nodes.indexes() {
             self.free_disk_space(node);
             let process = &self.nodes[node];

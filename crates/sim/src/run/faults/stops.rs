@@ -16,33 +16,45 @@ use crate::world::disk::{Disk, Loss};
 use crate::world::event_queue::Event;
 use crate::world::event_queue::event_seeds::{DiskWork, Subject};
 
+/// A copy of a node's disk that an operator restores.
+struct Backup {
+    node: NodeIndex,
+    taken_ns: u64,
+    disk: Disk,
+}
+
 impl Simulator<'_> {
     /// Simulates `cartwheel restore` on every node. `empty` holds one-based node numbers.
     pub fn restore_cluster(&mut self, lasts: Span, back: Span, empty: &[u32]) -> Strike {
-        let nodes = self.nodes.existing();
         let backup_ns = self.queue.now().saturating_sub(back.ns());
-        let backup = |node: &NodeIndex| {
-            let copies = &self.nodes[*node].copies;
-            let backup = copies.iter().rfind(|(taken_ns, _)| *taken_ns <= backup_ns);
-            Some((*node, backup.filter(|_| !empty.contains(&node.number()))?.clone()))
-        };
-        let backups: Vec<_> = nodes.iter().filter_map(backup).collect();
+        let mut backups = Vec::new();
+        for node in self.nodes.existing() {
+            if empty.contains(&node.number()) {
+                continue;
+            }
+            let copies = &self.nodes[node].copies;
+            let newest = copies.iter().rfind(|(taken_ns, _)| *taken_ns <= backup_ns);
+            if let Some((taken_ns, disk)) = newest.cloned() {
+                backups.push(Backup { node, taken_ns, disk });
+            }
+        }
         if !back.is_zero() && backups.is_empty() {
             return Err("no node had a backup");
         }
+
         _ = self.crash_all(lasts);
         if !back.is_zero() {
             self.undo_since_copies(backups, empty);
         }
+
         for node in self.nodes.existing() {
             if empty.contains(&node.number()) {
                 self.wipe_disk(node, lasts);
             }
             let disk = &mut self.nodes[node].disk;
-            disk.cluster = disk
-                .cluster
-                .take()
-                .map(|state| Arc::new(state.restored(node.id())));
+            if let Some(state) = &mut disk.cluster {
+                *state = Arc::new(state.restored(node.id()));
+            }
             disk.stopped_cleanly = false;
             if back.is_zero() {
                 self.inform(|oracle, snapshot| oracle.on_backup_restored(snapshot, node));
@@ -52,11 +64,13 @@ impl Simulator<'_> {
         Ok(())
     }
 
+    /// Stops `nodes` cleanly, and copies their disks for a later [`Self::roll_back`].
     pub fn copy_stopped(&mut self, lasts: Span, nodes: &[u32]) -> Strike {
         let nodes = self.nodes.existing_among(nodes);
         if nodes.is_empty() {
             return NO_SUCH_NODE;
         }
+
         for node in nodes {
             _ = self.take_down(node, Stop::Clean, lasts);
             let process = &mut self.nodes[node];
@@ -66,23 +80,32 @@ impl Simulator<'_> {
         Ok(())
     }
 
+    /// Stops `nodes` cleanly, and restores the copies that [`Self::copy_stopped`] has made.
     pub fn roll_back(&mut self, lasts: Span, nodes: &[u32]) -> Strike {
         let nodes = self.nodes.existing_among(nodes);
-        let copy = |node: &NodeIndex| Some((*node, self.nodes[*node].stopped_copy.clone()?));
-        let copies: Vec<_> = nodes.iter().filter_map(copy).collect();
-        let is_founder = |node: &&NodeIndex| node.index() < self.scenario.cluster.nodes;
-        if copies.is_empty() || nodes.iter().filter(is_founder).any(|node| copy(node).is_none()) {
+        let mut backups = Vec::new();
+        let mut lacks_founder = false;
+        for &node in &nodes {
+            match self.nodes[node].stopped_copy.clone() {
+                Some((taken_ns, disk)) => backups.push(Backup { node, taken_ns, disk }),
+                None => lacks_founder |= node.index() < self.scenario.cluster.nodes,
+            }
+        }
+        if backups.is_empty() || lacks_founder {
             return Err("no copy_stopped had copied the disk");
         }
-        nodes
-            .iter()
-            .for_each(|node| _ = self.take_down(*node, Stop::Clean, lasts));
+
+        for &node in &nodes {
+            _ = self.take_down(node, Stop::Clean, lasts);
+        }
+
+        // Writes count as undone only if all nodes are rolled back.
         if nodes == self.nodes.existing() {
-            self.undo_since_copies(copies, &[]);
+            self.undo_since_copies(backups, &[]);
         } else {
-            copies
-                .into_iter()
-                .for_each(|(node, (_, disk))| self.replace_disk(node, disk));
+            for backup in backups {
+                self.replace_disk(backup.node, backup.disk);
+            }
         }
         self.meter.count(Counter::Rollbacks);
         Ok(())
@@ -90,29 +113,32 @@ impl Simulator<'_> {
 
     /// Restores the copies while all nodes are down. A node without a copy had not joined yet, and stays off
     /// unless it is listed in `empty`.
-    fn undo_since_copies(&mut self, copies: Vec<(NodeIndex, (u64, Disk))>, empty: &[u32]) {
-        let copied_ns = copies
+    fn undo_since_copies(&mut self, backups: Vec<Backup>, empty: &[u32]) {
+        let copied_ns = backups
             .iter()
-            .map(|(_, (taken_ns, _))| *taken_ns)
+            .map(|backup| backup.taken_ns)
             .min()
             .unwrap_or(self.queue.now());
         self.faults.rollbacks.push(Rollback {
             copied_ns,
             at_ns: self.queue.now(),
         });
+
         for node in self.nodes.existing() {
-            if !empty.contains(&node.number()) && copies.iter().all(|(copied, _)| *copied != node) {
+            if !empty.contains(&node.number()) && backups.iter().all(|backup| backup.node != node) {
                 self.destroy(node);
             }
         }
-        copies
-            .into_iter()
-            .for_each(|(node, (_, disk))| self.replace_disk(node, disk));
+        for backup in backups {
+            self.replace_disk(backup.node, backup.disk);
+        }
+
         // No connection survives the restore, so no message from the undone period arrives afterwards.
         self.queue.retain(|event| !matches!(event, Event::Deliver { .. }));
         self.faults.copy_processes.stop_all();
     }
 
+    /// Stops the node for good.
     pub fn destroy(&mut self, node: NodeIndex) {
         self.nodes[node].exists = false;
         self.lose_power(node);
@@ -144,8 +170,10 @@ impl Simulator<'_> {
         was_running
     }
 
+    /// Tells the recorder, the oracles and the meter what the node's disk has lost.
     pub fn report_loss(&mut self, node: NodeIndex, loss: &Loss) {
         self.record(|recorder, snapshot| recorder.record_loss(snapshot, node, &loss.synced));
+
         let disk = &self.nodes[node].disk;
         if disk.is_sound && (disk.has_lost_data || !loss.synced.is_empty()) {
             self.inform(|oracle, snapshot| oracle.on_unexplained_loss(snapshot, node, loss));
@@ -154,6 +182,7 @@ impl Simulator<'_> {
             self.meter.count(Counter::SyncedUpdatesLost);
             self.inform(|oracle, snapshot| oracle.on_key_lost(snapshot, node, key));
         }
+
         if loss.is_torn {
             self.meter.count(Counter::TornBatches);
             self.note_state(node, State::TornJournalReplayed, None);
@@ -170,6 +199,7 @@ impl Simulator<'_> {
     pub fn lose_power(&mut self, node: NodeIndex) -> bool {
         let process = &mut self.nodes[node];
         let was_running = process.node.take().is_some();
+        // The unsynced writes of a killed process are still in the page cache, and can be lost too.
         if was_running || process.disk.is_in_page_cache {
             let mut draws = self.queue.disk_draws(node, DiskWork::Crash, Subject::NONE);
             let loss = self.nodes[node].disk.crash(&mut draws);
@@ -181,6 +211,7 @@ impl Simulator<'_> {
         was_running
     }
 
+    /// Reports `loss`, and counts the stop that caused it in `stops`.
     pub fn count_loss(&mut self, node: NodeIndex, loss: &Loss, stops: Counter) {
         if loss.updates > 0 {
             self.meter.count(Counter::UnsyncedUpdatesLost);

@@ -11,6 +11,7 @@ use crate::world::event_queue::Origin;
 use crate::world::network::{LinkFailure, NO_LINK, Network};
 use crate::world::nodes::process::Downtime;
 
+/// The way in which a process stops.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Stop {
     /// The machine loses unsynced writes.
@@ -49,10 +50,16 @@ pub(crate) trait FaultTarget {
             Fault::Crash { lasts, node, .. } => self.crash(index(node), lasts),
             Fault::Kill { lasts, node, .. } => self.take_down(index(node), Stop::Kill, lasts),
             Fault::Restart { lasts, node, .. } => self.take_down(index(node), Stop::Clean, lasts),
-            Fault::PowerCut { lasts, .. } => self.crash_all(lasts).map(|()| self.count(Counter::PowerCuts)),
-            Fault::Pause { lasts, node, .. } => self
-                .pause(index(node), lasts)
-                .map(|_| self.count(Counter::Pauses)),
+            Fault::PowerCut { lasts, .. } => {
+                self.crash_all(lasts)?;
+                self.count(Counter::PowerCuts);
+                Ok(())
+            }
+            Fault::Pause { lasts, node, .. } => {
+                self.pause(index(node), lasts)?;
+                self.count(Counter::Pauses);
+                Ok(())
+            }
             Fault::DiskStall {
                 lasts, node, what, ..
             } => {
@@ -62,10 +69,10 @@ pub(crate) trait FaultTarget {
                 Ok(())
             }
             _ => {
-                let failure = LinkFailure::of(fault, self.node_count());
-                self.fail_links(
-                    failure.unwrap_or_else(|| unreachable!("only one design has {}", fault.name())),
-                )
+                let Some(failure) = LinkFailure::of(fault, self.node_count()) else {
+                    unreachable!("only one design has {}", fault.name());
+                };
+                self.fail_links(failure)
             }
         }
     }
@@ -76,7 +83,8 @@ pub(crate) trait FaultTarget {
         let now_ns = self.now_ns();
         match *fault {
             Fault::CrashLoop { node, .. } if !self.exists(NodeIndex::from_number(node)) => {
-                return self.faults().log.note(origin, NO_SUCH_NODE);
+                self.faults().log.note(origin, NO_SUCH_NODE);
+                return;
             }
             Fault::CrashLoop { lasts, node, .. } => {
                 self.count(Counter::CrashLoops);
@@ -90,6 +98,7 @@ pub(crate) trait FaultTarget {
             }
             _ => {}
         }
+
         for part in fault.repetitions(members.into_iter().map(NodeIndex::number)) {
             self.schedule_part(part.at().ns(), origin, part.struck_at(Span::default()));
         }
@@ -106,11 +115,12 @@ pub(crate) trait FaultTarget {
     }
 
     fn crash_all(&mut self, lasts: Span) -> Strike {
-        let strikes = self
-            .existing_nodes()
-            .into_iter()
-            .map(|node| self.crash(node, lasts));
-        strikes.fold(Err("all nodes were down"), Result::or)
+        let mut strike = Err("all nodes were down");
+        for node in self.existing_nodes() {
+            let of_node = self.crash(node, lasts);
+            strike = strike.or(of_node);
+        }
+        strike
     }
 
     fn take_down(&mut self, node: NodeIndex, stop: Stop, lasts: Span) -> Strike {
@@ -129,10 +139,11 @@ pub(crate) trait FaultTarget {
             downtime.down_until_ns = downtime.down_until_ns.max(until_ns);
             self.schedule_start(lasts.ns(), node);
         }
+
         if has_stopped || is_longer {
             Ok(())
         } else {
-            NODE_IS_DOWN
+            Err(NODE_IS_DOWN)
         }
     }
 
@@ -140,8 +151,9 @@ pub(crate) trait FaultTarget {
     /// deferred in the meantime.
     fn pause(&mut self, node: NodeIndex, lasts: Span) -> Result<u64, &'static str> {
         if !self.is_running(node) {
-            NODE_IS_DOWN?;
+            return Err(NODE_IS_DOWN);
         }
+
         let begin_ns = self.now_ns().max(self.downtime(node).paused_until_ns);
         let end_ns = begin_ns
             .saturating_add(lasts.ns())
@@ -157,12 +169,18 @@ pub(crate) trait FaultTarget {
         for (from, to) in &failure.links {
             self.network().add_fault(now_ns, *from, *to, failure.effect);
         }
+
         let has_effect = failure
             .links
             .iter()
             .any(|(from, to)| self.exists(*from) && self.exists(*to));
         let counter = failure.counter;
         self.schedule_reconnect(failure);
-        has_effect.then(|| self.count(counter)).ok_or(NO_LINK)
+
+        if !has_effect {
+            return Err(NO_LINK);
+        }
+        self.count(counter);
+        Ok(())
     }
 }

@@ -34,6 +34,7 @@ impl Faults {
         !self.aimed.is_empty()
     }
 
+    /// Makes the faults in `then` wait for `event`, at the node with this number or at any node.
     pub fn aim(
         &mut self,
         queue: &mut EventQueue,
@@ -66,6 +67,7 @@ impl Faults {
         }
     }
 
+    /// Releases all faults that are waiting for `event` at `node`.
     pub fn on_trigger(&mut self, queue: &mut EventQueue, meter: &mut Meter, node: NodeIndex, event: Trigger) {
         let is_due = |aimed: &AimedFault| aimed.event == event && aimed.node.is_none_or(|only| only == node);
         while let Some(index) = self.aimed.iter().position(is_due) {
@@ -91,24 +93,27 @@ impl Faults {
         let Some(index) = self.aimed.iter().position(|aimed| aimed.event == Trigger::Healed) else {
             return;
         };
-        // A data loss that is waiting for another trigger could happen at any moment.
-        let mut others = self
-            .aimed
-            .iter()
-            .filter(|aimed| aimed.event != Trigger::Healed)
-            .flat_map(|aimed| &aimed.then);
-        if others.all(|fault| lossy_nodes(fault).is_empty())
-            && operator.is_idle()
-            && self.copy_processes.is_empty()
-            && self
-                .healing
-                .has_healed(&nodes.snapshot(queue, clients.truth(), network), nodes, clients)
-        {
-            self.release(queue, meter, index);
+
+        let is_calm = !self.has_pending_loss() && operator.is_idle() && self.copy_processes.is_empty();
+        if is_calm {
+            let snapshot = nodes.snapshot(queue, clients.truth(), network);
+            if self.healing.has_healed(&snapshot, nodes, clients) {
+                self.release(queue, meter, index);
+            }
         }
+
         if self.waits_for_healing() {
             queue.schedule(HEALING_CHECK_INTERVAL_NS, Event::CheckHealing);
         }
+    }
+
+    /// Returns whether a data loss is waiting for a trigger other than healing. It could come at any time.
+    fn has_pending_loss(&self) -> bool {
+        self.aimed
+            .iter()
+            .filter(|aimed| aimed.event != Trigger::Healed)
+            .flat_map(|aimed| &aimed.then)
+            .any(|fault| !lossy_nodes(fault).is_empty())
     }
 
     /// Schedules the triggered faults as separate events, so that the node finishes its current input first.
@@ -116,6 +121,7 @@ impl Faults {
         let AimedFault { origin, then, .. } = self.aimed.remove(index);
         meter.features.note(Feature::AimedFault);
         meter.count(Counter::AimedFaults);
+
         for fault in then {
             let part = self.log.part(origin, &fault);
             let delay_ns = fault.at().ns();

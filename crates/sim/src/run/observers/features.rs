@@ -20,8 +20,10 @@ pub(crate) struct Features {
     of_keys: BTreeMap<Key, u64>,
     /// The writes in flight. A write counts only once it is acknowledged.
     of_writes: BTreeMap<CallId, (Key, u64)>,
+    /// The features that keys have exercised in this moment.
     of_recent_keys: u64,
     of_moment: u64,
+    /// Features that last until a given time.
     ends_ns: BTreeMap<Feature, u64>,
     /// Features that last until their node has recovered all its data.
     of_disks: BTreeMap<NodeIndex, Feature>,
@@ -73,26 +75,32 @@ impl Features {
             ClientOp::Merge { options, .. } => (Feature::Import, options),
             ClientOp::Get(_) => return,
         };
+
         let props = status.effective_props_of_key(&request.key);
-        let further = [
-            (Feature::Condition, options.condition.is_some()),
-            (
-                Feature::Expiry,
-                kind < Feature::Delete && options.ttl.unwrap_or(props.ttl) > 0,
-            ),
-            (Feature::OneValue, props.policy != Policy::KeepSiblings),
-            (Feature::FewerHomes, props.n < status.cluster().homes_per_get()),
-        ];
-        let features = further
-            .iter()
-            .filter(|(_, applies)| *applies)
-            .fold(kind.bit(), |all, (feature, _)| all | feature.bit());
+        let writes_value = !matches!(kind, Feature::Delete | Feature::Import);
+        let mut features = kind.bit();
+        if options.condition.is_some() {
+            features |= Feature::Condition.bit();
+        }
+        if writes_value && options.ttl.unwrap_or(props.ttl) > 0 {
+            features |= Feature::Expiry.bit();
+        }
+        if props.policy != Policy::KeepSiblings {
+            features |= Feature::OneValue.bit();
+        }
+        if props.n < status.cluster().homes_per_get() {
+            features |= Feature::FewerHomes.bit();
+        }
+
         self.of_writes
             .insert(request.call, (request.key.clone(), features));
     }
 
     pub fn on_response(&mut self, call: CallId, has_succeeded: bool) {
-        if let Some((key, features)) = self.of_writes.remove(&call).filter(|_| has_succeeded) {
+        let Some((key, features)) = self.of_writes.remove(&call) else {
+            return;
+        };
+        if has_succeeded {
             self.note_key(key, features);
         }
     }
@@ -125,6 +133,7 @@ impl Features {
         }
     }
 
+    /// Records the pairs of features that have coincided in this moment, and starts the next.
     pub fn end_moment(&mut self, now_ns: u64, nodes: &Nodes) {
         for process in nodes.remaining() {
             match process.status().map(|status| status.cluster()) {
@@ -136,21 +145,22 @@ impl Features {
                 Some(_) => {}
             }
         }
-        if self
+
+        let old_copies = self
             .of_disks
             .values()
-            .filter(|feature| **feature == Feature::OldCopy)
-            .count()
-            > 1
-        {
+            .filter(|feature| **feature == Feature::OldCopy);
+        if old_copies.count() > 1 {
             self.note(Feature::SeveralOldCopies);
         }
-        let lasting = self.of_disks.values().chain(self.ends_ns.keys());
-        let moment = lasting.fold(std::mem::take(&mut self.of_moment), |all, feature| {
-            all | feature.bit()
-        });
-        self.pairs
-            .meet(moment, moment | std::mem::take(&mut self.of_recent_keys));
+
+        let mut moment = std::mem::take(&mut self.of_moment);
+        for feature in self.of_disks.values().chain(self.ends_ns.keys()) {
+            moment |= feature.bit();
+        }
+        let of_keys = std::mem::take(&mut self.of_recent_keys);
+        self.pairs.meet(moment, moment | of_keys);
+
         self.ends_ns.retain(|_, end_ns| *end_ns > now_ns);
         let is_caught_up = |status: Status<'_>| status.serves() && status.recovering() == 0;
         self.of_disks

@@ -1,10 +1,12 @@
 //! The [measurements](Measurements) of a run. The meter consumes no random numbers and schedules no events.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::{Event as CoreEvent, Input, Message};
 use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::ring::{Phase, RingVersion};
 use cartwheel_core::{Answer, Purpose};
 
 use super::features::Features;
@@ -32,16 +34,16 @@ pub(crate) struct Meter {
     siblings_max: u32,
     pub timeline: Timeline,
     pub parts_of_faults: BTreeMap<String, u64>,
-    /// The latest ring of any node, and when its change began if that is in progress.
-    ring: (cartwheel_core::ring::RingVersion, Option<u64>),
+    /// The latest ring of any node.
+    ring: RingVersion,
+    /// When the ring change in progress began.
+    ring_change_began_ns: Option<u64>,
     ring_change_ns: Mean,
     bytes_received: u64,
     bytes: [u64; Traffic::ALL.len()],
     /// The replica requests that no client caused.
     background_requests: PendingRequests<Traffic>,
-    /// The stopped nodes that not every member suspects yet, each with when it stopped and whether any member
-    /// suspects it.
-    undetected: BTreeMap<NodeIndex, (u64, bool)>,
+    undetected: BTreeMap<NodeIndex, UndetectedStop>,
     detect_first_ns: Mean,
     detect_all_ns: Mean,
     /// The time of the first property change that has not reached every member yet.
@@ -51,6 +53,13 @@ pub(crate) struct Meter {
     pub false_suspicions: u64,
     clock_entries: Mean,
     clock_entries_max: u64,
+}
+
+/// The stop of a node that not every member suspects yet.
+struct UndetectedStop {
+    since_ns: u64,
+    /// Whether any member suspects the node.
+    is_noticed: bool,
 }
 
 #[derive(Debug, Default)]
@@ -89,6 +98,7 @@ impl Meter {
         ];
         counters.into_iter().map(|counter| self.count_of(counter)).sum()
     }
+
     fn on_get(&mut self, answer: &Answer) {
         let entries = answer.context().0.entries().len() as u64;
         // Nodes report only the gets that find several versions.
@@ -98,27 +108,35 @@ impl Meter {
     }
 
     pub fn on_stop(&mut self, now_ns: u64, node: NodeIndex) {
-        self.undetected.insert(node, (now_ns, false));
+        let stop = UndetectedStop {
+            since_ns: now_ns,
+            is_noticed: false,
+        };
+        self.undetected.insert(node, stop);
     }
 
     pub fn on_start(&mut self, node: NodeIndex) {
         self.undetected.remove(&node);
     }
 
+    /// Measures how long the first member and the last one take to suspect a stopped node.
     pub fn on_suspicion(&mut self, now_ns: u64, suspect: NodeId, nodes: &Nodes) {
         let node = NodeIndex::from_id(suspect);
-        let Some((since_ns, is_noticed)) = self.undetected.get_mut(&node) else {
+        let Some(stop) = self.undetected.get_mut(&node) else {
             return;
         };
-        if !std::mem::replace(is_noticed, true) {
-            self.detect_first_ns.add(now_ns - *since_ns);
+
+        if !stop.is_noticed {
+            stop.is_noticed = true;
+            self.detect_first_ns.add(now_ns - stop.since_ns);
         }
+
         let mut members = nodes
             .iter()
             .filter_map(Process::status)
             .filter(|status| status.serves());
         if members.all(|status| status.suspected().contains(&suspect)) {
-            self.detect_all_ns.add(now_ns - *since_ns);
+            self.detect_all_ns.add(now_ns - stop.since_ns);
             self.undetected.remove(&node);
         }
     }
@@ -145,14 +163,14 @@ impl Meter {
     }
 
     /// Attributes a delivered message's bytes to `traffic`. Only the digest computes the size of a message,
-    /// so the caller passes the total from before the delivery.
-    /// A message that has arrived as a delta counts with `delta_bytes` instead.
+    /// so the caller passes the total from before the delivery. A message that has arrived as a delta counts
+    /// with `delta_bytes` instead.
     pub fn on_delivery(
         &mut self,
         is_measured: bool,
         traffic: Traffic,
         bytes_before: u64,
-        delta_bytes: Option<std::num::NonZeroU32>,
+        delta_bytes: Option<NonZeroU32>,
     ) {
         let bytes = match delta_bytes {
             _ if !is_measured => 0,
@@ -174,7 +192,11 @@ impl Meter {
         oracle: &Oracle,
         request: &FinishedRequest,
     ) -> Option<Staleness> {
-        self.on_get(request.answer.as_ref().filter(|_| request.kind == "get")?);
+        if request.kind != "get" {
+            return None;
+        }
+        self.on_get(request.answer.as_ref()?);
+
         let returned = clients.plain_read(request)?;
         let key = &clients.keys()[request.key];
         let shown = oracle
@@ -184,19 +206,28 @@ impl Meter {
         Some(clients.measure_get(request, returned, shown, keeps_one_value))
     }
 
+    /// Measures a ring change, from the first ring with a phase to the first one without.
+    fn on_ring_changed(&mut self, now_ns: u64, version: RingVersion, phase: Option<Phase>) {
+        if version <= self.ring {
+            return;
+        }
+        self.ring = version;
+
+        if phase.is_some() {
+            self.ring_change_began_ns.get_or_insert(now_ns);
+        } else if let Some(began_ns) = self.ring_change_began_ns.take() {
+            self.ring_change_ns.add(now_ns - began_ns);
+        }
+    }
+
     pub fn count_event(&mut self, now_ns: u64, event: &CoreEvent) {
         if let CoreEvent::HintDelivered { .. } | CoreEvent::AntiEntropyRepair { .. } = event {
             self.timeline.record_background(now_ns);
         }
-        if let CoreEvent::RingChanged { version, phase } = *event
-            && version > self.ring.0
-        {
-            let began_ns = self.ring.1;
-            self.ring = (version, phase.map(|_| began_ns.unwrap_or(now_ns)));
-            if let (Some(began_ns), None) = (began_ns, phase) {
-                self.ring_change_ns.add(now_ns - began_ns);
-            }
+        if let CoreEvent::RingChanged { version, phase } = *event {
+            self.on_ring_changed(now_ns, version, phase);
         }
+
         let counter = match event {
             CoreEvent::HintStored { .. } => Counter::HintsStored,
             CoreEvent::HintRefused { .. } => Counter::HintsRefused,
@@ -251,6 +282,9 @@ impl Meter {
             Message::Reap(_) => return Traffic::Reaping,
             Message::Coverage(_) => return Traffic::Listings,
         };
+
+        // Background work uses the same replica messages as clients do. Only the sender of a request knows
+        // its purpose, so that is remembered for the replies.
         let requests = &mut self.background_requests;
         let op = match classify(message).1 {
             Role::Request(op, _) => op,
@@ -259,6 +293,7 @@ impl Meter {
             }
             Role::OneWay => return usual,
         };
+
         let traffic = match nodes[from].status().map(|status| status.purpose_of(op)) {
             Some(Purpose::Get) => return Traffic::Gets,
             Some(Purpose::ReadRepair) => Traffic::ReadRepair,
@@ -273,7 +308,9 @@ impl Meter {
 
     /// Checks whether a property change has reached all members. Call this after a node has handled gossip.
     pub fn measure_spread(&mut self, now_ns: u64, nodes: &Nodes) {
-        if let Some(since_ns) = self.spreading_since_ns.filter(|_| nodes.cluster_states_agree()) {
+        if let Some(since_ns) = self.spreading_since_ns
+            && nodes.cluster_states_agree()
+        {
             self.spread_ns.add(now_ns - since_ns);
             self.spreading_since_ns = None;
         }
@@ -298,6 +335,8 @@ impl Meter {
             client_requests: process.client_requests,
             disk_requests: process.disk_requests,
         };
+
+        let started = nodes.indexed().filter(|(process, _)| process.starts > 0);
         let entries = &self.clock_entries;
         Measurements {
             pairs: self.features.pairs.clone(),
@@ -314,13 +353,7 @@ impl Meter {
             clock_entries_max: self.clock_entries_max,
             ..clients.measurements()
         }
-        .with_nodes(
-            nodes
-                .indexed()
-                .filter(|(process, _)| process.starts > 0)
-                .map(load)
-                .collect(),
-        )
+        .with_nodes(started.map(load).collect())
     }
 
     pub fn trace_digest(&self) -> String {

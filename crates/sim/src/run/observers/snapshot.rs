@@ -3,8 +3,9 @@
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::StorageOp;
+use cartwheel_core::replica::HintTotal;
 use cartwheel_core::ring::Ring;
-use cartwheel_core::version::Version;
+use cartwheel_core::version::{Value, Version};
 
 use super::Observers;
 use super::meter::Meter;
@@ -16,8 +17,7 @@ use crate::run::replay::{
 use crate::scenario::Span;
 use crate::scenario::file::Scenario;
 use crate::trace::{
-    Lane, MessageOutcome, MessageTrace, Recording, request_name, siblings_in_words, value_in_words,
-    version_in_words,
+    Lane, MessageOutcome, Recording, request_name, siblings_in_words, value_in_words, version_in_words,
 };
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
@@ -48,31 +48,30 @@ impl Scenario {
             .as_deref()
             .map(|name| find_node(simulator.nodes.count() as u32, name))
             .transpose()?;
+
         simulator.queue.stop_at_ns = question.until.map_or(u64::MAX, Span::ns);
         simulator.run();
         let is_over = simulator.is_over();
         let end_ns = simulator.end_ns();
-        if let Some(given) = question.until.filter(|until| is_over && until.ns() > end_ns) {
+        if is_over
+            && let Some(given) = question.until
+            && given.ns() > end_ns
+        {
             return Err(ReplayError::After { given, end_ns });
         }
+
         let recording = simulator.audience.finish_recording(&simulator.queue, end_ns);
-        let Simulator {
-            queue,
-            nodes,
-            clients,
-            meter,
-            ..
-        } = &simulator;
         let stopped = StoppedRun {
             scenario: self,
             seed,
             is_over,
-            queue,
-            nodes,
-            clients,
-            meter,
+            queue: &simulator.queue,
+            nodes: &simulator.nodes,
+            clients: &simulator.clients,
+            meter: &simulator.meter,
         };
         let mut situation = stopped.situation(&recording, key.as_ref(), node);
+
         if is_over {
             let report = simulator.finish(seed);
             situation.verdict = Some(format!("{}: {}", report.verdict, report.summary()));
@@ -83,16 +82,16 @@ impl Scenario {
 }
 
 fn find_node(nodes: u32, name: &str) -> Result<NodeIndex, ReplayError> {
-    let number = name.strip_prefix('n').unwrap_or(name).parse().ok();
-    let known = number.filter(|number| (1..=nodes).contains(number));
-    known
-        .map(NodeIndex::from_number)
-        .ok_or_else(|| ReplayError::Node {
+    match name.strip_prefix('n').unwrap_or(name).parse() {
+        Ok(number) if (1..=nodes).contains(&number) => Ok(NodeIndex::from_number(number)),
+        _ => Err(ReplayError::Node {
             given: name.to_owned(),
             nodes,
-        })
+        }),
+    }
 }
 
+/// Finds the only key that has this name, with or without its bucket.
 fn find_key(keys: &[Key], name: &str) -> Result<Key, ReplayError> {
     let has_name = |key: &&Key| key.to_string() == name || key.key().escape_ascii().to_string() == name;
     match keys.iter().filter(has_name).collect::<Vec<_>>()[..] {
@@ -125,6 +124,7 @@ impl StoppedRun<'_> {
         let nodes = selected
             .map(|node| self.node_state(recording, node, key.zip(key_place.as_ref())))
             .collect();
+
         Situation {
             scenario: self.scenario.name.clone(),
             seed: self.seed,
@@ -135,7 +135,7 @@ impl StoppedRun<'_> {
             trace_digest: self.meter.trace_digest(),
             ring: ring.version().to_string(),
             keys: if key.is_none() {
-                self.key_copies(&ring)
+                self.stored_keys(&ring)
             } else {
                 Vec::new()
             },
@@ -162,32 +162,34 @@ impl StoppedRun<'_> {
         }
     }
 
-    fn key_copies(&self, ring: &Ring) -> Vec<KeyCopies> {
-        let copies = |key: &Key| {
-            let mut digests: Vec<_> = self
-                .nodes
-                .home_states(ring, key)
-                .map(|(_, state)| state.digest())
-                .collect();
-            digests.dedup();
-            let existing = self.nodes.existing_processes();
-            let copies = existing
-                .map(|(process, node)| (node, process.disk.read(key)))
-                .filter(|(_, state)| !state.is_empty())
-                .map(|(node, state)| (node.to_string(), siblings_in_words(state, self.clients.truth())))
-                .collect();
-            KeyCopies {
-                key: key.to_string(),
-                copies,
-                agrees: digests.len() <= 1,
-            }
-        };
+    fn stored_keys(&self, ring: &Ring) -> Vec<KeyCopies> {
         self.clients
             .keys()
             .iter()
-            .map(copies)
+            .map(|key| self.key_copies(ring, key))
             .filter(|copies| !copies.copies.is_empty())
             .collect()
+    }
+
+    fn key_copies(&self, ring: &Ring, key: &Key) -> KeyCopies {
+        let mut digests: Vec<_> = self
+            .nodes
+            .home_states(ring, key)
+            .map(|(_, state)| state.digest())
+            .collect();
+        digests.dedup();
+
+        let existing = self.nodes.existing_processes();
+        let copies = existing
+            .map(|(process, node)| (node, process.disk.read(key)))
+            .filter(|(_, state)| !state.is_empty())
+            .map(|(node, state)| (node.to_string(), siblings_in_words(state, self.clients.truth())))
+            .collect();
+        KeyCopies {
+            key: key.to_string(),
+            copies,
+            agrees: digests.len() <= 1,
+        }
     }
 
     fn node_state(
@@ -208,11 +210,12 @@ impl StoppedRun<'_> {
         } else {
             stopped.map_or(0, |down| down.from_ns)
         };
-        let hint = |(home, total): (NodeId, cartwheel_core::replica::HintTotal)| HomeHints {
+        let hint = |(home, total): (NodeId, HintTotal)| HomeHints {
             home: home.to_string(),
             keys: total.keys,
             bytes: total.bytes,
         };
+
         NodeState {
             node: node.to_string(),
             exists: process.exists,
@@ -229,11 +232,14 @@ impl StoppedRun<'_> {
         let name = node.to_string();
         let disk = &self.nodes[node].disk;
         let record = disk.record(key).cloned().unwrap_or_default();
-        let role = match () {
-            () if key_place.homes.contains(&name) => "home",
-            () if key_place.fallbacks.contains(&name) => "fallback",
-            () => "stranger",
+        let role = if key_place.homes.contains(&name) {
+            "home"
+        } else if key_place.fallbacks.contains(&name) {
+            "fallback"
+        } else {
+            "stranger"
         };
+
         RecordState {
             role: role.into(),
             siblings: record
@@ -254,7 +260,7 @@ impl StoppedRun<'_> {
             write: Some(version_in_words(version, self.clients.truth())),
             dot: version.dot.to_string(),
             past: version.past.entries().iter().map(ToString::to_string).collect(),
-            is_tombstone: version.value == cartwheel_core::version::Value::Tombstone,
+            is_tombstone: version.value == Value::Tombstone,
             value: value_in_words(&version.value, self.clients.truth()),
             request: request_name(version.request),
             written_at: since_epoch(version.written_at),
@@ -271,12 +277,15 @@ impl StoppedRun<'_> {
                 start,
                 request,
             } = event
-                && (*target, *start) == (node, process.starts)
+                && *target == node
+                && *start == process.starts
+                && let Some(what) = describe_op(&request.op, key)
             {
-                begun.extend(describe_op(&request.op, key).map(|what| (due, what)));
+                begun.push((due, what));
             }
         }
         begun.sort();
+
         let begun = begun
             .into_iter()
             .map(|(due, what)| format!("{what}, done at {}", seconds(due)));
@@ -307,16 +316,18 @@ fn messages_in_flight(
     node: Option<NodeIndex>,
 ) -> Vec<PendingMessage> {
     let node = node.map(|node| Lane::Node(node.index()));
-    let is_selected = |message: &&MessageTrace| {
-        let MessageTrace { from, to, keys, .. } = message;
-        key.map_or(!keys.is_empty(), |key| keys.contains(key))
-            && node.is_none_or(|node| node == *from || node == *to)
-    };
-    let under_way = |message: &MessageTrace| {
+    let mut pending = Vec::new();
+    for message in &recording.messages {
         let MessageOutcome::UnderWay(due_ns) = message.outcome else {
-            return None;
+            continue;
         };
-        Some(PendingMessage {
+        let has_key = key.map_or(!message.keys.is_empty(), |key| message.keys.contains(key));
+        let has_node = node.is_none_or(|node| node == message.from || node == message.to);
+        if !has_key || !has_node {
+            continue;
+        }
+
+        pending.push(PendingMessage {
             from: message.from.to_string(),
             to: message.to.to_string(),
             kind: message.kind.name().to_owned(),
@@ -324,12 +335,7 @@ fn messages_in_flight(
             keys: message.keys.iter().map(Key::to_string).collect(),
             sent_ns: message.sent_ns,
             due_ns,
-        })
-    };
-    recording
-        .messages
-        .iter()
-        .filter(is_selected)
-        .filter_map(under_way)
-        .collect()
+        });
+    }
+    pending
 }

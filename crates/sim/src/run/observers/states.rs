@@ -19,6 +19,7 @@ const PAUSE_NS: u64 = 300_000_000;
 #[derive(Debug)]
 pub(crate) struct States {
     pub reached: ReachedStates,
+    /// One entry for each pair of a situation and a state.
     occurrences: Vec<Occurrences>,
 }
 
@@ -39,12 +40,14 @@ impl Default for States {
 }
 
 impl States {
+    /// Records that a node is in `state`. Returns the beginning if the state counts as entered again.
     pub fn note(&mut self, now_ns: u64, state: State, situation: Situation) -> Option<Beginning> {
         let earlier = &mut self.occurrences[situation as usize * State::VARIANTS.len() + state as usize];
         let ended_ns = std::mem::replace(&mut earlier.ends_ns, now_ns + PAUSE_NS);
         if now_ns < ended_ns {
             return None;
         }
+
         earlier.beginnings += 1;
         self.reached.insert(state, situation);
         Some(Beginning {
@@ -66,6 +69,7 @@ pub(crate) fn situation_of(process: &Process, now_ns: u64) -> Situation {
             None => {}
         }
     }
+
     let cluster = status.cluster();
     match cluster.ring.phase() {
         _ if process.disk.is_unnoticed_copy => Situation::OnOldCopy,
@@ -85,11 +89,11 @@ pub(crate) fn state_of(output: &Output, status: Status<'_>) -> Option<(State, Op
         Output::Event(event) => return of_event(event),
         Output::Storage(request) => of_storage(&request.op)?,
         Output::Reply(reply) => match &reply.result {
-            Ok(answer) => answer.dot.and(Some(State::PutAnswered))?,
+            Ok(answer) if answer.dot.is_some() => State::PutAnswered,
             Err(ClientError::Timeout { .. }) => State::RequestTimedOut,
             Err(ClientError::QuorumUnmet { .. }) => State::QuorumUnmet,
             Err(ClientError::Unfit(_)) => State::ConditionUnmet,
-            Err(_) => return None,
+            Ok(_) | Err(_) => return None,
         },
         Output::StartOver { .. } => State::StorePutAside,
         Output::AdminReply(_) | Output::Contact { .. } | Output::Coverage(_) => return None,

@@ -1,4 +1,8 @@
 //! Simulated operators who change the cluster's membership.
+//!
+//! Any node may crash or lose its disk during a change, and other operators may change the same plan. So an
+//! operator stages its change, commits it, and then waits until all serving nodes have it. For example, if
+//! the node that committed a join loses its disk before it has told any other, the join is staged again.
 
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::membership::{Change, Cluster, MemberStatus, Plan, PlanError};
@@ -60,13 +64,13 @@ impl Operator {
     ) {
         // Two operators with different shares for one node would undo each other's changes forever.
         if let Change::Reshare(_) = change {
-            let is_earlier =
-                |task: &&mut MembershipTask| task.node == node && matches!(task.change, Change::Reshare(_));
-            self.tasks
-                .iter_mut()
-                .filter(is_earlier)
-                .for_each(|task| task.step = Step::Done);
+            for task in &mut self.tasks {
+                if task.node == node && matches!(task.change, Change::Reshare(_)) {
+                    task.step = Step::Done;
+                }
+            }
         }
+
         self.tasks.push(MembershipTask {
             node,
             change,
@@ -113,21 +117,22 @@ impl Operator {
 
     /// Returns whether the cluster ends up with at least N members if `leaving` also leave.
     fn can_do_without(&self, scenario: &Scenario, nodes: &Nodes, leaving: &[NodeId]) -> bool {
-        let departs = |node: NodeIndex| {
-            let is_departure =
-                |task: &&MembershipTask| !matches!(task.change, Change::Join(_) | Change::Reshare(_));
-            leaving.contains(&node.id())
-                || self.dismissed.contains(&node.id())
-                || self
-                    .tasks
-                    .iter()
-                    .filter(is_departure)
-                    .any(|task| task.node == node && !task.has_failed())
-        };
-        let stays = |node: &NodeIndex| {
-            (!is_unused_spare(scenario, nodes, *node) || is_to_join(scenario, *node)) && !departs(*node)
-        };
-        nodes.indexes().filter(stays).count() >= nodes.rings.n.into()
+        let staying = nodes.indexes().filter(|&node| {
+            let is_ever_member = !is_unused_spare(scenario, nodes, node) || is_to_join(scenario, node);
+            is_ever_member && !leaving.contains(&node.id()) && !self.departs(node)
+        });
+        staying.count() >= nodes.rings.n.into()
+    }
+
+    /// Returns whether a cancel or a task has taken `node` out of the cluster, or will do so.
+    fn departs(&self, node: NodeIndex) -> bool {
+        if self.dismissed.contains(&node.id()) {
+            return true;
+        }
+        self.tasks.iter().any(|task| {
+            let is_departure = !matches!(task.change, Change::Join(_) | Change::Reshare(_));
+            is_departure && task.node == node && !task.has_failed()
+        })
     }
 
     /// Returns whether a dead member can be removed only if `newcomers` stay.
@@ -144,8 +149,7 @@ impl Operator {
         queue.schedule(after_ns, Event::MembershipTask { task, attempt });
     }
 
-    /// Returns the request for the task's current step, addressed to the first serving node that is not
-    /// joining or leaving through this task.
+    /// Returns the request for the task's current step, and schedules the next attempt.
     pub fn attempt_membership_task(
         &mut self,
         console: &mut Console<'_>,
@@ -155,6 +159,7 @@ impl Operator {
         if attempt != self.tasks[task].attempt {
             return None;
         }
+
         if matches!(self.tasks[task].step, Step::Verify | Step::CheckConflict) {
             self.check_change(console, task);
         }
@@ -169,62 +174,59 @@ impl Operator {
         if entry.is_done() {
             return None;
         }
+
         self.schedule_attempt(console.queue, task, RETRY_NS);
-        let MembershipTask {
-            node: subject,
-            ref change,
-            ..
-        } = self.tasks[task];
-        let is_last = console.nodes[subject]
-            .status()
-            .is_some_and(|status| status.cluster().active().eq([subject.id()]));
-        let may_ask_subject = matches!(change, Change::Reshare(_)) || (is_last && *change == Change::Leave);
-        let target = console
-            .nodes
-            .serving()
-            .into_iter()
-            .find(|node| *node != subject || may_ask_subject);
-        let target = target?;
+        let entry = &mut self.tasks[task];
+        let target = entry.node_to_ask(console.nodes)?;
+
         // A node that crashed instead of answering the commit may have lost the staged change too.
         let staged = console.nodes[target]
             .status()
-            .and_then(|status| status.cluster().staged.value.get(&subject.id()));
-        let is_staged = staged == Some(change);
-        let entry = &mut self.tasks[task];
+            .and_then(|status| status.cluster().staged.value.get(&entry.node.id()));
+        let is_staged = staged == Some(&entry.change);
         if entry.step == Step::Commit && entry.call.is_some() && !is_staged {
             entry.step = Step::Stage;
         }
+
         let op = entry.op()?;
         let call = console.calls.next_id();
-        self.tasks[task].call = Some(call);
+        entry.call = Some(call);
         Some((target, AdminRequest { call, op }))
     }
 
     /// Ends a task if all nodes have the change, and restarts it if none does, because the change was lost.
     fn check_change(&mut self, console: &mut Console<'_>, task: usize) {
-        let entry = &self.tasks[task];
+        let entry = &mut self.tasks[task];
         let serving = console
             .nodes
             .iter()
             .filter_map(Process::status)
             .filter(|status| status.serves());
         let is_known: Vec<bool> = serving.map(|status| entry.is_done_in(status.cluster())).collect();
-        let all = !is_known.contains(&false);
-        let none = !is_known.contains(&true);
-        let step = entry.step;
-        self.tasks[task].step = match (all, none) {
-            _ if is_known.is_empty() => step,
-            (true, _) => Step::Done,
+        let is_known_to_all = !is_known.contains(&false);
+        let is_known_to_any = is_known.contains(&true);
+
+        entry.step = if is_known.is_empty() {
+            entry.step
+        } else if is_known_to_all {
+            Step::Done
+        } else if is_known_to_any {
+            Step::Verify
+        } else if entry.was_staged && entry.change == Change::Remove {
             // A crash has undone the commit, but the node is still dead.
-            (_, true) if entry.was_staged && entry.change == Change::Remove => Step::Stage,
+            Step::Stage
+        } else if entry.step == Step::CheckConflict {
             // The change has become impossible.
-            (_, true) if step == Step::CheckConflict => Step::Done,
-            (_, true) => Step::Stage,
-            _ => Step::Verify,
+            Step::Done
+        } else {
+            Step::Stage
         };
-        let entry = &mut self.tasks[task];
+
         let origin = entry.origin;
-        if let Some(counter) = entry.counter.take_if(|_| entry.was_staged && !none) {
+        if entry.was_staged
+            && is_known_to_any
+            && let Some(counter) = entry.counter.take()
+        {
             console.meter.count(counter);
             console.fault_log.note(origin, Ok(()));
         } else if entry.step == Step::Done {
@@ -257,11 +259,13 @@ impl Operator {
         let Some(index) = self.tasks.iter().position(|task| task.call == Some(reply.call)) else {
             return;
         };
+
         let task = &mut self.tasks[index];
         task.on_reply(&reply.result);
         if task.step == Step::Abandon {
             console.fault_log.note(task.origin, Err(TOO_FEW_MEMBERS));
         }
+
         // After an error, the next attempt is already scheduled.
         if reply.result.is_ok() {
             self.schedule_attempt(console.queue, index, 0);
@@ -273,6 +277,7 @@ fn is_unused_spare(scenario: &Scenario, nodes: &Nodes, node: NodeIndex) -> bool 
     node.index() >= scenario.cluster.nodes && nodes[node].starts == 0
 }
 
+/// Returns whether any fault of the scenario adds `node` to the cluster.
 fn is_to_join(scenario: &Scenario, node: NodeIndex) -> bool {
     scenario.all_faults().any(|fault| match *fault {
         Fault::Join { node: new, .. } | Fault::Replace { with: new, .. } => new == node.number(),
@@ -294,6 +299,21 @@ fn is_lost_unheard(console: &Console<'_>, node: NodeIndex) -> bool {
 }
 
 impl MembershipTask {
+    /// Returns the first serving node that is not joining or leaving through this task. The last member can
+    /// be asked about its own leave.
+    fn node_to_ask(&self, nodes: &Nodes) -> Option<NodeIndex> {
+        let subject = self.node;
+        let is_last = nodes[subject]
+            .status()
+            .is_some_and(|status| status.cluster().active().eq([subject.id()]));
+        let may_ask_subject =
+            matches!(self.change, Change::Reshare(_)) || (is_last && self.change == Change::Leave);
+        nodes
+            .serving()
+            .into_iter()
+            .find(|node| *node != subject || may_ask_subject)
+    }
+
     fn named_nodes(&self) -> impl Iterator<Item = NodeIndex> + use<> {
         let successor = match self.change {
             Change::Replace { with, .. } => Some(NodeIndex::from_id(with)),
@@ -352,6 +372,7 @@ impl MembershipTask {
                 .get(&node)
                 .is_some_and(|member| member.status >= status)
         };
+
         let node = self.node.id();
         match &self.change {
             Change::Join(_) => at_least(node, MemberStatus::Member),

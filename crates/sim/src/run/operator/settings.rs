@@ -13,7 +13,7 @@ use crate::scenario::file::Scenario;
 use crate::scenario::{QuorumSpec, TypeStep};
 use crate::util::node_index::NodeIndex;
 use crate::world::event_queue::{Event, Origin};
-use crate::world::nodes::process::Process;
+use crate::world::nodes::Nodes;
 
 #[derive(Debug)]
 pub(crate) struct SettingTask {
@@ -60,6 +60,7 @@ impl Operator {
         if task.state == SettingState::Done {
             return None;
         }
+
         let node = task.node;
         let op = task.op.clone();
         let is_up = process.up_since(console.queue.now()).is_some();
@@ -69,28 +70,33 @@ impl Operator {
         if !is_up {
             return None;
         }
+
         let call = console.calls.next_id();
         self.settings[index].state = SettingState::Requested(call);
         Some((node, AdminRequest { call, op }))
     }
 
+    /// Returns whether a bucket type may yet reach all nodes: an operator is still creating one, or a
+    /// remaining node has one or is down.
+    fn may_get_type(&self, nodes: &Nodes) -> bool {
+        let is_creating = self
+            .settings
+            .iter()
+            .any(|task| matches!(task.op, AdminOp::CreateType { .. }) && task.state != SettingState::Done);
+        is_creating
+            || nodes.remaining().any(|process| {
+                process
+                    .status()
+                    .is_none_or(|status| !status.cluster().types.is_empty())
+            })
+    }
+
     pub fn on_setting_reply(&mut self, console: &mut Console<'_>, reply: &AdminReply) {
         let requested = SettingState::Requested(reply.call);
-        let is_open_creation = |task: &SettingTask| {
-            matches!(task.op, AdminOp::CreateType { .. }) && task.state != SettingState::Done
-        };
-        let has_types = |process: &Process| {
-            process
-                .status()
-                .is_none_or(|status| !status.cluster().types.is_empty())
-        };
-        let may_get_type = self.settings.iter().any(is_open_creation)
-            || console
-                .nodes
-                .iter()
-                .any(|process| process.exists && !process.is_gone() && has_types(process));
+        let may_get_type = self.may_get_type(console.nodes);
         let task = self.settings.iter_mut().find(|task| task.state == requested);
         let Some(task) = task else { return };
+
         let counter = match task.op {
             AdminOp::SetProps { .. } | AdminOp::ResetProps { .. } => Counter::PropsSet,
             _ => Counter::TypesSet,
@@ -104,6 +110,7 @@ impl Operator {
                 .is_some_and(|saved| saved.has_type(name)),
             _ => true,
         };
+
         let strike = match &reply.result {
             Ok(_) => Ok(()),
             Err(PlanError::Type(TypeError::AlreadyActive)) if is_saved => {
@@ -121,10 +128,11 @@ impl Operator {
             // The next attempt is already scheduled.
             Err(_) => return,
         };
+
         task.state = SettingState::Done;
-        task.origin
-            .into_iter()
-            .for_each(|origin| console.fault_log.note(origin, strike));
+        if let Some(origin) = task.origin {
+            console.fault_log.note(origin, strike);
+        }
         if strike.is_ok() {
             console.meter.count(counter);
             console.meter.features.note(Feature::PropsChange);
@@ -164,13 +172,7 @@ pub fn setting_of(scenario: &Scenario, fault: &Fault) -> Option<(NodeIndex, Admi
                 last_write_wins,
                 ..Props::default()
             };
-            (
-                node,
-                AdminOp::SetProps {
-                    bucket: bucket_of(scenario, bucket),
-                    props,
-                },
-            )
+            (node, set_props_op(scenario, bucket, props))
         }
         Fault::SetQuorums {
             node,
@@ -195,20 +197,12 @@ pub fn setting_of(scenario: &Scenario, fault: &Fault) -> Option<(NodeIndex, Admi
                 basic_quorum,
                 ..Props::default()
             };
-            (
-                node,
-                AdminOp::SetProps {
-                    bucket: bucket_of(scenario, bucket),
-                    props,
-                },
-            )
+            (node, set_props_op(scenario, bucket, props))
         }
-        Fault::ResetProps { node, bucket, .. } => (
-            node,
-            AdminOp::ResetProps {
-                bucket: bucket_of(scenario, bucket),
-            },
-        ),
+        Fault::ResetProps { node, bucket, .. } => {
+            let bucket = bucket_of(scenario, bucket);
+            (node, AdminOp::ResetProps { bucket })
+        }
         Fault::SetType {
             node,
             ref name,
@@ -227,6 +221,11 @@ pub fn bucket_of(scenario: &Scenario, number: u32) -> Bucket {
         bucket_type: Key::DEFAULT_TYPE.to_vec(),
         name,
     }
+}
+
+fn set_props_op(scenario: &Scenario, bucket: u32, props: Props) -> AdminOp {
+    let bucket = bucket_of(scenario, bucket);
+    AdminOp::SetProps { bucket, props }
 }
 
 fn type_op(name: &str, step: TypeStep, node_confirms: Option<u8>) -> AdminOp {

@@ -13,29 +13,29 @@ impl Simulator<'_> {
     /// Checks whether `node` may stop. The operator asks the node itself, and accepts keys that have few
     /// replicas.
     pub fn check_stop(&mut self, node: NodeIndex) -> Strike {
-        let is_asked = |status: &Status<'_>| self.operator.is_careful && status.serves();
-        let Some(asked) = self.nodes[node].status().filter(is_asked) else {
+        if !self.operator.is_careful {
+            return Ok(());
+        }
+        let Some(asked) = self.nodes[node].status().filter(Status::serves) else {
             return Ok(());
         };
+
         let mut check = StopCheck::default();
         let names = &self.nodes.names;
         check.is_ring_changing = asked.cluster().ring.phase().is_some();
         for member in asked.cluster().active().map(NodeIndex::from_id) {
-            let status = self.nodes[member]
-                .up_since(self.queue.now())
-                .and(self.nodes[member].status());
-            check.members.insert(
-                names.of(member),
-                status
-                    .map(|status| condition(&self.nodes, asked, status))
-                    .ok_or_else(String::new),
-            );
+            let process = &self.nodes[member];
+            let is_reachable = process.up_since(self.queue.now()).is_some();
+            let reply = match process.status() {
+                Some(status) if is_reachable => Ok(condition(&self.nodes, asked, status)),
+                _ => Err(String::new()),
+            };
+            check.members.insert(names.of(member), reply);
         }
+
         self.meter.features.note(Feature::OkToStop);
-        if !check
-            .obstacles(&names.latest(base_name(&names.of(node))))
-            .is_empty()
-        {
+        let name = names.latest(base_name(&names.of(node)));
+        if !check.obstacles(&name).is_empty() {
             return Err("ok-to-stop did not agree");
         }
         self.inform(|oracle, snapshot| oracle.on_stop_allowed(snapshot, node));
@@ -43,14 +43,16 @@ impl Simulator<'_> {
     }
 }
 
+/// Returns the condition of `member`, from its own status and from what the `asked` node knows of it.
 fn condition(nodes: &Nodes, asked: Status<'_>, member: Status<'_>) -> MemberCondition {
-    let mut condition = MemberCondition::default();
-    condition.held_back = (!member.serves()).then(String::new);
     let is_lost = asked
         .cluster()
         .members
         .get(&member.node())
         .is_some_and(|entry| entry.lost.value);
+
+    let mut condition = MemberCondition::default();
+    condition.held_back = (!member.serves()).then(String::new);
     condition.is_fetching = is_lost || member.recovering() + member.fetches() > 0;
     condition.hints = member
         .hints()

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::{HomeHints, MemberView, NodeState, PendingMessage, RecordState, Situation, VersionState, View};
-use crate::util::words::{join, seconds};
+use crate::util::words::{counted, join, seconds};
 
 /// Longer lists are truncated; `--json` prints them in full.
 const LINES_MAX: usize = 40;
@@ -16,6 +16,7 @@ impl fmt::Display for Situation {
             .map(|flaw| format!(", flaw {flaw}"))
             .unwrap_or_default();
         writeln!(f, "scenario      {}, seed {}{flaw}", self.scenario, self.seed)?;
+
         let phase = match (self.is_over, self.faults_strike) {
             (true, _) => "the run is over",
             (false, true) => "faults and clients are active",
@@ -23,6 +24,7 @@ impl fmt::Display for Situation {
         };
         writeln!(f, "time          {}: {phase}", precise_seconds(self.at_ns))?;
         writeln!(f, "ring          {}", self.ring)?;
+
         if let Some(place) = &self.key {
             let homes = place.homes.join(" ");
             let fallbacks = place.fallbacks.join(" ");
@@ -37,30 +39,33 @@ impl fmt::Display for Situation {
                 place.key
             )?;
         }
-        self.copies(f)?;
+        self.write_copies(f)?;
+
         for node in &self.nodes {
             writeln!(f)?;
             node.fmt(f)?;
         }
-        self.messages(f)?;
+        self.write_messages(f)?;
+
         if let Some(verdict) = &self.verdict {
             writeln!(f, "\nverdict       {verdict}")?;
-            self.findings
-                .iter()
-                .try_for_each(|finding| writeln!(f, "              {finding}"))?;
+            for finding in &self.findings {
+                writeln!(f, "              {finding}")?;
+            }
         }
         write!(f, "trace digest  {}", self.trace_digest)
     }
 }
 
 impl Situation {
-    fn copies(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn write_copies(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.key.is_some() {
             return Ok(());
         }
         if self.keys.is_empty() {
             writeln!(f, "keys          nothing has been written yet")?;
         }
+
         for (number, copies) in self.keys.iter().take(LINES_MAX).enumerate() {
             let label = if number == 0 { "keys" } else { "" };
             let held = join(
@@ -72,29 +77,29 @@ impl Situation {
             } else {
                 "homes DIFFER, or one lacks it"
             };
-            writeln!(f, "{label:<13} {}: {agrees}; {}", copies.key, held)?;
+            writeln!(f, "{label:<13} {}: {agrees}; {held}", copies.key)?;
         }
-        cut(f, self.keys.len())
+        write_omitted(f, self.keys.len())
     }
 
-    fn messages(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn write_messages(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let about = if self.key.is_some() { " about it" } else { "" };
         if self.under_way.is_empty() {
             return writeln!(f, "\nunder way     no message{about}");
         }
-        let count = self.under_way.len();
-        let plural = if count == 1 { "" } else { "s" };
-        writeln!(f, "\nunder way     {count} message{plural}{about}")?;
-        for PendingMessage {
-            from,
-            to,
-            kind,
-            text,
-            keys,
-            sent_ns,
-            due_ns,
-        } in self.under_way.iter().take(LINES_MAX)
-        {
+
+        let messages = counted(self.under_way.len(), "message");
+        writeln!(f, "\nunder way     {messages}{about}")?;
+        for message in self.under_way.iter().take(LINES_MAX) {
+            let PendingMessage {
+                from,
+                to,
+                kind,
+                text,
+                keys,
+                sent_ns,
+                due_ns,
+            } = message;
             let due = due_ns.map_or_else(|| "later".into(), precise_seconds);
             let keys = if self.key.is_some() {
                 String::new()
@@ -107,7 +112,7 @@ impl Situation {
                 "  {from} -> {to}  {kind}{keys} {text}  (sent {sent}, arrives {due})"
             )?;
         }
-        cut(f, self.under_way.len())
+        write_omitted(f, self.under_way.len())
     }
 }
 
@@ -116,13 +121,11 @@ fn precise_seconds(ns: u64) -> String {
     format!("{}.{:06} s", ns / 1_000_000_000, ns / 1_000 % 1_000_000)
 }
 
-fn cut(f: &mut fmt::Formatter<'_>, lines: usize) -> fmt::Result {
+/// Writes how many of a list's `lines` were left out, if any.
+fn write_omitted(f: &mut fmt::Formatter<'_>, lines: usize) -> fmt::Result {
     if lines > LINES_MAX {
-        writeln!(
-            f,
-            "              ... and {} more (--json lists all)",
-            lines - LINES_MAX
-        )?;
+        let omitted = lines - LINES_MAX;
+        writeln!(f, "              ... and {omitted} more (--json lists all)")?;
     }
     Ok(())
 }
@@ -139,6 +142,7 @@ impl fmt::Display for NodeState {
             hints,
             view,
         } = self;
+
         let role = record
             .as_ref()
             .map(|record| format!("{}, ", record.role))
@@ -155,6 +159,7 @@ impl fmt::Display for NodeState {
             (true, false, boot) => format!("DOWN since {since}; its disk, boot {boot}:"),
         };
         writeln!(f, "{node:<4} {role}{state}")?;
+
         if let Some(record) = record {
             record.fmt(f)?;
         }
@@ -165,7 +170,10 @@ impl fmt::Display for NodeState {
                 "    hints     {keys} {noun}, {bytes} bytes for {home} in total"
             )?;
         }
-        view.as_ref().map_or(Ok(()), |view| view.fmt(f))
+        if let Some(view) = view {
+            view.fmt(f)?;
+        }
+        Ok(())
     }
 }
 
@@ -184,19 +192,18 @@ impl fmt::Display for RecordState {
                 "              not yet durable: a crash now may leave something else"
             )?;
         }
+
         if !self.owed_to.is_empty() {
-            writeln!(
-                f,
-                "    hint      the key is still to be delivered to {}",
-                self.owed_to.join(" ")
-            )?;
+            let homes = self.owed_to.join(" ");
+            writeln!(f, "    hint      the key is still to be delivered to {homes}")?;
         }
         if let Some(dot) = &self.counts_on {
             writeln!(f, "    counts    on from its last dot, {dot}")?;
         }
-        self.disk_waits
-            .iter()
-            .try_for_each(|what| writeln!(f, "    disk      has a request {what}"))
+        for what in &self.disk_waits {
+            writeln!(f, "    disk      has a request {what}")?;
+        }
+        Ok(())
     }
 }
 
@@ -228,20 +235,8 @@ impl fmt::Display for View {
             .as_ref()
             .map(|phase| format!(", {phase}"))
             .unwrap_or_default();
-        let describe = |member: &MemberView| {
-            let MemberView {
-                node,
-                status,
-                liveness,
-            } = member;
-            match (status.as_str(), liveness.as_str()) {
-                ("member", "alive") => None,
-                ("member", _) => Some(format!("{node} {liveness}")),
-                (_, "alive") => Some(format!("{node} {status}")),
-                _ => Some(format!("{node} {status}, {liveness}")),
-            }
-        };
-        let unusual: Vec<String> = self.members.iter().filter_map(describe).collect();
+
+        let unusual: Vec<String> = self.members.iter().filter_map(describe_unusual).collect();
         let unusual = if unusual.is_empty() {
             format!("all {} members alive", self.members.len())
         } else {
@@ -252,10 +247,26 @@ impl fmt::Display for View {
             1 => "; coordinating a request".into(),
             running => format!("; coordinating {running} requests"),
         };
+
         writeln!(
             f,
             "    sees      ring {}{phase}, {serves}; {unusual}{running}",
             self.ring
         )
+    }
+}
+
+/// Describes a member, unless it is a full member and alive.
+fn describe_unusual(member: &MemberView) -> Option<String> {
+    let MemberView {
+        node,
+        status,
+        liveness,
+    } = member;
+    match (status.as_str(), liveness.as_str()) {
+        ("member", "alive") => None,
+        ("member", _) => Some(format!("{node} {liveness}")),
+        (_, "alive") => Some(format!("{node} {status}")),
+        _ => Some(format!("{node} {status}, {liveness}")),
     }
 }

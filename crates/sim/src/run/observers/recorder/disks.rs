@@ -32,6 +32,7 @@ impl Recorder {
         });
     }
 
+    /// Records each key whose state on the node's disk differs from the last recorded one.
     pub fn record_disk(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -39,24 +40,25 @@ impl Recorder {
         occasion: impl Fn(&Key) -> Occasion,
     ) {
         let process = &snapshot.processes[node.position()];
-        let held = process.disk.keys().filter(|_| process.exists);
-        let now: BTreeMap<Key, Siblings> = held
-            .map(|key| (key.clone(), process.disk.read(key).clone()))
-            .collect();
+        let mut now = BTreeMap::new();
+        if process.exists {
+            for key in process.disk.keys() {
+                now.insert(key.clone(), process.disk.read(key).clone());
+            }
+        }
+
         let known = self.copies.entry(node).or_default();
         let nothing = Siblings::default();
-        for key in known
-            .keys()
-            .chain(now.keys().filter(|key| !known.contains_key(*key)))
-        {
-            let [before, after] = [&*known, &now].map(|copies| copies.get(key).unwrap_or(&nothing));
+        let new_keys = now.keys().filter(|key| !known.contains_key(*key));
+        for key in known.keys().chain(new_keys) {
+            let before = known.get(key).unwrap_or(&nothing);
+            let after = now.get(key).unwrap_or(&nothing);
             if before != after {
                 self.recording.disk_changes.push(DiskChange {
                     steps_before: self.recording.steps.len(),
                     at_ns: snapshot.at_ns,
                     node: node.index(),
                     key: key.clone(),
-
                     after: State::of(after, snapshot.truth),
                     occasion: if process.exists {
                         occasion(key)

@@ -1,7 +1,7 @@
 //! Splitting of a recording into parts, so that it can be written while the run continues.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::mem;
+use std::{iter, mem};
 
 use super::Recorder;
 use crate::trace::recording::{MessageOutcome, Recording};
@@ -21,15 +21,19 @@ struct PendingPart {
 }
 
 impl PendingParts {
+    /// Adds a part, and marks the messages of earlier parts that it shows to be lost.
     pub fn push(&mut self, part: Recording) {
         let mut outcomes = BTreeMap::new();
         let mut undecided = Vec::new();
         for (index, message) in part.messages.iter().enumerate() {
             if let MessageOutcome::Lost | MessageOutcome::UnderWay(None) = message.outcome {
                 outcomes.insert(part.message_number(index), message.outcome);
-                undecided.extend((message.outcome != MessageOutcome::Lost).then_some(index));
+                if message.outcome != MessageOutcome::Lost {
+                    undecided.push(index);
+                }
             }
         }
+
         for PendingPart { recording, undecided } in &mut self.0 {
             undecided.retain(|&index| {
                 let Some(&outcome) = outcomes.get(&recording.message_number(index)) else {
@@ -39,6 +43,7 @@ impl PendingParts {
                 outcome != MessageOutcome::Lost
             });
         }
+
         self.0.push_back(PendingPart {
             recording: part,
             undecided,
@@ -61,6 +66,7 @@ impl Recorder {
     /// part.
     pub fn take_part(&mut self, at_ns: u64) -> Recording {
         self.ops.forget_old(at_ns);
+
         let whole = &mut self.recording;
         let mut part = Recording {
             nodes: whole.nodes,
@@ -75,22 +81,36 @@ impl Recorder {
             end_ns: at_ns,
             ..Recording::default()
         };
-        let mut moved = BTreeMap::new();
-        let of_calls = self.calls.values_mut().flat_map(|call| {
-            [Some(&mut call.request_message), call.response_message.as_mut()]
-                .into_iter()
-                .flatten()
-        });
-        for index in of_calls
+
+        self.carry_over_messages(&part);
+        self.move_finished_requests(&mut part);
+        part
+    }
+
+    /// Copies the messages that are still needed from `part` into the next one, and updates their indexes.
+    fn carry_over_messages(&mut self, part: &Recording) {
+        let of_calls = self
+            .calls
+            .values_mut()
+            .flat_map(|call| iter::once(&mut call.request_message).chain(&mut call.response_message));
+        let indexes = of_calls
             .chain(self.in_flight.values_mut().flatten())
-            .chain(self.on_links.values_mut())
-        {
+            .chain(self.on_links.values_mut());
+
+        let whole = &mut self.recording;
+        let mut moved = BTreeMap::new();
+        for index in indexes {
             *index = *moved.entry(*index).or_insert_with(|| {
                 whole.messages.push(part.messages[*index].clone());
                 whole.message_numbers.push(part.message_numbers[*index]);
                 whole.messages.len() - 1
             });
         }
+    }
+
+    /// Moves the finished requests into `part`, and updates the indexes of the others.
+    fn move_finished_requests(&mut self, part: &mut Recording) {
+        let whole = &mut self.recording;
 
         // Each client's latest request may still be retried.
         let latest: BTreeMap<u32, usize> = whole
@@ -103,23 +123,23 @@ impl Recorder {
             .into_values()
             .chain(self.calls.values().map(|call| call.request))
             .collect();
+
         for (index, request) in mem::take(&mut whole.requests).into_iter().enumerate() {
             if open.contains(&index) {
-                &mut whole.requests
+                whole.requests.push(request);
             } else {
-                &mut part.requests
+                part.requests.push(request);
             }
-            .push(request);
         }
-        self.calls
-            .values_mut()
-            .for_each(|call| call.request = open.range(..call.request).count());
+
+        for call in self.calls.values_mut() {
+            call.request = open.range(..call.request).count();
+        }
         self.requests = whole
             .requests
             .iter()
             .zip(0..)
             .map(|(trace, index)| (trace.request.0, index))
             .collect();
-        part
     }
 }

@@ -1,0 +1,118 @@
+//! The final checks of a run, and the assembly of its report.
+
+use cartwheel_check::{Judgement, Violation};
+
+use crate::report::{Measurements, Report};
+use crate::run::Simulator;
+use crate::run::verdict::promises;
+use crate::scenario::promise::Promise;
+use crate::util::words::counted;
+
+impl Simulator<'_> {
+    /// Sends the observers their remaining output, and checks the run.
+    pub fn finish(mut self, seed: u64) -> Report {
+        self.audience.emit_last_part(&self.queue, self.end_ns());
+        self.audience
+            .emit_results(self.scenario, seed, &self.clients, &self.faults);
+
+        let (gets, puts) = self.clients.requests();
+        let (checkpoints, mut evidence) = self.evidence();
+        let verdict = evidence.check_disks(checkpoints);
+        let violations = evidence.violations(&verdict);
+        let unfinished = self.unfinished();
+        let judgement = self.final_judgement(violations);
+
+        let findings = &self.oracle.findings;
+        let counts = self.meter.take_counts();
+        let mut report = Report {
+            judgement,
+            build: crate::BUILD.into(),
+            missed_faults: self.faults.log.missed_faults(),
+            oracles: Promise::ALL
+                .iter()
+                .map(|promise| (promise.to_string(), findings.ruling(*promise)))
+                .collect(),
+            scenario: self.scenario.name.clone(),
+            seed,
+            flaw: self.bug.map(|bug| bug.to_string()),
+            simulated_ns: self.queue.now(),
+            events: self.queue.events(),
+            messages_sent: self.network.sent,
+            gets,
+            puts,
+            hints_left: self.nodes.hints_left(),
+            unfinished,
+            measurements: Measurements {
+                unused_fault_kinds: self.faults.log.unused_kinds(),
+                ..self
+                    .meter
+                    .measurements(self.scenario, &self.nodes, &self.network, &self.clients)
+            },
+            acked_writes: self.checkpoints.acked_writes,
+            lost_writes: self.checkpoints.lost.count,
+            lost: self.checkpoints.lost.examples,
+            ..self.meter.into_report(self.queue.now())
+        };
+        report.set_counts(&counts);
+        report.set_violations(&promises(self.scenario, &self.oracle));
+        report.add_linearizability(self.scenario, &self.clients);
+
+        let mut report = report.judge(verdict, self.scenario, self.clients.keys().len() as u64);
+        report.acked_writes += report.measurements.acked_changes;
+        report
+    }
+
+    /// Runs the checkers, and adds the verdicts of the checkpoints and the oracles' `violations`.
+    fn final_judgement(&mut self, violations: Vec<Violation>) -> Judgement {
+        let listings =
+            self.calls
+                .listings
+                .final_listings(self.scenario, &self.clients, &self.rest.final_reads);
+        let earlier = self.checkpoints.take_judgement(&self.rest.final_reads);
+
+        let checks_service = self.host.is_none();
+        let (_, mut evidence) = self.evidence();
+        let mut judgement = evidence.judge_guarantees(listings);
+        if checks_service {
+            let log = std::mem::take(&mut evidence.oracle.facts.service.log);
+            judgement.add(&evidence.judge_service(&log));
+        }
+        judgement.add(&earlier);
+        judgement.violations.extend(violations);
+
+        let findings = &self.oracle.findings;
+        for (exemption, uses) in &findings.exemptions {
+            judgement.exempt(*exemption, *uses);
+        }
+        for (reason, cases) in &findings.skipped {
+            judgement.skip(*reason, *cases);
+        }
+        judgement
+    }
+
+    /// Describes everything that kept the run from finishing.
+    fn unfinished(&self) -> Vec<String> {
+        let mut work = Vec::new();
+        if !self.rest.is_over {
+            work.extend(self.pending_work().map(|work| work.description));
+        }
+        if work.is_empty() && !self.rest.is_over && self.homes_agree() {
+            work.push("no check found the cluster idle, with all its listings done".into());
+        }
+
+        let ring = self.nodes.latest_ring();
+        for key in self.ledger.keys() {
+            if self.scenario.cluster.anti_entropy && !self.nodes.homes_agree_on(&ring, key) {
+                work.push(format!("the homes of {key} differ"));
+            }
+        }
+
+        let unread = self.rest.final_reads.missing();
+        if unread > 0 {
+            let keys = counted(unread, "key");
+            work.push(format!("{keys} cannot be read"));
+        }
+        work.extend(self.clients.file_error().map(str::to_owned));
+        work
+    }
+}
