@@ -22,7 +22,6 @@ mod verdict;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::sync::atomic::Ordering;
 
 use cartwheel_core::id::CallId;
 use xxhash_rust::xxh3::Xxh3Default;
@@ -31,8 +30,8 @@ use self::clients::{Call, Response};
 use self::groups::Groups;
 use self::nodes::{Node, NodeInput};
 use self::store::{Command, Request};
-use super::Observers;
 use super::faults::Faults;
+use super::{Observers, PROGRESS_INTERVAL_EVENTS};
 use crate::report::timeline::Timeline;
 use crate::report::{Report, Traffic};
 use crate::scenario::DiskSpeeds;
@@ -53,6 +52,7 @@ pub(super) fn simulate<'a>(scenario: &'a Scenario, seed: u64, observers: Observe
     if let Err((key, message)) = scenario.check_leader() {
         panic!("{key}: {message}");
     }
+
     let mut run = Run::new(scenario, Streams::new(seed), observers);
     run.begin();
     run.run();
@@ -104,6 +104,7 @@ enum Event {
     CheckConvergence,
 }
 
+/// The state of one run of the leader-based design.
 struct Run<'a> {
     scenario: &'a Scenario,
     observers: Observers<'a>,
@@ -141,9 +142,9 @@ impl Meter {
     }
 
     fn add_to_digest(&mut self, words: &[u64]) {
-        words
-            .iter()
-            .for_each(|word| self.digest.update(&word.to_le_bytes()));
+        for word in words {
+            self.digest.update(&word.to_le_bytes());
+        }
     }
 }
 
@@ -154,6 +155,7 @@ impl<'a> Run<'a> {
         let mut clients = observers.clients(scenario, streams);
         clients.expect_no_siblings();
         clients.learn_ring(&groups.ring);
+
         Self {
             scenario,
             observers,
@@ -191,54 +193,54 @@ impl<'a> Run<'a> {
             .duration
             .ns()
             .saturating_add(self.scenario.settle.ns());
-        while let Some(at_ns) = self
-            .queue
-            .next_time()
-            .filter(|at_ns| *at_ns <= end_ns && !self.has_converged)
+        while !self.has_converged
+            && let Some(at_ns) = self.queue.next_time()
+            && at_ns <= end_ns
         {
             self.now_ns = at_ns;
             self.meter.events += 1;
-            self.observers
-                .now_ns
-                .inspect(|clock| clock.store(at_ns, Ordering::Relaxed));
-            if self.meter.events.is_multiple_of(4_096) {
-                self.observers.on_progress.inspect(|report| report(at_ns));
+
+            self.observers.publish_time(at_ns);
+            if self.meter.events.is_multiple_of(PROGRESS_INTERVAL_EVENTS) {
+                self.observers.report_progress(at_ns);
             }
-            if self
-                .observers
-                .is_stopped
-                .is_some_and(|flag| flag.load(Ordering::Relaxed))
-            {
+            if self.observers.wants_stop() {
                 return;
             }
-            match self.queue.pop().expect("an event is due") {
-                Event::Node { node, start, input } if self.node(node).starts == start => {
-                    self.handle(node, input);
-                }
-                Event::Node { .. } => {}
-                Event::Visit { client } => self.begin_visit(client),
-                Event::Attempt {
-                    client,
-                    crash_after_ns,
-                } => self.begin_attempt(client, crash_after_ns),
-                Event::Arrival {
-                    node,
-                    call,
-                    request,
-                    timeout_ns,
-                } => {
-                    self.on_arrival(node, call, request, timeout_ns);
-                }
-                Event::Response { call, response } => self.on_response(call, response),
-                Event::ClientCrash { call } => self.crash_client(call),
-                Event::Fault(origin, fault) => self.inject(origin, &fault),
-                Event::NemesisFault => self.inject_random_fault(),
-                Event::Start { node } => self.end_downtime(node),
-                Event::Resume { node } => self.resume(node),
-                Event::Reconnect { links, effect } => self.reconnect(&links, effect),
-                Event::AllFaultsEnd => self.end_all_faults(),
-                Event::CheckConvergence => self.check_convergence(),
+
+            let event = self.queue.pop().expect("an event is due");
+            self.execute(event);
+        }
+    }
+
+    fn execute(&mut self, event: Event) {
+        match event {
+            Event::Node { node, start, input } if self.node(node).starts == start => {
+                self.handle(node, input);
             }
+            Event::Node { .. } => {}
+            Event::Visit { client } => self.begin_visit(client),
+            Event::Attempt {
+                client,
+                crash_after_ns,
+            } => self.begin_attempt(client, crash_after_ns),
+            Event::Arrival {
+                node,
+                call,
+                request,
+                timeout_ns,
+            } => {
+                self.on_arrival(node, call, request, timeout_ns);
+            }
+            Event::Response { call, response } => self.on_response(call, response),
+            Event::ClientCrash { call } => self.crash_client(call),
+            Event::Fault(origin, fault) => self.inject(origin, &fault),
+            Event::NemesisFault => self.inject_random_fault(),
+            Event::Start { node } => self.end_downtime(node),
+            Event::Resume { node } => self.resume(node),
+            Event::Reconnect { links, effect } => self.reconnect(&links, effect),
+            Event::AllFaultsEnd => self.end_all_faults(),
+            Event::CheckConvergence => self.check_convergence(),
         }
     }
 
@@ -249,6 +251,7 @@ impl<'a> Run<'a> {
         if !self.clients.is_quiet() {
             return;
         }
+
         let open: Vec<usize> = self.open_groups().collect();
         self.has_converged = open.is_empty();
         for group in open {
@@ -262,12 +265,13 @@ impl<'a> Run<'a> {
 
     /// Returns the groups in which some replica has not applied the final entry.
     fn open_groups(&self) -> impl Iterator<Item = usize> {
-        (0..self.groups.len()).filter(|group| {
-            let replica = |home: &NodeIndex| self.nodes[home.position()].replicas.get(group);
-            !self.groups[*group]
-                .homes
-                .iter()
-                .all(|home| replica(home).is_some_and(|replica| replica.store.is_sealed))
+        (0..self.groups.len()).filter(|group| !self.is_sealed(*group))
+    }
+
+    fn is_sealed(&self, group: usize) -> bool {
+        self.groups[group].homes.iter().all(|home| {
+            let replica = self.nodes[home.position()].replicas.get(&group);
+            replica.is_some_and(|replica| replica.store.is_sealed)
         })
     }
 

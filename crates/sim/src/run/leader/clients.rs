@@ -56,11 +56,14 @@ impl Run<'_> {
 
     pub(super) fn begin_visit(&mut self, client: usize) {
         if !self.is_fault_phase() && !self.clients.has_late_visit(client, self.now_ns) {
-            let observer = &mut self.observers.on_operation;
-            return self.clients.end_visits(client, self.now_ns, &mut |row| {
-                observer.iter_mut().for_each(|observe| observe(row));
+            self.clients.end_visits(client, self.now_ns, &mut |row| {
+                if let Some(on_operation) = &mut self.observers.on_operation {
+                    on_operation(row);
+                }
             });
+            return;
         }
+
         let ask = self.clients.begin(client, self.now_ns);
         self.begin_attempt(client, ask.crash_after.map(Span::ns));
     }
@@ -77,6 +80,7 @@ impl Run<'_> {
             group,
             put,
         });
+
         self.calls_begun += 1;
         let call = CallId(self.calls_begun);
         let seed = self
@@ -91,6 +95,7 @@ impl Run<'_> {
                 seed,
             },
         );
+
         let latency_ns = self.network.request_latency_ns(client, node, &mut seed.draws());
         // As in the leaderless design, a lost request with a long timeout fails soon after all faults have
         // ended.
@@ -110,8 +115,11 @@ impl Run<'_> {
         if let Some(after_ns) = crash_after_ns {
             self.schedule(after_ns, Event::ClientCrash { call });
         }
-        if let [true, _] = self.network.cuts_off(client, node) {
-            return self.meter.count(Counter::ClientMessagesLost);
+
+        let [is_request_lost, _] = self.network.cuts_off(client, node);
+        if is_request_lost {
+            self.meter.count(Counter::ClientMessagesLost);
+            return;
         }
         let timeout_ns = ask.timeout.unwrap_or(self.scenario.cluster.request_timeout).ns();
         self.schedule(
@@ -133,12 +141,16 @@ impl Run<'_> {
         timeout_ns: u64,
     ) {
         if !self.node(node).is_running {
-            return self.respond(call, Response::Broken);
+            self.respond(call, Response::Broken);
+            return;
         }
-        self.calls
-            .entry(call)
-            .and_modify(|call| call.has_reached_node = true);
-        self.node(node).client_requests += u64::from(self.clients.is_measuring(self.now_ns));
+
+        if let Some(call) = self.calls.get_mut(&call) {
+            call.has_reached_node = true;
+        }
+        if self.clients.is_measuring(self.now_ns) {
+            self.node(node).client_requests += 1;
+        }
         self.handle(
             node,
             NodeInput::Client {
@@ -159,9 +171,12 @@ impl Run<'_> {
         else {
             return;
         };
-        if let [_, true] = self.network.cuts_off(request.client, node) {
-            return self.meter.count(Counter::ClientMessagesLost);
+        let [_, is_response_lost] = self.network.cuts_off(request.client, node);
+        if is_response_lost {
+            self.meter.count(Counter::ClientMessagesLost);
+            return;
         }
+
         let mut draws = self.seeds.reply_seed(self.now_ns, seed, 1).draws();
         let latency_ns = self.network.response_latency_ns(request.client, node, &mut draws);
         self.schedule(latency_ns, Event::Response { call, response });
@@ -173,9 +188,9 @@ impl Run<'_> {
             .iter()
             .filter(|(_, call)| call.node == node && call.has_reached_node);
         let received: Vec<CallId> = received.map(|(id, _)| *id).collect();
-        received
-            .into_iter()
-            .for_each(|call| self.respond(call, Response::Broken));
+        for call in received {
+            self.respond(call, Response::Broken);
+        }
     }
 
     pub(super) fn on_response(&mut self, call: CallId, response: Response) {
@@ -189,6 +204,7 @@ impl Run<'_> {
         };
         let client = request.client;
         let now_ns = self.now_ns;
+
         let result = match response {
             Response::Done(outcome) => {
                 self.meter
@@ -196,12 +212,12 @@ impl Run<'_> {
                 let answer = answer(&outcome);
                 if request.put.is_some() && !outcome.has_written {
                     self.clients.on_conflict(client, now_ns, &answer);
-                    return self.begin_attempt(client, None);
+                    self.begin_attempt(client, None);
+                    return;
                 }
-                if request
-                    .put
-                    .as_ref()
-                    .is_some_and(|put| put.value == Value::Tombstone)
+
+                if let Some(put) = &request.put
+                    && put.value == Value::Tombstone
                 {
                     self.meter.count(Counter::Deletes);
                 }
@@ -212,9 +228,10 @@ impl Run<'_> {
             Response::Timeout => Some(Err(ClientError::Timeout { needed: 1, got: 0 })),
             Response::Broken => None,
         };
+
         let next = self.clients.on_response(client, now_ns, result, has_reached_node);
-        if let (Some(row), Some(on_operation)) =
-            (self.clients.take_row(now_ns), &mut self.observers.on_operation)
+        if let Some(row) = self.clients.take_row(now_ns)
+            && let Some(on_operation) = &mut self.observers.on_operation
         {
             on_operation(&row);
         }
@@ -257,6 +274,7 @@ pub(super) fn answer(outcome: &Outcome) -> Answer {
         value: record.value.clone(),
         expiry: Expiry::default(),
     };
+
     let siblings = Siblings::from_versions(outcome.record.iter().map(version).collect());
     Answer {
         siblings,

@@ -31,6 +31,7 @@ impl Run<'_> {
         if !self.is_fault_phase() {
             return;
         }
+
         let are_steady = self
             .nodes
             .iter()
@@ -38,6 +39,7 @@ impl Run<'_> {
         let census = self
             .faults
             .census(self.now_ns, NodeIndex::all(self.nodes.len()).zip(are_steady));
+
         let (pause_ns, drawn) = self.faults.draw(self.now_ns, &census);
         self.schedule(pause_ns, Event::NemesisFault);
         if let Some((origin, fault)) = drawn {
@@ -46,8 +48,10 @@ impl Run<'_> {
     }
 
     pub(super) fn inject(&mut self, origin: Origin, fault: &Fault) {
+        if self.have_faults_ended {
+            return;
+        }
         match fault {
-            _ if self.have_faults_ended => {}
             Fault::CrashLoop { .. } | Fault::Flapping { .. } | Fault::RollingRestart { .. } => {
                 self.inject_repeatedly(origin, fault);
             }
@@ -64,13 +68,13 @@ impl Run<'_> {
         }
     }
 
+    /// Handles the inputs that arrived during a pause, unless that has been extended.
     pub(super) fn resume(&mut self, node: NodeIndex) {
-        if self.node(node).downtime.paused_until_ns <= self.now_ns {
-            let deferred = self.node(node).deferred.take();
-            deferred
-                .into_iter()
-                .flatten()
-                .for_each(|input| self.handle(node, input));
+        if self.node(node).downtime.paused_until_ns > self.now_ns {
+            return;
+        }
+        for input in self.node(node).deferred.take().unwrap_or_default() {
+            self.handle(node, input);
         }
     }
 
@@ -83,6 +87,7 @@ impl Run<'_> {
     pub(super) fn end_all_faults(&mut self) {
         self.have_faults_ended = true;
         self.network.heal(self.now_ns);
+
         for node in NodeIndex::all(self.nodes.len()) {
             self.node(node).downtime.down_until_ns = 0;
             self.end_downtime(node);
@@ -144,10 +149,14 @@ impl FaultTarget for Run<'_> {
             Stop::Kill => (Counter::Kills, Log::end_sync),
             Stop::Clean => (Counter::Restarts, Log::sync_now),
         };
+
         if matches!(stop, Stop::PowerLoss) && process.logs.values().any(Log::needs_sync) {
             self.meter.count(Counter::UnsyncedUpdatesLost);
         }
-        process.logs.values().for_each(close);
+        for log in process.logs.values() {
+            close(log);
+        }
+
         if was_running {
             process.replicas.clear();
             process.router.requests.clear();

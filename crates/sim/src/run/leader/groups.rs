@@ -14,6 +14,7 @@ use crate::util::node_index::NodeIndex;
 pub struct Groups {
     pub ring: Ring,
     groups: Vec<Group>,
+    /// The index of each partition's group.
     of_partition: Vec<usize>,
 }
 
@@ -32,19 +33,26 @@ impl Groups {
         let mut groups = Vec::new();
         let mut by_homes = BTreeMap::new();
         let mut leaderships = vec![0_u32; scenario.cluster.nodes as usize];
-        let group_of = |partition| {
+        let mut of_partition = Vec::new();
+
+        for partition in 0..ring.partitions() {
             let list = ring.partition_preference_list(Partition(partition), scenario.cluster.n);
             let mut homes: Vec<NodeIndex> = list.homes().iter().copied().map(NodeIndex::from_id).collect();
             homes.sort_unstable();
-            *by_homes.entry(homes.clone()).or_insert_with(|| {
-                let least_busy = homes.iter().min_by_key(|home| leaderships[home.position()]);
-                let first_leader = *least_busy.expect("a partition has homes");
-                leaderships[first_leader.position()] += 1;
-                groups.push(Group { homes, first_leader });
-                groups.len() - 1
-            })
-        };
-        let of_partition = (0..ring.partitions()).map(group_of).collect();
+            if let Some(&group) = by_homes.get(&homes) {
+                of_partition.push(group);
+                continue;
+            }
+
+            let least_busy = homes.iter().min_by_key(|home| leaderships[home.position()]);
+            let first_leader = *least_busy.expect("a partition has homes");
+            leaderships[first_leader.position()] += 1;
+
+            of_partition.push(groups.len());
+            by_homes.insert(homes.clone(), groups.len());
+            groups.push(Group { homes, first_leader });
+        }
+
         Self {
             ring,
             groups,

@@ -25,6 +25,7 @@ struct Copies {
     syncing: Option<(usize, Acceptor)>,
 }
 
+/// The persistent state of a Paxos acceptor.
 #[derive(Clone, Debug, Default)]
 struct Acceptor {
     entries: Vec<Command>,
@@ -49,6 +50,7 @@ impl Log {
         self.writes() > self.synced_writes()
     }
 
+    /// Returns whether the first `entries` entries are durable, as accepted in `round`.
     pub fn has_synced(&self, round: Ballot, entries: usize) -> bool {
         let durable = &self.0.borrow().durable;
         durable.accepted_round == Some(round) && durable.entries.len() >= entries
@@ -61,13 +63,11 @@ impl Log {
             syncing,
             ..
         } = &mut *self.0.borrow_mut();
-        *syncing = Some((
-            *unchanged,
-            Acceptor {
-                entries: present.entries[*unchanged..].to_vec(),
-                ..*present
-            },
-        ));
+        let batch = Acceptor {
+            entries: present.entries[*unchanged..].to_vec(),
+            ..*present
+        };
+        *syncing = Some((*unchanged, batch));
         *unchanged = present.entries.len();
     }
 
@@ -76,12 +76,14 @@ impl Log {
         let Some((from, mut batch)) = syncing.take() else {
             return;
         };
+
         let mut entries = std::mem::take(&mut durable.entries);
         entries.truncate(from);
         entries.append(&mut batch.entries);
         *durable = Acceptor { entries, ..batch };
     }
 
+    /// Completes the sync in progress, and then syncs all later writes.
     pub fn sync_now(&self) {
         self.end_sync();
         self.begin_sync();
@@ -100,10 +102,12 @@ impl Log {
         *syncing = None;
     }
 
+    /// Applies `ops`, and counts them as one write if they change anything that needs a sync.
     fn write(&self, ops: impl IntoIterator<Item = StorageOp<Command>>) -> StorageResult<()> {
         let Copies {
             present, unchanged, ..
         } = &mut *self.0.borrow_mut();
+
         let mut has_changed = false;
         for op in ops {
             has_changed |= match op {
@@ -122,7 +126,10 @@ impl Log {
                 other => return Err(format!("a simulated log does not support {other:?}").into()),
             };
         }
-        present.writes += u64::from(has_changed);
+
+        if has_changed {
+            present.writes += 1;
+        }
         Ok(())
     }
 }
@@ -186,14 +193,8 @@ impl Storage<Command> for Log {
     }
 
     fn get_entries(&self, from: usize, to: usize) -> StorageResult<Vec<Command>> {
-        Ok(self
-            .0
-            .borrow()
-            .present
-            .entries
-            .get(from..to)
-            .unwrap_or_default()
-            .to_vec())
+        let entries = &self.0.borrow().present.entries;
+        Ok(entries.get(from..to).unwrap_or_default().to_vec())
     }
 
     fn get_log_len(&self) -> StorageResult<usize> {

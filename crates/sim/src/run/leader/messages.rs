@@ -25,10 +25,12 @@ pub type Paxos = omnipaxos::messages::Message<Command>;
 #[derive(Debug)]
 pub enum Message {
     Paxos(Paxos),
+    /// A client's request, from its router to a replica.
     Forward {
         call: CallId,
         request: Rc<Request>,
     },
+    /// The outcome of a forwarded request, with the highest ballot that the replica has promised.
     Answer {
         call: CallId,
         outcome: Outcome,
@@ -37,33 +39,81 @@ pub enum Message {
     },
     /// A new leader's announcement to the routers outside its group.
     Elected(Ballot),
+    /// A leader's question to its followers before it answers a get.
     AskIfLeader(Question),
     /// The follower has not promised a higher ballot.
     StillLeader(Question),
 }
 
+/// The kind of a message. Its number is part of the digest, and of the seed for the message's latency.
+#[derive(Clone, Copy)]
+pub enum Kind {
+    Forward = 1,
+    Answer = 2,
+    Elected = 3,
+    HeartbeatRequest = 4,
+    HeartbeatReply = 5,
+    AskIfLeader = 6,
+    StillLeader = 7,
+    PrepareReq = 10,
+    Prepare = 11,
+    Promise = 12,
+    AcceptSync = 13,
+    AcceptDecide = 14,
+    Accepted = 15,
+    NotAccepted = 16,
+    Decide = 17,
+    ProposalForward = 18,
+}
+
+impl Kind {
+    fn leg(self) -> Leg {
+        match self {
+            Self::AskIfLeader => Leg::Read,
+            Self::StillLeader => Leg::Response,
+            Self::AcceptSync | Self::AcceptDecide => Leg::Write,
+            Self::Accepted => Leg::Ack,
+            _ => Leg::Other,
+        }
+    }
+}
+
 /// The part of a message that the network and the digest see.
 pub struct Label {
-    pub kind: u8,
-    leg: Leg,
+    pub kind: Kind,
     pub traffic: Traffic,
     pub bytes: u64,
     /// Values that distinguish messages of one kind, such as a ballot and a log index.
     pub numbers: [u64; 2],
 }
 
+impl Label {
+    /// Creates the label of a message without a payload.
+    fn new(kind: Kind, traffic: Traffic, numbers: [u64; 2]) -> Self {
+        Self {
+            kind,
+            traffic,
+            bytes: HEADER_BYTES,
+            numbers,
+        }
+    }
+
+    fn of_log(kind: Kind, ballot: Ballot, index: usize, entries: &[Command]) -> Self {
+        let bytes = entries.iter().map(entry_bytes).sum();
+        Self::new(kind, Traffic::Log, [ballot.n.into(), index as u64]).with_payload(bytes)
+    }
+
+    fn with_payload(mut self, bytes: u64) -> Self {
+        self.bytes += bytes;
+        self
+    }
+}
+
 impl Message {
     pub fn label(&self) -> Label {
-        let label = |kind, traffic, bytes, numbers| Label {
-            kind,
-            leg: Leg::Other,
-            traffic,
-            bytes: HEADER_BYTES + bytes,
-            numbers,
-        };
         match self {
             Self::Forward { call, request } => {
-                label(1, request.traffic(), request.value_bytes(), [call.0, 0])
+                Label::new(Kind::Forward, request.traffic(), [call.0, 0]).with_payload(request.value_bytes())
             }
             Self::Answer {
                 call,
@@ -75,65 +125,55 @@ impl Message {
                     .record
                     .as_ref()
                     .map_or(0, |record| value_bytes(&record.value));
-                label(2, *traffic, bytes, [call.0, outcome.version()])
+                Label::new(Kind::Answer, *traffic, [call.0, outcome.version()]).with_payload(bytes)
             }
-            Self::Elected(ballot) => label(3, Traffic::Gossip, 0, [ballot.n.into(), 0]),
-            Self::AskIfLeader(question) => Label {
-                leg: Leg::Read,
-                ..label(6, Traffic::Gets, 0, [question.call.0, 0])
-            },
-            Self::StillLeader(question) => Label {
-                leg: Leg::Response,
-                ..label(7, Traffic::Gets, 0, [question.call.0, 0])
-            },
-            Self::Paxos(Paxos::BLE(heartbeat)) => match &heartbeat.msg {
-                HeartbeatMsg::Request(request) => {
-                    label(4, Traffic::FailureDetection, 0, [request.round.into(), 0])
-                }
-                HeartbeatMsg::Reply(reply) => label(
-                    5,
-                    Traffic::FailureDetection,
-                    0,
-                    [reply.round.into(), reply.leader.n.into()],
-                ),
-            },
+            Self::Elected(ballot) => Label::new(Kind::Elected, Traffic::Gossip, [ballot.n.into(), 0]),
+            Self::AskIfLeader(question) => Label::new(Kind::AskIfLeader, Traffic::Gets, [question.call.0, 0]),
+            Self::StillLeader(question) => Label::new(Kind::StillLeader, Traffic::Gets, [question.call.0, 0]),
+            Self::Paxos(Paxos::BLE(heartbeat)) => label_of_heartbeat(&heartbeat.msg),
             Self::Paxos(Paxos::SequencePaxos(message)) => label_of_log(&message.msg),
         }
     }
 }
 
+fn label_of_heartbeat(message: &HeartbeatMsg) -> Label {
+    let (kind, numbers) = match message {
+        HeartbeatMsg::Request(request) => (Kind::HeartbeatRequest, [request.round.into(), 0]),
+        HeartbeatMsg::Reply(reply) => (Kind::HeartbeatReply, [reply.round.into(), reply.leader.n.into()]),
+    };
+    Label::new(kind, Traffic::FailureDetection, numbers)
+}
+
 fn label_of_log(message: &PaxosMsg<Command>) -> Label {
-    let (kind, leg, ballot, index, entries): (_, _, _, _, &[Command]) = match message {
-        PaxosMsg::PrepareReq(body) => (10, Leg::Other, body.n, 0, &[]),
-        PaxosMsg::Prepare(body) => (11, Leg::Other, body.n, body.accepted_idx, &[]),
-        PaxosMsg::Promise(body) => (
-            12,
-            Leg::Other,
-            body.n,
-            body.accepted_idx,
-            body.log_sync.as_ref().map_or(&[], |sync| &sync.suffix),
-        ),
-        PaxosMsg::AcceptSync(body) => (13, Leg::Write, body.n, body.decided_idx, &body.log_sync.suffix),
-        PaxosMsg::AcceptDecide(body) => (14, Leg::Write, body.n, body.decided_idx, &body.entries),
-        PaxosMsg::Accepted(body) => (15, Leg::Ack, body.n, body.accepted_idx, &[]),
-        PaxosMsg::NotAccepted(body) => (16, Leg::Other, body.n, 0, &[]),
-        PaxosMsg::Decide(body) => (17, Leg::Other, body.n, body.decided_idx, &[]),
-        PaxosMsg::ProposalForward(entries) => (18, Leg::Other, Ballot::default(), 0, entries),
+    match message {
+        PaxosMsg::PrepareReq(body) => Label::of_log(Kind::PrepareReq, body.n, 0, &[]),
+        PaxosMsg::Prepare(body) => Label::of_log(Kind::Prepare, body.n, body.accepted_idx, &[]),
+        PaxosMsg::Promise(body) => {
+            let entries: &[Command] = body.log_sync.as_ref().map_or(&[], |sync| &sync.suffix);
+            Label::of_log(Kind::Promise, body.n, body.accepted_idx, entries)
+        }
+        PaxosMsg::AcceptSync(body) => {
+            Label::of_log(Kind::AcceptSync, body.n, body.decided_idx, &body.log_sync.suffix)
+        }
+        PaxosMsg::AcceptDecide(body) => {
+            Label::of_log(Kind::AcceptDecide, body.n, body.decided_idx, &body.entries)
+        }
+        PaxosMsg::Accepted(body) => Label::of_log(Kind::Accepted, body.n, body.accepted_idx, &[]),
+        PaxosMsg::NotAccepted(body) => Label::of_log(Kind::NotAccepted, body.n, 0, &[]),
+        PaxosMsg::Decide(body) => Label::of_log(Kind::Decide, body.n, body.decided_idx, &[]),
+        PaxosMsg::ProposalForward(entries) => {
+            Label::of_log(Kind::ProposalForward, Ballot::default(), 0, entries)
+        }
         PaxosMsg::Compaction(_) | PaxosMsg::AcceptStopSign(_) | PaxosMsg::ForwardStopSign(_) => {
             unreachable!("no group changes its members or compacts its log")
         }
-    };
-    let size = |entry: &Command| match entry {
+    }
+}
+
+fn entry_bytes(entry: &Command) -> u64 {
+    match entry {
         Command::Request(request) => HEADER_BYTES + request.value_bytes(),
         Command::Seal => HEADER_BYTES,
-    };
-    let bytes = HEADER_BYTES + entries.iter().map(size).sum::<u64>();
-    Label {
-        kind,
-        leg,
-        traffic: Traffic::Log,
-        bytes,
-        numbers: [ballot.n.into(), index as u64],
     }
 }
 
@@ -163,25 +203,19 @@ impl Run<'_> {
     /// Sends a message. Delivery to the sender itself is immediate, and duplicates are ignored.
     pub(super) fn send(&mut self, (from, to): (NodeIndex, NodeIndex), group: usize, message: Message) {
         let Label {
-            kind,
-            leg,
-            traffic,
-            bytes,
-            ..
+            kind, traffic, bytes, ..
         } = message.label();
-        let now_ns = self.now_ns;
+
         let mut delay_ns = 0;
         if from != to {
-            let identity = (kind, Subject::number(group as u32));
-            let Some(first_ns) = self
+            let identity = (kind as u8, Subject::number(group as u32));
+            let arrivals = self
                 .network
-                .send_sized(now_ns, from, to, identity, leg, bytes)
-                .min()
-            else {
-                return;
-            };
+                .send_sized(self.now_ns, from, to, identity, kind.leg(), bytes);
+            let Some(first_ns) = arrivals.min() else { return };
             delay_ns = first_ns;
         }
+
         if traffic != Traffic::Log {
             self.schedule_input(delay_ns, to, NodeInput::Peer { from, group, message });
         } else if self.node(to).is_running {

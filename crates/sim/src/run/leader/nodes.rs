@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
 use cartwheel_core::id::CallId;
+use omnipaxos::ballot_leader_election::Ballot;
 
 use super::Run;
+use super::groups::Group;
 use super::log::Log;
 use super::messages::Message;
 use super::replica::{Replica, Waiter};
@@ -61,7 +63,9 @@ pub enum NodeInput {
     /// An answer that is ready to send. For a get, the disk read has completed.
     Answer(Waiter, Outcome),
     Synced,
+    /// A heartbeat round has ended.
     Tick,
+    /// The router's wait for the answer to `call` has ended.
     Unanswered {
         call: CallId,
     },
@@ -73,24 +77,13 @@ impl Run<'_> {
     pub(super) fn bootstrap_groups(&mut self) {
         for (index, group) in self.groups.iter().enumerate() {
             let logs: Vec<Log> = group.homes.iter().map(|_| Log::default()).collect();
-            let start = |(home, log): (&NodeIndex, &Log)| Replica::start(group, *home, log.clone());
-            let mut replicas: Vec<Replica> = group.homes.iter().zip(&logs).map(start).collect();
-            replicas[group.pid(group.first_leader) as usize - 1].stand_for_election();
-            loop {
-                logs.iter().for_each(Log::sync_now);
-                let messages: Vec<_> = replicas.iter_mut().flat_map(Replica::take_messages).collect();
-                if messages.is_empty() {
-                    break;
-                }
-                messages
-                    .into_iter()
-                    .for_each(|message| replicas[message.get_receiver() as usize - 1].receive(message));
-            }
+            let replicas = elect_first_leader(group, &logs);
             for ((home, log), replica) in group.homes.iter().zip(logs).zip(replicas) {
                 self.nodes[home.position()].logs.insert(index, log);
                 self.nodes[home.position()].replicas.insert(index, replica);
             }
         }
+
         for node in NodeIndex::all(self.nodes.len()) {
             self.node(node).is_running = true;
             let mut stream = self.streams.stream(Component::Boot {
@@ -117,6 +110,7 @@ impl Run<'_> {
         process.is_syncing = false;
         process.written_ns = 0;
         process.downtime.on_start();
+
         self.step_all(node, |_| {});
         self.schedule_input(self.round_ns(), node, NodeInput::Tick);
     }
@@ -127,8 +121,10 @@ impl Run<'_> {
             return;
         }
         if let Some(deferred) = &mut process.deferred {
-            return deferred.push(input);
+            deferred.push(input);
+            return;
         }
+
         let stalled_until_ns = match &input {
             NodeInput::Synced => process.disk_errors.stalled_until(None),
             NodeInput::Answer(waiter, _) if waiter.request.put.is_none() => {
@@ -137,8 +133,10 @@ impl Run<'_> {
             _ => 0,
         };
         if stalled_until_ns > self.now_ns {
-            return self.schedule_input(stalled_until_ns - self.now_ns, node, input);
+            self.schedule_input(stalled_until_ns - self.now_ns, node, input);
+            return;
         }
+
         self.meter.add_to_digest(&[self.now_ns, node.index().into()]);
         match input {
             NodeInput::Client {
@@ -148,29 +146,11 @@ impl Run<'_> {
             } => self.route(node, call, request, timeout_ns),
             NodeInput::Peer { from, group, message } => self.on_message((from, node), group, message),
             NodeInput::LogMessage { from, group, number } => self.on_log_message(from, node, group, number),
-            NodeInput::Answer(
-                Waiter {
-                    router,
-                    call,
-                    request,
-                },
-                outcome,
-            ) => {
-                let ballot = self.node(node).replicas[&request.group].ballot();
-                let traffic = request.traffic();
-                self.send(
-                    (node, router),
-                    request.group,
-                    Message::Answer {
-                        call,
-                        outcome,
-                        ballot,
-                        traffic,
-                    },
-                );
-            }
+            NodeInput::Answer(waiter, outcome) => self.send_answer(node, &waiter, outcome),
             NodeInput::Synced => {
-                self.node(node).logs.values().for_each(Log::end_sync);
+                for log in self.node(node).logs.values() {
+                    log.end_sync();
+                }
                 self.node(node).is_syncing = false;
                 self.step_all(node, Replica::on_synced);
             }
@@ -182,6 +162,17 @@ impl Run<'_> {
         }
     }
 
+    fn send_answer(&mut self, node: NodeIndex, waiter: &Waiter, outcome: Outcome) {
+        let group = waiter.request.group;
+        let answer = Message::Answer {
+            call: waiter.call,
+            outcome,
+            ballot: self.node(node).replicas[&group].ballot(),
+            traffic: waiter.request.traffic(),
+        };
+        self.send((node, waiter.router), group, answer);
+    }
+
     pub(super) fn on_message(
         &mut self,
         (from, node): (NodeIndex, NodeIndex),
@@ -190,25 +181,22 @@ impl Run<'_> {
     ) {
         let label = message.label();
         self.meter
-            .add_to_digest(&[from.index().into(), group as u64, label.kind.into(), label.bytes]);
+            .add_to_digest(&[from.index().into(), group as u64, label.kind as u64, label.bytes]);
         self.meter.add_to_digest(&label.numbers);
         if from != node {
             *self.meter.bytes.entry(label.traffic).or_default() += label.bytes;
         }
+
         match message {
             Message::Paxos(message) => self.step(node, group, |replica| replica.receive(message)),
             Message::Forward { call, request } => {
                 let reads = self.scenario.further.cluster.leader_reads.unwrap_or_default();
-                self.step(node, group, |replica| {
-                    replica.on_request(
-                        Waiter {
-                            router: from,
-                            call,
-                            request,
-                        },
-                        reads,
-                    );
-                });
+                let waiter = Waiter {
+                    router: from,
+                    call,
+                    request,
+                };
+                self.step(node, group, |replica| replica.on_request(waiter, reads));
             }
             Message::Answer {
                 call,
@@ -233,7 +221,9 @@ impl Run<'_> {
 
     fn step_all(&mut self, node: NodeIndex, act: fn(&mut Replica)) {
         let groups: Vec<usize> = self.node(node).replicas.keys().copied().collect();
-        groups.into_iter().for_each(|group| self.step(node, group, act));
+        for group in groups {
+            self.step(node, group, act);
+        }
     }
 
     /// Runs `act` on a replica, and executes the resulting effects.
@@ -244,33 +234,29 @@ impl Run<'_> {
         let was_leader = replica.is_leader();
         let old_ballot = replica.ballot();
         let old_writes = log.writes();
+
         act(replica);
         let messages = replica.take_messages();
         let answers = replica.take_answers();
         let ballot = replica.ballot();
         let questions = replica.take_questions();
+
         if replica.is_leader() && !was_leader {
             self.meter.elections += 1;
-            for router in NodeIndex::all(self.nodes.len()) {
-                if !self.groups[group].homes.contains(&router) {
-                    self.send((node, router), group, Message::Elected(ballot));
-                }
-            }
+            self.announce_leader(node, group, ballot);
         }
         for message in messages {
             let to = self.groups[group].home(message.get_receiver());
             self.send((node, to), group, Message::Paxos(message));
         }
         for question in questions {
-            for home in self.groups[group]
-                .homes
-                .clone()
-                .into_iter()
-                .filter(|home| *home != node)
-            {
-                self.send((node, home), group, Message::AskIfLeader(question));
+            for home in self.groups[group].homes.clone() {
+                if home != node {
+                    self.send((node, home), group, Message::AskIfLeader(question));
+                }
             }
         }
+
         for (waiter, outcome) in answers {
             let is_read = waiter.request.put.is_none();
             let took_ns = if is_read {
@@ -280,9 +266,11 @@ impl Run<'_> {
             };
             self.schedule_input(took_ns, node, NodeInput::Answer(waiter, outcome));
         }
+
         if ballot != old_ballot {
             self.learn_leader(node, group, ballot);
         }
+
         if log.writes() > old_writes {
             let begins_ns = self.node(node).written_ns.max(self.now_ns);
             self.node(node).written_ns = begins_ns + self.disk_time_ns(node, DiskWork::Write);
@@ -292,14 +280,27 @@ impl Run<'_> {
         }
     }
 
+    /// Tells the routers outside the group about its new leader. The members learn of it through Paxos.
+    fn announce_leader(&mut self, leader: NodeIndex, group: usize, ballot: Ballot) {
+        for router in NodeIndex::all(self.nodes.len()) {
+            if !self.groups[group].homes.contains(&router) {
+                self.send((leader, router), group, Message::Elected(ballot));
+            }
+        }
+    }
+
     fn begin_sync(&mut self, node: NodeIndex) {
         self.node(node).is_syncing = true;
-        self.node(node).logs.values().for_each(Log::begin_sync);
+        for log in self.node(node).logs.values() {
+            log.begin_sync();
+        }
+
         let queued_ns = self.node(node).written_ns.saturating_sub(self.now_ns);
         let took_ns = self.disk_time_ns(node, DiskWork::Sync);
         self.schedule_input(queued_ns + took_ns, node, NodeInput::Synced);
     }
 
+    /// Draws the duration of a disk operation, and counts it towards the node's load unless it is a sync.
     fn disk_time_ns(&mut self, node: NodeIndex, work: DiskWork) -> u64 {
         let disk = &self.scenario.disk;
         let latency = match work {
@@ -307,13 +308,38 @@ impl Run<'_> {
             DiskWork::Write => &disk.write,
             _ => &disk.sync,
         };
-        self.node(node).disk_requests += u64::from(
-            work != DiskWork::Sync && self.is_fault_phase() && self.clients.is_measuring(self.now_ns),
-        );
+        if work != DiskWork::Sync && self.is_fault_phase() && self.clients.is_measuring(self.now_ns) {
+            self.node(node).disk_requests += 1;
+        }
+
         let seed = self
             .seeds
             .seed(self.now_ns, EventPlace::Disk { node, work }, Subject::NONE);
         self.disk_speeds
             .took_ns(node.number(), self.now_ns, latency.sample(&mut seed.draws()))
+    }
+}
+
+/// Starts the replicas of `group` on `logs`, and runs its first election with instant messages and syncs.
+fn elect_first_leader(group: &Group, logs: &[Log]) -> Vec<Replica> {
+    let mut replicas: Vec<Replica> = group
+        .homes
+        .iter()
+        .zip(logs)
+        .map(|(home, log)| Replica::start(group, *home, log.clone()))
+        .collect();
+    replicas[group.pid(group.first_leader) as usize - 1].stand_for_election();
+
+    loop {
+        for log in logs {
+            log.sync_now();
+        }
+        let messages: Vec<_> = replicas.iter_mut().flat_map(Replica::take_messages).collect();
+        if messages.is_empty() {
+            return replicas;
+        }
+        for message in messages {
+            replicas[message.get_receiver() as usize - 1].receive(message);
+        }
     }
 }

@@ -11,6 +11,7 @@ use omnipaxos::ballot_leader_election::Ballot;
 use super::replica::Waiter;
 use crate::util::node_index::NodeIndex;
 
+/// A leader's question whether it still leads with `ballot`, asked for one get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Question {
     pub client: usize,
@@ -34,6 +35,7 @@ struct PendingRead {
 }
 
 impl PendingReads {
+    /// Starts a get, unless its client has already sent a later one.
     pub fn begin(&mut self, waiter: Waiter, ballot: Ballot, index: usize) {
         let question = Question {
             client: waiter.request.client,
@@ -44,6 +46,8 @@ impl PendingReads {
         if known.is_some_and(|known| known.call > question.call) {
             return;
         }
+
+        // A get that is resent under the same ballot keeps its confirmations.
         if known != Some(question) {
             self.reads.insert(
                 question.client,
@@ -59,10 +63,8 @@ impl PendingReads {
     }
 
     pub fn confirm(&mut self, follower: NodeIndex, question: Question) {
-        if let Some(read) = self
-            .reads
-            .get_mut(&question.client)
-            .filter(|read| read.question == question)
+        if let Some(read) = self.reads.get_mut(&question.client)
+            && read.question == question
         {
             read.confirmed_by.insert(follower);
         }
@@ -72,6 +74,7 @@ impl PendingReads {
     /// `applied` entries.
     pub fn take_ready(&mut self, homes: usize, applied: usize) -> impl Iterator<Item = Waiter> {
         let is_ready = move |_: &usize, read: &mut PendingRead| {
+            // The leader itself completes the majority.
             read.confirmed_by.len() >= homes / 2 && read.index <= applied
         };
         self.reads.extract_if(.., is_ready).map(|(_, read)| read.waiter)

@@ -27,17 +27,17 @@ pub struct Replica {
     paxos: OmniPaxos<Command, Log>,
     log: Log,
     pub store: Store,
+    /// The number of entries applied to `store`.
     applied: usize,
     /// At most one per client.
     waiters: BTreeMap<usize, Waiter>,
     answers: Vec<(Waiter, Outcome)>,
     homes: usize,
     reads: PendingReads,
-    /// The ballot with which this replica became leader, and the log length at that time. An earlier leader
-    /// may have decided all those entries.
-    inherited: (Ballot, usize),
+    leadership: Leadership,
     /// Outgoing messages, each with the number of writes that must be synced first.
     held: Vec<(u64, Paxos)>,
+    /// The followers' acknowledgements of entries that this leader has not synced yet.
     early_acks: Vec<Paxos>,
     /// Whether the replica has sent a promise since its last tick.
     has_just_promised: bool,
@@ -45,6 +45,15 @@ pub struct Replica {
     recovered: Option<Ballot>,
 }
 
+/// A replica's latest term as the leader.
+#[derive(Default)]
+struct Leadership {
+    ballot: Ballot,
+    /// The length of the log when the term began. An earlier leader may have decided all those entries.
+    inherited_entries: usize,
+}
+
+/// A request that is waiting for its outcome.
 #[derive(Debug)]
 pub struct Waiter {
     pub router: NodeIndex,
@@ -68,6 +77,7 @@ impl Replica {
             leader_priority: u32::from(node == group.first_leader),
             ..ServerConfig::default()
         };
+
         Self {
             recovered: log.get_promise().expect("a simulated log has no errors"),
             paxos: cluster
@@ -80,7 +90,7 @@ impl Replica {
             answers: Vec::new(),
             homes: group.homes.len(),
             reads: PendingReads::default(),
-            inherited: (Ballot::default(), 0),
+            leadership: Leadership::default(),
             held: Vec::new(),
             early_acks: Vec::new(),
             has_just_promised: false,
@@ -105,6 +115,7 @@ impl Replica {
         self.paxos.tick();
         let mut messages = Vec::new();
         self.paxos.take_outgoing_messages(&mut messages);
+
         // The reply to a recent promise may still be in flight. A second promise would make the leader start
         // over with this follower.
         if std::mem::take(&mut self.has_just_promised) {
@@ -117,6 +128,7 @@ impl Replica {
         if self.is_shut_out_by(&message) {
             self.stand_for_election();
         }
+
         match content(&message) {
             Some(PaxosMsg::Accepted(ack))
                 if ack.n == self.ballot() && !self.log.has_synced(ack.n, ack.accepted_idx) =>
@@ -138,15 +150,16 @@ impl Replica {
         else {
             return false;
         };
+
         let own = self.ballot();
         let has_stood = own.pid == self.paxos.get_pid() && self.recovered == Some(own);
         has_stood && peer.happy && peer.leader == peer.ballot && peer.ballot < own
     }
 
     pub fn on_synced(&mut self) {
-        std::mem::take(&mut self.early_acks)
-            .into_iter()
-            .for_each(|ack| self.receive(ack));
+        for ack in std::mem::take(&mut self.early_acks) {
+            self.receive(ack);
+        }
     }
 
     /// Proposes an entry. A follower forwards it to its leader.
@@ -156,32 +169,36 @@ impl Replica {
 
     pub fn on_request(&mut self, waiter: Waiter, reads: LeaderReads) {
         let request = Rc::clone(&waiter.request);
+        // Only a get at the leader can bypass the log.
         let reads = if request.put.is_none() && self.is_leader() {
             reads
         } else {
             LeaderReads::Log
         };
+
         if reads == LeaderReads::Local {
             self.answers.push((waiter, self.store.read(request.key)));
         } else if let Some(outcome) = self.store.outcome_of(&request) {
             self.answers.push((waiter, outcome));
         } else if reads == LeaderReads::Confirmed {
             self.note_leadership();
-            self.reads.begin(
-                waiter,
-                self.ballot(),
-                self.paxos.get_decided_idx().max(self.inherited.1),
-            );
-        } else if self
-            .waiters
-            .get(&request.client)
-            .is_none_or(|other| other.call <= waiter.call)
-        {
+            let index = self
+                .paxos
+                .get_decided_idx()
+                .max(self.leadership.inherited_entries);
+            self.reads.begin(waiter, self.ballot(), index);
+        } else if !self.has_later_call(&waiter) {
             self.waiters.insert(request.client, waiter);
             // The request may already be in the log, but another entry lets the followers detect whether they
             // missed one.
             self.propose(Command::Request(request));
         }
+    }
+
+    /// Returns whether a later call of the same client is already waiting.
+    fn has_later_call(&self, waiter: &Waiter) -> bool {
+        let other = self.waiters.get(&waiter.request.client);
+        other.is_some_and(|other| other.call > waiter.call)
     }
 
     pub fn on_confirmation(&mut self, follower: NodeIndex, question: Question) {
@@ -193,11 +210,11 @@ impl Replica {
     }
 
     fn note_leadership(&mut self) {
-        if self.is_leader() && self.inherited.0 != self.ballot() {
-            self.inherited = (
-                self.ballot(),
-                self.log.get_log_len().expect("a simulated log has no errors"),
-            );
+        if self.is_leader() && self.leadership.ballot != self.ballot() {
+            self.leadership = Leadership {
+                ballot: self.ballot(),
+                inherited_entries: self.log.get_log_len().expect("a simulated log has no errors"),
+            };
         }
     }
 
@@ -209,17 +226,16 @@ impl Replica {
             };
             self.store.apply(&command);
             self.applied += 1;
+
             if let Command::Request(request) = command
                 && let Some(waiter) = self.waiters.get(&request.client)
                 && let Some(outcome) = self.store.outcome_of(&waiter.request)
+                && let Some(waiter) = self.waiters.remove(&request.client)
             {
-                self.answers.extend(
-                    self.waiters
-                        .remove(&request.client)
-                        .map(|waiter| (waiter, outcome)),
-                );
+                self.answers.push((waiter, outcome));
             }
         }
+
         self.note_leadership();
         for waiter in self.reads.take_ready(self.homes, self.applied) {
             let outcome = self.store.read(waiter.request.key);
@@ -234,6 +250,7 @@ impl Replica {
         let mut messages = Vec::new();
         self.paxos.take_outgoing_messages(&mut messages);
         self.hold(messages);
+
         let synced = self.log.synced_writes();
         let mut blocked = Vec::new();
         let may_leave = |(writes, message): &mut (u64, Paxos)| {
@@ -251,6 +268,7 @@ impl Replica {
             .collect()
     }
 
+    /// Queues outgoing messages. Those that vouch for the state of the log wait for its current writes.
     fn hold(&mut self, messages: Vec<Paxos>) {
         for message in messages {
             let content = content(&message);
@@ -259,8 +277,8 @@ impl Replica {
                 content,
                 Some(PaxosMsg::Prepare(_) | PaxosMsg::Promise(_) | PaxosMsg::Accepted(_))
             );
-            self.held
-                .push((if needs_sync { self.log.writes() } else { 0 }, message));
+            let writes = if needs_sync { self.log.writes() } else { 0 };
+            self.held.push((writes, message));
         }
     }
 }

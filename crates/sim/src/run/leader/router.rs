@@ -36,6 +36,7 @@ impl Run<'_> {
             self.meter.count(Counter::Forwards);
         }
         self.forward((node, leader), call, &request);
+
         let expires_ns = self.now_ns.saturating_add(timeout_ns);
         self.node(node)
             .router
@@ -52,8 +53,10 @@ impl Run<'_> {
         };
         if self.now_ns >= expires_ns {
             self.node(node).router.requests.remove(&call);
-            return self.respond(call, Response::Timeout);
+            self.respond(call, Response::Timeout);
+            return;
         }
+
         for home in self.groups[request.group].homes.clone() {
             self.forward((node, home), call, &request);
         }
@@ -73,21 +76,22 @@ impl Run<'_> {
             return;
         }
         ballots.insert(group, ballot);
+
         let waiting = requests.iter().filter(|(_, (request, _))| request.group == group);
         let waiting: Vec<_> = waiting
             .map(|(call, (request, _))| (*call, Rc::clone(request)))
             .collect();
         let leader = self.known_leader(node, group);
-        waiting
-            .iter()
-            .for_each(|(call, request)| self.forward((node, leader), *call, request));
+        for (call, request) in waiting {
+            self.forward((node, leader), call, &request);
+        }
     }
 
     fn known_leader(&self, node: NodeIndex, group: usize) -> NodeIndex {
-        let ballot = self.nodes[node.position()].router.ballots.get(&group);
-        ballot.map_or(self.groups[group].first_leader, |ballot| {
-            self.groups[group].home(ballot.pid)
-        })
+        match self.nodes[node.position()].router.ballots.get(&group) {
+            Some(ballot) => self.groups[group].home(ballot.pid),
+            None => self.groups[group].first_leader,
+        }
     }
 
     fn forward(&mut self, link: (NodeIndex, NodeIndex), call: CallId, request: &Rc<Request>) {

@@ -63,25 +63,22 @@ pub struct Store {
 impl Store {
     pub fn apply(&mut self, command: &Command) {
         let Command::Request(request) = command else {
-            return self.is_sealed = true;
+            self.is_sealed = true;
+            return;
         };
-        if self.is_sealed
-            || self
-                .sessions
-                .get(&request.client)
-                .is_some_and(|(id, _)| *id >= request.id)
-        {
+        let session = self.sessions.get(&request.client);
+        let is_stale = session.is_some_and(|(latest, _)| *latest >= request.id);
+        if self.is_sealed || is_stale {
             return;
         }
+
         let mut outcome = self.read(request.key);
-        let (version, present) = outcome
-            .record
-            .as_ref()
-            .map_or((0, None), |record| (record.version, Some(record.write)));
-        if let Some(put) = request.put.as_ref().filter(|put| put.condition.admits(present)) {
+        if let Some(put) = &request.put
+            && put.condition.admits(outcome.write())
+        {
             let write = put.write;
             let record = Rc::new(Record {
-                version: version + 1,
+                version: outcome.version() + 1,
                 write,
                 request: request.id,
                 value: put.value.clone(),

@@ -26,6 +26,7 @@ impl Run<'_> {
         let diverged = self.read_replicas();
         self.observers
             .emit_results(self.scenario, seed, &self.clients, &self.faults);
+
         let (lost, judgement) = self.judge_writes();
         let acked_writes = self
             .writes()
@@ -33,6 +34,7 @@ impl Run<'_> {
             .count() as u64;
         let (gets, puts) = self.clients.requests();
         let counts = self.counters();
+
         let mut report = Report {
             judgement,
             oracles: Promise::ALL
@@ -63,6 +65,7 @@ impl Run<'_> {
         };
         report.set_counts(&counts);
         report.add_linearizability(self.scenario, &self.clients);
+
         let verdict = Verdict {
             diverged,
             ..Verdict::default()
@@ -83,10 +86,8 @@ impl Run<'_> {
 
     fn unfinished(&self) -> Vec<String> {
         let lagging = |group: usize| {
-            format!(
-                "the group of {} has not converged",
-                and(&self.groups[group].homes)
-            )
+            let homes = and(&self.groups[group].homes);
+            format!("the group of {homes} has not converged")
         };
         let mut work: Vec<String> = if self.clients.is_quiet() {
             self.open_groups().map(lagging).collect()
@@ -97,6 +98,7 @@ impl Run<'_> {
         work
     }
 
+    /// Returns the stores of the group's running replicas.
     fn stores(&self, group: usize) -> impl Iterator<Item = (NodeIndex, &Store)> {
         let store =
             move |home: &NodeIndex| Some((*home, &self.nodes[home.position()].replicas.get(&group)?.store));
@@ -112,6 +114,7 @@ impl Run<'_> {
                 .stores(group)
                 .map(|(home, store)| (home, store.read(key)))
                 .collect();
+
             if reads.iter().any(|(_, read)| read.write() != reads[0].1.write()) {
                 let copies = reads.iter().map(|(home, copy)| Copy {
                     node: home.to_string(),
@@ -122,7 +125,10 @@ impl Run<'_> {
                     copies: copies.collect(),
                 });
             }
-            if let Some((_, read)) = reads.pop().filter(|_| self.has_converged) {
+
+            if self.has_converged
+                && let Some((_, read)) = reads.pop()
+            {
                 self.clients
                     .transcribe_final_read(key, self.now_ns, &answer(&read).siblings);
             }
@@ -134,29 +140,23 @@ impl Run<'_> {
     /// verdicts.
     fn judge_writes(&self) -> (Violations, Judgement) {
         let mut judgement = Judgement::default();
-        judgement
-            .guarantees
-            .extend(Guarantee::ALL.map(|guarantee| (guarantee, not_checked(OTHER_DESIGN))));
-        judgement.service.extend(
-            Service::ALL
-                .iter()
-                .map(|service| (*service, not_checked(OTHER_DESIGN))),
-        );
+        for guarantee in Guarantee::ALL {
+            judgement.guarantees.insert(guarantee, not_checked(OTHER_DESIGN));
+        }
+        for service in Service::ALL.iter() {
+            judgement.service.insert(*service, not_checked(OTHER_DESIGN));
+        }
+
         let mut lost = Violations::default();
         let mut surplus = Violations::default();
         if !self.has_converged {
-            judgement
-                .guarantees
-                .extend([Guarantee::Kept, Guarantee::Once].map(|guarantee| (guarantee, not_checked(NO_END))));
+            for guarantee in [Guarantee::Kept, Guarantee::Once] {
+                judgement.guarantees.insert(guarantee, not_checked(NO_END));
+            }
             return (lost, judgement);
         }
-        let mut effects = BTreeMap::<WriteId, u64>::new();
-        for (_, store) in (0..self.groups.len()).flat_map(|group| self.stores(group).take(1)) {
-            store
-                .effects
-                .iter()
-                .for_each(|write| *effects.entry(*write).or_default() += 1);
-        }
+
+        let effects = self.count_effects();
         let mut writes = 0;
         let mut acked = 0;
         for (key, write, outcome) in self.writes() {
@@ -176,6 +176,7 @@ impl Run<'_> {
                 _ => {}
             }
         }
+
         judgement.guarantees.insert(
             Guarantee::Kept,
             lost.clone().ruling(acked, "no write was acknowledged"),
@@ -184,6 +185,17 @@ impl Run<'_> {
             .guarantees
             .insert(Guarantee::Once, surplus.ruling(writes, "no client wrote"));
         (lost, judgement)
+    }
+
+    /// Counts how many times each write took effect, at the first replica of its group.
+    fn count_effects(&self) -> BTreeMap<WriteId, u64> {
+        let mut effects = BTreeMap::new();
+        for (_, store) in (0..self.groups.len()).filter_map(|group| self.stores(group).next()) {
+            for write in &store.effects {
+                *effects.entry(*write).or_default() += 1;
+            }
+        }
+        effects
     }
 
     fn counters(&self) -> BTreeMap<Counter, u64> {
@@ -222,6 +234,7 @@ impl Run<'_> {
                 disk_requests: process.disk_requests,
             }
         };
+
         Measurements {
             bytes: Traffic::ALL
                 .iter()
