@@ -46,11 +46,13 @@ use crate::scenario::Span;
 use crate::scenario::faults::Fault;
 use crate::scenario::file::Scenario;
 use crate::trace::Recording;
-use crate::util::words::join;
+use crate::util::words::{and, join};
 
+/// The maximum number of sentences in a chain.
 const CHAIN_MAX: usize = 5;
 /// A run with more events than this is not recorded again for each fault in its chain.
 const REPEATED_EVENTS_MAX: u64 = 1_500_000;
+/// The least time that the additional runs get to converge, if the original run converged.
 const SETTLE_MIN: Span = Span::from_ms(30_000);
 
 /// The explanation of a failure.
@@ -94,9 +96,10 @@ impl fmt::Display for Mechanism {
         if !self.steps.is_empty() {
             write!(f, " with {}", join(&self.steps, ", "))?;
         }
-        self.exemption
-            .iter()
-            .try_for_each(|exemption| write!(f, ", under {}", exemption.name()))
+        if let Some(exemption) = self.exemption {
+            write!(f, ", under {}", exemption.name())?;
+        }
+        Ok(())
     }
 }
 
@@ -112,6 +115,7 @@ pub struct Sentence {
 /// A function that adds sentences. Returns `None` if an event that it needs is missing from the recording.
 type Rule = fn(&Trail, &Violation, &mut Cause) -> Option<()>;
 
+/// Returns the rule that explains `violation`.
 fn rule(violation: &Violation) -> Rule {
     match violation.kind {
         _ if violation.entry.is_some() => ledger::wrong_entry,
@@ -176,45 +180,47 @@ impl Scenario {
     /// leader-based design.
     pub fn explain(&self, report: &Report, effort: &Effort<'_>) -> Option<Cause> {
         // Leader-based runs produce no recording.
-        let failure = failure(report).filter(|_| !self.has_leader())?;
-        // A report read from JSON lacks the structured violations.
-        let again = report
-            .judgement
-            .violations
-            .is_empty()
-            .then(|| self.run(report.seed));
-        let mut trail = self.trail(again.as_ref().unwrap_or(report))?;
-        let mut cause = Cause::of_trail(&trail);
-        if effort.seeds != Some(0) {
-            let loses_write = failure == Failure::Symptom(Symptom::LostWrite);
-            let fails = |scenario: &Scenario, seed| {
-                let report = scenario.run(seed);
-                failure.is_in(&report) || (loses_write && report.lost_writes > 0)
-            };
-            let mut scenario = self.with_listed_faults(report.seed);
-            let events = report.events;
-            if events <= REPEATED_EVENTS_MAX {
-                cause = scenario.without_bystanders(&mut trail, cause, effort);
-            }
-            // With too little time to converge, a variant could fail for that reason alone, unlike the
-            // original run.
-            if report
-                .oracles
-                .get(CONVERGE)
-                .is_some_and(|ruling| ruling.violations() == 0)
-            {
-                scenario.settle = scenario.settle.max(SETTLE_MIN);
-            }
-            let scenario = &scenario;
-            Suspects {
-                scenario,
-                events,
-                fails: &fails,
-                loses_write,
-                effort,
-            }
-            .ask(&mut cause);
+        if self.has_leader() {
+            return None;
         }
+        let failure = failure(report)?;
+
+        // A report read from JSON lacks the structured violations.
+        let mut trail = if report.judgement.violations.is_empty() {
+            self.trail(&self.run(report.seed))?
+        } else {
+            self.trail(report)?
+        };
+        let mut cause = Cause::of_trail(&trail);
+        if effort.seeds == Some(0) {
+            return Some(cause);
+        }
+
+        let mut scenario = self.with_listed_faults(report.seed);
+        if report.events <= REPEATED_EVENTS_MAX {
+            cause = scenario.without_bystanders(&mut trail, cause, effort);
+        }
+
+        // With too little time to converge, a variant could fail for that reason alone, unlike the
+        // original run.
+        let convergence = report.oracles.get(CONVERGE);
+        if convergence.is_some_and(|ruling| ruling.violations() == 0) {
+            scenario.settle = scenario.settle.max(SETTLE_MIN);
+        }
+
+        let loses_write = failure == Failure::Symptom(Symptom::LostWrite);
+        let fails = |scenario: &Scenario, seed| {
+            let report = scenario.run(seed);
+            failure.is_in(&report) || (loses_write && report.lost_writes > 0)
+        };
+        let suspects = Suspects {
+            scenario: &scenario,
+            events: report.events,
+            fails: &fails,
+            loses_write,
+            effort,
+        };
+        suspects.ask(&mut cause);
         Some(cause)
     }
 
@@ -224,6 +230,7 @@ impl Scenario {
         Some(Cause::of_trail(&self.trail(report)?))
     }
 
+    /// Repeats the run that produced `report`, and records the events that concern its failure.
     fn trail(&self, report: &Report) -> Option<Trail> {
         Some(Trail::new(report, failure(report)?, |add| {
             let mut on_recording = |part: Recording| add(&part);
@@ -247,6 +254,7 @@ impl Scenario {
         {
             let mut variant = scenario.clone();
             variant.fault.retain(|listed| *listed != fault);
+
             let is_same_without = |trail: &Trail| {
                 variant.check().ok()?;
                 let other = variant.chain(&variant.run(trail.report.seed))?;
@@ -274,43 +282,48 @@ impl Cause {
         run: impl FnOnce(&mut dyn FnMut(Recording)),
     ) -> Self {
         Self::of_trail(&Trail::new(report, Failure::Symptom(symptom), |add| {
-            run(&mut |part| add(&part))
+            run(&mut |part| add(&part));
         }))
     }
 
     /// Returns only the chain, without any additional runs.
     pub fn of_recording(report: &Report, recording: &Recording) -> Option<Self> {
         Some(Self::of_trail(&Trail::new(report, failure(report)?, |add| {
-            add(recording)
+            add(recording);
         })))
     }
 
     fn of_trail(trail: &Trail) -> Self {
-        let violation @ &Violation { kind, exemption, .. } = &trail.violation;
-        let mechanism = Mechanism {
-            kind,
-            exemption,
-            steps: BTreeSet::new(),
-        };
-        let has_slow_disks = !trail.slow_disks.is_empty();
-        let has_connections = trail.has_connections;
+        let violation = &trail.violation;
         let mut cause = Self {
             key: trail.key_name(),
-            mechanism,
-            has_slow_disks,
-            has_connections,
+            mechanism: Mechanism {
+                kind: violation.kind,
+                exemption: violation.exemption,
+                steps: BTreeSet::new(),
+            },
+            has_slow_disks: !trail.slow_disks.is_empty(),
+            has_connections: trail.has_connections,
             ..Self::default()
         };
-        let is_whole = rule(violation)(trail, violation, &mut cause).is_some() && !cause.is_incomplete;
+
+        let outcome = rule(violation)(trail, violation, &mut cause);
+        let mut is_complete = outcome.is_some() && !cause.is_incomplete;
         if cause.sentences.is_empty() {
             cause.add(trail.nearest(violation), &trail.summary);
         }
+
         // If a checker finds a violation only at the end of the run, the cluster may just have needed more
         // time.
         let is_at_end = violation
             .at_ns
             .is_none_or(|at_ns| at_ns >= trail.report.simulated_ns);
-        if !(is_whole || is_at_end && settling::out_of_time(trail, &mut cause).is_some()) {
+        if !is_complete && is_at_end {
+            is_complete = settling::out_of_time(trail, &mut cause).is_some();
+        }
+
+        if !is_complete {
+            // Leave room for at least one quoted event.
             cause.sentences.truncate(CHAIN_MAX - 1);
             last_events::quote(trail, &mut cause);
         }
@@ -341,6 +354,7 @@ impl Cause {
         self.is_incomplete |= result.is_none();
     }
 
+    /// Adds a sentence about `event`. `text` must not end in a full stop.
     fn tell(&mut self, event: &Event, text: impl fmt::Display) {
         self.add(Some(event), text);
     }
@@ -358,17 +372,26 @@ impl Cause {
             return event.text.clone();
         };
         self.note(fault.name());
-        suspects::name(
-            self.faults
-                .push_mut(fault.clone().struck_at(Span::from_ns(event.at_ns))),
-        )
+
+        let fault = fault.clone().struck_at(Span::from_ns(event.at_ns));
+        suspects::name(self.faults.push_mut(fault))
+    }
+
+    /// Blames each of `faults`, and returns their descriptions as an English list.
+    fn blame_all<'a>(&mut self, faults: impl IntoIterator<Item = &'a Event>) -> String {
+        let mut names = Vec::new();
+        for fault in faults {
+            names.push(self.blame(fault));
+        }
+        and(names)
     }
 
     /// Like [`Self::blame`], but prefixed with `preposition`. Returns an empty string if there is no fault.
     fn blame_with(&mut self, preposition: &str, fault: Option<&Event>) -> String {
-        fault
-            .map(|fault| format!("{preposition} {}", self.blame(fault)))
-            .unwrap_or_default()
+        match fault {
+            Some(fault) => format!("{preposition} {}", self.blame(fault)),
+            None => String::new(),
+        }
     }
 
     fn has_step(&self, step: &str) -> bool {
@@ -385,9 +408,9 @@ impl Cause {
 impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("why")?;
-        self.sentences
-            .iter()
-            .zip(1..)
-            .try_for_each(|(sentence, number)| write!(f, "\n  {number}. {}", sentence.text))
+        for (number, sentence) in (1..).zip(&self.sentences) {
+            write!(f, "\n  {number}. {}", sentence.text)?;
+        }
+        Ok(())
     }
 }

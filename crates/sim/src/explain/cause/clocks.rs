@@ -12,15 +12,30 @@ use super::Cause;
 use super::trail::{Event, Trail, hits, lane};
 use crate::scenario::Span;
 use crate::scenario::faults::Fault;
+use crate::trace::record_change::Issued;
 use crate::trace::recording::Arrival;
 use crate::trace::{Lane, MessageKind};
-use crate::util::words::{and, seconds};
+use crate::util::words::seconds;
 
 /// How far a timestamp is set after the latest version that the client has read, if the node's clock is not
 /// already later.
 const AFTER_CONTEXT_US: u64 = 2;
 
-type Stamp = (WriteId, WallTime);
+/// A write and its timestamp.
+#[derive(Clone, Copy)]
+pub struct Stamp {
+    pub write: WriteId,
+    pub time: WallTime,
+}
+
+impl Stamp {
+    fn of(issued: &Issued) -> Self {
+        Self {
+            write: issued.write,
+            time: issued.written_at,
+        }
+    }
+}
 
 /// The arrival of a write at the node that timestamped it.
 #[derive(Clone, Copy)]
@@ -30,12 +45,37 @@ struct Stamping<'a> {
     clock: &'a Arrival,
 }
 
+impl Stamping<'_> {
+    fn describe_arrival(self) -> String {
+        format!(
+            "{} reached {} at {}",
+            self.write,
+            self.event.lane,
+            self.event.at()
+        )
+    }
+
+    fn describe_clock(self) -> String {
+        let node = self.event.lane;
+        let lead = lead(self.clock.lead_us);
+        format!("the clock of {node} was {lead} when {} reached it", self.write)
+    }
+}
+
+/// A fault that moved a node's clock.
+#[derive(Clone, Copy)]
+struct Jump<'a> {
+    event: &'a Event,
+    by_us: i64,
+}
+
 /// Explains why `kept` has the later timestamp although it was written first. Adds nothing if it was not
 /// written first.
 pub fn wrong_order(trail: &Trail, kept: Stamp, lost: Stamp, cause: &mut Cause) -> Option<()> {
     let early = stamping(trail, kept)?;
     let late = stamping(trail, lost)?;
     let origin = origin(trail, kept)?;
+
     let skew_us = origin.clock.lead_us - late.clock.lead_us;
     let gap_us = (late.event.at_ns.saturating_sub(origin.event.at_ns) / 1_000) as i64;
     let is_skewed = skew_us > 0 && skew_us >= gap_us;
@@ -43,24 +83,18 @@ pub fn wrong_order(trail: &Trail, kept: Stamp, lost: Stamp, cause: &mut Cause) -
     if early.event.at_ns >= late.event.at_ns || !(is_skewed || is_within_tick) {
         return None;
     }
-    let place = |stamping: Stamping<'_>| {
-        format!(
-            "{} reached {} at {}",
-            stamping.write,
-            stamping.event.lane,
-            stamping.event.at()
-        )
-    };
+
     let gap = duration((late.event.at_ns - early.event.at_ns) / 1_000);
     cause.tell(
         late.event,
         format!(
             "In real time, {} came {gap} later: {}, and {}",
             late.write,
-            place(early),
-            place(late)
+            early.describe_arrival(),
+            late.describe_arrival()
         ),
     );
+
     if !is_skewed {
         let tick = Span::from_ns(late.clock.tick_us * 1_000);
         cause.note("tick");
@@ -73,14 +107,7 @@ pub fn wrong_order(trail: &Trail, kept: Stamp, lost: Stamp, cause: &mut Cause) -
         );
         return Some(());
     }
-    let reading = |stamping: Stamping<'_>| {
-        format!(
-            "the clock of {} was {} when {} reached it",
-            stamping.event.lane,
-            lead(stamping.clock.lead_us),
-            stamping.write
-        )
-    };
+
     let inherited = if origin.write == early.write {
         "The timestamps are in the wrong order because".into()
     } else {
@@ -91,8 +118,13 @@ pub fn wrong_order(trail: &Trail, kept: Stamp, lost: Stamp, cause: &mut Cause) -
     };
     cause.tell(
         origin.event,
-        format!("{inherited} {}, while {}", reading(origin), reading(late)),
+        format!(
+            "{inherited} {}, while {}",
+            origin.describe_clock(),
+            late.describe_clock()
+        ),
     );
+
     match &decisive_jumps(trail, origin, late, skew_us, gap_us)[..] {
         [] => {
             cause.note("offset or drift");
@@ -103,17 +135,20 @@ pub fn wrong_order(trail: &Trail, kept: Stamp, lost: Stamp, cause: &mut Cause) -
             );
         }
         jumps => {
-            let names = and(jumps.iter().map(|jump| cause.blame(jump)).collect::<Vec<_>>());
+            let names = cause.blame_all(jumps.iter().copied());
             cause.tell(jumps[0], format!("That clock skew came from {names}"));
         }
     }
     Some(())
 }
 
-fn stamping(trail: &Trail, (write, stamp): Stamp) -> Option<Stamping<'_>> {
+/// Returns the arrival of the put at which the node's clock showed this timestamp, or else the last arrival
+/// before the write was coordinated.
+fn stamping(trail: &Trail, Stamp { write, time }: Stamp) -> Option<Stamping<'_>> {
     let ((stored, _), _) = trail
         .coordinations()
-        .find(|(_, issued)| issued.write == write && issued.written_at == stamp)?;
+        .find(|(_, issued)| issued.write == write && issued.written_at == time)?;
+
     let arrivals = || {
         let arrivals = trail
             .before(stored)
@@ -127,7 +162,7 @@ fn stamping(trail: &Trail, (write, stamp): Stamp) -> Option<Stamping<'_>> {
         })
     };
     arrivals()
-        .find(|arrival| arrival.clock.wall == stamp)
+        .find(|arrival| arrival.clock.wall == time)
         .or_else(|| arrivals().next())
 }
 
@@ -137,10 +172,10 @@ fn origin(trail: &Trail, mut stamp: Stamp) -> Option<Stamping<'_>> {
         let own = stamping(trail, stamp)?;
         let read = trail
             .coordinations()
-            .find(|(_, issued)| issued.written_at.0 + AFTER_CONTEXT_US == stamp.1.0);
-        match read.filter(|_| own.clock.wall < stamp.1) {
-            Some((_, read)) => stamp = (read.write, read.written_at),
-            None => return Some(own),
+            .find(|(_, issued)| issued.written_at.0 + AFTER_CONTEXT_US == stamp.time.0);
+        match read {
+            Some((_, read)) if own.clock.wall < stamp.time => stamp = Stamp::of(read),
+            _ => return Some(own),
         }
     }
 }
@@ -157,40 +192,56 @@ fn decisive_jumps<'a>(
     let mut ahead = jumps(trail, early.event.lane, early.event);
     let mut behind = jumps(trail, late.event.lane, late.event);
     if early.event.lane == late.event.lane {
+        // Both timestamps come from one clock, so only the jumps between them matter.
         ahead.clear();
         behind = all_jumps(trail, late.event.lane, late.event);
-        behind.retain(|(jump, _)| jump.index > early.event.index);
+        behind.retain(|jump| jump.event.index > early.event.index);
     }
-    let mut shares: Vec<_> = ahead
-        .into_iter()
-        .chain(behind.into_iter().map(|(jump, us)| (jump, -us)))
-        .collect();
-    shares.sort_by_key(|(_, us)| Reverse(*us));
-    let mut lead_us = skew_us - shares.iter().map(|(_, us)| (*us).max(0)).sum::<i64>();
-    shares.retain(|(_, us)| {
-        let is_needed = lead_us < gap_us && *us > 0;
-        lead_us += us;
-        is_needed
-    });
-    shares.into_iter().map(|(jump, _)| jump).collect()
+
+    // Setting the second clock back adds to the lead just as setting the first one forward does.
+    for jump in behind {
+        ahead.push(Jump {
+            by_us: -jump.by_us,
+            ..jump
+        });
+    }
+    ahead.retain(|jump| jump.by_us > 0);
+    ahead.sort_by_key(|jump| Reverse(jump.by_us));
+
+    // Start from the lead without these jumps, and add the largest ones until it is enough.
+    let mut lead_us = skew_us - ahead.iter().map(|jump| jump.by_us).sum::<i64>();
+    let mut decisive = Vec::new();
+    for jump in ahead {
+        if lead_us >= gap_us {
+            break;
+        }
+        decisive.push(jump.event);
+        lead_us += jump.by_us;
+    }
+    decisive
 }
 
-/// Returns the jumps of `node`'s clock before `now` in order, each with its size in microseconds.
-fn all_jumps<'a>(trail: &'a Trail, node: Lane, now: &Event) -> Vec<(&'a Event, i64)> {
+/// Returns the jumps of `node`'s clock before `now`, in order.
+fn all_jumps<'a>(trail: &'a Trail, node: Lane, now: &Event) -> Vec<Jump<'a>> {
     let jump = |event: &'a Event| match event.fault()? {
-        fault @ Fault::ClockJump { by_ms, .. } if hits(fault, node) => Some((event, by_ms * 1_000)),
+        fault @ Fault::ClockJump { by_ms, .. } if hits(fault, node) => Some(Jump {
+            event,
+            by_us: by_ms * 1_000,
+        }),
         _ => None,
     };
     trail.events[..now.index].iter().filter_map(jump).collect()
 }
 
 /// Like [`all_jumps`], but omits leading jumps that cancel each other out.
-fn jumps<'a>(trail: &'a Trail, node: Lane, now: &Event) -> Vec<(&'a Event, i64)> {
+fn jumps<'a>(trail: &'a Trail, node: Lane, now: &Event) -> Vec<Jump<'a>> {
     let mut jumps = all_jumps(trail, node, now);
-    let undone = (0..=jumps.len()).rfind(|count| jumps[..*count].iter().map(|(_, us)| us).sum::<i64>() == 0);
+    let undone =
+        (0..=jumps.len()).rfind(|count| jumps[..*count].iter().map(|jump| jump.by_us).sum::<i64>() == 0);
     jumps.split_off(undone.unwrap_or(0))
 }
 
+/// Explains a value that expired too early or too late by the clocks that set and checked its expiry.
 pub fn wrong_expiry(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let node = lane(violation.node?);
     let now = trail.moment(violation);
@@ -202,9 +253,9 @@ pub fn wrong_expiry(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
             violation.sentence
         ),
     );
-    let stamped = trail
-        .coordination(violation.write?)
-        .and_then(|(_, issued)| stamping(trail, (issued.write, issued.written_at)))?;
+
+    let (_, issued) = trail.coordination(violation.write?)?;
+    let stamped = stamping(trail, Stamp::of(issued))?;
     let name = stamped.write;
     let first = stamped.event.lane;
     let at = stamped.event.at();
@@ -215,14 +266,12 @@ pub fn wrong_expiry(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
             lead(stamped.clock.lead_us)
         ),
     );
+
     let mut jumps = [jumps(trail, first, stamped.event), jumps(trail, node, now)].concat();
-    jumps.sort_by_key(|(jump, _)| jump.index);
-    jumps.dedup_by_key(|(jump, _)| jump.index);
-    let last = jumps.last()?.0;
-    let names = and(jumps
-        .iter()
-        .map(|(jump, _)| cause.blame(jump))
-        .collect::<Vec<_>>());
+    jumps.sort_by_key(|jump| jump.event.index);
+    jumps.dedup_by_key(|jump| jump.event.index);
+    let last = jumps.last()?.event;
+    let names = cause.blame_all(jumps.iter().map(|jump| jump.event));
     cause.tell(
         last,
         format!("The clocks that set and checked its expiry had been hit by {names}"),
@@ -230,6 +279,7 @@ pub fn wrong_expiry(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
     Some(())
 }
 
+/// Describes a clock that is `us` ahead of real time.
 fn lead(us: i64) -> String {
     match us {
         0 => "correct".into(),

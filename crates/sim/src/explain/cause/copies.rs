@@ -1,5 +1,7 @@
 //! The rule for a node that dropped a copy too early.
 
+use std::collections::BTreeSet;
+
 use cartwheel_check::Violation;
 
 use super::Cause;
@@ -12,19 +14,22 @@ use crate::trace::recording::StepKind;
 use crate::trace::{Lane, MessageKind};
 use crate::util::words::and;
 
+/// Explains which copy or hint a node deleted, and which homes had confirmed that they have the key.
 pub fn dropped(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let node = lane(violation.node?);
     let is_removal =
         |event: &Event| matches!(event.update(), Some(UpdateKind::Drop | UpdateKind::DeleteHint));
     let (event, change) = trail.stores_of(violation).find(|(event, _)| is_removal(event))?;
-    if change.before.is_deleted() && reaped_early(trail, (event, change), violation.write, cause).is_some() {
+    if change.before.is_deleted() && reaped_early(trail, event, violation.write, cause).is_some() {
         return Some(());
     }
+
     let key = trail.key();
     let at = event.at();
     let state = change.before.names();
     let problem = &violation.detail;
-    let what = match (event.update() == Some(UpdateKind::Drop), change.after.is_empty()) {
+    let is_drop = event.update() == Some(UpdateKind::Drop);
+    let what = match (is_drop, change.after.is_empty()) {
         (true, _) => "its copy".into(),
         (false, true) => format!("a {HINT} together with its copy"),
         (false, false) => format!("a {HINT} for its copy"),
@@ -33,32 +38,17 @@ pub fn dropped(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Optio
         event,
         format!("{node} deleted {what} of {key} ({state}) at {at}, but {problem}"),
     );
-    let changed = trail
+
+    let (changed, _) = trail
         .stores_before(event, node)
-        .find(|(_, update)| !update.before.is_same(&update.after))?
-        .0;
-    let since = || {
-        trail
-            .during(changed.at_ns..=event.at_ns)
-            .filter(|step| step.lane == node)
-    };
-    let is_handover = |step: &Event| matches!(step.purpose(), Some(Traffic::Handoff | Traffic::Hints));
-    let ops: Vec<_> = since()
-        .filter(|sent| sent.what == StepKind::Send && is_handover(sent))
-        .map(|sent| sent.op())
-        .collect();
-    let is_confirmation = |step: &&Event| {
-        step.receives(MessageKind::WriteReply) && step.error().is_none() && ops.contains(&step.op())
-    };
-    let mut confirmed: Vec<Lane> = since().filter(is_confirmation).filter_map(Event::peer).collect();
-    confirmed.sort();
-    confirmed.dedup();
+        .find(|(_, update)| !update.before.is_same(&update.after))?;
+    let confirmed = confirmed_handoffs(trail, node, changed, event);
     let confirmed = if confirmed.is_empty() {
         "none of them".into()
     } else {
         format!("only {}", and(&confirmed))
     };
-    let hints = if event.update() == Some(UpdateKind::Drop) || !change.hints.is_empty() {
+    let hints = if is_drop || !change.hints.is_empty() {
         ""
     } else {
         ", and it stored no hint for any of them instead"
@@ -72,6 +62,7 @@ pub fn dropped(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Optio
             changed.at()
         ),
     );
+
     if let Some(fault) = trail.fault(..event.at_ns, changes_members) {
         let name = cause.blame(fault);
         cause.tell(
@@ -80,4 +71,24 @@ pub fn dropped(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Optio
         );
     }
     Some(())
+}
+
+/// Returns the peers that confirmed a handoff or a hint delivery from `node` between `start` and `end`.
+fn confirmed_handoffs(trail: &Trail, node: Lane, start: &Event, end: &Event) -> BTreeSet<Lane> {
+    let events = || {
+        trail
+            .during(start.at_ns..=end.at_ns)
+            .filter(|event| event.lane == node)
+    };
+    let ops: Vec<_> = events()
+        .filter(|event| event.what == StepKind::Send)
+        .filter(|sent| matches!(sent.purpose(), Some(Traffic::Handoff | Traffic::Hints)))
+        .map(Event::op)
+        .collect();
+
+    events()
+        .filter(|event| event.receives(MessageKind::WriteReply))
+        .filter(|reply| reply.error().is_none() && ops.contains(&reply.op()))
+        .filter_map(Event::peer)
+        .collect()
 }

@@ -26,12 +26,14 @@ pub struct Subject<'a> {
     pub coordination: &'a Event,
     /// For a plain write, its index among the writes to its key.
     place: Option<usize>,
+    /// For a data type update, the dots that coordinators gave it.
     dots: Vec<Dot>,
     /// For a ledger entry, its bits.
     entry: Entries,
 }
 
 impl<'a> Subject<'a> {
+    /// Returns the write that `violation` is about, or else the data type update of its request.
     pub fn of(trail: &'a Trail, violation: &Violation) -> Option<Self> {
         let of_write = violation.write.and_then(|write| Self::of_write(trail, write));
         of_write.or_else(|| Self::of_change(trail, RequestId(violation.request?)))
@@ -55,8 +57,9 @@ impl<'a> Subject<'a> {
                 .stores()
                 .filter(move |(event, change)| event.request == Some(request) && change.dot.is_some())
         };
-        let coordination = stores().next()?.0;
+        let (coordination, _) = stores().next()?;
         let dots = stores().filter_map(|(_, change)| change.dot).collect();
+
         Some(Self {
             name: request_name(request),
             write: None,
@@ -69,7 +72,7 @@ impl<'a> Subject<'a> {
 
     pub fn of_entry(trail: &'a Trail, number: u8) -> Option<Self> {
         // The higher bit is set instead if a counter has counted the entry twice.
-        let entry = 3 * entries::entry(number);
+        let entry = 0b11 * entries::entry(number);
         let (coordination, _) = trail
             .stores()
             .find(|(_, change)| change.after.entries() & entry != 0)?;
@@ -83,6 +86,7 @@ impl<'a> Subject<'a> {
         })
     }
 
+    /// Returns whether a disk with `state` holds the write.
     pub fn is_in(&self, state: &State) -> bool {
         self.place.is_some_and(|place| state.known.contains(place))
             || self.dots.iter().any(|dot| state.has_seen(*dot))
@@ -101,6 +105,7 @@ impl<'a> Subject<'a> {
             .find(|event| event.receives(MessageKind::Answer) && event.request == request)
     }
 
+    /// Returns the nodes that hold the write just before `now`.
     pub fn holders(&self, trail: &'a Trail, now: &Event) -> Vec<Lane> {
         self.copies(trail, now)
             .into_iter()
@@ -114,19 +119,15 @@ impl<'a> Subject<'a> {
         let mut copies = BTreeMap::<Lane, Custody<'a>>::new();
         for event in &trail.events[..end.index] {
             let Some(state) = event.state() else { continue };
-            match (
-                copies.get_mut(&event.lane).filter(|copy| copy.removal.is_none()),
-                self.is_in(state),
-            ) {
+            let current = copies.get_mut(&event.lane).filter(|copy| copy.removal.is_none());
+            match (current, self.is_in(state)) {
                 (Some(copy), false) => copy.removal = Some(event),
                 (None, true) => {
-                    _ = copies.insert(
-                        event.lane,
-                        Custody {
-                            arrival: event,
-                            removal: None,
-                        },
-                    )
+                    let copy = Custody {
+                        arrival: event,
+                        removal: None,
+                    };
+                    copies.insert(event.lane, copy);
                 }
                 _ => {}
             }
@@ -145,11 +146,17 @@ pub struct Custody<'a> {
 impl Custody<'_> {
     /// Describes how the copy was lost, as the predicate of a sentence about its node, such as
     /// `lost it due to the fault …`.
-    pub fn end(&self, trail: &Trail, subject: &Subject<'_>, cause: &mut Cause) -> Option<String> {
+    pub fn describe_removal(
+        &self,
+        trail: &Trail,
+        subject: &Subject<'_>,
+        cause: &mut Cause,
+    ) -> Option<String> {
         let event = self.removal?;
         if let Some(change) = event.disk_change() {
-            return Some(self.loss(trail, event, change, cause));
+            return Some(self.describe_loss(trail, event, change, cause));
         }
+
         let (_, change) = event.store()?;
         let at = event.at();
         let (kind, predicate) = match event.update() {
@@ -176,67 +183,68 @@ impl Custody<'_> {
         Some(predicate)
     }
 
-    fn loss(&self, trail: &Trail, event: &Event, change: &DiskChange, cause: &mut Cause) -> String {
-        let node = event.lane;
-        let at = event.at();
-        let last = |is_wanted: fn(&Fault) -> bool| {
-            trail.before(event).find(|step| {
-                step.fault()
-                    .is_some_and(|fault| is_wanted(fault) && hits(fault, node))
-            })
-        };
+    /// Describes a copy that disappeared from its disk without an update.
+    fn describe_loss(&self, trail: &Trail, event: &Event, change: &DiskChange, cause: &mut Cause) -> String {
         let Some(fault) = trail.fault_behind(event) else {
-            return match change.occasion {
-                Occasion::StartOver => {
-                    format!(
-                        "started over with an empty disk at {at}{}",
-                        cause.blame_with(", after", last(brings_old_data))
-                    )
-                }
-                Occasion::Stop { .. } => {
-                    let fault =
-                        last(|fault| matches!(fault, Fault::SyncErrors { .. } | Fault::DiskFull { .. }));
-                    let during =
-                        cause.blame_with(" during", fault.filter(|fault| fault.lasts_at(event.at_ns)));
-                    format!("had not synced it yet, and stopped at {at}{during}")
-                }
-                Occasion::Destruction => {
-                    format!(
-                        "ceased to exist at {at}{}",
-                        cause.blame_with(", after", last(destroys))
-                    )
-                }
-                _ => format!(
-                    "started without it at {at}{}",
-                    cause.blame_with(", after", last(brings_old_data))
-                ),
-            };
+            return describe_indirect_loss(trail, event, change.occasion, cause);
         };
+
         let is_plain_stop = matches!(
             fault.fault(),
             Some(Fault::Crash { .. } | Fault::PowerCut { .. } | Fault::Kill { .. } | Fault::Restart { .. })
         );
         let name = cause.blame(fault);
-        let during_custody = |step: &&Event| step.ends_ns() > self.arrival.at_ns;
-        match change.occasion {
-            Occasion::Stop { was_synced } if is_plain_stop => {
-                let lie = last(|fault| matches!(fault, Fault::LyingSync { .. })).filter(during_custody);
-                if let Some(lie) = lie.filter(|_| was_synced) {
-                    return format!(
-                        "had only pretended to sync it during {}, and lost it due to {name}",
-                        cause.blame(lie)
-                    );
-                }
-                let stall = last(|fault| matches!(fault, Fault::DiskStall { .. }))
-                    .filter(|stall| stall.lasts_at(event.at_ns));
-                format!(
-                    "had not synced it yet{}, and lost it due to {name}",
-                    cause.blame_with(" because of", stall)
-                )
-            }
-            _ => format!("lost it due to {name}"),
+        let was_synced = match change.occasion {
+            Occasion::Stop { was_synced } if is_plain_stop => was_synced,
+            _ => return format!("lost it due to {name}"),
+        };
+
+        if was_synced
+            && let Some(lie) = last_fault(trail, event, |fault| matches!(fault, Fault::LyingSync { .. }))
+            && lie.ends_ns() > self.arrival.at_ns
+        {
+            let lie = cause.blame(lie);
+            return format!("had only pretended to sync it during {lie}, and lost it due to {name}");
+        }
+
+        let stall = last_fault(trail, event, |fault| matches!(fault, Fault::DiskStall { .. }));
+        let because = cause.blame_with(" because of", stall.filter(|stall| stall.lasts_at(event.at_ns)));
+        format!("had not synced it yet{because}, and lost it due to {name}")
+    }
+}
+
+/// Describes a loss that did not happen during the injection of a fault, but may follow from an earlier one.
+fn describe_indirect_loss(trail: &Trail, event: &Event, occasion: Occasion, cause: &mut Cause) -> String {
+    let at = event.at();
+    match occasion {
+        Occasion::StartOver => {
+            let after = cause.blame_with(", after", last_fault(trail, event, brings_old_data));
+            format!("started over with an empty disk at {at}{after}")
+        }
+        Occasion::Stop { .. } => {
+            let fault = last_fault(trail, event, |fault| {
+                matches!(fault, Fault::SyncErrors { .. } | Fault::DiskFull { .. })
+            });
+            let during = cause.blame_with(" during", fault.filter(|fault| fault.lasts_at(event.at_ns)));
+            format!("had not synced it yet, and stopped at {at}{during}")
+        }
+        Occasion::Destruction => {
+            let after = cause.blame_with(", after", last_fault(trail, event, destroys));
+            format!("ceased to exist at {at}{after}")
+        }
+        _ => {
+            let after = cause.blame_with(", after", last_fault(trail, event, brings_old_data));
+            format!("started without it at {at}{after}")
         }
     }
+}
+
+/// Returns the last fault before `event` that hit its node and satisfies `is_wanted`.
+fn last_fault<'a>(trail: &'a Trail, event: &Event, is_wanted: fn(&Fault) -> bool) -> Option<&'a Event> {
+    trail.before(event).find(|step| {
+        step.fault()
+            .is_some_and(|fault| is_wanted(fault) && hits(fault, event.lane))
+    })
 }
 
 fn brings_old_data(fault: &Fault) -> bool {
@@ -251,6 +259,7 @@ fn brings_old_data(fault: &Fault) -> bool {
     )
 }
 
+/// Returns whether `fault` can take a node away for good.
 pub fn destroys(fault: &Fault) -> bool {
     matches!(
         fault,
@@ -268,6 +277,7 @@ pub fn clauses(predicates: impl IntoIterator<Item = (Lane, String)>) -> String {
             None => groups.push((vec![node], predicate)),
         }
     }
+
     join(
         groups
             .iter()

@@ -1,5 +1,7 @@
 //! Rules for a value that came back after it was deleted or replaced.
 
+use std::collections::BTreeSet;
+
 use cartwheel_check::{Violation, WriteId};
 
 use super::custody::Subject;
@@ -9,35 +11,39 @@ use crate::report::Traffic;
 use crate::trace::{Lane, MessageKind, MessageTrace};
 use crate::util::words::{and, seconds};
 
+/// The term with its definition, for use in a sentence.
 pub const HINT: &str = "hint (a note that a home still lacks a write)";
 
+/// Explains a version that is present although a later write replaced or deleted it.
 pub fn returned(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
-    if violation.successor.is_some() {
-        return versions::kept_alongside(trail, violation, cause).or_else(|| {
-            cause
-                .sentences
-                .is_empty()
-                .then(|| outlived(trail, violation, cause))?
-        });
+    if violation.successor.is_none() {
+        return resurrected(trail, violation, cause);
     }
+    match versions::kept_alongside(trail, violation, cause) {
+        None if cause.sentences.is_empty() => outlived(trail, violation, cause),
+        outcome => outcome,
+    }
+}
+
+/// Explains a deleted version that came back: the tombstone was reaped too early, a fault restored an old
+/// copy, or a message arrived after the reaping.
+fn resurrected(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let write = violation.write?;
     let node = lane(violation.node?);
-    let arrival = trail
+    let (event, change) = trail
         .stores_of(violation)
         .find(|(_, change)| change.after.has(write) || change.incoming.has(write))?;
-    let verb = if arrival.1.after.has(write) {
-        "stored"
-    } else {
-        "received"
-    };
-    let event = arrival.0;
+    let source = trail.source((event, change));
+
     let key = trail.key();
-    let source = trail.source(arrival);
-    let route = source
-        .filter(|_| arrival.1.incoming.has(write))
-        .map_or_else(String::new, |(arrived, message)| {
-            format!(" from {} ({})", message.from, purpose(arrived))
-        });
+    let is_stored = change.after.has(write);
+    let verb = if is_stored { "stored" } else { "received" };
+    let route = match source {
+        Some((arrival, message)) if change.incoming.has(write) => {
+            format!(" from {} ({})", message.from, purpose(arrival))
+        }
+        _ => String::new(),
+    };
     cause.tell(
         event,
         format!(
@@ -45,30 +51,23 @@ pub fn returned(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opti
             event.at()
         ),
     );
-    let written = trail.coordination(write)?.0.0;
-    let is_reaping = |(step, change): &Store<'_>| {
-        step.seq > written.seq && change.before.is_deleted() && change.after.is_empty()
-    };
+
+    let ((written, _), _) = trail.coordination(write)?;
     let reapings: Vec<Store<'_>> = trail
         .stores()
         .take_while(|(step, _)| step.seq < event.seq)
-        .filter(is_reaping)
+        .filter(|(step, _)| step.seq > written.seq && step.is_reaping())
         .collect();
-    let of_home = |(step, change): &&Store<'_>| change.homes.iter().any(|home| Lane::of(*home) == step.lane);
-    let reaping = *reapings.iter().find(of_home)?;
+    let (reaping, _) = *reapings.iter().find(|(step, _)| step.is_at_home())?;
     if reaped_early(trail, reaping, Some(write), cause).is_some() {
         return Some(());
     }
-    let holder = source
-        .filter(|_| !arrival.1.before.has(write))
-        .map_or(node, |(_, message)| message.from);
-    let copy = trail
-        .before(event)
-        .filter(|step| step.lane == holder && step.state().is_some());
-    let regained = copy
-        .take_while(|step| step.state().is_some_and(|state| state.has(write)))
-        .last();
-    if let Some(fault) = regained.and_then(|step| trail.fault_behind(step)) {
+
+    let holder = match source {
+        Some((_, message)) if !change.before.has(write) => message.from,
+        _ => node,
+    };
+    if let Some(fault) = restoring_fault(trail, holder, write, event) {
         let name = cause.blame(fault);
         cause.tell(
             fault,
@@ -78,24 +77,42 @@ pub fn returned(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opti
             ),
         );
         cause.tell(
-            reaping.0,
+            reaping,
             format!(
                 "Nothing superseded it, because {} had {} at {}",
-                reaping.0.lane,
-                reaped(reaping.0)?,
-                reaping.0.at()
+                reaping.lane,
+                reaped(reaping)?,
+                reaping.at()
             ),
         );
         return Some(());
     }
-    let (_, message) = source.filter(|_| arrival.1.before.is_empty() && arrival.1.after.has(write))?;
+
+    if !change.before.is_empty() || !is_stored {
+        return None;
+    }
+    let (_, message) = source?;
     let (own, _) = reapings.iter().rfind(|(step, _)| step.lane == node)?;
     accepted_late(trail, event, message, own, cause)
 }
 
+/// Returns the fault, if any, that gave `holder` the version of `write` that it still has at `now`.
+fn restoring_fault<'a>(trail: &'a Trail, holder: Lane, write: WriteId, now: &Event) -> Option<&'a Event> {
+    let regained = trail
+        .before(now)
+        .filter(|step| step.lane == holder && step.state().is_some())
+        .take_while(|step| step.state().is_some_and(|state| state.has(write)))
+        .last()?;
+    trail.fault_behind(regained)
+}
+
 /// Explains a version that is back because the write that replaced it was lost.
 fn outlived(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
-    let old = violation.write.filter(|_| violation.at_ns.is_none())?;
+    if violation.at_ns.is_some() {
+        return None;
+    }
+
+    let old = violation.write?;
     let successor = Subject::of_write(trail, violation.successor?)?;
     let key = trail.key();
     let new = &successor.name;
@@ -126,6 +143,7 @@ fn accepted_late(
             own.at()
         ),
     );
+
     let is_match = |step: &&Event| {
         step.lane == message.from && step.sends(MessageKind::Write) && step.peer() == Some(node)
     };
@@ -145,6 +163,7 @@ fn accepted_late(
     Some(())
 }
 
+/// Describes why the message of `arrival` was sent.
 pub fn purpose(arrival: &Event) -> &'static str {
     match arrival.purpose() {
         Some(Traffic::ReadRepair) => "a read repair, which updates a copy that a read found out of date",
@@ -156,34 +175,25 @@ pub fn purpose(arrival: &Event) -> &'static str {
 }
 
 fn reaped(event: &Event) -> Option<String> {
+    let (_, change) = event.store()?;
+    let names = change.before.names();
     Some(format!(
-        "reaped the tombstone (permanently erased the marker for {})",
-        event.store()?.1.before.names()
+        "reaped the tombstone (permanently erased the marker for {names})"
     ))
 }
 
 /// Explains a tombstone that was reaped while another node still held `write` (or any value, if `write` is
 /// `None`). Adds nothing if no node did.
-pub fn reaped_early(
-    trail: &Trail,
-    (event, _): Store<'_>,
-    write: Option<WriteId>,
-    cause: &mut Cause,
-) -> Option<()> {
-    let mut seen = vec![event.lane];
-    let mut latest = trail.before(event).filter_map(Event::store).filter(|(step, _)| {
-        let is_new = !seen.contains(&step.lane);
-        seen.push(step.lane);
-        is_new
-    });
-    let (held, change) = latest.find(|(_, change)| match write {
+pub fn reaped_early(trail: &Trail, event: &Event, write: Option<WriteId>, cause: &mut Cause) -> Option<()> {
+    let latest = latest_updates_elsewhere(trail, event);
+    let (held, change) = latest.into_iter().find(|(_, change)| match write {
         Some(write) => change.after.has(write),
         None => !change.after.is_empty() && !change.after.is_deleted(),
     })?;
+
     let holder = held.lane;
-    let is_home = change.homes.iter().any(|home| Lane::of(*home) == held.lane);
     let role = match &change.hints[..] {
-        _ if is_home => "a home of the key".into(),
+        _ if held.is_at_home() => "a home of the key".into(),
         [] => "not a home of the key".into(),
         hints => format!("a fallback with a {HINT} for {}", and(hints)),
     };
@@ -197,9 +207,22 @@ pub fn reaped_early(
             reaped(event)?
         ),
     );
+
     let result = agreement(trail, event, holder, cause);
     cause.follow_up(result);
     Some(())
+}
+
+/// Returns the last update before `event` on each other node, latest first.
+fn latest_updates_elsewhere<'a>(trail: &'a Trail, event: &Event) -> Vec<Store<'a>> {
+    let mut seen = BTreeSet::from([event.lane]);
+    let mut latest = Vec::new();
+    for (step, change) in trail.before(event).filter_map(Event::store) {
+        if seen.insert(step.lane) {
+            latest.push((step, change));
+        }
+    }
+    latest
 }
 
 /// Describes the role of `holder` in the round that approved `reaping`.
@@ -213,31 +236,25 @@ fn agreement(trail: &Trail, reaping: &Event, holder: Lane, cause: &mut Cause) ->
         .filter(|event| event.has_key && event.sends(MessageKind::ReapDrop));
     let leader = ask.lane;
     let decision = orders.last().unwrap_or(reaping);
+
     let round = || {
         trail
             .before(decision)
             .filter(|event| event.lane == leader && event.op() == ask.op())
     };
-    let peers = |is_wanted: fn(&Event) -> bool| {
-        let mut peers: Vec<Lane> = round()
-            .filter(|event| is_wanted(event))
-            .filter_map(Event::peer)
-            .collect();
-        peers.sort();
-        peers.dedup();
-        peers
-    };
-    let asked = peers(|event| event.sends(MessageKind::ReapAsk));
-    let agreed = peers(|event| event.has_key && event.receives(MessageKind::ReapAgree));
+    let asked: BTreeSet<Lane> = round()
+        .filter(|event| event.sends(MessageKind::ReapAsk))
+        .filter_map(Event::peer)
+        .collect();
+    let consents = || round().filter(|event| event.has_key && event.receives(MessageKind::ReapAgree));
+    let agreed: BTreeSet<Lane> = consents().filter_map(Event::peer).collect();
+
     let opening = format!(
         "Reaping requires the agreement of all members, and {leader} had asked {} at {}",
         and(&asked),
         ask.at()
     );
-    if agreed.contains(&holder) {
-        let consent = round().find(|event| {
-            event.has_key && event.receives(MessageKind::ReapAgree) && event.peer() == Some(holder)
-        })?;
+    if let Some(consent) = consents().find(|event| event.peer() == Some(holder)) {
         cause.tell(consent, format!("{opening}; {holder} agreed despite its copy"));
     } else if asked.contains(&holder) {
         let agreed = if agreed.is_empty() {
@@ -252,9 +269,9 @@ fn agreement(trail: &Trail, reaping: &Event, holder: Lane, cause: &mut Cause) ->
     } else if holder != leader {
         cause.tell(ask, format!("{opening}, but not {holder}"));
     }
-    if let Some(fault) = trail
-        .down_at(ask, holder)
-        .and_then(|down| obstacles::behind_stop(trail, down, ask))
+
+    if let Some(down) = trail.down_at(ask, holder)
+        && let Some(fault) = obstacles::fault_behind_stop(trail, down, ask)
     {
         let name = cause.blame(fault);
         cause.tell(

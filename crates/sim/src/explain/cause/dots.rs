@@ -5,47 +5,56 @@ use cartwheel_core::version::Dot;
 
 use super::Cause;
 use super::trail::{Event, Store, Trail};
-use crate::trace::recording::StepKind;
-use crate::util::words::seconds;
 
+// Terms with their definitions, for use in sentences.
 pub const DOT: &str = "dot (a write's ID: an actor and a counter)";
 pub const VECTOR_CLOCK: &str = "vector clock (the dots that its writer had read)";
 
+/// Explains a coordinator that issued a dot which another write already had.
 pub fn issued_twice(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
-    let mut dots = trail
-        .stores_of(violation)
-        .filter_map(|(_, change)| Some(change.issued.as_ref()?.dot));
     let subject = format!("A {DOT} of {}", trail.key());
-    dots.find_map(|dot| reused_dot(trail, dot, &subject, cause))
+    for (_, change) in trail.stores_of(violation) {
+        let Some(issued) = &change.issued else { continue };
+        if reused_dot(trail, issued.dot, &subject, cause).is_some() {
+            return Some(());
+        }
+    }
+    None
 }
 
+/// Explains a coordinator that issued a dot with the wrong counter.
 pub fn miscounted(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
-    let (store, issued) = trail
+    let (event, change) = trail
         .stores_of(violation)
-        .find_map(|store| Some((store, store.1.issued.as_ref()?)))?;
-    let node = store.0.lane;
+        .find(|(_, change)| change.issued.is_some())?;
+    let issued = change.issued.as_ref()?;
+
+    let node = event.lane;
     let key = trail.key();
-    let at = store.0.at();
+    let at = event.at();
     let problem = &violation.detail;
     cause.tell(
-        store.0,
+        event,
         format!(
             "{node} gave {} of {key} the {DOT} {} at {at}, but {problem}",
             issued.write, issued.dot
         ),
     );
-    forgotten_count(trail, trail.stores_before(store.0, node).last()?.0, store, cause)
+
+    let (first, _) = trail.stores_before(event, node).last()?;
+    forgotten_count(trail, first, event, cause)
 }
 
 /// Explains how `dot` was assigned to two writes. Adds nothing if it was assigned to only one.
 pub fn reused_dot(trail: &Trail, dot: Dot, subject: &str, cause: &mut Cause) -> Option<()> {
     let mut uses = trail.coordinations().filter(|(_, issued)| issued.dot == dot);
     let ((first, _), one) = uses.next()?;
-    let (second, other) = uses.find(|(_, issued)| issued.write != one.write)?;
-    let node = second.0.lane;
-    let at = second.0.at();
+    let ((second, _), other) = uses.find(|(_, issued)| issued.write != one.write)?;
+
+    let node = second.lane;
+    let at = second.at();
     cause.tell(
-        second.0,
+        second,
         format!(
             "{subject} was assigned to two writes: {} gave {dot} to {} at {}, and {node} gave it to {} \
              at {at}",
@@ -55,11 +64,15 @@ pub fn reused_dot(trail: &Trail, dot: Dot, subject: &str, cause: &mut Cause) -> 
             other.write
         ),
     );
+
     if first.lane == node {
         let result = forgotten_count(trail, first, second, cause);
         cause.follow_up(result);
-    } else if let [Some(one), Some(other)] = [first, second.0].map(|event| last_start(trail, event)) {
-        let [one_at, other_at] = [one, other].map(|start| seconds(start.at_ns));
+    } else if let Some(one) = trail.last_start(first, first.lane)
+        && let Some(other) = trail.last_start(second, node)
+    {
+        let one_at = one.at();
+        let other_at = other.at();
         cause.tell(
             first,
             format!(
@@ -72,26 +85,21 @@ pub fn reused_dot(trail: &Trail, dot: Dot, subject: &str, cause: &mut Cause) -> 
     Some(())
 }
 
-fn last_start<'a>(trail: &'a Trail, event: &Event) -> Option<&'a Event> {
-    trail
-        .before(event)
-        .find(|step| step.lane == event.lane && step.what == StepKind::Up)
-}
-
 /// Looks for a gap between two of the node's updates, during which its record disappeared or changed without
 /// an update.
-fn forgotten_count(trail: &Trail, first: &Event, second: Store<'_>, cause: &mut Cause) -> Option<()> {
+fn forgotten_count(trail: &Trail, first: &Event, second: &Event, cause: &mut Cause) -> Option<()> {
     let node = first.lane;
     let earlier = trail
-        .stores_before(second.0, node)
+        .stores_before(second, node)
         .take_while(|(event, _)| event.seq >= first.seq);
-    let stores: Vec<Store<'_>> = [second].into_iter().chain(earlier).collect();
-    let is_gap =
-        |pair: &&[Store<'_>]| !pair[0].1.before.is_same(&pair[1].1.after) || pair[1].1.after.is_empty();
-    let gap = stores.windows(2).find(is_gap)?;
-    let [(next, found), (previous, left)] = [gap[0], gap[1]];
-    let predicate = match trail.source(gap[0]) {
-        _ if next.seq == second.0.seq && found.before.is_empty() => {
+    let latest_first: Vec<Store<'_>> = [second.store()?].into_iter().chain(earlier).collect();
+    let (&(next, found), &(previous, left)) = latest_first
+        .iter()
+        .zip(&latest_first[1..])
+        .find(|((_, found), (_, left))| !found.before.is_same(&left.after) || left.after.is_empty())?;
+
+    let predicate = match trail.source((next, found)) {
+        _ if next.seq == second.seq && found.before.is_empty() => {
             "had no record of the key, and restarted the counter of its old actor instead of using a \
              new actor"
                 .into()
@@ -110,6 +118,7 @@ fn forgotten_count(trail: &Trail, first: &Event, second: Store<'_>, cause: &mut 
         ),
     };
     cause.tell(next, format!("{node} {predicate}"));
+
     if left.after.is_empty() {
         cause.tell(
             previous,
@@ -120,6 +129,7 @@ fn forgotten_count(trail: &Trail, first: &Event, second: Store<'_>, cause: &mut 
         );
         return Some(());
     }
+
     let loss = trail
         .between(previous, next)
         .find(|step| step.lane == node && step.disk_change().is_some())?;

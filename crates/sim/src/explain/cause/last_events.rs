@@ -8,21 +8,14 @@ use crate::trace::recording::StepKind;
 const EVENTS_MAX: usize = 3;
 const TEXT_BYTES_MAX: usize = 160;
 
-/// Adds the last events before the violation, of its key and its node as far as it has them.
+/// Adds the last events before the violation: those of its key if it has one, or else of its node.
 pub fn quote(trail: &Trail, cause: &mut Cause) {
     let key = trail.key_name();
     let node = trail.violation.node.map(lane);
-    let changes_key = |event: &Event| {
-        event.disk_change().is_some()
-            || event
-                .store()
-                .is_some_and(|(_, change)| !change.after.is_same(&change.before))
-    };
-    let is_relevant = |event: &&Event| match key {
-        Some(_) => event.has_key && (Some(event.lane) == node || changes_key(event)),
-        None => node.map_or(event.lane != Lane::World && event.message.is_none(), |node| {
-            event.lane == node
-        }),
+    let is_relevant = |event: &&Event| match (&key, node) {
+        (Some(_), _) => event.has_key && (Some(event.lane) == node || changes_copy(event)),
+        (None, Some(node)) => event.lane == node,
+        (None, None) => event.lane != Lane::World && event.message.is_none(),
     };
     let room = EVENTS_MAX.min(CHAIN_MAX - cause.sentences.len());
     let events: Vec<&Event> = trail
@@ -30,6 +23,7 @@ pub fn quote(trail: &Trail, cause: &mut Cause) {
         .filter(is_relevant)
         .take(room)
         .collect();
+
     let subject = key
         .or(node.map(|node| node.to_string()))
         .unwrap_or_else(|| "the nodes".into());
@@ -44,11 +38,22 @@ pub fn quote(trail: &Trail, cause: &mut Cause) {
     cause.quotes = events.len();
 }
 
+/// Returns whether `event` changes its node's copy of the key.
+fn changes_copy(event: &Event) -> bool {
+    event.disk_change().is_some()
+        || event
+            .store()
+            .is_some_and(|(_, change)| !change.after.is_same(&change.before))
+}
+
+/// Describes `event` as the predicate of a sentence about its node or client.
 fn predicate(event: &Event) -> String {
     let (text, rest) = event
         .text
         .split_at(event.text.floor_char_boundary(TEXT_BYTES_MAX));
-    let text = format!("`{text}{}`", if rest.is_empty() { "" } else { "..." });
+    let ellipsis = if rest.is_empty() { "" } else { "..." };
+    let text = format!("`{text}{ellipsis}`");
+
     match (event.what, event.message.as_ref()) {
         (StepKind::Send, Some(message)) => format!("sent {} {text} to {}", message.kind.name(), message.to),
         (StepKind::Receive, Some(message)) => {

@@ -9,6 +9,7 @@ use crate::trace::fields::UpdateKind;
 use crate::util::words::and;
 use crate::workload::entries::{DOUBLED, entry};
 
+/// Explains an entry that was lost, came back after its removal, or was counted twice.
 pub fn wrong_entry(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let number = violation.entry?;
     let subject = Subject::of_entry(trail, number)?;
@@ -24,6 +25,7 @@ pub fn wrong_entry(trail: &Trail, violation: &Violation, cause: &mut Cause) -> O
             first.at()
         ),
     );
+
     let end = trail.moment(violation);
     match violation.kind {
         ViolationKind::Lost => missing_copies::fate(trail, &subject, end, cause),
@@ -46,27 +48,24 @@ fn returned<'a>(trail: &'a Trail, subject: &Subject<'a>, end: &'a Event, cause: 
             removal.at()
         ),
     );
-    let is_reaping = |event: &&Event| {
-        event
-            .store()
-            .is_some_and(|(_, change)| change.before.is_deleted() && change.after.is_empty())
-    };
-    if let Some(reaping) = trail.after(removal).find(is_reaping) {
+
+    if let Some(reaping) = trail.after(removal).find(|event| event.is_reaping()) {
         cause.note("reaping");
         cause.tell(
             reaping,
             format!("{} reaped the tombstone at {}", reaping.lane, reaping.at()),
         );
     }
+
     // Trace the entry back from a node that has it to the copy from which it spread again.
     let holders = subject.holders(trail, end);
     let mut arrival = subject.copies(trail, end)[holders.first()?].arrival;
-    let mut way = String::new();
+    let mut route = String::new();
     while arrival.index > removal.index
         && let Some((received, message)) = arrival.store().and_then(|store| trail.source(store))
         && let Some(copy) = subject.copies(trail, received).get(&message.from)
     {
-        way = format!(
+        route = format!(
             ", and passed it on to {} at {} ({})",
             arrival.lane,
             arrival.at(),
@@ -74,13 +73,14 @@ fn returned<'a>(trail: &'a Trail, subject: &Subject<'a>, end: &'a Event, cause: 
         );
         arrival = copy.arrival;
     }
+
     let origin = match trail.fault_behind(arrival) {
         Some(fault) => format!("regained {} due to {}", subject.name, cause.blame(fault)),
         None if arrival.index < removal.index => {
-            let obstacle = obstacles::between_nodes(trail, (removal.lane, arrival.lane), removal);
-            let reason = obstacle
-                .map(|obstacle| format!(" (it {})", obstacle.predicate(cause)))
-                .unwrap_or_default();
+            let reason = match obstacles::between_nodes(trail, (removal.lane, arrival.lane), removal) {
+                Some(obstacle) => format!(" (it {})", obstacle.predicate(cause)),
+                None => String::new(),
+            };
             format!(
                 "had held {} since {} and kept it after that write{reason}",
                 subject.name,
@@ -98,26 +98,30 @@ fn returned<'a>(trail: &'a Trail, subject: &Subject<'a>, end: &'a Event, cause: 
         }
         None => format!("found the entry on its disk again at {}", arrival.at()),
     };
-    cause.tell(arrival, format!("{} {origin}{way}", arrival.lane));
+    cause.tell(arrival, format!("{} {origin}{route}", arrival.lane));
     Some(())
 }
 
 fn counted_twice(trail: &Trail, subject: &Subject<'_>, number: u8, cause: &mut Cause) -> Option<()> {
-    let doubled = (3 * entry(number)) & DOUBLED;
+    // Each entry has two bits, and counting it twice carries into the higher one.
+    let doubled = (0b11 * entry(number)) & DOUBLED;
     let (event, change) = trail
         .stores()
         .find(|(_, change)| change.after.entries() & doubled != 0)?;
-    let is_repetition = |step: &&Event| {
+
+    let coordinates_request = |step: &&Event| {
         step.request == subject.coordination.request && step.dot().is_some() && step.store().is_some()
     };
-    let repetitions = trail.events[..=event.index].iter().filter(is_repetition);
-    let places: Vec<String> = repetitions
+    let places: Vec<String> = trail.events[..=event.index]
+        .iter()
+        .filter(coordinates_request)
         .map(|step| format!("{} at {}", step.lane, step.at()))
         .collect();
     if places.len() > 1 {
         cause.note("repeated request");
         cause.tell(event, format!("Its request was coordinated by {}", and(places)));
     }
+
     let action = match trail.source((event, change)) {
         Some((_, message)) if event.update() == Some(UpdateKind::Merge) => {
             format!("merged the copy of {}", message.from)

@@ -8,6 +8,7 @@ use crate::trace::MessageKind;
 use crate::trace::fields::UpdateKind;
 use crate::util::words::seconds;
 
+/// Explains which node a listing read the key's partition from, and what that node held at the time.
 pub fn wrong(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let node = lane(violation.node?);
     let end = trail.moment(violation);
@@ -16,12 +17,14 @@ pub fn wrong(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<
         trail.nearest(violation),
         format!("The listing that {node} finished at {at} {}", violation.detail),
     );
+
     let partition = trail.partition()?;
     let is_request =
         |event: &&Event| event.lane == node && event.sends(MessageKind::List) && event.lists(partition);
     let request = trail.before(end).find(is_request);
     let asked = request.and_then(Event::peer).unwrap_or(node);
     let arrival = request.map_or(end, |request| trail.arrival(request, end).unwrap_or(request));
+
     let role = if trail.homes_at(arrival).contains(&asked) {
         "a home"
     } else {
@@ -36,10 +39,8 @@ pub fn wrong(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<
         request.or_else(|| trail.nearest(violation)),
         format!("A listing reads each partition from one node; for the partition of {key}, {node} {source}"),
     );
-    let Some(last) = trail
-        .before(arrival)
-        .find(|event| event.lane == asked && event.state().is_some())
-    else {
+
+    let Some(last) = trail.last_state_change(arrival, asked) else {
         cause.tell(arrival, format!("{asked} had never stored {key}"));
         return Some(());
     };
@@ -52,6 +53,7 @@ pub fn wrong(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<
             last.at()
         ),
     );
+
     let next = trail
         .after(last)
         .find(|event| event.lane == asked && event.state().is_some());

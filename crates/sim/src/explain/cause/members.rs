@@ -8,7 +8,6 @@ use super::Cause;
 use super::trail::{Event, Trail, hits, lane};
 use crate::scenario::faults::Fault;
 use crate::trace::MessageKind;
-use crate::trace::recording::StepKind;
 use crate::util::words::{and, counted};
 
 pub fn changes_members(fault: &Fault) -> bool {
@@ -34,12 +33,14 @@ pub fn sets_props(fault: &Fault) -> bool {
     )
 }
 
+/// Explains a ring that violates the placement rules.
 pub fn misplaced(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let node = lane(violation.node?);
     let problem = &violation.detail;
     let event = trail
         .at(violation.at_ns?)
         .find(|step| step.lane == node && step.ring_change().is_some())?;
+
     let partitions = trail.partitions;
     let ring =
         format!("ring (the table that assigns N distinct homes to each of the {partitions} partitions)");
@@ -50,6 +51,7 @@ pub fn misplaced(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opt
             event.at()
         ),
     );
+
     let fault = trail.fault(..=event.at_ns, changes_members)?;
     let name = cause.blame(fault);
     cause.tell(
@@ -59,13 +61,11 @@ pub fn misplaced(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opt
     Some(())
 }
 
+/// Explains two members whose cluster states still differ at the end of the run.
 pub fn disagreement(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let one = lane(violation.node?);
     let other = lane(violation.peer?);
-    let faults_ended = trail
-        .events
-        .iter()
-        .find(|event| event.what == StepKind::FaultsEnd)?;
+    let faults_ended = trail.faults_end()?;
     let is_exchange = |event: &&Event| {
         event.receives(MessageKind::GossipState)
             && [(one, other), (other, one)].contains(&(event.lane, event.peer().unwrap_or(event.lane)))
@@ -80,6 +80,7 @@ pub fn disagreement(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
             counted(exchanges.len(), "time")
         ),
     );
+
     let changes: Vec<&Event> = trail
         .events
         .iter()
@@ -88,15 +89,15 @@ pub fn disagreement(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
         .take(2)
         .collect();
     let [second, first] = changes[..] else { return None };
-    let from = first.fault()?.nodes();
-    let to = second.fault()?.nodes();
-    let names = and([first, second].map(|event| cause.blame(event)));
-    let hears = |event: &Event| {
+    let names = cause.blame_all([first, second]);
+
+    let informs_second = |event: &Event| {
         event.receives(MessageKind::GossipState)
             && second.fault().is_some_and(|fault| hits(fault, event.lane))
     };
-    let unheard = from != to && !trail.during(first.at_ns..=second.at_ns).any(hears);
-    let remark = if unheard {
+    let are_concurrent = first.fault()?.nodes() != second.fault()?.nodes()
+        && !trail.during(first.at_ns..=second.at_ns).any(informs_second);
+    let remark = if are_concurrent {
         ", and neither node knew of the other's change"
     } else {
         ""
@@ -105,6 +106,7 @@ pub fn disagreement(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
     Some(())
 }
 
+/// Explains a node that quarantined or refetched its data although its disk was up to date.
 pub fn mistaken_for_stale(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let effect = if violation.kind == ViolationKind::StorePutAside {
         "quarantined all its data"
@@ -120,6 +122,7 @@ pub fn mistaken_for_stale(trail: &Trail, violation: &Violation, cause: &mut Caus
         .at(violation.at_ns?)
         .find(|step| step.lane == node)
         .unwrap_or(event);
+
     cause.tell(
         last,
         format!(
@@ -127,6 +130,7 @@ pub fn mistaken_for_stale(trail: &Trail, violation: &Violation, cause: &mut Caus
             last.at()
         ),
     );
+
     let Note::OldCopy { seen, number } = event.note()? else {
         return None;
     };
@@ -137,20 +141,20 @@ pub fn mistaken_for_stale(trail: &Trail, violation: &Violation, cause: &mut Caus
         it believed that the other members had seen a later boot of it, with the number {seen}"
         ),
     );
-    let start = trail
-        .before(event)
-        .find(|step| step.lane == node && step.what == StepKind::Up)?;
-    let previous = trail
-        .before(start)
-        .find(|step| step.lane == node && step.what == StepKind::Up)?;
+
+    let start = trail.last_start(event, node)?;
+    let previous = trail.last_start(start, node)?;
     let faults = trail
         .during(previous.at_ns..start.at_ns)
         .filter(|step| step.fault().is_some_and(|fault| hits(fault, node)));
-    let faults: Vec<String> = faults.rev().take(2).map(|step| cause.blame(step)).collect();
-    let since = if faults.is_empty() {
+    let mut names = Vec::new();
+    for fault in faults.rev().take(2) {
+        names.push(cause.blame(fault));
+    }
+    let since = if names.is_empty() {
         "no fault".into()
     } else {
-        and(faults.iter().rev())
+        and(names.iter().rev())
     };
     cause.tell(
         start,

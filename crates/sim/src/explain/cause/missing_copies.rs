@@ -1,22 +1,24 @@
 //! Rules for a missing write: either all of its copies are gone, or some homes do not have it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::{Violation, ViolationKind};
 use cartwheel_core::version::Value;
 
-use super::custody::{Subject, clauses};
+use super::custody::{Custody, Subject, clauses};
 use super::trail::{Event, Trail};
 use super::{Cause, deletes, obstacles, replacements, requests, settings, settling};
 use crate::trace::Lane;
-use crate::util::words::{and, join};
+use crate::util::words::and;
 
 const OR_SUCCESSOR: &str = " or a later version that contains it";
 
+/// Explains an acknowledged write that no home has in the end.
 pub fn lost(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let subject = Subject::of(trail, violation)?;
     let end = trail.moment(violation);
     let answer = subject.acknowledgement(trail)?;
+
     let name = &subject.name;
     let key = trail.key();
     let version = subject
@@ -34,24 +36,23 @@ pub fn lost(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<(
         (false, true) => "it has been undone",
         (false, false) => "no node has it",
     };
+
     let client = answer.lane;
     let at = answer.at();
-    let by = answer.by();
-    cause.note(format!("W = {}", by.len()));
-    if answer
-        .by()
-        .iter()
-        .any(|node| !subject.coordination.homes().contains(node))
-    {
+    let quorum = answer.quorum();
+    let homes = subject.coordination.homes();
+    cause.note(format!("W = {}", quorum.len()));
+    if quorum.iter().any(|node| !homes.contains(node)) {
         cause.note("sloppy quorum");
     }
     cause.tell(
         answer,
         format!(
             "Client {client} was told at {at} that {} had acknowledged its {what}, but in the end {result}",
-            and(by)
+            and(quorum)
         ),
     );
+
     fate(trail, &subject, end, cause)
 }
 
@@ -61,16 +62,13 @@ pub fn fate<'a>(trail: &'a Trail, subject: &Subject<'a>, end: &'a Event, cause: 
     let holders = subject.holders(trail, end);
     if !holders.is_empty() {
         let lacks_version = |node: &Lane| {
-            let state = trail
-                .before(end)
-                .filter(|event| event.lane == *node)
-                .find_map(Event::state);
+            let state = trail.last_state_change(end, *node).and_then(Event::state);
             subject
                 .write
                 .zip(state)
                 .is_some_and(|(write, state)| !state.has(write))
         };
-        let heirs = if holders.iter().any(lacks_version) {
+        let or_successor = if holders.iter().any(lacks_version) {
             OR_SUCCESSOR
         } else {
             ""
@@ -78,7 +76,7 @@ pub fn fate<'a>(trail: &'a Trail, subject: &Subject<'a>, end: &'a Event, cause: 
         cause.tell(
             copies[&holders[0]].arrival,
             format!(
-                "At {}, {}{heirs} is only on {}",
+                "At {}, {}{or_successor} is only on {}",
                 end.at(),
                 subject.name,
                 and(&holders)
@@ -87,77 +85,104 @@ pub fn fate<'a>(trail: &'a Trail, subject: &Subject<'a>, end: &'a Event, cause: 
         lacking(trail, subject, &trail.homes_at(end), end, cause);
         return settling::out_of_time(trail, cause);
     }
-    let Some(last) = copies
-        .values()
-        .filter_map(|copy| copy.removal)
-        .max_by_key(|event| event.index)
-    else {
+
+    let removals = copies.values().filter_map(|copy| copy.removal);
+    let Some(last) = removals.max_by_key(|event| event.index) else {
         return replacements::replaced(trail, subject.write?, cause);
     };
-    if let Some((_, change)) = last.store() {
-        let returned =
-            trail.violation(|found| found.kind == ViolationKind::Returned && found.successor.is_none());
-        match returned.filter(|_| change.before.is_deleted() && change.after.is_empty()) {
-            Some(returned) => return deletes::returned(trail, returned, cause),
-            None if change.replacements.iter().any(|drop| !drop.is_justified) => {
-                return replacements::replaced(trail, subject.write?, cause);
-            }
-            None => {}
-        }
+
+    // Other rules explain a delete that was undone after its reaping, and a write that was wrongly replaced.
+    let is_resurrection =
+        |found: &Violation| found.kind == ViolationKind::Returned && found.successor.is_none();
+    if last.is_reaping()
+        && let Some(returned) = trail.violation(is_resurrection)
+    {
+        return deletes::returned(trail, returned, cause);
     }
-    let mut in_order = Vec::from_iter(&copies);
-    in_order.sort_by_key(|(_, copy)| copy.removal.map(|event| event.index));
-    let ends: Vec<_> = in_order
-        .into_iter()
-        .filter_map(|(node, copy)| Some((*node, copy.end(trail, subject, cause)?)))
-        .collect();
-    let is_inherited = subject.write.is_some_and(|write| {
-        copies
-            .values()
-            .any(|copy| copy.arrival.state().is_some_and(|state| !state.has(write)))
-    });
-    let heirs = if is_inherited { OR_SUCCESSOR } else { "" };
-    cause.tell(
-        last,
-        format!(
-            "Only {} ever stored {}{heirs}: {}",
-            and(copies.keys()),
-            subject.name,
-            clauses(ends)
-        ),
-    );
-    let is_of_write =
-        |found: &Violation| found.kind == ViolationKind::ShortWriteQuorum && found.write == subject.write;
-    if let Some(short) = trail.violation(is_of_write) {
-        return requests::short_quorum(trail, short, cause);
+    if let Some((_, change)) = last.store()
+        && change.replacements.iter().any(|drop| !drop.is_justified)
+    {
+        return replacements::replaced(trail, subject.write?, cause);
     }
+
+    let removals = describe_removals(trail, subject, &copies, cause);
+    cause.tell(last, removals);
+
+    // The rest explains why there were no more copies than these.
+    let short_quorum = trail
+        .violation(|found| found.kind == ViolationKind::ShortWriteQuorum && found.write == subject.write);
+    if let Some(violation) = short_quorum {
+        return requests::short_quorum(trail, violation, cause);
+    }
+
     let mut others = trail.homes_at(last);
     others.retain(|home| !copies.contains_key(home) && subject.coordination.homes().contains(home));
     lacking(trail, subject, &others, last, cause);
-    let hindered = copies.iter().filter_map(|(node, copy)| {
-        let removal = copy
-            .removal
-            .filter(|event| event.at_ns < last.at_ns && trail.homes_at(last).contains(node))?;
-        let obstacle = obstacles::against_repair(trail, subject, *node, last)?;
-        let is_new =
-            obstacle.fault.map(|event| event.index) != trail.fault_behind(removal).map(|event| event.index);
-        is_new.then_some((*node, obstacle))
-    });
-    if let hindered @ [(_, first), ..] = &Vec::from_iter(hindered)[..] {
-        let reasons = clauses(
-            hindered
-                .iter()
-                .map(|(node, why)| (*node, why.predicate(cause)))
-                .collect::<Vec<_>>(),
-        );
-        cause.note("earlier loss");
-        cause.tell(
-            first.event,
-            format!("Just before the last loss, no repair could restore a copy lost earlier: {reasons}"),
-        );
+    blocked_repairs(trail, subject, &copies, last, cause);
+    if let Some(answer) = subject.acknowledgement(trail) {
+        settings::quorums(trail, answer, cause);
     }
-    settings::quorums(trail, subject.acknowledgement(trail), cause);
     Some(())
+}
+
+/// Describes how each of `copies` was removed, in the order of the removals.
+fn describe_removals(
+    trail: &Trail,
+    subject: &Subject<'_>,
+    copies: &BTreeMap<Lane, Custody<'_>>,
+    cause: &mut Cause,
+) -> String {
+    let mut in_order = Vec::from_iter(copies);
+    in_order.sort_by_key(|(_, copy)| copy.removal.map(|event| event.index));
+    let mut removals = Vec::new();
+    for (node, copy) in in_order {
+        if let Some(predicate) = copy.describe_removal(trail, subject, cause) {
+            removals.push((*node, predicate));
+        }
+    }
+
+    let mut first_states = copies.values().filter_map(|copy| copy.arrival.state());
+    let or_successor = match subject.write {
+        Some(write) if first_states.any(|state| !state.has(write)) => OR_SUCCESSOR,
+        _ => "",
+    };
+    let nodes = and(copies.keys());
+    let removals = clauses(removals);
+    format!(
+        "Only {nodes} ever stored {}{or_successor}: {removals}",
+        subject.name
+    )
+}
+
+/// Explains what kept repairs from the homes that lost their copies before `last`, the final loss.
+fn blocked_repairs<'a>(
+    trail: &'a Trail,
+    subject: &Subject<'a>,
+    copies: &BTreeMap<Lane, Custody<'a>>,
+    last: &'a Event,
+    cause: &mut Cause,
+) {
+    let homes = trail.homes_at(last);
+    let mut blocked = Vec::new();
+    for (node, copy) in copies {
+        // The fault that removed the copy has been mentioned already.
+        if let Some(removal) = copy.removal
+            && removal.at_ns < last.at_ns
+            && homes.contains(node)
+            && let Some(obstacle) = obstacles::against_repair(trail, subject, *node, last)
+            && !obstacle.is_due_to(trail.fault_behind(removal))
+        {
+            blocked.push((*node, obstacle));
+        }
+    }
+
+    let Some((_, first)) = blocked.first() else { return };
+    let reasons = obstacles::describe(&blocked, cause);
+    cause.note("earlier loss");
+    cause.tell(
+        first.event,
+        format!("Just before the last loss, no repair could restore a copy lost earlier: {reasons}"),
+    );
 }
 
 /// Explains why `nodes` do not have the write at `end`. Adds nothing if `nodes` is empty.
@@ -170,14 +195,16 @@ pub fn lacking<'a>(
 ) {
     let copies = subject.copies(trail, end);
     let mut events = Vec::new();
-    let mut reason = |node: &Lane| {
+    let mut reasons = Vec::new();
+    for node in BTreeSet::from_iter(nodes) {
         if let Some(copy) = copies.get(node) {
             events.extend(copy.removal);
-            return Some((
-                *node,
-                format!("had stored it, but {}", copy.end(trail, subject, cause)?),
-            ));
+            if let Some(removal) = copy.describe_removal(trail, subject, cause) {
+                reasons.push((*node, format!("had stored it, but {removal}")));
+            }
+            continue;
         }
+
         let found = obstacles::of_write(trail, subject, *node, end);
         cause.note(if found[0].fault.is_some() {
             "hindered home"
@@ -185,20 +212,16 @@ pub fn lacking<'a>(
             "home that is behind"
         });
         events.push(found[0].event);
-        Some((
-            *node,
-            join(
-                found.iter().map(|obstacle| obstacle.predicate(cause)),
-                ", and later ",
-            ),
-        ))
-    };
-    let reasons: Vec<(Lane, String)> = BTreeSet::from_iter(nodes)
-        .into_iter()
-        .filter_map(&mut reason)
-        .collect();
-    let homes = if reasons.len() == 1 { "home" } else { "homes" };
+
+        let mut predicates = Vec::new();
+        for obstacle in found {
+            predicates.push(obstacle.predicate(cause));
+        }
+        reasons.push((*node, predicates.join(", and later ")));
+    }
+
     let Some(event) = events.first() else { return };
+    let homes = if reasons.len() == 1 { "home" } else { "homes" };
     let name = &subject.name;
     let nodes = and(reasons.iter().map(|(node, _)| node));
     let off = settings::repairs_off(trail);

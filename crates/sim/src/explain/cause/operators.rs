@@ -21,11 +21,17 @@ pub fn refusal(trail: &Trail, faults_end: &Event, cause: &mut Cause) -> Option<(
         .before(reply)
         .filter(|event| event.lane == reply.lane)
         .find_map(Event::command)?;
+
+    // A fault is blamed only if no other can have led to this command.
     let mut faults = trail
         .events
         .iter()
         .filter(|event| event.fault().is_some_and(|fault| asks_for(fault, command)));
-    let only = faults.next().filter(|_| faults.next().is_none());
+    let only = match (faults.next(), faults.next()) {
+        (Some(fault), None) => Some(fault),
+        _ => None,
+    };
+
     let action = match command {
         AdminOp::Stage { node, .. } => format!("stage a change of {node}"),
         AdminOp::Commit { .. } => "commit the staged changes".into(),
@@ -44,14 +50,18 @@ pub fn refusal(trail: &Trail, faults_end: &Event, cause: &mut Cause) -> Option<(
             reply.lane
         ),
     );
+
     let PlanError::UnknownNode(unknown) = error else {
         return Some(());
     };
     let unknown = Lane::of(*unknown);
     let last = trail.before(faults_end).next()?;
-    if let Some(end) = trail
-        .fault(.., |fault| destroys(fault) && hits(fault, unknown))
-        .filter(|_| trail.down_at(reply, unknown).is_some())
+    let has_started = trail
+        .events
+        .iter()
+        .any(|event| event.lane == unknown && event.what == StepKind::Up);
+    if let Some(end) = trail.fault(.., |fault| destroys(fault) && hits(fault, unknown))
+        && trail.down_at(reply, unknown).is_some()
     {
         let name = cause.blame(end);
         cause.tell(end, format!("{unknown} had ceased to exist due to {name}"));
@@ -61,11 +71,7 @@ pub fn refusal(trail: &Trail, faults_end: &Event, cause: &mut Cause) -> Option<(
             obstacle.event,
             format!("Before the faults ended, {unknown} {predicate}"),
         );
-    } else if !trail
-        .events
-        .iter()
-        .any(|event| event.lane == unknown && event.what == StepKind::Up)
-    {
+    } else if !has_started {
         cause.say(format!("No join or replacement had started {unknown}"));
     }
     Some(())

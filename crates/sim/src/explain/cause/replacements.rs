@@ -2,28 +2,30 @@
 
 use cartwheel_check::WriteId;
 
+use super::clocks::Stamp;
 use super::custody::Subject;
 use super::dots::{DOT, VECTOR_CLOCK, reused_dot};
 use super::trail::{Event, Store, Trail};
 use super::{Cause, clocks, settings, stale_reads};
 use crate::trace::MessageKind;
-use crate::trace::record_change::{Reason, Replacement};
+use crate::trace::record_change::{Reason, RecordChange, Replacement};
 use crate::world::clock::since_epoch;
 
 pub const LAST_WRITE_WINS: &str = "last-write-wins";
 
 /// Explains why a node wrongly discarded `write`. Adds nothing if none did.
 pub fn replaced(trail: &Trail, write: WriteId, cause: &mut Cause) -> Option<()> {
-    let (store, drop) = wrong_drop(trail, write)?;
+    let ((event, change), drop) = wrong_drop(trail, write)?;
     let victim = if drop.old == write {
         write.to_string()
     } else {
         format!("{}, a later version that contains {write},", drop.old)
     };
-    let opening = format!("{} discarded {victim} at {}", store.0.lane, store.0.at());
+    let opening = format!("{} discarded {victim} at {}", event.lane, event.at());
+
     match drop.reason {
-        Reason::Time => by_clock(trail, store, &opening, drop, cause),
-        _ => by_vector_clock(trail, store, &opening, drop, cause),
+        Reason::Time => by_clock(trail, (event, change), &opening, drop, cause),
+        _ => by_vector_clock(trail, event, &opening, drop, cause),
     }
 }
 
@@ -32,20 +34,28 @@ pub fn replaced(trail: &Trail, write: WriteId, cause: &mut Cause) -> Option<()> 
 pub fn wrong_drop(trail: &Trail, mut write: WriteId) -> Option<(Store<'_>, Replacement)> {
     let drops: Vec<_> = trail
         .stores()
-        .flat_map(|store| store.1.replacements.iter().map(move |drop| (store, *drop)))
+        .flat_map(|(event, change)| {
+            change
+                .replacements
+                .iter()
+                .map(move |drop| ((event, change), *drop))
+        })
         .collect();
+
     loop {
         let mut of_write = drops.iter().filter(|(_, drop)| drop.old == write);
         if let Some(found) = of_write.clone().find(|(_, drop)| !drop.is_justified) {
             return Some(*found);
         }
-        write = of_write.find(|(_, drop)| drop.new > write)?.1.new;
+        let (_, justified) = of_write.find(|(_, drop)| drop.new > write)?;
+        write = justified.new;
     }
 }
 
+/// Explains why the new version's dot or vector clock covered a write that its writer had not read.
 fn by_vector_clock(
     trail: &Trail,
-    (event, _): Store<'_>,
+    event: &Event,
     opening: &str,
     drop: Replacement,
     cause: &mut Cause,
@@ -62,16 +72,21 @@ fn by_vector_clock(
     };
     cause.note("vector clock");
     cause.tell(event, format!("{opening} {why}"));
-    let dot = trail.coordination(old)?.1.dot;
-    let mut of_actor = trail
-        .coordinations()
-        .map(|(_, issued)| issued.dot)
-        .filter(|other| other.actor == dot.actor);
-    let is_reused = reused_dot(trail, dot, "That dot", cause).is_some()
-        || of_actor.any(|dot| reused_dot(trail, dot, "A dot of the same actor", cause).is_some());
-    if is_reused {
+
+    let (_, discarded) = trail.coordination(old)?;
+    let dot = discarded.dot;
+    if reused_dot(trail, dot, "That dot", cause).is_some() {
         return Some(());
     }
+    for (_, other) in trail
+        .coordinations()
+        .filter(|(_, other)| other.dot.actor == dot.actor)
+    {
+        if reused_dot(trail, other.dot, "A dot of the same actor", cause).is_some() {
+            return Some(());
+        }
+    }
+
     let ((coordinator, change), issued) = trail.coordination(new)?;
     let setting = settings::one_value(trail, coordinator);
     if setting.is_some() || !change.keeps_siblings {
@@ -85,6 +100,7 @@ fn by_vector_clock(
         );
         return concurrency(trail, drop, cause);
     }
+
     let put = trail.put(new)?;
     let node = coordinator.lane;
     let at = coordinator.at();
@@ -106,6 +122,7 @@ fn by_vector_clock(
     None
 }
 
+/// Explains a write that lost to another under last-write-wins.
 fn by_clock(
     trail: &Trail,
     (event, change): Store<'_>,
@@ -114,30 +131,15 @@ fn by_clock(
     cause: &mut Cause,
 ) -> Option<()> {
     let Replacement { old, new, .. } = drop;
-    let stamp = |write| {
-        let states = [&change.before, &change.incoming, &change.after];
-        let stored = states
-            .iter()
-            .find_map(|state| state.version(write))
-            .map(|version| version.written_at);
-        stored.or_else(|| {
-            Some(
-                change
-                    .issued
-                    .as_ref()
-                    .filter(|issued| issued.write == write)?
-                    .written_at,
-            )
-        })
-    };
-    let kept = (new, stamp(new)?);
-    let lost = (old, stamp(old)?);
-    let stamps = match [kept.1, lost.1].map(since_epoch) {
+    let kept = stamp_in(change, new)?;
+    let lost = stamp_in(change, old)?;
+    let stamps = match [kept.time, lost.time].map(since_epoch) {
         [kept, lost] if kept == lost => {
             format!("both have the timestamp {kept}, so their dots broke the tie")
         }
         [kept, lost] => format!("{new} has the timestamp {kept}, and {old} has {lost}"),
     };
+
     let since = cause.blame_with(", as set by", settings::one_value(trail, event));
     cause.note(LAST_WRITE_WINS);
     cause.tell(
@@ -147,7 +149,27 @@ fn by_clock(
              timestamp (last-write-wins){since}: {stamps}"
         ),
     );
-    clocks::wrong_order(trail, kept, lost, cause).or_else(|| concurrency(trail, drop, cause))
+
+    if clocks::wrong_order(trail, kept, lost, cause).is_some() {
+        return Some(());
+    }
+    concurrency(trail, drop, cause)
+}
+
+/// Returns the timestamp that `write` has in an update that stored, received or coordinated it.
+fn stamp_in(change: &RecordChange, write: WriteId) -> Option<Stamp> {
+    let states = [&change.before, &change.incoming, &change.after];
+    let time = match states.iter().find_map(|state| state.version(write)) {
+        Some(version) => version.written_at,
+        None => {
+            change
+                .issued
+                .as_ref()
+                .filter(|issued| issued.write == write)?
+                .written_at
+        }
+    };
+    Some(Stamp { write, time })
 }
 
 /// Explains why the writer of the winning version had not read the other write.
@@ -162,25 +184,12 @@ fn concurrency(trail: &Trail, Replacement { old, new, .. }: Replacement, cause: 
         second.lane,
         second.at()
     );
-    let just_before = trail
-        .before(second)
-        .take_while(|event| event.at_ns == second.at_ns);
-    let read = { just_before }.find(|event| {
-        event.lane == second.lane && event.receives(MessageKind::Answer) && event.dot().is_none()
-    });
-    let began = read.and_then(|read| {
-        trail
-            .before(read)
-            .find(|event| event.sends(MessageKind::Get) && event.request == read.request)
-    });
-    let was_heard = |read: &Event| {
-        subject
-            .holders(trail, began.unwrap_or(read))
-            .iter()
-            .any(|node| read.by().contains(node))
-    };
-    match read.zip(began).zip(subject.acknowledgement(trail)) {
-        Some(((read, _), _)) if was_heard(read) => {
+
+    if let Some((began, read)) = preceding_get(trail, second)
+        && let Some(acknowledged) = subject.acknowledgement(trail)
+    {
+        let holders = subject.holders(trail, began);
+        if holders.iter().any(|node| read.quorum().contains(node)) {
             cause.note("hidden");
             cause.tell(
                 read,
@@ -189,18 +198,31 @@ fn concurrency(trail: &Trail, Replacement { old, new, .. }: Replacement, cause: 
                  not {old}"
                 ),
             );
-            Some(())
+            return Some(());
         }
-        Some(((read, began), acknowledged)) if acknowledged.index < began.index => {
+        if acknowledged.index < began.index {
             cause.tell(second, format!("{opening}, after a stale read that missed {old}"));
-            stale_reads::missed(trail, &subject, read, cause)
-        }
-        _ => {
-            cause.tell(
-                second,
-                format!("The two writes are concurrent: {opening} without having read {old}"),
-            );
-            Some(())
+            return stale_reads::missed(trail, &subject, read, cause);
         }
     }
+
+    cause.tell(
+        second,
+        format!("The two writes are concurrent: {opening} without having read {old}"),
+    );
+    Some(())
+}
+
+/// Returns the request and the response of the get that a client finished at the moment it sent `put`.
+fn preceding_get<'a>(trail: &'a Trail, put: &Event) -> Option<(&'a Event, &'a Event)> {
+    let response = trail
+        .before(put)
+        .take_while(|event| event.at_ns == put.at_ns)
+        .find(|event| {
+            event.lane == put.lane && event.receives(MessageKind::Answer) && event.dot().is_none()
+        })?;
+    let request = trail
+        .before(response)
+        .find(|event| event.sends(MessageKind::Get) && event.request == response.request)?;
+    Some((request, response))
 }

@@ -1,17 +1,17 @@
 //! Rules for wrong responses, and for a put that became two writes.
 
-use cartwheel_check::{Violation, ViolationKind};
+use cartwheel_check::{Violation, ViolationKind, WriteId};
 
 use super::custody::clauses;
 use super::deletes::HINT;
 use super::dots::DOT;
 use super::trail::{Event, Trail, lane};
-use super::{Cause, obstacles};
+use super::{Cause, members, obstacles};
 use crate::trace::fields::{Error, UpdateKind};
-use crate::trace::recording::StepKind;
 use crate::trace::{Lane, MessageKind};
 use crate::util::words::and;
 
+/// Explains a put that was stored under a request ID that no client had sent.
 pub fn unknown_request(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     // A put's value identifies its write even under a different request ID. A delete has no value.
     if trail
@@ -20,6 +20,7 @@ pub fn unknown_request(trail: &Trail, violation: &Violation, cause: &mut Cause) 
     {
         return applied_twice(trail, violation, cause);
     }
+
     let node = lane(violation.node?);
     let (event, _) = trail
         .stores_of(violation)
@@ -33,6 +34,7 @@ pub fn unknown_request(trail: &Trail, violation: &Violation, cause: &mut Cause) 
          take effect twice"
         ),
     );
+
     let forward = trail.before(event).find(|step| {
         step.sends(MessageKind::Forward) && step.peer() == Some(node) && step.write().is_none()
     })?;
@@ -47,6 +49,7 @@ pub fn unknown_request(trail: &Trail, violation: &Violation, cause: &mut Cause) 
     Some(())
 }
 
+/// Explains a put that was coordinated twice, and how it reached the second coordinator.
 pub fn applied_twice(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let (second, issued) = trail
         .stores_of(violation)
@@ -56,18 +59,13 @@ pub fn applied_twice(trail: &Trail, violation: &Violation, cause: &mut Cause) ->
     let key = trail.key();
     let put = trail.put(write)?;
     let ((first, _), earlier) = trail.coordination(write)?;
-    let what = match first.lane {
-        _ if earlier.dot == issued.dot => {
-            format!(
-                "could become two writes: {node} did not recognize it as that request, and gave it a {DOT}"
-            )
-        }
-        other => {
-            format!(
-                "became two writes: {other} gave it a {DOT} at {}, and {node} gave it another",
-                first.at()
-            )
-        }
+
+    let what = if earlier.dot == issued.dot {
+        format!("could become two writes: {node} did not recognize it as that request, and gave it a {DOT}")
+    } else {
+        let other = first.lane;
+        let at = first.at();
+        format!("became two writes: {other} gave it a {DOT} at {at}, and {node} gave it another")
     };
     cause.tell(
         second,
@@ -77,10 +75,10 @@ pub fn applied_twice(trail: &Trail, violation: &Violation, cause: &mut Cause) ->
             second.at()
         ),
     );
-    let is_offer = |step: &Event| step.sends(MessageKind::Forward) && step.write() == Some(write);
+
     let forward = trail
         .before(second)
-        .find(|step| is_offer(step) && step.peer() == Some(node))?;
+        .find(|step| forwards(step, write) && step.peer() == Some(node))?;
     let request = |event: &Event| event.message.as_ref()?.request;
     let id = if request(forward) == request(put) {
         ""
@@ -89,6 +87,7 @@ pub fn applied_twice(trail: &Trail, violation: &Violation, cause: &mut Cause) ->
     };
     let from = forward.lane;
     let at = forward.at();
+
     if from == first.lane && forward.seq > first.seq {
         let what = "the client's original put, not just the version it had created from it";
         cause.tell(
@@ -101,10 +100,21 @@ pub fn applied_twice(trail: &Trail, violation: &Violation, cause: &mut Cause) ->
         forward,
         format!("{node} received the put from {from}, which forwarded it there at {at}{id}"),
     );
+    earlier_forward(trail, forward, write, cause)
+}
+
+fn forwards(event: &Event, write: WriteId) -> bool {
+    event.sends(MessageKind::Forward) && event.write() == Some(write)
+}
+
+/// Describes how the sender of `forward` had already forwarded `write` to another node.
+fn earlier_forward(trail: &Trail, forward: &Event, write: WriteId, cause: &mut Cause) -> Option<()> {
+    let from = forward.lane;
     let earlier = trail
         .before(forward)
-        .find(|step| step.lane == from && is_offer(step) && step.peer() != Some(node))?;
+        .find(|step| step.lane == from && forwards(step, write) && step.peer() != forward.peer())?;
     let other = earlier.peer()?;
+
     let is_reply =
         |step: &&Event| step.lane == other && step.peer() == Some(from) && step.op() == earlier.op();
     let is_lost = trail
@@ -126,13 +136,16 @@ pub fn applied_twice(trail: &Trail, violation: &Violation, cause: &mut Cause) ->
     Some(())
 }
 
+/// Blames the last membership change if partitions were moving at `event`.
 fn new_home(trail: &Trail, event: &Event, cause: &mut Cause) -> Option<()> {
     let ring = trail
         .before(event)
         .find(|step| step.lane == event.lane && step.ring_change().is_some())?;
-    let fault = trail
-        .fault(..event.at_ns, super::members::changes_members)
-        .filter(|_| ring.ring_change() == Some(true))?;
+    if ring.ring_change() != Some(true) {
+        return None;
+    }
+
+    let fault = trail.fault(..event.at_ns, members::changes_members)?;
     let name = cause.blame(fault);
     cause.tell(
         fault,
@@ -147,11 +160,13 @@ pub fn reads<'a>(trail: &'a Trail, response: &Event) -> Option<(&'a Event, Vec<&
     let began = trail
         .before(response)
         .find(|event| event.receives(MessageKind::Get) && event.request == response.request)?;
+
     let reads = || {
         trail
             .between(began, response)
             .filter(|event| event.lane == began.lane && event.sends(MessageKind::Read))
     };
+    // An operation that the node had used before this get arrived belongs to another request.
     let is_new = |read: &&Event| {
         !trail
             .before(began)
@@ -164,51 +179,43 @@ pub fn reads<'a>(trail: &'a Trail, response: &Event) -> Option<(&'a Event, Vec<&
 /// Describes the reply of each node in the quorum of `answer`.
 pub fn read_quorum(trail: &Trail, answer: &Event, cause: &mut Cause) -> Option<()> {
     let (began, reads) = reads(trail, answer)?;
-    let own = || {
-        trail
-            .between(began, answer)
-            .filter(|event| event.lane == answer.lane)
-    };
     let op = reads.first()?.op();
-    let by = answer.by();
-    let is_named = |lane: Lane| by.contains(&lane);
-    let replies = own().filter(|event| {
-        event.receives(MessageKind::ReadReply) && event.op() == op && event.peer().is_some_and(is_named)
-    });
-    let replies: Vec<&Event> = replies.collect();
-    let said = |reply: &&Event| {
-        if reply.error().is_none() {
-            Some(format!("{} had replied {}", reply.peer()?, reply.text))
-        } else {
-            Some(format!(
-                "{} had replied with an error, {}",
-                reply.peer()?,
-                reply.text
-            ))
-        }
-    };
-    let error = replies.iter().find(|reply| reply.error().is_some());
-    let word = if error.is_some() { "although" } else { "where" };
+    let quorum = answer.quorum();
+    let mut replies: Vec<&Event> = trail
+        .between(began, answer)
+        .filter(|event| event.lane == answer.lane && event.receives(MessageKind::ReadReply))
+        .filter(|reply| reply.op() == op && reply.peer().is_some_and(|peer| quorum.contains(&peer)))
+        .collect();
+
+    let failure = replies.iter().copied().find(|reply| reply.error().is_some());
+    if failure.is_some() {
+        replies.retain(|reply| reply.error().is_some());
+    }
+    let word = if failure.is_some() { "although" } else { "where" };
+    let nodes = and(&quorum);
+    let contents = and(replies.iter().copied().filter_map(describe_reply));
     cause.tell(
-        error.or(replies.last())?,
-        format!(
-            "It counted {} as its quorum (the R nodes that must answer a read), {word} {}",
-            and(&by),
-            and(replies
-                .iter()
-                .filter(|reply| error.is_none() || reply.error().is_some())
-                .filter_map(said)
-                .collect::<Vec<_>>())
-        ),
+        failure.or(replies.last().copied())?,
+        format!("It counted {nodes} as its quorum (the R nodes that must answer a read), {word} {contents}"),
     );
-    let peer = error?.peer()?;
-    let error = error?;
-    let fault = obstacles::disk_error(trail, peer, reads[0], error)
-        .filter(|_| error.error().is_some_and(Error::is_of_storage));
-    let Some(fault) = fault else { return Some(()) };
-    let name = cause.blame(fault);
-    cause.tell(fault, format!("That error came after {name}"));
+
+    let failure = failure?;
+    let peer = failure.peer()?;
+    if failure.error().is_some_and(Error::is_of_storage)
+        && let Some(fault) = obstacles::disk_error(trail, peer, reads[0], failure)
+    {
+        let name = cause.blame(fault);
+        cause.tell(fault, format!("That error came after {name}"));
+    }
     Some(())
+}
+
+fn describe_reply(reply: &Event) -> Option<String> {
+    let peer = reply.peer()?;
+    Some(match reply.error() {
+        None => format!("{peer} had replied {}", reply.text),
+        Some(_) => format!("{peer} had replied with an error, {}", reply.text),
+    })
 }
 
 /// Explains why no peer told a node that it had lost data, which is how a node finds out.
@@ -218,7 +225,8 @@ pub fn empty_after_loss(trail: &Trail, violation: &Violation, cause: &mut Cause)
     let reply = trail
         .at(violation.at_ns?)
         .find(|event| event.lane == node && event.sends(MessageKind::ReadReply))?;
-    let fault = obstacles::behind_recovery(trail, node, reply)?;
+    let fault = obstacles::fault_behind_recovery(trail, node, reply)?;
+
     let loss = cause.blame(fault);
     let key = trail.key();
     let at = reply.at();
@@ -229,23 +237,25 @@ pub fn empty_after_loss(trail: &Trail, violation: &Violation, cause: &mut Cause)
          since {loss}"
         ),
     );
-    let start = trail
-        .before(reply)
-        .find(|event| event.lane == node && event.what == StepKind::Up)?;
-    let mut silence = |other: Lane| match obstacles::between_nodes(trail, (node, other), start) {
-        Some(obstacle) if obstacle.fault.is_some_and(|fault| fault.lasts_at(reply.at_ns)) => {
-            Some((other, obstacle.predicate(cause)))
-        }
-        _ => {
-            let loss = obstacles::behind_recovery(trail, other, reply)
-                .filter(|event| event.ends_ns() >= fault.at_ns)?;
-            Some((other, format!("had also lost data due to {}", cause.blame(loss))))
-        }
-    };
+
+    let start = trail.last_start(reply, node)?;
     let others = (0..trail.cluster.as_ref()?.nodes)
         .map(Lane::Node)
         .filter(|other| *other != node);
-    let reasons: Vec<(Lane, String)> = others.map(&mut silence).collect::<Option<_>>()?;
+    let mut reasons = Vec::new();
+    for other in others {
+        if let Some(obstacle) = obstacles::between_nodes(trail, (node, other), start)
+            && obstacle.fault.is_some_and(|fault| fault.lasts_at(reply.at_ns))
+        {
+            reasons.push((other, obstacle.predicate(cause)));
+        } else {
+            let loss = obstacles::fault_behind_recovery(trail, other, reply)
+                .filter(|event| event.ends_ns() >= fault.at_ns)?;
+            let name = cause.blame(loss);
+            reasons.push((other, format!("had also lost data due to {name}")));
+        }
+    }
+
     cause.tell(
         start,
         format!(
@@ -257,24 +267,33 @@ pub fn empty_after_loss(trail: &Trail, violation: &Violation, cause: &mut Cause)
     Some(())
 }
 
+/// Explains a response that a node sent without a proper quorum.
 pub fn short_quorum(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let node = lane(violation.node?);
     let problem = &violation.detail;
     let is_read = violation.kind == ViolationKind::ShortReadQuorum;
+
+    // Only the response to a put has a dot.
     let is_match = |event: &&Event| {
         event.lane == node
             && (event.sends(MessageKind::Answer) || event.sends(MessageKind::ForwardReply))
             && event.dot().is_none() == is_read
     };
-    let of_write = |event: &&Event| violation.write.is_none_or(|write| event.has_write(write));
-    let answers = || trail.at(violation.at_ns.unwrap_or(u64::MAX)).filter(is_match);
-    let answer = answers().find(of_write).or_else(|| answers().next())?;
+    let answers: Vec<&Event> = trail
+        .at(violation.at_ns.unwrap_or(u64::MAX))
+        .filter(is_match)
+        .collect();
+    let with_write = answers
+        .iter()
+        .find(|event| violation.write.is_none_or(|write| event.has_write(write)));
+    let answer = with_write.or(answers.first())?;
+
     let what = if is_read {
         "answered a read"
     } else {
         "acknowledged a write"
     };
-    let by = and(answer.by());
+    let by = and(answer.quorum());
     cause.tell(
         answer,
         format!(
@@ -283,20 +302,28 @@ pub fn short_quorum(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
             answer.at()
         ),
     );
+
     if is_read {
-        return read_quorum(trail, answer, cause);
+        read_quorum(trail, answer, cause)
+    } else {
+        only_own_copy(trail, answer, cause)
     }
+}
+
+/// Explains the acknowledgement `answer` if its node had only its own copy, with hints for other homes.
+fn only_own_copy(trail: &Trail, answer: &Event, cause: &mut Cause) -> Option<()> {
+    let node = answer.lane;
     let (store, change) = trail.stores_before(answer, node).next()?;
-    let written = trail
+    let (written, _) = trail
         .stores_before(answer, node)
-        .find(|(event, _)| event.dot() == answer.dot())?
-        .0;
+        .find(|(event, _)| event.dot() == answer.dot())?;
     let is_acknowledgement = |event: &Event| {
         event.lane == node && event.receives(MessageKind::WriteReply) && event.error().is_none()
     };
     if change.hints.is_empty() || trail.during(written.at_ns..=answer.at_ns).any(is_acknowledgement) {
         return None;
     }
+
     let hints = and(&change.hints);
     cause.tell(
         store,

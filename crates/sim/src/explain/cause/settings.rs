@@ -40,36 +40,37 @@ pub fn one_value<'a>(trail: &'a Trail, now: &Event) -> Option<&'a Event> {
 }
 
 /// Describes the faults, if any, that set the quorums for the response `answer`.
-pub fn quorums(trail: &Trail, answer: Option<&Event>, cause: &mut Cause) {
-    let Some(answer) = answer else { return };
+pub fn quorums(trail: &Trail, answer: &Event, cause: &mut Cause) {
     let is_get = trail
         .before(answer)
         .any(|event| event.sends(MessageKind::Get) && event.request == answer.request);
     let is_success = answer.receives(MessageKind::Answer);
+
+    // PR, PW and `node_confirms` only add conditions, so they are blamed only for a request that failed.
     let of_quorums = last_change(trail, answer, |fault| match fault {
         Fault::SetQuorums { r, pr, .. } if is_get => r.is_some() || (!is_success && pr.is_some()),
         Fault::SetQuorums { w, pw, dw, .. } => w.is_some() || dw.is_some() || (!is_success && pw.is_some()),
         _ => false,
     });
-    let of_homes = last_change(
-        trail,
-        answer,
-        |fault| matches!(fault, Fault::SetBucketProps { n_val, node_confirms, .. } if n_val.is_some() || (!is_success && !is_get && node_confirms.is_some())),
-    );
+    let of_homes = last_change(trail, answer, |fault| match fault {
+        Fault::SetBucketProps {
+            n_val, node_confirms, ..
+        } => n_val.is_some() || (!is_success && !is_get && node_confirms.is_some()),
+        _ => false,
+    });
+
     let changes: Vec<&Event> = of_quorums.into_iter().chain(of_homes).collect();
     if let Some(first) = changes.first() {
-        let names = and(changes.iter().map(|event| cause.blame(event)).collect::<Vec<_>>());
-        let values = and(changes
-            .iter()
-            .filter_map(|event| event.fault())
-            .flat_map(quorum_values)
-            .collect::<Vec<_>>());
+        let names = cause.blame_all(changes.iter().copied());
+        let faults = changes.iter().filter_map(|event| event.fault());
+        let values = and(faults.flat_map(quorum_values));
         cause.tell(first, format!("The bucket had {values}, as set by {names}"));
     }
 }
 
 /// Returns the replica counts and quorums that `fault` sets, such as `n_val = 1`.
 fn quorum_values(fault: &Fault) -> Vec<String> {
+    // A fault serializes as an object with one entry, from its name to its fields.
     let tagged = serde_json::to_value(fault).unwrap_or_default();
     let value = |name| {
         let value = tagged
@@ -91,6 +92,7 @@ pub fn repairs_off(trail: &Trail) -> String {
     let Some(cluster) = &trail.cluster else {
         return String::new();
     };
+
     let repairs = [
         (cluster.hints, "`hints`"),
         (cluster.read_repair, "`read_repair`"),
@@ -101,6 +103,7 @@ pub fn repairs_off(trail: &Trail) -> String {
         .filter(|(is_on, _)| !is_on)
         .map(|(_, name)| name)
         .collect();
+
     if off.is_empty() {
         String::new()
     } else {

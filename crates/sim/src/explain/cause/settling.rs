@@ -7,44 +7,42 @@ use super::deletes::HINT;
 use super::trail::{Event, Trail, lane};
 use super::{Cause, members, missing_copies, obstacles, operators, versions};
 use crate::report::{CONVERGE, Traffic, describe_copies};
+use crate::trace::record_change::State;
 use crate::trace::recording::StepKind;
 use crate::trace::{Lane, MessageKind};
 use crate::util::words::{and, counted, seconds};
 
+/// The maximum number of unfinished tasks that a sentence accounts for.
+const UNFINISHED_MAX: usize = 8;
+
+/// Explains why the homes of a key have different states.
 pub fn diverged(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let end = trail.moment(violation);
     let key = trail.key();
     let (last, _) = trail.before(end).find_map(Event::store)?;
-    let listed = trail
-        .report
-        .diverged
-        .iter()
-        .find(|diverged| diverged.key == key)
-        .filter(|_| violation.at_ns.is_none());
-    let copies = listed
-        .map(|diverged| format!(", with these writes: {}", describe_copies(diverged)))
-        .unwrap_or_default();
-    match violation.at_ns {
-        None => {
-            cause.tell(
-                last,
-                format!("The copies of {key} still differ at the convergence deadline{copies}"),
-            );
-        }
-        Some(_) => cause.tell(last, trail.summary.clone()),
+    let is_at_end = violation.at_ns.is_none();
+    if is_at_end {
+        let copies = match trail.report.diverged.iter().find(|diverged| diverged.key == key) {
+            Some(diverged) => format!(", with these writes: {}", describe_copies(diverged)),
+            None => String::new(),
+        };
+        cause.tell(
+            last,
+            format!("The copies of {key} still differ at the convergence deadline{copies}"),
+        );
+    } else {
+        cause.tell(last, &trail.summary);
     }
+
     if versions::refusals(trail, cause).is_some() {
         return Some(());
     }
+
+    // Follow a write that some homes have and others lack.
     let homes = trail.homes_at(end);
     let states: Vec<_> = homes
         .iter()
-        .map(|home| {
-            trail
-                .before(end)
-                .filter(|event| event.lane == *home)
-                .find_map(Event::state)
-        })
+        .map(|home| trail.last_state_change(end, *home)?.state())
         .collect();
     let lacking = |subject: &Subject<'_>| -> Vec<Lane> {
         homes
@@ -54,6 +52,23 @@ pub fn diverged(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opti
             .map(|(home, _)| *home)
             .collect()
     };
+    let subject = candidate_writes(trail, violation, &states)
+        .find(|subject| (1..homes.len()).contains(&lacking(subject).len()))?;
+    missing_copies::lacking(trail, &subject, &lacking(&subject), end, cause);
+
+    if is_at_end {
+        out_of_time(trail, cause)?;
+    }
+    Some(())
+}
+
+/// Returns the writes in which `states` may differ: that of the violation, then their versions, then the
+/// updates of a data type. Within each group, the latest comes first.
+fn candidate_writes<'a>(
+    trail: &'a Trail,
+    violation: &Violation,
+    states: &[Option<&'a State>],
+) -> impl Iterator<Item = Subject<'a>> {
     let mut held: Vec<_> = states
         .iter()
         .flatten()
@@ -63,24 +78,19 @@ pub fn diverged(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opti
     let writes = violation
         .write
         .into_iter()
-        .chain(held.iter().rev().map(|(write, _)| *write));
+        .chain(held.into_iter().rev().map(|(write, _)| write));
+
     let changes = trail
         .stores()
         .rev()
         .filter(|(_, change)| change.issued.is_none() && change.dot.is_some())
         .filter_map(|(event, _)| event.request);
-    let mut subjects = writes
+    writes
         .filter_map(|write| Subject::of_write(trail, write))
-        .chain(changes.filter_map(|request| Subject::of_change(trail, request)));
-    let subject = subjects.find(|subject| (1..homes.len()).contains(&lacking(subject).len()))?;
-    missing_copies::lacking(trail, &subject, &lacking(&subject), end, cause);
-    if violation.at_ns.is_none() {
-        out_of_time(trail, cause)
-    } else {
-        Some(())
-    }
+        .chain(changes.filter_map(|request| Subject::of_change(trail, request)))
 }
 
+/// Explains a hint that was not delivered: why it was stored, and what its node has tried since.
 pub fn hint_left(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let node = lane(violation.node?);
     let home = lane(violation.peer?);
@@ -94,6 +104,7 @@ pub fn hint_left(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opt
         .stores_before(end, node)
         .take_while(|(event, _)| has_hint(event))
         .last()?;
+
     let last = trail.before(end).find(|event| event.lane == node)?;
     cause.tell(
         last,
@@ -103,17 +114,19 @@ pub fn hint_left(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opt
             end.at()
         ),
     );
+
     let sender = trail
         .source(stored.store()?)
         .map_or(node, |(_, message)| message.from);
-    let reason = obstacles::between_nodes(trail, (sender, home), stored);
-    let reason = reason
-        .map(|obstacle| format!(", when {home} {}", obstacle.predicate(cause)))
-        .unwrap_or_default();
+    let reason = match obstacles::between_nodes(trail, (sender, home), stored) {
+        Some(obstacle) => format!(", when {home} {}", obstacle.predicate(cause)),
+        None => String::new(),
+    };
     cause.tell(
         stored,
         format!("{node} had stored that hint at {}{reason}", stored.at()),
     );
+
     let start = trail
         .between(stored, end)
         .rfind(|event| event.lane == node && event.what == StepKind::Up);
@@ -130,20 +143,20 @@ pub fn hint_left(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opt
     let tries = match deliveries.last() {
         None => "never tried to deliver the hint since".into(),
         Some(last) => {
-            let reason = obstacles::of_message(trail, last, end)
-                .map(|obstacle| format!(", and on the last attempt {home} {}", obstacle.predicate(cause)));
-            format!(
-                "tried {} to deliver the hint since{}",
-                counted(deliveries.len(), "time"),
-                reason.unwrap_or_default()
-            )
+            let times = counted(deliveries.len(), "time");
+            let reason = match obstacles::of_message(trail, last, end) {
+                Some(obstacle) => format!(", and on the last attempt {home} {}", obstacle.predicate(cause)),
+                None => String::new(),
+            };
+            format!("tried {times} to deliver the hint since{reason}")
         }
     };
+
     match start {
         Some(start) => {
             let fault = trail
                 .down_at(start, node)
-                .and_then(|down| obstacles::behind_stop(trail, down, down));
+                .and_then(|down| obstacles::fault_behind_stop(trail, down, down));
             let after = cause.blame_with(", after", fault);
             cause.tell(
                 start,
@@ -152,9 +165,11 @@ pub fn hint_left(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opt
         }
         None => cause.tell(deliveries.last().unwrap_or(&stored), format!("It has {tries}")),
     }
+
     if violation.at_ns.is_none() {
         out_of_time(trail, cause)
     } else {
+        // Before the end of the run, only a restart counts as a complete explanation.
         start.map(|_| ())
     }
 }
@@ -166,10 +181,7 @@ pub fn out_of_time(trail: &Trail, cause: &mut Cause) -> Option<()> {
     if report.oracles.get(CONVERGE)?.violations() == 0 {
         return None;
     }
-    let faults_ended = trail
-        .events
-        .iter()
-        .find(|event| event.what == StepKind::FaultsEnd)?;
+    let faults_ended = trail.faults_end()?;
 
     // Blame the change that started the move: a later one may have been refused.
     let rings = trail.before(end).filter(|event| event.ring_change().is_some());
@@ -186,29 +198,32 @@ pub fn out_of_time(trail: &Trail, cause: &mut Cause) -> Option<()> {
             format!("Partitions were still moving to new homes{limit}, after {name}"),
         );
     }
+
     operators::refusal(trail, faults_ended, cause);
+
     let work = match &report.unfinished[..] {
         [] => String::new(),
-        all => format!(", with this work unfinished: {}", and(all.iter().take(8))),
+        all => format!(
+            ", with this work unfinished: {}",
+            and(all.iter().take(UNFINISHED_MAX))
+        ),
     };
-    let pace = trail.cluster.as_ref().filter(|cluster| cluster.anti_entropy && report.diverged_keys > 0).map(|cluster| {
-        let interval = cluster.anti_entropy_interval;
-        let partitions = trail.partitions;
-        format!(
-            "; a node compares one of the {partitions} partitions every {interval} (`anti_entropy_interval`)"
-        )
-    });
-    let pace = pace.unwrap_or_default();
+    let hints = match &trail.cluster {
+        Some(cluster) if report.hints_left > 0 => format!(
+            "; hints are delivered every {} (`hint_interval`)",
+            cluster.hint_interval
+        ),
+        _ => String::new(),
+    };
+    let pace = match &trail.cluster {
+        Some(cluster) if cluster.anti_entropy && report.diverged_keys > 0 => format!(
+            "; a node compares one of the {} partitions every {} (`anti_entropy_interval`)",
+            trail.partitions, cluster.anti_entropy_interval
+        ),
+        _ => String::new(),
+    };
     let settle = seconds(end.at_ns - faults_ended.at_ns);
-    let hints = trail.cluster.as_ref().filter(|_| report.hints_left > 0);
-    let hints = hints
-        .map(|cluster| {
-            format!(
-                "; hints are delivered every {} (`hint_interval`)",
-                cluster.hint_interval
-            )
-        })
-        .unwrap_or_default();
+
     cause.note("out of time");
     cause.tell(
         faults_ended,

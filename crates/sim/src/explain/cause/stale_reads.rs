@@ -3,7 +3,7 @@
 
 use cartwheel_check::Violation;
 
-use super::custody::{Subject, clauses};
+use super::custody::Subject;
 use super::obstacles::{self, Kind, Obstacle};
 use super::replacements::{self, LAST_WRITE_WINS};
 use super::trail::{Event, Trail, lane};
@@ -12,6 +12,7 @@ use crate::scenario::counter::Counter;
 use crate::trace::{Lane, MessageKind};
 use crate::util::words::{and, counted};
 
+/// Explains a get that did not return an acknowledged write.
 pub fn stale(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
     let subject = Subject::of(trail, violation)?;
     let node = lane(violation.node?);
@@ -20,31 +21,32 @@ pub fn stale(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<
         None => event.lane == node && event.sends(MessageKind::Answer) && event.dot().is_none(),
     };
     let answer = trail.at(violation.at_ns?).find(is_match)?;
+
     let name = &subject.name;
     let key = trail.key();
     let at = answer.at();
-    let by = and(answer.by());
+    let by = and(answer.quorum());
     let earlier = match subject
         .acknowledgement(trail)
         .filter(|event| event.index < answer.index)
     {
         Some(ack) => {
-            cause.note(format!("W = {}", ack.by().len()));
+            cause.note(format!("W = {}", ack.quorum().len()));
             format!(
                 "{} had been told at {} that {} had stored it",
                 ack.lane,
                 ack.at(),
-                and(ack.by())
+                and(ack.quorum())
             )
         }
         None => "homes had acknowledged it before".into(),
     };
-    let count = violation
-        .client
-        .map(|_| counted(trail.report.count_of(Counter::StaleReads) as usize, "stale read"));
-    let opening = count
-        .map(|count| format!("The run has {count}, and in the first one, "))
-        .unwrap_or_default();
+    let opening = if violation.client.is_some() {
+        let count = counted(trail.report.count_of(Counter::StaleReads) as usize, "stale read");
+        format!("The run has {count}, and in the first one, ")
+    } else {
+        String::new()
+    };
     let client = if answer.lane == node {
         answer.peer()?
     } else {
@@ -54,6 +56,7 @@ pub fn stale(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<
         answer,
         format!("{opening}{client} read {key} from {by} at {at} without seeing {name}, although {earlier}"),
     );
+
     why_missed(trail, &subject, answer, cause)
 }
 
@@ -66,18 +69,23 @@ pub fn not_linearizable(trail: &Trail, violation: &Violation, cause: &mut Cause)
         .during(..=violation.at_ns.unwrap_or(u64::MAX))
         .rfind(is_match);
     cause.add(answer.or_else(|| trail.nearest(violation)), &violation.sentence);
+
     let Some(write) = violation.write else {
-        answer?.dots().filter(|dots| dots.len() > 1)?;
+        if answer?.dots()?.len() <= 1 {
+            return None;
+        }
         cause.say(
             "The bucket keeps concurrent writes as siblings, because it does not have `last_write_wins`",
         );
         return Some(());
     };
+
     let subject = Subject::of_write(trail, write)?;
     let Some(answer) = answer else {
         return replacements::replaced(trail, write, cause);
     };
     why_missed(trail, &subject, answer, cause)?;
+
     let (began, _) = requests::reads(trail, answer)?;
     let is_partial = subject
         .acknowledgement(trail)
@@ -96,18 +104,22 @@ pub fn not_linearizable(trail: &Trail, violation: &Violation, cause: &mut Cause)
     Some(())
 }
 
+/// Picks the rule for a write that `answer` lacks: it was wrongly replaced, no node had it, or the get did
+/// not hear from those that did.
 fn why_missed<'a>(
     trail: &'a Trail,
     subject: &Subject<'a>,
     answer: &'a Event,
     cause: &mut Cause,
 ) -> Option<()> {
-    let drop = subject
-        .write
-        .and_then(|write| replacements::wrong_drop(trail, write));
-    if drop.is_some_and(|((event, _), drop)| event.index < answer.index && answer.has_write(drop.new)) {
-        return replacements::replaced(trail, subject.write?, cause);
+    if let Some(write) = subject.write
+        && let Some(((event, _), drop)) = replacements::wrong_drop(trail, write)
+        && event.index < answer.index
+        && answer.has_write(drop.new)
+    {
+        return replacements::replaced(trail, write, cause);
     }
+
     let (began, _) = requests::reads(trail, answer)?;
     match subject.holders(trail, began)[..] {
         [] => missing_copies::fate(trail, subject, began, cause),
@@ -126,51 +138,41 @@ pub fn missed<'a>(
         .iter()
         .rfind(|event| event.sends(MessageKind::Answer) && event.request == answer.request)?;
     let (began, reads) = requests::reads(trail, sent)?;
-    let by = sent.by();
+    let quorum = sent.quorum();
     let homes = began.homes();
-    cause.note(format!("R = {}", by.len()));
+    cause.note(format!("R = {}", quorum.len()));
+
     let holders = subject.holders(trail, began);
-    if by.iter().any(|node| holders.contains(node)) {
+    if quorum.iter().any(|node| holders.contains(node)) {
         return requests::read_quorum(trail, sent, cause);
     }
-    let (asked_homes, fallbacks): (Vec<Lane>, Vec<Lane>) = by.iter().partition(|node| homes.contains(node));
+
+    let (asked_homes, fallbacks): (Vec<Lane>, Vec<Lane>) =
+        quorum.iter().partition(|node| homes.contains(node));
     missing_copies::lacking(trail, subject, &asked_homes, began, cause);
-    let unheard = |node: &Lane| {
-        let own = Obstacle {
-            kind: Kind::Busy,
-            event: began,
-            fault: None,
-        };
-        let obstacle = match reads.iter().find(|event| event.peer() == Some(*node)) {
-            Some(read) => obstacles::of_message(trail, read, sent)?,
-            None if *node == sent.lane && homes.contains(node) => {
-                match obstacles::disk_error(trail, *node, began, sent) {
-                    Some(fault) => Obstacle {
-                        kind: Kind::DiskErrors,
-                        fault: Some(fault),
-                        ..own
-                    },
-                    None => obstacles::busy(trail, began, began, sent),
-                }
+
+    let is_on_a_home = holders.iter().any(|holder| homes.contains(holder));
+    let mut unheard = Vec::new();
+    for node in holders {
+        let is_home = homes.contains(&node);
+        if let Some(read) = reads.iter().find(|event| event.peer() == Some(node)) {
+            if let Some(obstacle) = obstacles::of_message(trail, read, sent) {
+                unheard.push((node, obstacle));
             }
-            None if homes.contains(node) || !holders.iter().any(|holder| homes.contains(holder)) => {
-                Obstacle {
-                    kind: Kind::NotAsked,
-                    ..own
-                }
-            }
-            None => return None,
-        };
-        Some((*node, obstacle))
-    };
-    let unheard: Vec<_> = holders.iter().filter_map(unheard).collect();
+        } else if is_home && node == sent.lane {
+            // The coordinator reads its own copy without a message.
+            let obstacle = match obstacles::disk_error(trail, node, began, sent) {
+                Some(fault) => Obstacle::new(Kind::DiskErrors, began, Some(fault)),
+                None => obstacles::busy(trail, began, began, sent),
+            };
+            unheard.push((node, obstacle));
+        } else if is_home || !is_on_a_home {
+            unheard.push((node, Obstacle::new(Kind::NotAsked, began, None)));
+        }
+    }
+
     if let Some((_, first)) = unheard.first() {
-        let reasons = clauses(
-            unheard
-                .iter()
-                .map(|(node, obstacle)| (*node, obstacle.predicate(cause)))
-                .collect::<Vec<_>>(),
-        );
+        let reasons = obstacles::describe(&unheard, cause);
         let nodes = and(unheard.iter().map(|(node, _)| node));
         cause.tell(
             first.event,
@@ -180,9 +182,12 @@ pub fn missed<'a>(
             ),
         );
     }
+
     overlap(trail, subject, sent, &fallbacks, &homes, cause);
-    settings::quorums(trail, Some(answer), cause);
-    settings::quorums(trail, subject.acknowledgement(trail), cause);
+    settings::quorums(trail, answer, cause);
+    if let Some(acknowledgement) = subject.acknowledgement(trail) {
+        settings::quorums(trail, acknowledgement, cause);
+    }
     Some(())
 }
 
@@ -195,22 +200,23 @@ fn overlap(
     homes: &[Lane],
     cause: &mut Cause,
 ) {
-    let Some(writers) = subject.acknowledgement(trail).map(|event| event.by()) else {
+    let Some(writers) = subject.acknowledgement(trail).map(|event| event.quorum()) else {
         return;
     };
-    let r = answer.by().len();
+
+    let r = answer.quorum().len();
     let w = writers.len();
     let n = homes.len();
-    let of_put: Vec<&Lane> = writers
+    let put_fallbacks: Vec<&Lane> = writers
         .iter()
         .filter(|node| !subject.coordination.homes().contains(node))
         .collect();
-    let roles = [(and(of_put), "put"), (and(fallbacks), "get")]
+    let roles: Vec<String> = [(and(put_fallbacks), "put"), (and(fallbacks), "get")]
         .into_iter()
-        .filter(|(nodes, _)| !nodes.is_empty());
-    let roles: Vec<String> = roles
+        .filter(|(nodes, _)| !nodes.is_empty())
         .map(|(nodes, request)| format!("{nodes} for the {request}"))
         .collect();
+
     if r + w <= n {
         cause.tell(
             answer,

@@ -5,6 +5,8 @@
 //! failure, so it takes more failing seeds to blame it. The number of runs depends only on the event count of
 //! the failing run, so every machine gives the same answer.
 
+use std::ops::Range;
+
 use super::Cause;
 use crate::scenario::Span;
 use crate::scenario::faults::Fault;
@@ -22,6 +24,8 @@ const FAILURES_ENOUGH: u64 = 10;
 /// If five seeds fail with a fault and none without it, the probability that this is chance is about 1 in 30.
 const FAILURES_MIN: u64 = 5;
 const SUSPECTS_MAX: usize = 3;
+/// The seed of the failing run alone, as offsets from that seed.
+const ORIGINAL_SEED: Range<u64> = 0..1;
 
 /// Limits on the additional runs that look for the required faults.
 #[derive(Clone, Copy)]
@@ -50,6 +54,7 @@ pub struct Suspects<'a> {
     pub effort: &'a Effort<'a>,
 }
 
+/// Describes `fault` by its time and its kind.
 pub(super) fn name(fault: &Fault) -> String {
     format!(
         "the fault at {} ({})",
@@ -61,56 +66,53 @@ pub(super) fn name(fault: &Fault) -> String {
 impl Suspects<'_> {
     /// Runs the search and appends its conclusion to `cause`.
     pub fn ask(&self, cause: &mut Cause) {
-        if let Some(text) = self.sentence(
-            &cause.faults,
-            if cause.has_slow_disks {
-                " besides `disk.slow`"
-            } else {
-                ""
-            },
-        ) {
+        let besides = if cause.has_slow_disks {
+            " besides `disk.slow`"
+        } else {
+            ""
+        };
+        if let Some(text) = self.sentence(&cause.faults, besides) {
             cause.say(text);
         }
     }
 
-    /// Returns the conclusion. `besides` mentions the faults that remain in every run.
+    /// Returns the conclusion. `named` are the faults in the chain, and `besides` mentions the faults that
+    /// remain in every run.
     fn sentence(&self, named: &[Fault], besides: &str) -> Option<String> {
         let faults = &self.scenario.fault;
         let runs = EVENTS_MAX / self.events.max(1);
-        let seeds_for = |variants: usize, runs: u64| {
-            self.effort
-                .seeds
-                .unwrap_or((runs / variants as u64).clamp(1, SEEDS_MAX))
-        };
         if faults.is_empty() {
-            let (seeds, failures) =
-                self.run_seeds(std::slice::from_ref(self.scenario), seeds_for(1, runs))?;
+            let (seeds, failures) = self.run_seeds(std::slice::from_ref(self.scenario), runs)?;
             return Some(format!(
                 "The run has no faults{besides}, and {}",
                 self.share(failures[0], seeds)
             ));
         }
-        let calm = Scenario {
+
+        let fault_free = Scenario {
             fault: Vec::new(),
             ..self.scenario.clone()
         };
-        let needs_fault = self.failures(std::slice::from_ref(&calm), 0..1)? == [0];
+        let needs_fault = self.failures(std::slice::from_ref(&fault_free), ORIGINAL_SEED)? == [0];
         let (suspects, runs) = if needs_fault {
             self.suspects(named, runs)?
         } else {
             (Vec::new(), runs.min(ROUND / 2))
         };
+
         if !suspects.is_empty() {
             let variants: Vec<Scenario> = [self.scenario.clone()]
                 .into_iter()
                 .chain(suspects.iter().map(|index| self.without(*index)))
                 .collect();
-            let (seeds, failures) = self.run_seeds(&variants, seeds_for(variants.len(), runs))?;
+            let (seeds, failures) = self.run_seeds(&variants, runs)?;
             if let Some(sentence) = self.verdict(named, &suspects, seeds, &failures) {
                 return Some(sentence);
             }
         }
-        let (seeds, failures) = self.run_seeds(&[self.scenario.clone(), calm], seeds_for(2, runs))?;
+
+        // No single fault stands out, so compare all faults with none.
+        let (seeds, failures) = self.run_seeds(&[self.scenario.clone(), fault_free], runs)?;
         let finding = match (needs_fault, named) {
             (true, _) if suspects.is_empty() => self
                 .redundant_faults(runs)
@@ -131,24 +133,22 @@ impl Suspects<'_> {
     fn verdict(&self, named: &[Fault], suspects: &[usize], seeds: u64, failures: &[u64]) -> Option<String> {
         let faults = &self.scenario.fault;
         let all = failures[0];
-        let is_proven = |left: u64| match named {
-            [] => all >= FAILURES_MIN && left * 3 <= all,
-            _ => all >= FAILURES_ENOUGH && left == 0,
-        };
         let results = suspects
             .iter()
             .map(|index| &faults[*index])
             .zip(failures[1..].iter().copied());
         let results: Vec<(&Fault, u64)> = results
-            .filter(|(fault, left)| is_named(fault, named) || is_proven(*left))
+            .filter(|(fault, left)| is_named(fault, named) || is_significant(all, *left, named))
             .collect();
+
         let share = self.share(all, seeds);
         let left = results.iter().map(|(_, left)| *left).min()?;
         let names: Vec<String> = results
             .iter()
-            .filter(|result| result.1 == left)
+            .filter(|(_, failures)| *failures == left)
             .map(|(fault, _)| name(fault))
             .collect();
+
         let without = match names.len() {
             1 => "without that fault",
             2 => "with either one removed",
@@ -173,30 +173,26 @@ impl Suspects<'_> {
         let (mut order, others): (Vec<usize>, Vec<usize>) = (0..faults.len())
             .rev()
             .partition(|index| is_named(&faults[*index], named));
-        let is_tight = runs < (SUSPECTS_MAX as u64 + 1) * SEEDS_MAX / 2 && self.effort.seeds.is_none();
-        if order.is_empty() || !is_tight {
+        let is_budget_tight = runs < (SUSPECTS_MAX as u64 + 1) * SEEDS_MAX / 2 && self.effort.seeds.is_none();
+        if order.is_empty() || !is_budget_tight {
             order.extend(others);
         }
-        order.truncate(if is_tight {
-            (runs as usize / 3).max(1)
+        let (candidates_max, suspects_max) = if is_budget_tight {
+            ((runs as usize / 3).max(1), 1)
         } else {
-            SEEDS_MAX as usize
-        });
-        let failures = self.failures(
-            &order.iter().map(|index| self.without(*index)).collect::<Vec<_>>(),
-            0..1,
-        )?;
-        let needed = order
+            (SEEDS_MAX as usize, SUSPECTS_MAX.max(named.len()))
+        };
+        order.truncate(candidates_max);
+
+        let variants: Vec<Scenario> = order.iter().map(|index| self.without(*index)).collect();
+        let failures = self.failures(&variants, ORIGINAL_SEED)?;
+
+        let mut needed: Vec<usize> = order
             .iter()
             .zip(failures)
             .filter(|(_, failures)| *failures == 0)
-            .map(|(index, _)| *index);
-        let mut needed: Vec<usize> = needed
-            .take(if is_tight {
-                1
-            } else {
-                SUSPECTS_MAX.max(named.len())
-            })
+            .map(|(index, _)| *index)
+            .take(suspects_max)
             .collect();
         needed.sort_unstable();
         Some((needed, runs.saturating_sub(order.len() as u64)))
@@ -208,6 +204,7 @@ impl Suspects<'_> {
         if 3 * all.len() as u64 > runs.min(2 * SEEDS_MAX) {
             return None;
         }
+
         let first = self.sufficient_part(all.clone())?;
         let second = first.iter().find_map(|needed| {
             self.sufficient_part(all.iter().filter(|fault| *fault != needed).cloned().collect())
@@ -227,11 +224,12 @@ impl Suspects<'_> {
                 fault: faults.to_vec(),
                 ..self.scenario.clone()
             };
-            Some(variant.check().is_ok() && self.failures(&[variant], 0..1)? == [1])
+            Some(variant.check().is_ok() && self.failures(&[variant], ORIGINAL_SEED)? == [1])
         };
         if !fails(&faults)? {
             return None;
         }
+
         for index in (0..faults.len()).rev() {
             let fault = faults.remove(index);
             if !fails(&faults)? {
@@ -247,15 +245,19 @@ impl Suspects<'_> {
         scenario
     }
 
-    /// Returns the number of seeds that were run, and the number of failures of each variant.
-    fn run_seeds(&self, variants: &[Scenario], seeds_max: u64) -> Option<(u64, Vec<u64>)> {
+    /// Shares a budget of `runs` among `variants`. Returns the number of seeds that were run, and the number
+    /// of failures of each variant.
+    fn run_seeds(&self, variants: &[Scenario], runs: u64) -> Option<(u64, Vec<u64>)> {
+        let affordable = (runs / variants.len() as u64).clamp(1, SEEDS_MAX);
+        let seeds_max = self.effort.seeds.unwrap_or(affordable);
+
         let mut seeds = 0;
         let mut sums = vec![0; variants.len()];
         while seeds < seeds_max && (sums[0] < FAILURES_ENOUGH || self.effort.seeds.is_some()) {
             let end = seeds_max.min(seeds + ROUND);
-            sums.iter_mut()
-                .zip(self.failures(variants, seeds..end)?)
-                .for_each(|(sum, more)| *sum += more);
+            for (sum, more) in sums.iter_mut().zip(self.failures(variants, seeds..end)?) {
+                *sum += more;
+            }
             seeds = end;
         }
         Some((seeds, sums))
@@ -263,7 +265,7 @@ impl Suspects<'_> {
 
     /// Counts the failures of each variant. `seeds` are offsets from the failing run's seed. An invalid
     /// variant counts as failing, so that the fault it lacks is not blamed.
-    fn failures(&self, variants: &[Scenario], seeds: std::ops::Range<u64>) -> Option<Vec<u64>> {
+    fn failures(&self, variants: &[Scenario], seeds: Range<u64>) -> Option<Vec<u64>> {
         let jobs = seeds.flat_map(|seed| (0..variants.len()).map(move |index| (seed, index)));
         let jobs = jobs.take_while(|_| (self.effort.may_continue)());
         let results = parallel::map(self.effort.threads, jobs, |(seed, index)| {
@@ -272,6 +274,7 @@ impl Suspects<'_> {
             let is_invalid = variant.check().is_err() && self.scenario.check().is_ok();
             (index, is_invalid || (self.fails)(variant, seed))
         });
+
         let mut sums = vec![0; variants.len()];
         for (index, has_failed) in results {
             sums[index] += u64::from(has_failed);
@@ -287,6 +290,16 @@ impl Suspects<'_> {
             (false, _) => "fail in this way",
         };
         format!("{failures} of {} {verb}", plural(seeds, "seed", "seeds"))
+    }
+}
+
+/// Returns whether the numbers of seeds that fail `with` and `without` a fault are enough to blame it
+/// although the chain does not mention it. That takes more evidence if the chain has `named` other faults.
+fn is_significant(with: u64, without: u64, named: &[Fault]) -> bool {
+    if named.is_empty() {
+        with >= FAILURES_MIN && without * 3 <= with
+    } else {
+        with >= FAILURES_ENOUGH && without == 0
     }
 }
 

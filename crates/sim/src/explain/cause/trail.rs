@@ -18,6 +18,7 @@ use crate::trace::record_change::{DiskChange, Issued, RecordChange};
 use crate::trace::recording::StepKind;
 use crate::trace::{Lane, MessageKind, MessagePurpose, MessageTrace, Recording, Step};
 
+/// The recorded events that concern one violation, with the queries that rules make of them.
 pub struct Trail {
     /// The events in order. The last one is a sentinel for the end of the run.
     pub events: Vec<Event>,
@@ -30,14 +31,17 @@ pub struct Trail {
     pub partitions: u32,
     pub cluster: Option<ClusterSpec>,
     pub slow_disks: Vec<SlowDisk>,
+    /// Whether each disk serves only one request at a time.
     pub has_device: bool,
     pub has_connections: bool,
     key: Option<Key>,
     buckets: Vec<String>,
+    /// The number of steps read from the recording so far, including those that were not kept.
     steps: u64,
     end_ns: u64,
 }
 
+/// An event in which a node updated its record of the key, and the effect of that update.
 pub type Store<'a> = (&'a Event, &'a RecordChange);
 
 impl Trail {
@@ -59,18 +63,19 @@ impl Trail {
             steps: 0,
             end_ns: 0,
         };
+
         run(&mut |part| trail.add(part));
         trail.push(&Step::new(trail.end_ns, Lane::World, StepKind::Timer));
         trail
     }
 
+    /// Appends the relevant events of the next part of the recording.
     fn add(&mut self, part: &Recording) {
         self.nodes = part.nodes;
         self.end_ns = part.end_ns;
-        self.partitions = part
-            .rings
-            .first()
-            .map_or(self.partitions, |(_, ring)| ring.partitions());
+        if let Some((_, ring)) = part.rings.first() {
+            self.partitions = ring.partitions();
+        }
         if let Some(settings) = &part.settings {
             self.cluster = Some(settings.cluster.clone());
             self.buckets = settings.buckets.clone();
@@ -78,27 +83,21 @@ impl Trail {
             self.has_device = settings.has_device;
             self.has_connections = settings.has_connections;
         }
+
         let mut changes = part.disk_changes.iter().peekable();
         for (count, step) in (1..).zip(&part.steps) {
             while let Some(change) = changes.next_if(|change| change.steps_before < count) {
                 self.add_disk_change(change);
             }
+
             self.steps += 1;
             let message = step.message.map(|index| &part.messages[index]);
             if self.key.is_none() {
                 self.key = step.keys.iter().find(|key| self.is_named(key, message)).cloned();
             }
+
             let has_key = self.key.as_ref().is_some_and(|key| step.keys.contains(key));
-            let is_of_node = match message {
-                Some(message) => {
-                    message.purpose == MessagePurpose::Reap
-                        || message.kind == MessageKind::GossipState
-                        || (message.kind == MessageKind::List
-                            && self.violation.kind == ViolationKind::WrongListing)
-                }
-                None => step.keys.is_empty() && !step.what.is_noise(),
-            };
-            if has_key || is_of_node {
+            if has_key || self.concerns_whole_node(step, message) {
                 let event = self.push(step);
                 event.text = part.text(step).into();
                 event.has_key = has_key;
@@ -106,7 +105,20 @@ impl Trail {
                 event.number = step.message.map(|index| part.message_number(index));
             }
         }
-        changes.for_each(|change| self.add_disk_change(change));
+
+        for change in changes {
+            self.add_disk_change(change);
+        }
+    }
+
+    /// Returns whether rules may need `step` even if it does not mention the key.
+    fn concerns_whole_node(&self, step: &Step, message: Option<&MessageTrace>) -> bool {
+        let Some(message) = message else {
+            return step.keys.is_empty() && !step.what.is_noise();
+        };
+        message.purpose == MessagePurpose::Reap
+            || message.kind == MessageKind::GossipState
+            || (message.kind == MessageKind::List && self.violation.kind == ViolationKind::WrongListing)
     }
 
     /// Returns whether the violation is about `key`. A violation without a key is about the key of its write.
@@ -155,6 +167,7 @@ impl Trail {
     pub fn without_fault<T>(&mut self, fault: &Fault, tell: impl FnOnce(&Self) -> Option<T>) -> Option<T> {
         let is_match = |event: &Event| event.at_ns == fault.at().ns() && event.fault() == Some(fault);
         let index = self.events.iter().position(is_match)?;
+
         let fields = std::mem::take(&mut self.events[index].fields);
         let told = tell(self);
         if told.is_none() {
@@ -171,6 +184,7 @@ impl Trail {
         self.key.as_ref().map(Key::to_string)
     }
 
+    /// Returns the key's name for use in a sentence.
     pub fn key(&self) -> String {
         self.key_name().unwrap_or_else(|| "a key".into())
     }
@@ -253,6 +267,24 @@ impl Trail {
             .unwrap_or_default()
     }
 
+    /// Returns the last start of `node` before `now`.
+    pub fn last_start(&self, now: &Event, node: Lane) -> Option<&Event> {
+        self.before(now)
+            .find(|event| event.lane == node && event.what == StepKind::Up)
+    }
+
+    /// Returns the last update or disk change of the key on `node` before `now`.
+    pub fn last_state_change(&self, now: &Event, node: Lane) -> Option<&Event> {
+        self.before(now)
+            .find(|event| event.lane == node && event.state().is_some())
+    }
+
+    /// Returns the event at which all faults end.
+    pub fn faults_end(&self) -> Option<&Event> {
+        self.events.iter().find(|event| event.what == StepKind::FaultsEnd)
+    }
+
+    /// Returns the updates of the key on all nodes, in order.
     pub fn stores(&self) -> impl DoubleEndedIterator<Item = Store<'_>> {
         self.events.iter().filter_map(Event::store)
     }
@@ -272,11 +304,13 @@ impl Trail {
             .filter_map(Event::store)
     }
 
+    /// Returns the updates in which a coordinator gave a write its dot.
     pub fn coordinations(&self) -> impl DoubleEndedIterator<Item = (Store<'_>, &Issued)> {
         self.stores()
-            .filter_map(|store| Some((store, store.1.issued.as_ref()?)))
+            .filter_map(|(event, change)| Some(((event, change), change.issued.as_ref()?)))
     }
 
+    /// Returns the first update in which a coordinator gave `write` a dot.
     pub fn coordination(&self, write: WriteId) -> Option<(Store<'_>, &Issued)> {
         self.coordinations().find(|(_, issued)| issued.write == write)
     }
@@ -318,7 +352,9 @@ impl Trail {
 
     /// Returns the fault, if any, that caused the disk change in `event`.
     pub fn fault_behind(&self, event: &Event) -> Option<&Event> {
-        event.disk_change().filter(|change| change.is_in_fault)?;
+        if !event.disk_change()?.is_in_fault {
+            return None;
+        }
         self.before(event)
             .find(|step| step.what == StepKind::Fault)
             .filter(|step| step.fault().is_some())

@@ -1,11 +1,13 @@
 //! Rules for a replaced version that survives, and for copies of a key that never converge.
 
 use cartwheel_check::{Violation, WriteId};
+use cartwheel_core::time::WallTime;
 use cartwheel_core::version::VersionVector;
 
 use super::Cause;
 use super::dots::{DOT, VECTOR_CLOCK};
-use super::trail::{Store, Trail};
+use super::trail::{Event, Store, Trail};
+use crate::trace::Lane;
 use crate::trace::record_change::State;
 use crate::util::words::{counted, join};
 use crate::world::clock::since_epoch;
@@ -27,6 +29,8 @@ pub fn kept_alongside(trail: &Trail, violation: &Violation, cause: &mut Cause) -
              {old} and so replaced it"
         ),
     );
+
+    // Find where the old dot went missing: after the coordination, in the client's context, or in between.
     let dot = change.after.version(old)?.dot;
     let stored = &change.after.version(new)?.past;
     let ((coordinator, made), issued) = trail.coordination(new)?;
@@ -34,38 +38,36 @@ pub fn kept_alongside(trail: &Trail, violation: &Violation, cause: &mut Cause) -
     let lack = format!("lacks the {DOT} of {old}");
     if original.contains(dot) && !stored.contains(dot) {
         let from = coordinator.lane;
-        let sizes = [original, stored].map(|clock| counted(clock.entries().len(), "actor"));
+        let at = coordinator.at();
+        let stored_size = counted(stored.entries().len(), "actor");
+        let original_size = counted(original.entries().len(), "actor");
         cause.tell(
             event,
-            format!(
-                "The {VECTOR_CLOCK} with which {node} stored {new} has {}, and {lack}",
-                sizes[1]
-            ),
+            format!("The {VECTOR_CLOCK} with which {node} stored {new} has {stored_size}, and {lack}"),
         );
         cause.tell(
             coordinator,
             format!(
-                "The coordinator {from} had created {new} at {} with a vector clock of {}, that dot included",
-                coordinator.at(),
-                sizes[0]
+                "The coordinator {from} had created {new} at {at} with a vector clock of {original_size}, \
+                 that dot included"
             ),
         );
         return shortened_on_arrival(trail, (event, change), new, cause);
     }
-    let node = coordinator.lane;
-    let at = coordinator.at();
+
     if !issued.context.contains(dot) {
         let put = trail.put(new)?;
+        let client = put.lane;
+        let at = put.at();
         cause.tell(
             put,
-            format!(
-                "The context that {} sent with {new} at {} {lack}",
-                put.lane,
-                put.at()
-            ),
+            format!("The context that {client} sent with {new} at {at} {lack}"),
         );
         return None;
     }
+
+    let node = coordinator.lane;
+    let at = coordinator.at();
     let sent = entries(&issued.context);
     let given = entries(original);
     cause.tell(
@@ -75,10 +77,20 @@ pub fn kept_alongside(trail: &Trail, violation: &Violation, cause: &mut Cause) -
              {given}, which {lack}"
         ),
     );
-    let (unseen, _) = made
-        .before
+    concurrent_write(trail, node, &made.before, &issued.context, cause)
+}
+
+/// Describes a version that the coordinator `node` held, and that its client's `context` did not cover.
+fn concurrent_write(
+    trail: &Trail,
+    node: Lane,
+    held: &State,
+    context: &VersionVector,
+    cause: &mut Cause,
+) -> Option<()> {
+    let (unseen, _) = held
         .versions()
-        .find(|(_, version)| !issued.context.contains(version.dot))?;
+        .find(|(_, version)| !context.contains(version.dot))?;
     let ((other, _), _) = trail.coordination(unseen)?;
     cause.tell(
         other,
@@ -94,15 +106,22 @@ fn entries(clock: &VersionVector) -> String {
     format!("{{{}}}", join(clock.entries(), " "))
 }
 
-fn shortened_on_arrival(trail: &Trail, store: Store<'_>, write: WriteId, cause: &mut Cause) -> Option<()> {
-    let (arrival, message) = trail.source(store)?;
+/// Explains a vector clock of `write` that had more entries at its sender than at its receiver.
+fn shortened_on_arrival(
+    trail: &Trail,
+    (event, change): Store<'_>,
+    write: WriteId,
+    cause: &mut Cause,
+) -> Option<()> {
+    let (arrival, message) = trail.source((event, change))?;
     let (_, held) = trail
         .stores_before(arrival, message.from)
         .find(|(event, _)| event.at_ns <= message.sent_ns)?;
     let entries = |state: &State| Some(state.version(write)?.past.entries().len());
-    if entries(&held.after)? <= entries(&store.1.incoming)? {
+    if entries(&held.after)? <= entries(&change.incoming)? {
         return None;
     }
+
     let from = message.from;
     let node = arrival.lane;
     let at = arrival.at();
@@ -116,38 +135,61 @@ fn shortened_on_arrival(trail: &Trail, store: Store<'_>, write: WriteId, cause: 
     Some(())
 }
 
+/// An update in which a node of a bucket without siblings kept its own version over an incoming one.
+struct Refusal<'a> {
+    event: &'a Event,
+    kept: WriteId,
+    refused: WriteId,
+    /// The timestamp of both versions, if it is the same.
+    tie: Option<WallTime>,
+}
+
+impl<'a> Refusal<'a> {
+    fn of((event, change): Store<'a>) -> Option<Self> {
+        let (kept, own) = change.before.versions().next()?;
+        let (refused, incoming) = change.incoming.versions().next()?;
+        if change.keeps_siblings || !change.after.is_same(&change.before) || change.after.has(refused) {
+            return None;
+        }
+
+        let tie = (own.written_at == incoming.written_at).then_some(own.written_at);
+        Some(Self {
+            event,
+            kept,
+            refused,
+            tie,
+        })
+    }
+}
+
 /// Describes two nodes that each kept their own version over the other's. Adds nothing if there is no such
 /// pair.
 pub fn refusals(trail: &Trail, cause: &mut Cause) -> Option<()> {
-    let refusals = trail.stores().filter_map(|store| {
-        let kept = store.1.before.versions().next()?;
-        let refused = store.1.incoming.versions().next()?;
-        let is_refusal = !store.1.keeps_siblings
-            && store.1.after.is_same(&store.1.before)
-            && !store.1.after.has(refused.0);
-        is_refusal.then_some((store.0, kept, refused))
-    });
-    let refusals: Vec<_> = refusals.collect();
-    let (event, kept, refused) = *refusals.last()?;
-    let (other, ..) = refusals
+    let refusals: Vec<_> = trail.stores().filter_map(Refusal::of).collect();
+    let Refusal {
+        event,
+        kept,
+        refused,
+        tie,
+    } = *refusals.last()?;
+    let opposite = refusals
         .iter()
-        .rfind(|(_, its, theirs)| (its.0, theirs.0) == (refused.0, kept.0))?;
+        .rfind(|other| other.kept == refused && other.refused == kept)?;
+
     let times = counted(refusals.len(), "time");
     cause.tell(
         event,
         format!(
             "Repairs delivered the other version {times}, but each node kept the one it already had: {} \
-             kept {} over {}, and {} kept {} over {}",
-            event.lane, kept.0, refused.0, other.lane, refused.0, kept.0
+             kept {kept} over {refused}, and {} kept {refused} over {kept}",
+            event.lane, opposite.event.lane
         ),
     );
-    let Some(((first, _), _)) = trail
-        .coordination(kept.0)
-        .filter(|_| kept.1.written_at == refused.1.written_at)
-    else {
+
+    let (Some(tie), Some(((first, _), _))) = (tie, trail.coordination(kept)) else {
         return Some(());
     };
-    let stamp = since_epoch(kept.1.written_at);
+    let stamp = since_epoch(tie);
     cause.tell(
         first,
         format!(

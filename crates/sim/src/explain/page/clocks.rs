@@ -8,7 +8,6 @@ use cartwheel_core::version::{Actor, Dot, Version};
 
 use crate::trace::Step;
 use crate::trace::recording::Detail;
-use crate::util::words::join;
 
 /// The actors with which each node has written each key, in order of appearance.
 #[derive(Default)]
@@ -21,14 +20,12 @@ impl Clocks {
             return None;
         };
         let key = step.keys.first()?;
-        Some(join(
-            change
-                .after
-                .all_versions()
-                .iter()
-                .map(|version| self.clock(key, version)),
-            "+",
-        ))
+
+        let mut clocks = Vec::new();
+        for version in change.after.all_versions() {
+            clocks.push(self.clock(key, version));
+        }
+        Some(clocks.join("+"))
     }
 
     /// Puts the version's dot in parentheses if it skips a counter, because a plain entry would claim to have
@@ -39,12 +36,14 @@ impl Clocks {
         if !skips {
             clock.insert(*dot);
         }
-        let mut entries: Vec<_> = clock
-            .entries()
-            .iter()
-            .map(|entry| self.entry(key, *entry))
-            .collect();
-        entries.extend(skips.then(|| format!("({})", self.entry(key, *dot))));
+
+        let mut entries = Vec::new();
+        for entry in clock.entries() {
+            entries.push(self.entry(key, *entry));
+        }
+        if skips {
+            entries.push(format!("({})", self.entry(key, *dot)));
+        }
         entries.join(" ")
     }
 

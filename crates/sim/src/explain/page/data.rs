@@ -23,25 +23,33 @@ const FALLBACKS_MAX: usize = 4;
 /// Runs with more requests show no vector clocks, which would only make their pages larger.
 const CLOCKED_REQUESTS_MAX: usize = 100;
 
-/// A table stored as named columns. A missing value is -1.
-struct Columns<const N: usize>([&'static str; N], [Vec<i64>; N]);
+/// The cell for a value that is absent.
+const MISSING: i64 = -1;
+
+/// A table stored as named columns.
+struct Columns<const N: usize> {
+    names: [&'static str; N],
+    columns: [Vec<i64>; N],
+}
 
 impl<const N: usize> Columns<N> {
-    fn of(names: [&'static str; N], rows: impl Iterator<Item = [i64; N]>) -> Self {
-        let mut columns = [const { Vec::new() }; N];
-        rows.for_each(|row| {
-            columns
-                .iter_mut()
-                .zip(row)
-                .for_each(|(column, cell)| column.push(cell))
-        });
-        Self(names, columns)
+    fn new(names: [&'static str; N]) -> Self {
+        Self {
+            names,
+            columns: [const { Vec::new() }; N],
+        }
+    }
+
+    fn push(&mut self, row: [i64; N]) {
+        for (column, cell) in self.columns.iter_mut().zip(row) {
+            column.push(cell);
+        }
     }
 }
 
 impl<const N: usize> Serialize for Columns<N> {
     fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        to.collect_map(self.0.iter().zip(&self.1))
+        to.collect_map(self.names.iter().zip(&self.columns))
     }
 }
 
@@ -77,7 +85,9 @@ struct Events<'a> {
     /// One row for each step that has no message.
     notes: Columns<7>,
     requests: Columns<4>,
+    /// The names of the kinds of messages.
     kinds: Vec<&'static str>,
+    /// The names of the kinds of steps.
     whats: Vec<&'static str>,
     texts: Vec<Cow<'a, str>>,
     keys: Vec<String>,
@@ -90,83 +100,28 @@ fn us(ns: u64) -> i64 {
 }
 
 /// Returns the difference between `value` and `last`, and updates `last`.
-fn step_from(last: &mut i64, value: i64) -> i64 {
+fn delta(last: &mut i64, value: i64) -> i64 {
     value - std::mem::replace(last, value)
 }
 
+/// Returns the events of `recording` as JSON.
 pub fn json(recording: &Recording) -> String {
     let mut kinds = Table::new();
     let mut whats = Table::new();
     let mut texts = Table::new();
     let mut key_sets = Table::<&[Key]>::new();
-    let lane = |lane| lane_number(recording, lane);
-    let requests: BTreeMap<_, _> = recording
-        .requests
-        .iter()
-        .map(|trace| trace.request)
-        .zip(0..)
-        .collect();
-    let mut sent = 0;
-    let messages = recording.messages.iter().map(|message| {
-        let (fate, took) = match message.outcome {
-            MessageOutcome::UnderWay(_) => (0, 0),
-            MessageOutcome::Lost => (1, 0),
-            MessageOutcome::Heard(at) => (2, us(at) - us(message.sent_ns)),
-            MessageOutcome::Unheard(at) => (3, us(at) - us(message.sent_ns)),
-        };
-        let text = if message.copy_of.is_some() {
-            format!("{} (a second copy)", message.text).into()
-        } else {
-            (&message.text).into()
-        };
-        let request = message
-            .request
-            .and_then(|request| requests.get(&request))
-            .map_or(-1, |number| *number);
-        let kind = kinds.number(message.kind.name()) * 8 + message.purpose as i64;
-        [
-            lane(message.from),
-            lane(message.to),
-            kind,
-            key_sets.number(&message.keys),
-            texts.number(text),
-            step_from(&mut sent, us(message.sent_ns)),
-            took,
-            fate,
-            request,
-        ]
-    });
-    let messages = Columns::of(
-        [
-            "from", "to", "kind", "keys", "text", "sent", "took", "fate", "request",
-        ],
-        messages,
-    );
-    let shown = || {
-        (1..)
-            .zip(&recording.steps)
-            .filter(|(_, step)| !step.what.is_noise())
-    };
-    let steps = step_columns(shown(), &mut whats);
+    let messages = message_columns(recording, &mut kinds, &mut texts, &mut key_sets);
+    let steps = step_columns(recording, &mut whats);
     let notes = note_columns(recording, &mut texts, &mut key_sets);
-    let mut began = 0;
-    let requests = recording.requests.iter().map(|trace| {
-        let took = us(trace.ended_ns().unwrap_or(recording.end_ns)) - us(trace.began_ns);
-        let keys = key_sets.number(std::slice::from_ref(&trace.key));
-        [
-            keys,
-            step_from(&mut began, us(trace.began_ns)),
-            took,
-            trace.has_succeeded().map_or(-1, i64::from),
-        ]
-    });
-    let requests = Columns::of(["keys", "began", "took", "ok"], requests);
+    let requests = request_columns(recording, &mut key_sets);
+
     let mut keys = Table::new();
     let key_sets = key_sets
         .items
         .iter()
         .map(|set| set.iter().map(|key| keys.number(key)).collect())
         .collect();
+
     let events = Events {
         frame: frame(recording),
         messages,
@@ -187,60 +142,125 @@ pub fn json(recording: &Recording) -> String {
     serde_json::to_string(&events).expect("events consist of JSON's types")
 }
 
+fn message_columns<'a>(
+    recording: &'a Recording,
+    kinds: &mut Table<&'static str>,
+    texts: &mut Table<Cow<'a, str>>,
+    key_sets: &mut Table<&'a [Key]>,
+) -> Columns<9> {
+    let requests: BTreeMap<_, _> = recording
+        .requests
+        .iter()
+        .map(|trace| trace.request)
+        .zip(0..)
+        .collect();
+
+    let mut columns = Columns::new([
+        "from", "to", "kind", "keys", "text", "sent", "took", "fate", "request",
+    ]);
+    let mut sent = 0;
+    for message in &recording.messages {
+        // The fate is an index into `FATES` in `run.js`.
+        let (fate, took) = match message.outcome {
+            MessageOutcome::UnderWay(_) => (0, 0),
+            MessageOutcome::Lost => (1, 0),
+            MessageOutcome::Heard(at) => (2, us(at) - us(message.sent_ns)),
+            MessageOutcome::Unheard(at) => (3, us(at) - us(message.sent_ns)),
+        };
+        let text = if message.copy_of.is_some() {
+            format!("{} (a second copy)", message.text).into()
+        } else {
+            (&message.text).into()
+        };
+        let request = message
+            .request
+            .and_then(|request| requests.get(&request).copied());
+        // The lowest three bits hold the purpose.
+        let kind = kinds.number(message.kind.name()) * 8 + message.purpose as i64;
+
+        columns.push([
+            lane_number(recording, message.from),
+            lane_number(recording, message.to),
+            kind,
+            key_sets.number(&message.keys),
+            texts.number(text),
+            delta(&mut sent, us(message.sent_ns)),
+            took,
+            fate,
+            request.unwrap_or(MISSING),
+        ]);
+    }
+    columns
+}
+
+fn request_columns<'a>(recording: &'a Recording, key_sets: &mut Table<&'a [Key]>) -> Columns<4> {
+    let mut columns = Columns::new(["keys", "began", "took", "ok"]);
+    let mut began = 0;
+    for trace in &recording.requests {
+        let keys = key_sets.number(std::slice::from_ref(&trace.key));
+        let took = us(trace.ended_ns().unwrap_or(recording.end_ns)) - us(trace.began_ns);
+        let ok = trace.has_succeeded().map_or(MISSING, i64::from);
+        columns.push([keys, delta(&mut began, us(trace.began_ns)), took, ok]);
+    }
+    columns
+}
+
 fn note_columns<'a>(
     recording: &'a Recording,
     texts: &mut Table<Cow<'a, str>>,
     key_sets: &mut Table<&'a [Key]>,
 ) -> Columns<7> {
-    let mut at = 0;
-    let mut clocks = (recording.requests.len() <= CLOCKED_REQUESTS_MAX).then(Clocks::default);
+    let shows_clocks = recording.requests.len() <= CLOCKED_REQUESTS_MAX;
+    let mut clocks = Clocks::default();
     let notes = recording
         .steps
         .iter()
         .filter(|step| !step.what.is_noise() && step.message.is_none());
-    let rows = notes.map(|step| {
-        let siblings = step.held.map_or(-1, |held| held.siblings.into());
-        let holds = holds(step).map_or(-1, |text| texts.number(text.into()));
-        let clocks = clocks.as_mut().and_then(|clocks| clocks.after(step));
-        let clocks = clocks.map_or(-1, |text| texts.number(text.into()));
+
+    let mut columns = Columns::new(["at", "lane", "keys", "text", "siblings", "holds", "clocks"]);
+    let mut last_at = 0;
+    for step in notes {
+        let siblings = step.held.map_or(MISSING, |held| held.siblings.into());
+        let holds = match holds(step) {
+            Some(text) => texts.number(text.into()),
+            None => MISSING,
+        };
+        let clocks = if shows_clocks && let Some(text) = clocks.after(step) {
+            texts.number(text.into())
+        } else {
+            MISSING
+        };
+
         let text = texts.number((&step.text).into());
         let keys = key_sets.number(&step.keys);
         let lane = lane_number(recording, step.lane);
-        [
-            step_from(&mut at, us(step.at_ns)),
-            lane,
-            keys,
-            text,
-            siblings,
-            holds,
-            clocks,
-        ]
-    });
-    Columns::of(
-        ["at", "lane", "keys", "text", "siblings", "holds", "clocks"],
-        rows,
-    )
+        let at = delta(&mut last_at, us(step.at_ns));
+        columns.push([at, lane, keys, text, siblings, holds, clocks]);
+    }
+    columns
 }
 
-fn step_columns<'a>(
-    steps: impl Iterator<Item = (i64, &'a Step)>,
-    whats: &mut Table<&'static str>,
-) -> Columns<3> {
-    let mut seq = 0;
-    let mut message = 0;
-    let rows = steps.map(|(number, step)| {
-        let back = step.message.map_or(0, |index| {
-            let back = message - index as i64;
-            message = message.max(index as i64);
-            back
-        });
-        [
-            step_from(&mut seq, number),
-            whats.number(step.what.name()) * 2 + i64::from(step.message.is_some()),
-            back,
-        ]
-    });
-    Columns::of(["seq", "what", "back"], rows)
+fn step_columns(recording: &Recording, whats: &mut Table<&'static str>) -> Columns<3> {
+    let mut columns = Columns::new(["seq", "what", "back"]);
+    let mut last_seq = 0;
+    let mut newest_message = 0;
+    for (seq, step) in (1..).zip(&recording.steps) {
+        if step.what.is_noise() {
+            continue;
+        }
+
+        // A step refers to its message by the distance from the newest one so far.
+        let mut back = 0;
+        if let Some(index) = step.message {
+            back = newest_message - index as i64;
+            newest_message = newest_message.max(index as i64);
+        }
+
+        // The lowest bit says whether the step has a message.
+        let what = whats.number(step.what.name()) * 2 + i64::from(step.message.is_some());
+        columns.push([delta(&mut last_seq, seq), what, back]);
+    }
+    columns
 }
 
 /// Returns the index of a lane: nodes first, then clients, then the world.
@@ -252,6 +272,7 @@ fn lane_number(recording: &Recording, lane: Lane) -> i64 {
     })
 }
 
+/// Describes the versions and hints that a node holds after `step`, if that is an update.
 fn holds(step: &Step) -> Option<String> {
     let Detail::Record(change) = step.detail.as_deref()? else {
         return None;
@@ -275,11 +296,21 @@ fn lanes_of(nodes: &[u32]) -> Vec<u32> {
         .collect()
 }
 
+/// A Merkle exchange in progress.
+#[derive(Default)]
+struct Exchange {
+    partition: Option<u32>,
+    /// The indexes of its messages so far.
+    messages: Vec<usize>,
+}
+
 /// Returns the indexes of the messages of each Merkle exchange that has found differing keys. Most exchanges
 /// find none.
 fn useful_exchanges(recording: &Recording) -> Vec<Vec<usize>> {
-    let mut running: BTreeMap<(i64, i64), (Option<u32>, Vec<usize>)> = BTreeMap::new();
+    // Keyed by the lanes of the initiator and its peer.
+    let mut running: BTreeMap<(i64, i64), Exchange> = BTreeMap::new();
     let mut useful = Vec::new();
+
     for (index, message) in recording.messages.iter().enumerate() {
         let from = lane_number(recording, message.from);
         let to = lane_number(recording, message.to);
@@ -289,25 +320,30 @@ fn useful_exchanges(recording: &Recording) -> Vec<Vec<usize>> {
                     Field::Partition(partition) => Some(partition.0),
                     _ => None,
                 });
-                let (current, messages) = running.entry((from, to)).or_default();
-                if std::mem::replace(current, partition) != partition {
-                    messages.clear();
+                let exchange = running.entry((from, to)).or_default();
+                if exchange.partition != partition {
+                    exchange.partition = partition;
+                    exchange.messages.clear();
                 }
-                messages.push(index);
+                exchange.messages.push(index);
             }
-            MessageKind::Differ
-                if message
+            MessageKind::Differ => {
+                let trees_agree = message
                     .fields
                     .iter()
-                    .any(|field| matches!(field, Field::Count(0))) =>
-            {
-                running.remove(&(to, from));
+                    .any(|field| matches!(field, Field::Count(0)));
+                if trees_agree {
+                    running.remove(&(to, from));
+                } else {
+                    running.entry((to, from)).or_default().messages.push(index);
+                }
             }
-            MessageKind::Differ => running.entry((to, from)).or_default().1.push(index),
             MessageKind::KeysDiffer => {
-                let (_, mut messages) = running.remove(&(to, from)).unwrap_or_default();
-                messages.push(index);
-                useful.extend((!message.keys.is_empty()).then_some(messages));
+                let mut exchange = running.remove(&(to, from)).unwrap_or_default();
+                exchange.messages.push(index);
+                if !message.keys.is_empty() {
+                    useful.push(exchange.messages);
+                }
             }
             _ => {}
         }
@@ -315,20 +351,33 @@ fn useful_exchanges(recording: &Recording) -> Vec<Vec<usize>> {
     useful
 }
 
+/// Returns the parts of the data that are not stored in columns, such as lanes, faults and downtimes.
 fn frame(recording: &Recording) -> Value {
     let lanes = (0..recording.nodes)
         .map(Lane::Node)
         .chain((0..recording.clients).map(Lane::Client))
         .chain([Lane::World]);
+
     let events = (1..)
         .zip(&recording.steps)
         .filter(|(_, step)| step.what == StepKind::Fault)
         .map(|(seq, _)| seq);
     let faults = recording.faults.iter().zip(events).map(|(fault, seq): (_, u64)| {
-        let cuts = Value::from_iter(fault.cuts.iter().map(|groups| json!([lanes_of(&groups[0]), lanes_of(&groups[1])])));
-        let nodes = lanes_of(&fault.nodes);
-        json!({ "name": fault.name, "text": fault.text, "at": us(fault.at_ns), "until": us(fault.until_ns), "nodes": nodes, "cuts": cuts, "seq": seq })
+        let cuts = fault
+            .cuts
+            .iter()
+            .map(|groups| json!([lanes_of(&groups[0]), lanes_of(&groups[1])]));
+        json!({
+            "name": fault.name,
+            "text": fault.text,
+            "at": us(fault.at_ns),
+            "until": us(fault.until_ns),
+            "nodes": lanes_of(&fault.nodes),
+            "cuts": Value::from_iter(cuts),
+            "seq": seq,
+        })
     });
+
     let downs = recording.downs.iter().map(|down| {
         json!([
             down.node,
@@ -343,10 +392,11 @@ fn frame(recording: &Recording) -> Value {
             sample.siblings_max
         ])
     });
+
     json!({
         "begin": us(recording.begin_ns),
         "end": us(recording.end_ns),
-        "peace": recording.peace_ns.map_or(-1, us),
+        "peace": recording.peace_ns.map_or(MISSING, us),
         "nodes": recording.nodes,
         "lanes": Value::from_iter(lanes.map(|lane| recording.lane_name(lane))),
         "talks": Value::from_iter(MessagePurpose::ALL.iter().map(|purpose| purpose.name())),
@@ -358,19 +408,29 @@ fn frame(recording: &Recording) -> Value {
     })
 }
 
+/// Returns the owners of `ring`, with the partition and the preference list of each of `keys`.
 fn ring(at_ns: u64, ring: &Ring, n: u8, keys: &[&Key]) -> Value {
     let lanes =
         |nodes: &[NodeId]| Value::from_iter(nodes.iter().map(|node| NodeIndex::from_id(*node).index()));
     let partitions: Vec<_> = keys.iter().map(|key| ring.partition(key.token())).collect();
+
     let mut lists = BTreeMap::new();
     for partition in &partitions {
         lists.entry(partition.0).or_insert_with(|| {
             let placement = ring.partition_placement(*partition, n);
             let homes = placement.homes();
-            let fallbacks = placement.list.fallbacks().iter().copied().filter(|node| !homes.contains(node));
-            json!({ "homes": lanes(&homes), "fallbacks": lanes(&Vec::from_iter(fallbacks.take(FALLBACKS_MAX))) })
+            let fallbacks: Vec<_> = placement
+                .list
+                .fallbacks()
+                .iter()
+                .copied()
+                .filter(|node| !homes.contains(node))
+                .take(FALLBACKS_MAX)
+                .collect();
+            json!({ "homes": lanes(&homes), "fallbacks": lanes(&fallbacks) })
         });
     }
+
     let partitions = Value::from_iter(partitions.iter().map(|partition| partition.0));
     json!({ "at": us(at_ns), "owners": lanes(ring.owners()), "partitions": partitions, "lists": lists })
 }

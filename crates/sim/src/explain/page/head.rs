@@ -49,6 +49,7 @@ impl PageHead {
         let seed = report.seed;
         let digest = &report.trace_digest;
         let end = seconds(report.simulated_ns);
+
         Self {
             title: report.scenario.clone(),
             about: scenario.about.trim().to_owned(),
@@ -96,13 +97,14 @@ impl Badge {
             .expectations
             .iter()
             .find(|expectation| is_green && !expectation.holds);
+
         Self {
             passes: is_green && missed.is_none(),
             label: verdict::label(report),
-            headline: missed.map_or_else(
-                || verdict::headline(report),
-                |missed| format!("{} expected", missed.what),
-            ),
+            headline: match missed {
+                Some(missed) => format!("{} expected", missed.what),
+                None => verdict::headline(report),
+            },
         }
     }
 
@@ -115,6 +117,7 @@ impl Badge {
     }
 }
 
+/// Returns a row of [`PageHead::guarantees`].
 fn guarantee((guarantee, ruling): (Judge, &Ruling)) -> (String, String, String) {
     let colour = match ruling {
         Ruling::Held { .. } => "green",
@@ -159,6 +162,7 @@ fn findings(report: &Report) -> Vec<(String, Vec<String>)> {
         format!("Acknowledged writes lost: {}", report.lost_writes),
         report.lost.clone(),
     ));
+
     for (promise, broken) in report
         .violations_by_promise()
         .filter(|(_, broken)| broken.count > 0)
@@ -168,12 +172,14 @@ fn findings(report: &Report) -> Vec<(String, Vec<String>)> {
             broken.examples.clone(),
         ));
     }
+
     let differs = |diverged: &DivergedKey| format!("{}: {}", diverged.key, describe_copies(diverged));
     found.push((
         "Replicas differ".into(),
         report.diverged.iter().map(differs).collect(),
     ));
     found.push(("Unfinished".into(), report.unfinished.clone()));
+
     found.retain(|(_, sentences)| !sentences.is_empty());
     found
 }

@@ -21,6 +21,7 @@ pub(super) fn rulings(report: &Report) -> impl Iterator<Item = (String, &Ruling)
     judges.chain(report.oracles.iter().map(|(name, ruling)| (name.clone(), ruling)))
 }
 
+/// Describes how many cases violated a check, such as `2 of 40 cases`.
 pub(super) fn share(ruling: &Ruling) -> String {
     format!(
         "{} of {}",
@@ -39,12 +40,16 @@ pub fn broken(report: &Report) -> Vec<String> {
         others.map(|(name, ruling)| format!("{name} ({})", share(ruling))),
         ", ",
     );
+    if others.is_empty() {
+        return Vec::new();
+    }
+
     let label = if leading.is_some() {
         "also broken"
     } else {
         "broken"
     };
-    Vec::from_iter((!others.is_empty()).then(|| row(label, others)))
+    vec![row(label, others)]
 }
 
 /// Returns a row with one violation, to show when a run has no cause.
@@ -69,6 +74,7 @@ pub fn exemptions(judgement: &Judgement) -> Option<String> {
 pub fn judges(judgement: &Judgement, lost_writes: u64) -> Vec<String> {
     let mut judgement = judgement.clone();
     let mut rows = Vec::new();
+
     // `Kept` does not cover all writes, so it can hold even though some were lost.
     if let Some(&Ruling::Held { cases }) = judgement.guarantees.get(&Guarantee::Kept)
         && lost_writes > 0
@@ -80,6 +86,7 @@ pub fn judges(judgement: &Judgement, lost_writes: u64) -> Vec<String> {
             format!("This guarantee does not cover what was lost ({cases})"),
         ));
     }
+
     rows.extend(judgement.to_string().lines().map(String::from));
     rows
 }
@@ -98,6 +105,7 @@ pub(super) fn brief(report: &Report) -> Vec<String> {
     };
     let counts = format!("{broken}{held} held, {unchecked} had nothing to check; --details lists them");
     let mut rows = vec![row("checks", counts)];
+
     // The metrics alone do not show whether the failed requests were excused.
     let services = report
         .judgement
@@ -114,14 +122,9 @@ pub(super) fn details(report: &Report) -> Vec<String> {
     if let Some(ruling) = report.oracles.get(Report::LINEARIZABLE) {
         let words = "The requests of each key take effect one at a time";
         rows.push(row(Report::LINEARIZABLE, format!("{words}: {ruling}")));
-        rows.extend(
-            ruling
-                .examples()
-                .iter()
-                .take(EXAMPLES_MAX)
-                .map(|example| row("", example)),
-        );
+        rows.extend(example_rows("", ruling.examples()));
     }
+
     let held = report.kept_promises();
     if !held.is_empty() {
         let with_cases = held
@@ -129,12 +132,10 @@ pub(super) fn details(report: &Report) -> Vec<String> {
             .map(|name| format!("{name} ({})", report.oracles[name].cases()));
         rows.push(row("oracles held", join(with_cases, ", ")));
     }
-    rows.extend(
-        report
-            .unchecked_oracles()
-            .iter()
-            .map(|line| row("not checked", line)),
-    );
+    for line in report.unchecked_oracles() {
+        rows.push(row("not checked", line));
+    }
+
     let met = report
         .expectations
         .iter()
@@ -147,21 +148,12 @@ pub(super) fn details(report: &Report) -> Vec<String> {
 fn examples(report: &Report) -> Vec<String> {
     let mut rows = Vec::new();
     for (judge, ruling) in report.judgement.convictions() {
-        rows.extend(
-            ruling
-                .examples()
-                .iter()
-                .take(EXAMPLES_MAX)
-                .map(|example| row(&judge.to_string(), example)),
-        );
+        rows.extend(example_rows(&judge.to_string(), ruling.examples()));
     }
-    rows.extend(
-        report
-            .lost
-            .iter()
-            .take(EXAMPLES_MAX)
-            .map(|why| row("lost", format!("{why}."))),
-    );
+
+    for why in report.lost.iter().take(EXAMPLES_MAX) {
+        rows.push(row("lost", format!("{why}.")));
+    }
     if let more @ 1.. = report.lost_writes.saturating_sub(EXAMPLES_MAX as u64) {
         rows.push(row(
             "",
@@ -171,29 +163,28 @@ fn examples(report: &Report) -> Vec<String> {
             ),
         ));
     }
+
     for diverged in report.wrongly_diverged().iter().take(EXAMPLES_MAX) {
         rows.push(row(
             "diverged",
             format!("{}: {}", diverged.key, describe_copies(diverged)),
         ));
     }
-    rows.extend(
-        report
-            .unfinished
-            .iter()
-            .take(UNFINISHED_MAX)
-            .map(|work| row("unfinished", work)),
-    );
+    for work in report.unfinished.iter().take(UNFINISHED_MAX) {
+        rows.push(row("unfinished", work));
+    }
+
     for (promise, broken) in report.violations_by_promise() {
-        rows.extend(
-            broken
-                .examples
-                .iter()
-                .take(EXAMPLES_MAX)
-                .map(|example| row(&promise.to_string(), example)),
-        );
+        rows.extend(example_rows(&promise.to_string(), &broken.examples));
     }
     rows
+}
+
+fn example_rows(label: &str, examples: &[String]) -> impl Iterator<Item = String> {
+    examples
+        .iter()
+        .take(EXAMPLES_MAX)
+        .map(move |example| row(label, example))
 }
 
 impl Report {

@@ -14,18 +14,14 @@ const KINDS_MAX: usize = 12;
 const MISSED_MAX: usize = 2;
 
 pub(super) fn brief(report: &Report) -> Vec<String> {
-    let mut rows = vec![injected_briefly(&whole_faults(
-        report.counts(),
-        &report.measurements.parts_of_faults,
-    ))];
+    let counts = whole_faults(report.counts(), &report.measurements.parts_of_faults);
+    let mut rows = vec![injected_briefly(&counts)];
+
     let is_notable = |sentence: &&String| unused_kind(report, sentence).is_none();
     let listed: Vec<&String> = report.missed_faults.iter().filter(is_notable).collect();
-    rows.extend(
-        listed
-            .iter()
-            .take(MISSED_MAX)
-            .map(|sentence| row("missed", sentence)),
-    );
+    for sentence in listed.iter().take(MISSED_MAX) {
+        rows.push(row("missed", sentence));
+    }
     if let more @ 1.. = listed.len().saturating_sub(MISSED_MAX) {
         rows.push(row("", format!("... and {more} more of the listed faults")));
     }
@@ -44,10 +40,9 @@ pub fn whole_faults(
 }
 
 pub(super) fn details(report: &Report) -> Vec<String> {
-    let mut rows = vec![injected(&whole_faults(
-        report.counts(),
-        &report.measurements.parts_of_faults,
-    ))];
+    let counts = whole_faults(report.counts(), &report.measurements.parts_of_faults);
+    let mut rows = vec![injected(&counts)];
+
     let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for sentence in &report.missed_faults {
         match unused_kind(report, sentence) {
@@ -55,11 +50,9 @@ pub(super) fn details(report: &Report) -> Vec<String> {
             None => rows.push(row("missed", sentence)),
         }
     }
-    rows.extend(
-        by_reason
-            .iter()
-            .map(|(reason, kinds)| row("missed", describe_unused(kinds, reason))),
-    );
+    for (reason, kinds) in by_reason {
+        rows.push(row("missed", describe_unused(&kinds, reason)));
+    }
     rows
 }
 
@@ -78,6 +71,7 @@ pub fn injected(counts: &BTreeMap<Counter, u64>) -> String {
         .clone()
         .into_iter()
         .partition(|(counter, _)| is_effect(counter));
+
     let lists = [faults, effects].map(|counts| kinds(&counts).join(", "));
     let text = join(lists.iter().filter(|list| !list.is_empty()), "; ");
     row("faults", if text.is_empty() { "none" } else { &text })
@@ -99,12 +93,14 @@ pub fn injected_briefly(counts: &BTreeMap<Counter, u64>) -> String {
 /// Rewords a sentence from [`Report::missed_faults`] so that it does not contradict the fault counts next to
 /// it.
 pub fn missed_fault(report: &Report, sentence: &str) -> String {
-    unused_kind(report, sentence).map_or_else(
-        || sentence.to_owned(),
-        |(kind, reason)| describe_unused(&[kind], reason),
-    )
+    match unused_kind(report, sentence) {
+        Some((kind, reason)) => describe_unused(&[kind], reason),
+        None => sentence.to_owned(),
+    }
 }
 
+/// Says that the nemesis injected none of `kinds`.
+///
 /// The counts include listed faults and the parts of compound faults, so a run can have a partition even
 /// though the nemesis added none.
 fn describe_unused(kinds: &[&str], reason: &str) -> String {
@@ -119,6 +115,7 @@ fn unused_kind<'a>(report: &'a Report, sentence: &str) -> Option<(&'a str, &'a s
     Some((kind, reason))
 }
 
+/// Describes each kind of fault that occurred, with its count.
 fn kinds(counts: &BTreeMap<Counter, u64>) -> Vec<String> {
     let counted = Counter::FAULTS
         .iter()

@@ -15,6 +15,7 @@ pub(super) fn service(report: &Report) -> Vec<String> {
         availability += &format!(" of {requests}, {first} on the first attempt");
     }
     let mut rows = vec![row("availability", availability)];
+
     if let missed @ 1.. = report.count_of(Counter::MissedVisits) {
         let visits = plural(missed, "visit", "visits");
         rows.push(row(
@@ -29,6 +30,7 @@ pub(super) fn service(report: &Report) -> Vec<String> {
             format!("`duration` ended the run before {requests} in the file"),
         ));
     }
+
     rows.push(row("latency", latency("get", &report.gets)));
     rows.push(row("", latency("put", &report.puts)));
     rows
@@ -56,6 +58,7 @@ fn load(report: &Report) -> Vec<String> {
             ),
         ),
     ];
+
     if let further @ 1.. = report.acked_writes.saturating_sub(report.puts.succeeded) {
         let writes = plural(further, "write", "writes");
         rows.push(row("", format!("and {writes} outside the measured load")));
@@ -75,6 +78,7 @@ fn mechanisms(report: &Report) -> Vec<String> {
             format!("{elections}; {conflicts} of a put after a conflict"),
         )];
     }
+
     let siblings = match report.count_of(Counter::SiblingReads) {
         0 => "no read returned several versions".into(),
         reads => {
@@ -85,6 +89,7 @@ fn mechanisms(report: &Report) -> Vec<String> {
             )
         }
     };
+
     let repairs = [
         (Counter::ReadRepairs, "read repair"),
         (Counter::AntiEntropyRepairs, "anti-entropy repair"),
@@ -93,6 +98,7 @@ fn mechanisms(report: &Report) -> Vec<String> {
         (Counter::Suspicions, "suspicion"),
     ];
     let repairs = repairs.map(|(counter, noun)| plural(report.count_of(counter), noun, &format!("{noun}s")));
+
     vec![
         row("siblings", siblings),
         row("hints", hints(report)),
@@ -127,9 +133,9 @@ fn anomalies(report: &Report) -> Vec<String> {
             format!("{stale} stale, {conflicts} with a false conflict"),
         ));
     }
-    if let Some((writes, reads)) = measured
-        .read_your_writes_violations
-        .zip(measured.monotonic_reads_violations)
+
+    if let Some(writes) = measured.read_your_writes_violations
+        && let Some(reads) = measured.monotonic_reads_violations
     {
         let gets = plural(writes, "get", "gets");
         rows.push(row(
@@ -137,6 +143,7 @@ fn anomalies(report: &Report) -> Vec<String> {
             format!("{gets} violated read-your-writes, {reads} violated monotonic reads"),
         ));
     }
+
     if let removed @ 1.. = report.count_of(Counter::ItemsRemoved) {
         let undone = report.count_of(Counter::RemovalsUndone);
         let items = plural(removed, "removed item", "removed items");
@@ -158,30 +165,35 @@ fn costs(report: &Report) -> Vec<String> {
             format!("{mean:.1} entries on average, at most {max}"),
         ));
     }
+
     if report.bytes_received > 0 {
         let bytes = measured.bytes.iter().filter(|(_, bytes)| **bytes > 0);
         let bytes = bytes.map(|(traffic, bytes)| {
-            format!(
-                "{} kB for {}",
-                bytes.div_ceil(1_000),
-                traffic.name().replace('_', " ")
-            )
+            let kilobytes = bytes.div_ceil(1_000);
+            let purpose = traffic.name().replace('_', " ");
+            format!("{kilobytes} kB for {purpose}")
         });
         rows.push(row("received", join(bytes, ", ")));
     }
-    let range = |of: fn(&NodeLoad) -> u64, one, many| {
-        let counts = || measured.nodes.iter().filter(|node| node.is_member).map(of);
-        match (counts().min().unwrap_or(0), counts().max().unwrap_or(0)) {
-            (min, max) if min == max => plural(max, one, many),
-            (min, max) => format!("{min} to {max} {many}"),
-        }
-    };
+
+    let nodes = &measured.nodes;
     let ranges = [
-        range(|node| node.copies, "copy", "copies"),
-        range(|node| node.client_requests, "client request", "client requests"),
-        range(|node| node.disk_requests, "read or update", "reads and updates"),
+        range(nodes, |node| node.copies, "copy", "copies"),
+        range(
+            nodes,
+            |node| node.client_requests,
+            "client request",
+            "client requests",
+        ),
+        range(
+            nodes,
+            |node| node.disk_requests,
+            "read or update",
+            "reads and updates",
+        ),
     ];
     rows.push(row("each node", ranges.join(", ")));
+
     let times = [
         (measured.gap_us, "at most without service for a key"),
         (measured.converge_us, "to converge"),
@@ -197,6 +209,18 @@ fn costs(report: &Report) -> Vec<String> {
         rows.push(row("times", times));
     }
     rows
+}
+
+/// Describes the range of `count` among the members, such as `3 to 5 copies`.
+fn range(nodes: &[NodeLoad], count: fn(&NodeLoad) -> u64, one: &str, many: &str) -> String {
+    let counts = nodes.iter().filter(|node| node.is_member).map(count);
+    let min = counts.clone().min().unwrap_or(0);
+    let max = counts.max().unwrap_or(0);
+    if min == max {
+        plural(max, one, many)
+    } else {
+        format!("{min} to {max} {many}")
+    }
 }
 
 fn requests(kind: &str, requests: &Requests) -> String {

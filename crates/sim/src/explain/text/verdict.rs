@@ -51,12 +51,14 @@ pub fn headline(report: &Report) -> String {
             "only because `settle` is too short; the run is green after {seconds} s, so raise or remove it"
         );
     }
+
     let Some(Failure::Symptom(symptom)) = cause::failure(report) else {
         return report.summary();
     };
     if symptom == Symptom::LostWrite {
         return report.describe_losses();
     }
+
     let problem = symptom.problem_in(report);
     let (initial, rest) = problem.split_at(problem.ceil_char_boundary(1));
     let check = Failure::Symptom(symptom).check(report);
@@ -72,27 +74,22 @@ impl Report {
     pub fn summary(&self) -> String {
         let mut parts = Vec::from_iter(self.describe_writes().into_iter().chain(self.describe_replicas()));
         if let Some(keys @ 1..) = self.oracles.get(Self::LINEARIZABLE).map(Ruling::violations) {
-            parts.push(format!(
-                "the history is not linearizable for {}",
-                plural(keys, "key", "keys")
-            ));
+            let keys = plural(keys, "key", "keys");
+            parts.push(format!("the history is not linearizable for {keys}"));
         }
+
         let guarantees = join(self.judgement.convictions().map(|(judge, _)| judge), " ");
         if !guarantees.is_empty() {
             parts.push(format!("broken guarantees: {guarantees}"));
         }
+
         if let count @ 1.. = self.unfinished.len() as u64 {
-            parts.push(format!(
-                "{} unfinished",
-                plural(count, "thing was", "things were")
-            ));
+            parts.push(plural(count, "thing was", "things were") + " unfinished");
         }
         if self.hints_left > 0 {
-            parts.push(format!(
-                "{} never delivered",
-                plural(self.hints_left, "hint was", "hints were")
-            ));
+            parts.push(plural(self.hints_left, "hint was", "hints were") + " never delivered");
         }
+
         let promises = self
             .violations_by_promise()
             .filter(|(_, broken)| broken.count > 0)
@@ -101,6 +98,7 @@ impl Report {
         if !promises.is_empty() {
             parts.push(format!("broken oracles: {promises}"));
         }
+
         if parts.is_empty() {
             "no check found a violation".into()
         } else {
@@ -114,6 +112,7 @@ impl Report {
         if self.lost_writes > 0 {
             return Some(self.describe_losses());
         }
+
         let rulings = [
             self.guarantee(Guarantee::Kept),
             self.oracles.get(&Promise::Merged.to_string()),
@@ -122,6 +121,7 @@ impl Report {
         if rulings().any(|ruling| ruling.violations() > 0) {
             return None;
         }
+
         let changes = self.measurements.acked_changes;
         let (writes, is_checked) = match (self.acked_writes.saturating_sub(changes), changes) {
             (0, 0) if self.operations() > 0 && self.gets.succeeded + self.puts.succeeded == 0 => {
@@ -137,6 +137,7 @@ impl Report {
                 self.has_checked(NO_LOST_ACK),
             ),
         };
+
         let has_exemption = EXEMPT_LOSSES
             .iter()
             .any(|exemption| self.judgement.exemptions.contains_key(exemption));
@@ -169,6 +170,7 @@ impl Report {
                 .is_none_or(|broken| broken.count == 0);
             return (has_converged && is_merged).then(|| "all replicas agree".into());
         }
+
         let excuse = if self.wrongly_diverged().is_empty() {
             " that nothing repairs"
         } else {

@@ -18,15 +18,18 @@ use crate::trace::{Lane, MessageKind, MessageOutcome, MessageTrace};
 use crate::util::words::seconds;
 use crate::world::network::Holdup;
 
+/// A step of the recording, or a change to a disk between two steps.
 pub struct Event {
     /// The index of the event in the trail.
     pub index: usize,
     /// The `seq` in a trace. An event that is not a step has the `seq` of the preceding step.
     pub seq: u64,
     pub at_ns: u64,
+    /// Where the event happened: at a node, at a client, or in the world around them.
     pub lane: Lane,
     pub what: StepKind,
     pub text: String,
+    /// Whether the event involves the trail's key.
     pub has_key: bool,
     pub request: Option<RequestId>,
     pub message: Option<MessageTrace>,
@@ -51,6 +54,7 @@ macro_rules! field {
 }
 
 impl Event {
+    /// Returns the event with its effect, if it is an update of a record.
     pub fn store(&self) -> Option<Store<'_>> {
         if let Detail::Record(change) = self.detail.as_deref()? {
             Some((self, change))
@@ -59,10 +63,18 @@ impl Event {
         }
     }
 
+    /// Returns whether the event is an update that erases a tombstone.
+    pub fn is_reaping(&self) -> bool {
+        self.store()
+            .is_some_and(|(_, change)| change.before.is_deleted() && change.after.is_empty())
+    }
+
+    /// Returns the fault that the event injects.
     pub fn fault(&self) -> Option<&Fault> {
         field!(self, Fault).map(Box::as_ref)
     }
 
+    /// Returns what the node knew, if the event is the arrival of a client's request.
     pub fn arrival(&self) -> Option<&Arrival> {
         if let Detail::Arrival(arrival) = self.detail.as_deref()? {
             Some(arrival)
@@ -99,12 +111,18 @@ impl Event {
         homes.into_iter().flatten().map(|home| Lane::of(*home)).collect()
     }
 
+    /// Returns whether the event's node is one of [`Self::homes`].
+    pub fn is_at_home(&self) -> bool {
+        self.homes().contains(&self.lane)
+    }
+
     /// Returns the time at which a fault ends.
     pub fn ends_ns(&self) -> u64 {
         let lasts_ns = self.fault().and_then(Fault::lasts_ns);
         self.at_ns.saturating_add(lasts_ns.unwrap_or(0))
     }
 
+    /// Returns whether the event's fault is in effect at `at_ns`.
     pub fn lasts_at(&self, at_ns: u64) -> bool {
         (self.at_ns..self.ends_ns()).contains(&at_ns)
     }
@@ -158,7 +176,7 @@ impl Event {
     }
 
     /// Returns the nodes that formed the quorum of a response.
-    pub fn by(&self) -> Vec<Lane> {
+    pub fn quorum(&self) -> Vec<Lane> {
         field!(self, By)
             .into_iter()
             .flatten()
@@ -223,6 +241,7 @@ impl Event {
         field!(self, Refusal).map(Box::as_ref)
     }
 
+    /// Formats the event's time, such as `2.310 s`.
     pub fn at(&self) -> String {
         seconds(self.at_ns)
     }
