@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::swarm;
+use super::{UNLIMITED_LOSSES, swarm};
 use crate::report::Report;
 use crate::report::states::{Situation, State};
 use crate::scenario::counter::Counter;
@@ -31,6 +31,8 @@ pub const GENERATION: usize = 64;
 
 /// A scenario whose run has this many events is picked half as often as a very short one.
 const COSTLY_EVENTS: u64 = 100_000;
+/// Scales the weights up, so that integer division keeps their proportions.
+const WEIGHT_SCALE: u64 = 1 << 40;
 
 /// The scenarios that a campaign has kept, and the coverage that its runs have reached.
 #[derive(Clone, Debug, Default)]
@@ -66,6 +68,14 @@ pub struct KeptScenario {
     pub is_new: bool,
 }
 
+/// Which campaign found a scenario.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FoundBy {
+    ThisCampaign,
+    EarlierCampaign,
+}
+
+/// The run for which a scenario was kept.
 #[derive(Debug)]
 struct Origin {
     scenario: Scenario,
@@ -79,13 +89,8 @@ impl Mark {
             .into_iter()
             .filter(|(counter, _)| !Counter::FAULTS.contains(counter));
         let counts = counts.filter_map(|(counter, count)| Some(Self::Count(counter, count.checked_ilog2()?)));
-        counts.chain(
-            report
-                .measurements
-                .states
-                .iter()
-                .map(|(state, situation)| Self::State(state, situation)),
-        )
+        let states = report.measurements.states.iter();
+        counts.chain(states.map(|(state, situation)| Self::State(state, situation)))
     }
 
     /// Returns the file name for the scenario that first reached this mark.
@@ -127,12 +132,13 @@ impl Corpus {
         };
         files.retain(|file| file.extension().is_some_and(|extension| extension == "toml"));
         files.sort();
+
         let mut corpus = Self::default();
         for file in files {
             match load(&file) {
                 Ok(scenario) => {
                     let report = scenario.run(scenario.seed.unwrap_or(1));
-                    corpus.keep(scenario, report, false);
+                    corpus.keep(scenario, report, FoundBy::EarlierCampaign);
                 }
                 Err(error) => corpus.skipped.push(error),
             }
@@ -159,20 +165,24 @@ impl Corpus {
     /// Returns the scenario for `seed`: either `fresh`, or a mutant of a kept one.
     pub fn scenario(&self, seed: u64, fresh: Scenario) -> Scenario {
         let mut stream = Streams::new(seed).stream(Component::Mutation);
+
         // The directory may hold the scenarios of another campaign.
         let weights = self.kept.iter().zip(&self.weights);
         let chosen = stream
             .weighted(weights.map(|(kept, weight)| weight * u64::from(kept.scenario.name == fresh.name)));
-        let Some(chosen) = chosen.filter(|_| stream.below(2) == 0) else {
+        let Some(chosen) = chosen else { return fresh };
+        if stream.below(2) != 0 {
             return fresh;
-        };
+        }
+
         let base = &self.kept[chosen].scenario;
-        let is_one_run = !base.visit.is_empty();
+        let lists_visits = !base.visit.is_empty();
         let is_meant_to_exceed = fresh.name != swarm::NAME && !fresh.is_within_budget();
         let may_move_faults = base.is_within_budget() || is_meant_to_exceed;
         // The swarm exceeds the fault budget only where the timing makes that safe, such as a loss after a
         // join has finished.
-        let is_safe_as_it_is = fresh.name == swarm::NAME && !is_one_run;
+        let is_safe_as_it_is = fresh.name == swarm::NAME && !lists_visits;
+
         let mut mutant = if may_move_faults && (base.nemesis.is_none() || stream.below(4) == 0) {
             let donor = &self.kept[stream.index(self.kept.len())].scenario;
             mutate(base, donor, &mut stream)
@@ -184,16 +194,16 @@ impl Corpus {
         } else {
             return fresh;
         };
+
         // Expected events and metrics depend on the original's faults and settings.
+        let implied_max = (mutant.expect.lost_writes_min > 0).then_some(UNLIMITED_LOSSES);
         mutant.expect = ExpectSpec {
-            lost_writes_max: mutant
-                .expect
-                .lost_writes_max
-                .or((mutant.expect.lost_writes_min > 0).then_some(u32::MAX.into())),
+            lost_writes_max: mutant.expect.lost_writes_max.or(implied_max),
             diverged_keys_max: mutant.expect.diverged_keys_max,
             ..ExpectSpec::default()
         };
-        if !is_one_run {
+
+        if !lists_visits {
             swarm::vary(&mut stream, &mut mutant);
         }
         mutant.into_variant().with_bug(fresh.bug())
@@ -203,16 +213,18 @@ impl Corpus {
     /// order.
     pub fn learn(&mut self, runs: impl IntoIterator<Item = (Scenario, Report)>) {
         for (scenario, report) in runs {
-            self.keep(scenario, report, true);
+            self.keep(scenario, report, FoundBy::ThisCampaign);
         }
         self.weigh();
     }
 
-    fn keep(&mut self, scenario: Scenario, report: Report, is_new: bool) {
+    /// Counts the marks of a run, and keeps its scenario if one of them is new.
+    fn keep(&mut self, scenario: Scenario, report: Report, found_by: FoundBy) {
         let first_to = Mark::all_of(&report).find(|mark| !self.reached.contains_key(mark));
         for mark in Mark::all_of(&report) {
             *self.reached.entry(mark).or_default() += 1;
         }
+
         if let Some(first_to) = first_to {
             let kept = Scenario {
                 seed: Some(report.seed),
@@ -223,21 +235,28 @@ impl Corpus {
             self.kept.push(KeptScenario {
                 scenario: Arc::new(kept),
                 first_to,
-                is_new,
+                is_new: found_by == FoundBy::ThisCampaign,
             });
             self.origins.push(Arc::new(Origin { scenario, report }));
         }
     }
 
     fn weigh(&mut self) {
-        let weight = |origin: &Arc<Origin>| {
-            let states = origin.report.measurements.states.iter();
-            let runs = states
-                .map(|(state, situation)| self.reached[&Mark::State(state, situation)])
-                .min();
-            1 + (1 << 40) / runs.unwrap_or(u64::MAX) / (COSTLY_EVENTS + origin.report.events)
-        };
-        self.weights = self.origins.iter().map(weight).collect();
+        self.weights = self
+            .origins
+            .iter()
+            .map(|origin| self.weight(&origin.report))
+            .collect();
+    }
+
+    /// Returns the weight of a kept run. It falls with the number of runs that have reached its rarest state,
+    /// and with its length.
+    fn weight(&self, report: &Report) -> u64 {
+        let states = report.measurements.states.iter();
+        let runs = states
+            .map(|(state, situation)| self.reached[&Mark::State(state, situation)])
+            .min();
+        1 + WEIGHT_SCALE / runs.unwrap_or(u64::MAX) / (COSTLY_EVENTS + report.events)
     }
 
     /// Writes the scenarios that this campaign found to `dir`, and returns the number of files.
@@ -245,12 +264,7 @@ impl Corpus {
         for (kept, origin) in self.new_ones() {
             let text = kept.scenario.to_file_of(&origin.report);
             let path = dir.join(kept.first_to.file_name());
-            // Write and rename, so that a killed process leaves no partial scenario.
-            let partial = path.with_extension("partial");
-            let written = std::fs::create_dir_all(dir)
-                .and_then(|()| std::fs::write(&partial, text))
-                .and_then(|()| std::fs::rename(&partial, &path));
-            written.map_err(|error| format!("{}: {error}", path.display()))?;
+            write_atomically(dir, &path, &text).map_err(|error| format!("{}: {error}", path.display()))?;
         }
         Ok(self.new_ones().count())
     }
@@ -259,11 +273,11 @@ impl Corpus {
     pub fn check_new(&self, dir: &Path) -> impl Iterator<Item = (PathBuf, Result<(), String>)> {
         self.new_ones().map(move |(kept, origin)| {
             let path = dir.join(kept.first_to.file_name());
-            let text = std::fs::read_to_string(&path).map_err(|error| format!("cannot read it: {error}"));
-            (
-                path,
-                text.and_then(|text| origin.scenario.check_copy(&text, &origin.report)),
-            )
+            let result = match std::fs::read_to_string(&path) {
+                Ok(text) => origin.scenario.check_copy(&text, &origin.report),
+                Err(error) => Err(format!("cannot read it: {error}")),
+            };
+            (path, result)
         })
     }
 
@@ -273,4 +287,13 @@ impl Corpus {
             .zip(&self.origins)
             .filter(|(kept, _)| kept.is_new)
     }
+}
+
+/// Writes the file `path` in `dir` under another name first, so that a killed process leaves no partial
+/// scenario.
+fn write_atomically(dir: &Path, path: &Path, text: &str) -> std::io::Result<()> {
+    let partial = path.with_extension("partial");
+    std::fs::create_dir_all(dir)?;
+    std::fs::write(&partial, text)?;
+    std::fs::rename(&partial, path)
 }

@@ -187,6 +187,7 @@ impl Fuzzer {
             if generation.is_empty() {
                 return;
             }
+
             let runs = parallel::map(self.threads, self.until_stopped(generation.into_iter()), |seed| {
                 let scenario = corpus.scenario(seed, fresh(seed));
                 let report = self.run_seed(seed, |seed| run(&scenario, seed), &progress)?;
@@ -195,7 +196,10 @@ impl Fuzzer {
                 }
                 Some((seed, (scenario, report)))
             });
-            corpus.learn(BTreeMap::from_iter(runs.into_iter().flatten()).into_values());
+
+            // The corpus learns in seed order, whichever thread finished first.
+            let by_seed = BTreeMap::from_iter(runs.into_iter().flatten());
+            corpus.learn(by_seed.into_values());
         }
     }
 
@@ -214,7 +218,7 @@ impl Fuzzer {
         campaign
     }
 
-    /// Unlike `take_while`, this consumes no seed after the stop.
+    /// Yields `seeds` until the campaign stops. Unlike `take_while`, this consumes no seed after the stop.
     fn until_stopped(&self, mut seeds: impl Iterator<Item = u64>) -> impl Iterator<Item = u64> {
         std::iter::from_fn(move || {
             if self.is_stopped.load(Ordering::Relaxed) {
@@ -235,14 +239,18 @@ impl Fuzzer {
         run: impl Fn(u64) -> Option<Report>,
         progress: impl Fn(&Report) -> bool,
     ) -> Option<Report> {
+        // Catch a panic to stop the other threads, and to name the seed.
         let result = panic::catch_unwind(AssertUnwindSafe(|| run(seed)));
         let Ok(Some(report)) = result else {
             self.stop();
             assert!(result.is_ok(), "the run of seed {seed} panicked");
             return None;
         };
+
         self.campaign().add(&report);
-        if !progress(&report) || (!report.expectations_hold && self.on_failure == FailurePolicy::Stop) {
+        let may_continue = progress(&report);
+        let stops_at_failure = !report.expectations_hold && self.on_failure == FailurePolicy::Stop;
+        if !may_continue || stops_at_failure {
             self.stop();
         }
         Some(report)
@@ -293,23 +301,30 @@ impl Campaign {
         self.acked_writes += report.acked_writes;
         self.lost_writes += report.lost_writes;
         self.requests += report.operations();
+
         self.judgement.add(&report.judgement);
         self.pairs.add(&report.measurements.pairs);
         self.states.add(report.measurements.states());
+
         for (counter, count) in report.counts() {
             *self.happened.entry(counter).or_default() += count;
         }
         for (name, count) in &report.measurements.parts_of_faults {
             *self.parts_of_faults.entry(name.clone()).or_default() += count;
         }
+
         for (max, requests) in self.p99_us_max.iter_mut().zip([report.gets, report.puts]) {
             self.requests_succeeded += requests.succeeded;
-            *max = (*max).max((requests.succeeded > 0).then_some(requests.latency.p99_us));
+            if requests.succeeded > 0 {
+                *max = (*max).max(Some(requests.latency.p99_us));
+            }
         }
         if let Some(ruling) = report.oracles.get(Report::LINEARIZABLE) {
-            self.linearizable.0 += ruling.cases();
-            self.linearizable.1 += ruling.violations();
+            let (checked, violated) = &mut self.linearizable;
+            *checked += ruling.cases();
+            *violated += ruling.violations();
         }
+
         if !report.expectations_hold {
             self.failures.push(report.clone());
         } else if report.verdict == "red" {

@@ -56,6 +56,7 @@ impl Scenario {
         let museum = self.museum.as_ref()?;
         let bug: PlantedBug = museum.flaw.parse().ok()?;
         let seed = self.seed.unwrap_or(1);
+
         let without = self.clone().with_flaw(None).run(seed);
         let with = self.clone().with_bug(Some(bug)).run(seed);
         Some(PlantedBugResult {
@@ -82,6 +83,7 @@ pub fn find_bug(
 ) -> Option<SearchResult> {
     let simulated_ns = Mutex::new(BTreeMap::new());
     let run = |seed| Some(swarm::scenario(seed).with_bug(Some(bug)).run(seed));
+
     let mut from = 0;
     loop {
         let campaign = fuzz(from..seeds_max, threads, FailurePolicy::Stop, run, |report| {
@@ -92,6 +94,7 @@ pub fn find_bug(
             progress();
             true
         });
+
         let seed = campaign.failures.first()?.seed;
         if swarm::scenario(seed).run(seed).expectations_hold {
             let simulated_ns = simulated_ns

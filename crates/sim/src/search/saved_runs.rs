@@ -13,6 +13,7 @@ pub fn header(summary: &str, report: &Report, replay_command: Option<&str>) -> S
     let replay = replay_command
         .map(|command| format!("Replay: {command}"))
         .unwrap_or_default();
+
     let mut text = String::new();
     for line in [summary, &origin, &replay].into_iter().flat_map(str::lines) {
         // TOML forbids control characters, even in comments.
@@ -29,6 +30,7 @@ pub fn check_replay(original: &Report, replay: &Report) -> Result<(), String> {
             replay.trace_digest, original.trace_digest
         ));
     }
+
     match [replay, original].map(Symptom::seen_by) {
         [found, wanted] if found == wanted => Ok(()),
         [found, wanted] => Err(format!("it violates {found:?} instead of {wanted:?}")),
@@ -63,6 +65,7 @@ impl Scenario {
         if let Some(requests) = &self.further.workload.requests {
             copy.set_requests(requests.clone())?;
         }
+
         check_replay(report, &copy.run(copy.seed.unwrap_or(report.seed)))
     }
 }

@@ -6,8 +6,8 @@
 //!
 //! Then the steps in `shrink/steps.rs` try to remove or simplify everything, largest parts first, until no
 //! step succeeds. A smaller candidate replaces the scenario only if it fails like the original run, has the
-//! same key and kind of cause, and stays within the fault budget. N, R and W never change. If the scenario has
-//! a planted bug, the candidate must also pass without the bug.
+//! same key and kind of cause, and stays within the fault budget. N, R and W never change. If the scenario
+//! has a planted bug, the candidate must also pass without the bug.
 //!
 //! Some failures depend on a coincidence that any change to the ring or the timing destroys. Such candidates
 //! are run with more and more seeds while the scenario is still too large for a person to read. The number of
@@ -17,11 +17,13 @@
 mod aimed;
 pub mod application;
 mod ddmin;
+mod nodes;
 mod settings;
 mod steps;
 
 use std::collections::BTreeMap;
 
+use crate::explain::cause::Mechanism;
 use crate::report::Report;
 pub use crate::report::failure::Failure;
 pub use crate::report::symptom::Symptom;
@@ -51,33 +53,24 @@ impl Scenario {
         if self.has_leader() {
             return None;
         }
+
         let (report, mut explicit) = self.run_and_spell_out(seed);
         let failure = Failure::of(&report)?;
         explicit.expect = expectations_of_smaller_runs(&self.expect, failure);
-        let check = failure.check(&report);
-        let mechanism = self.chain(&report)?.mechanism;
-        // An exceeded limit concerns all keys.
-        let key_in = |report: &Report| match failure {
-            Failure::StaleReads | Failure::LowAvailability => None,
-            _ => failure.violations(report).next()?.key.clone(),
+
+        let target = Target {
+            failure,
+            check: failure.check(&report),
+            mechanism: self.chain(&report)?.mechanism,
+            key: failing_key(failure, &report),
+            needs_bug: self.bug().is_some() && explicit.is_green_without_bug(seed),
         };
-        let key = key_in(&report);
-        let needs_bug = self.bug().is_some() && explicit.is_green_without_bug(seed);
         let mut trial = |candidate: &Scenario, seed| {
             let candidate = candidate.clone().into_variant();
             let report = candidate.run(seed);
-            let fails = Failure::of(&report) == Some(failure)
-                && failure.check(&report) == check
-                && key_in(&report) == key;
-            let fails = fails
-                && candidate
-                    .chain(&report)
-                    .is_some_and(|cause| cause.mechanism == mechanism);
-            (
-                fails && (!needs_bug || candidate.is_green_without_bug(seed)),
-                report,
-            )
+            (target.is_reproduced(&candidate, seed, &report), report)
         };
+
         let (fails, explicit_report) = trial(&explicit, seed);
         if !fails {
             // The explicit version does not reproduce the failure, so return the original.
@@ -93,29 +86,60 @@ impl Scenario {
                 runs: 2,
             });
         }
+
         let mut search = Search::new(explicit, explicit_report, &mut trial, may_continue);
         search.repeat(steps::round);
-        let Search {
-            best,
-            report,
-            runs,
-            seed,
-            ..
-        } = search;
+
+        let scenario = Scenario {
+            seed: Some(search.seed),
+            ..search.best
+        };
         Some(ShrunkRun {
-            scenario: Scenario {
-                seed: Some(seed),
-                ..best
-            }
-            .into_variant(),
-            report,
+            scenario: scenario.into_variant(),
+            report: search.report,
             failure,
-            runs: runs + 1,
+            runs: search.runs + 1,
         })
     }
 
     fn is_green_without_bug(&self, seed: u64) -> bool {
         Symptom::of(&self.clone().with_bug(None).run(seed)).is_none()
+    }
+}
+
+/// What a candidate must share with the original run to count as failing in the same way.
+struct Target {
+    failure: Failure,
+    check: String,
+    mechanism: Mechanism,
+    key: Option<String>,
+    /// Whether the run passes without its planted bug.
+    needs_bug: bool,
+}
+
+impl Target {
+    /// Returns whether the run of `candidate` with `seed`, which produced `report`, fails in this way.
+    fn is_reproduced(&self, candidate: &Scenario, seed: u64, report: &Report) -> bool {
+        let fails_same_check =
+            Failure::of(report) == Some(self.failure) && self.failure.check(report) == self.check;
+        if !fails_same_check || failing_key(self.failure, report) != self.key {
+            return false;
+        }
+
+        // Each of the remaining conditions costs another run.
+        let cause = candidate.chain(report);
+        if cause.is_none_or(|cause| cause.mechanism != self.mechanism) {
+            return false;
+        }
+        !self.needs_bug || candidate.is_green_without_bug(seed)
+    }
+}
+
+/// Returns the key of the first violation. An exceeded limit concerns all keys, so it has none.
+fn failing_key(failure: Failure, report: &Report) -> Option<String> {
+    match failure {
+        Failure::StaleReads | Failure::LowAvailability => None,
+        _ => failure.violations(report).next()?.key.clone(),
     }
 }
 
@@ -125,9 +149,10 @@ fn expectations_of_smaller_runs(expect: &ExpectSpec, failure: Failure) -> Expect
     ExpectSpec {
         happened: BTreeMap::new(),
         stale_reads_max: (failure == Failure::StaleReads).then_some(0),
-        availability_min: Probability::new(1.0)
-            .filter(|_| failure == Failure::LowAvailability)
-            .unwrap_or_default(),
+        availability_min: match failure {
+            Failure::LowAvailability => Probability::new(1.0).unwrap_or_default(),
+            _ => Probability::default(),
+        },
         ..expect.clone()
     }
 }
@@ -171,15 +196,8 @@ impl Size {
         }
     }
 
-    fn is_within(
-        self,
-        Self {
-            nodes,
-            faults,
-            visits,
-        }: Self,
-    ) -> bool {
-        self.nodes <= nodes && self.faults <= faults && self.visits <= visits
+    fn is_within(self, limit: Self) -> bool {
+        self.nodes <= limit.nodes && self.faults <= limit.faults && self.visits <= limit.visits
     }
 }
 
@@ -202,7 +220,7 @@ struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    /// `failing` must list its visits and faults explicitly.
+    /// Starts a search from `failing`, which must list its visits and faults explicitly.
     fn new(failing: Scenario, report: Report, trial: Trial<'a>, may_continue: &'a dyn Fn() -> bool) -> Self {
         Self {
             trial,
@@ -228,6 +246,7 @@ impl<'a> Search<'a> {
             let before = Size::of(&self.best);
             round(self);
             let size = Size::of(&self.best);
+
             if size < before {
                 continue;
             }
@@ -241,29 +260,24 @@ impl<'a> Search<'a> {
 
     /// Undoes the shortening of `settle` if the result fails additional checks because of it.
     fn restore_settle_time(&mut self) {
-        let failed_checks = |report: &Report| {
-            report
-                .expectations
-                .iter()
-                .filter(|expected| !expected.holds)
-                .count()
+        if self.best.settle >= self.settle || failed_checks(&self.report) <= 1 {
+            return;
+        }
+
+        let patient = Scenario {
+            settle: self.settle,
+            ..self.best.clone()
         };
-        if self.best.settle < self.settle && failed_checks(&self.report) > 1 {
-            let patient = Scenario {
-                settle: self.settle,
-                ..self.best.clone()
-            };
-            let (fails, report) = (self.trial)(&patient, self.seed);
-            if fails && failed_checks(&report) < failed_checks(&self.report) {
-                self.best = patient;
-                self.report = report;
-            }
+        let (fails, report) = (self.trial)(&patient, self.seed);
+        if fails && failed_checks(&report) < failed_checks(&self.report) {
+            self.best = patient;
+            self.report = report;
         }
     }
 
     /// Returns whether one dimension of the scenario is larger than a person can easily understand.
-    fn has_too_many(&self, of: fn(Size) -> usize) -> bool {
-        of(Size::of(&self.best)) > of(self.small)
+    fn has_too_many(&self, dimension: fn(Size) -> usize) -> bool {
+        dimension(Size::of(&self.best)) > dimension(self.small)
     }
 
     /// Returns whether `candidate` fails in the same way, in which case it becomes the best scenario.
@@ -271,22 +285,33 @@ impl<'a> Search<'a> {
         self.try_seeds(candidate, 1, None)
     }
 
-    /// For changes that preserve most random numbers.
+    /// Tries `candidate` with two seeds. This suits changes that preserve most random numbers.
     fn try_two_seeds(&mut self, candidate: &Scenario) -> bool {
         self.try_seeds(candidate, 2, None)
     }
 
-    /// For changes that alter most random numbers.
+    /// Tries `candidate` with the seeds of the lowest effort. This suits changes that alter most random
+    /// numbers.
     fn try_some_seeds(&mut self, candidate: &Scenario) -> bool {
         self.try_seeds(candidate, 2, Some(0))
     }
 
-    /// Tries `candidate` with as many seeds as the effort allows if `is_important`, otherwise with two.
-    fn try_many_seeds(&mut self, candidate: &Scenario, is_important: bool) -> bool {
-        self.try_seeds(candidate, 2, is_important.then_some(self.effort))
+    /// Tries `candidate` with as many seeds as the current effort allows.
+    fn try_many_seeds(&mut self, candidate: &Scenario) -> bool {
+        self.try_seeds(candidate, 2, Some(self.effort))
     }
 
-    /// Uses 16 times as many seeds as the current effort allows.
+    /// Tries a `candidate` that is smaller in `dimension`: with many seeds if the scenario is still too large
+    /// in it, otherwise with two.
+    fn try_to_reduce(&mut self, candidate: &Scenario, dimension: fn(Size) -> usize) -> bool {
+        if self.has_too_many(dimension) {
+            self.try_many_seeds(candidate)
+        } else {
+            self.try_two_seeds(candidate)
+        }
+    }
+
+    /// Tries `candidate` with 16 times as many seeds as the current effort allows.
     fn try_most_seeds(&mut self, candidate: &Scenario) -> bool {
         self.try_seeds(candidate, 2, Some(self.effort + 2))
     }
@@ -301,17 +326,24 @@ impl<'a> Search<'a> {
         if *candidate == self.best || candidate.check().is_err() || !is_allowed {
             return false;
         }
-        let (events_max, seeds_max) = effort.map_or((0, 0), |effort| {
-            (EVENTS_MAX << (2 * effort), SEEDS_MAX << (2 * effort))
-        });
+
+        let scale = effort.map_or(0, |effort| 4_u64.pow(effort));
+        let events_max = scale * EVENTS_MAX;
+        let seeds_max = scale * SEEDS_MAX;
         let mut tried = 0;
         let mut events = 0;
-        while (tried < seeds_min || events < events_max && tried < seeds_max) && (self.may_continue)() {
+        loop {
+            let has_budget = tried < seeds_min || (events < events_max && tried < seeds_max);
+            if !has_budget || !(self.may_continue)() {
+                return false;
+            }
+
             let seed = self.seed.wrapping_add(tried);
             self.runs += 1;
             let (fails, report) = (self.trial)(candidate, seed);
             tried += 1;
             events += report.events;
+
             if fails && self.fails_with_enough_time(candidate, seed) {
                 self.best = candidate.clone();
                 self.report = report;
@@ -319,7 +351,6 @@ impl<'a> Search<'a> {
                 return true;
             }
         }
-        false
     }
 
     /// Returns whether the run still fails when it has as much time to converge as the original run. Even a
@@ -328,14 +359,21 @@ impl<'a> Search<'a> {
         if candidate.settle >= self.settle {
             return true;
         }
+
         self.runs += 1;
-        (self.trial)(
-            &Scenario {
-                settle: self.settle,
-                ..candidate.clone()
-            },
-            seed,
-        )
-        .0
+        let patient = Scenario {
+            settle: self.settle,
+            ..candidate.clone()
+        };
+        let (fails, _) = (self.trial)(&patient, seed);
+        fails
     }
+}
+
+fn failed_checks(report: &Report) -> usize {
+    report
+        .expectations
+        .iter()
+        .filter(|expected| !expected.holds)
+        .count()
 }

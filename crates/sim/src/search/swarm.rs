@@ -3,7 +3,8 @@
 //! than all faults together.
 //!
 //! Each module generates one aspect of the scenario. A new generator must use its own random stream
-//! (`Streams::of_swarm_subject`), so that it does not change the numbers of any other, wherever it is called.
+//! (`Streams::of_swarm_subject`, with a number that no other generator has), so that it does not change the
+//! numbers of any other, wherever it is called.
 
 mod buckets;
 mod cluster;
@@ -43,7 +44,7 @@ const DATA_TYPES: [TypeSpec; 3] = [TypeSpec::Counter, TypeSpec::Set, TypeSpec::M
 
 /// Returns the scenario for `seed`. Its faults stay within the fault budget, so every failing run is a bug.
 pub fn scenario(seed: u64) -> Scenario {
-    let mut scenario = with_long_or_large_key(seed, draw(seed, None));
+    let mut scenario = with_variants(seed, draw(seed, None));
     connections::share_one_large_set(&mut scenario);
     scenario
 }
@@ -51,7 +52,7 @@ pub fn scenario(seed: u64) -> Scenario {
 /// Returns the scenario for `seed` with a workload of counters, sets or maps. It has no single-value buckets,
 /// and only its ledger deletes.
 pub fn data_types(seed: u64) -> Scenario {
-    let mut scenario = with_long_or_large_key(seed, draw(seed, Some(DATA_TYPES[(seed % 3) as usize])));
+    let mut scenario = with_variants(seed, draw(seed, Some(DATA_TYPES[(seed % 3) as usize])));
     scenario.name = "data-types-swarm".into();
     scenario
 }
@@ -70,17 +71,21 @@ pub fn large_data_types(seed: u64) -> Scenario {
 fn draw(seed: u64, data_type: Option<TypeSpec>) -> Scenario {
     let streams = Streams::new(seed);
     let mut scenario = shared_stream::draw(streams, data_type);
+
+    // The order matters: a generator may depend on what earlier ones chose, or replace it.
     expiry::draw(&mut streams.stream(Component::Expiry), &mut scenario);
     expiry::draw_renewals(&mut streams.of_swarm_subject(3), &mut scenario);
     expiry::draw_leases(&mut streams.of_swarm_subject(4), &mut scenario);
     resurrections::draw_retention(&mut streams.of_swarm_subject(5), &mut scenario);
     plans::draw_operator_habits(&mut streams.of_swarm_subject(6), &mut scenario);
     service::draw_read_rule(&mut streams.of_swarm_subject(1), &mut scenario);
+
     service::draw(&mut streams.of_swarm_subject(2), &mut scenario);
     upheaval::draw(&mut streams.of_swarm_subject(12), &mut scenario);
     plans::draw_interrupted_leave(&mut streams.of_swarm_subject(50), &mut scenario);
     plans::draw_sole_founder(&mut streams.of_swarm_subject(8), &mut scenario);
     old_copies::draw_outgrown_copy(&mut streams.of_swarm_subject(40), &mut scenario);
+
     workload::draw_conditions(&mut streams.of_swarm_subject(7), &mut scenario);
     workload::draw_ledger(&mut streams.of_swarm_subject(9), &mut scenario);
     old_copies::draw_extra_faults(&mut streams.of_swarm_subject(10), &mut scenario);
@@ -95,7 +100,8 @@ fn draw(seed: u64, data_type: Option<TypeSpec>) -> Scenario {
     scenario
 }
 
-fn with_long_or_large_key(seed: u64, mut scenario: Scenario) -> Scenario {
+/// Sometimes gives `scenario` a hot key, large values, the link layer of real nodes, or their settings.
+fn with_variants(seed: u64, mut scenario: Scenario) -> Scenario {
     let streams = Streams::new(seed);
     small_limits::draw_hot_key(&mut streams.of_swarm_subject(21), &mut scenario);
     small_limits::draw_large_values(&mut streams.of_swarm_subject(22), &mut scenario);
@@ -104,6 +110,7 @@ fn with_long_or_large_key(seed: u64, mut scenario: Scenario) -> Scenario {
     scenario
 }
 
+/// Picks an entry of `from` uniformly. Repeating a value makes it more likely.
 fn pick<T: Copy>(stream: &mut Stream, from: &[T]) -> T {
     from[stream.index(from.len())]
 }

@@ -19,17 +19,16 @@ impl FailureKind {
     /// expectation.
     pub fn of_check(report: &Report) -> Self {
         let failure = Failure::of(report);
-        let missed = || {
-            report
-                .expectations
-                .iter()
-                .find(|expected| !expected.holds)
-                .map(|expected| expected.name().to_owned())
+        let check = match failure {
+            Some(failure) => failure.check(report),
+            None => {
+                let missed = report.expectations.iter().find(|expected| !expected.holds);
+                missed
+                    .map(|expected| expected.name().to_owned())
+                    .unwrap_or_default()
+            }
         };
-        let check = failure
-            .map(|failure| failure.check(report))
-            .or_else(missed)
-            .unwrap_or_default();
+
         Self {
             failure,
             check,
@@ -40,16 +39,12 @@ impl FailureKind {
     /// Returns the kind with its cause. If the failure can have a cause, this repeats the run of `scenario`
     /// that produced `report`.
     pub fn of_run(scenario: &Scenario, report: &Report) -> Self {
-        let kind = Self::of_check(report);
+        let mut kind = Self::of_check(report);
         // Leader-based runs produce no recording.
-        let cause = kind
-            .failure
-            .filter(|_| !scenario.has_leader())
-            .and_then(|_| scenario.chain(report));
-        Self {
-            mechanism: cause.map(|cause| cause.mechanism),
-            ..kind
+        if kind.failure.is_some() && !scenario.has_leader() {
+            kind.mechanism = scenario.chain(report).map(|cause| cause.mechanism);
         }
+        kind
     }
 
     /// Returns the name of the checker, oracle or expectation.

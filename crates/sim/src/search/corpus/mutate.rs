@@ -6,11 +6,16 @@ use std::collections::BTreeSet;
 use crate::scenario::faults::Fault;
 use crate::scenario::file::Scenario;
 use crate::scenario::{KindSpec, Span};
+use crate::search::UNLIMITED_LOSSES;
 use crate::streams::Stream;
 
 const FAULTS_MAX: usize = 40;
 /// The number of attempts to find a mutation within the fault budget.
 const TRIES: usize = 20;
+/// The shortest duration that a mutation gives a fault.
+const LASTS_MIN: Span = Span::from_ms(1);
+/// How long after another fault a moved one may start, if the two are meant to coincide.
+const COINCIDENCE_WINDOW: Span = Span::from_ms(200);
 
 /// Returns `base` with mutated faults, some of which may come from `donor`. If `base` is within the fault
 /// budget, so is the result. If no attempt succeeds, returns `base` itself, which then just runs with a
@@ -26,11 +31,13 @@ pub fn mutate(base: &Scenario, donor: &Scenario, stream: &mut Stream) -> Scenari
         for _ in 0..=stream.below(3) {
             change(&mut mutant, donor, stream);
         }
+
         let is_possible = mutant.check().is_ok() && members_join_first(&mutant);
         if mutant.fault != base.fault && is_possible && (!is_budget_required || mutant.is_within_budget()) {
             return mutant;
         }
     }
+
     Scenario {
         seed: None,
         flaw: None,
@@ -40,22 +47,22 @@ pub fn mutate(base: &Scenario, donor: &Scenario, stream: &mut Stream) -> Scenari
 
 /// Returns `true` if every node is a member by the time an operator removes it. Otherwise the operator would
 /// wait forever.
-fn members_join_first(Scenario { cluster, fault, .. }: &Scenario) -> bool {
-    let mut members: BTreeSet<u32> = (1..=cluster.nodes).collect();
-    fault.iter().all(|fault| match fault {
-        Fault::Join { node, .. } => {
+fn members_join_first(scenario: &Scenario) -> bool {
+    let mut members: BTreeSet<u32> = (1..=scenario.cluster.nodes).collect();
+    for fault in &scenario.fault {
+        if let Fault::Join { node, .. } | Fault::Replace { with: node, .. } = fault {
             members.insert(*node);
-            true
         }
-        Fault::Replace { node, with, .. } => {
-            members.insert(*with);
-            members.contains(node)
+        if let Fault::Leave { node, .. } | Fault::Remove { node, .. } | Fault::Replace { node, .. } = fault
+            && !members.contains(node)
+        {
+            return false;
         }
-        Fault::Leave { node, .. } | Fault::Remove { node, .. } => members.contains(node),
-        _ => true,
-    })
+    }
+    true
 }
 
+/// Applies one random mutation.
 fn change(mutant: &mut Scenario, donor: &Scenario, stream: &mut Stream) {
     let chosen = stream.index(mutant.fault.len());
     let is_empty = mutant.fault.is_empty();
@@ -70,6 +77,7 @@ fn change(mutant: &mut Scenario, donor: &Scenario, stream: &mut Stream) {
         4 if !is_empty => redirect(mutant, chosen, stream),
         _ => copy_from(mutant, donor, stream),
     }
+
     mutant.fault.truncate(FAULTS_MAX);
     mutant.fault.sort_by_key(Fault::at);
 }
@@ -80,8 +88,9 @@ fn move_fault(mutant: &mut Scenario, chosen: usize, stream: &mut Stream) {
         stream.below(mutant.duration.ns())
     } else {
         let beside = mutant.fault[stream.index(mutant.fault.len())].at().ns();
-        (beside + stream.below(200_000_000)).min(mutant.duration.ns())
+        (beside + stream.below(COINCIDENCE_WINDOW.ns())).min(mutant.duration.ns())
     };
+
     let fault = mutant.fault[chosen].clone();
     mutant.fault[chosen] = fault.struck_at(Span::from_ns(at));
     end_in_time(&mut mutant.fault[chosen], mutant.duration);
@@ -90,11 +99,8 @@ fn move_fault(mutant: &mut Scenario, chosen: usize, stream: &mut Stream) {
 fn change_duration(mutant: &mut Scenario, chosen: usize, stream: &mut Stream) {
     let fault = &mut mutant.fault[chosen];
     if let Some(lasts) = fault.lasts_mut() {
-        *lasts = Span::from_ns(
-            (lasts.ns() / 4)
-                .saturating_mul(1 + stream.below(15))
-                .max(1_000_000),
-        );
+        let quarters = 1 + stream.below(15);
+        *lasts = Span::from_ns((lasts.ns() / 4).saturating_mul(quarters)).max(LASTS_MIN);
     }
     end_in_time(fault, mutant.duration);
 }
@@ -110,6 +116,7 @@ fn redirect(mutant: &mut Scenario, chosen: usize, stream: &mut Stream) {
     else {
         return;
     };
+
     let to = 1 + stream.below(u64::from(members)) as u32;
     mutant.fault[chosen].retain_nodes(|node| match node {
         _ if node == from => Some(to),
@@ -123,6 +130,7 @@ fn copy_from(mutant: &mut Scenario, donor: &Scenario, stream: &mut Stream) {
     let Some(mut fault) = donor.fault.get(stream.index(donor.fault.len())).cloned() else {
         return;
     };
+
     if let Fault::SetBucketProps {
         n_val,
         allow_mult,
@@ -139,15 +147,17 @@ fn copy_from(mutant: &mut Scenario, donor: &Scenario, stream: &mut Stream) {
             if matches!(mutant.workload.kind, KindSpec::DataTypes { .. }) {
                 return;
             }
-            mutant.expect.lost_writes_max = Some(u64::from(u32::MAX));
+            mutant.expect.lost_writes_max = Some(UNLIMITED_LOSSES);
         }
     }
+
     // These faults undo changes and losses, which only the donor was generated to tolerate.
     if matches!(&fault, Fault::RollBack { nodes, .. } if nodes.is_empty())
         || matches!(fault, Fault::RestoreCluster { back, .. } if !back.is_zero())
     {
         return;
     }
+
     let all = mutant.cluster.nodes + mutant.cluster.spares;
     if fault.retain_nodes(|node| (node <= all).then_some(node)) {
         let at = fault.at().ns() % mutant.duration.ns().max(1);
@@ -162,6 +172,6 @@ fn copy_from(mutant: &mut Scenario, donor: &Scenario, stream: &mut Stream) {
 fn end_in_time(fault: &mut Fault, duration: Span) {
     let left = duration.ns().saturating_sub(fault.at().ns());
     if let Some(lasts) = fault.lasts_mut() {
-        *lasts = Span::from_ns(lasts.ns().min(left).max(1_000_000));
+        *lasts = Span::from_ns(lasts.ns().min(left)).max(LASTS_MIN);
     }
 }

@@ -15,6 +15,7 @@ pub fn simplify_aimed_faults(search: &mut Search<'_>) {
                 search.try_two_seeds(&candidate);
             }
         }
+
         let mut candidate = search.best.clone();
         // Without waiting for the cluster to heal, two losses would exceed the fault budget.
         if let Fault::After { at, event, then, .. } = candidate.fault.remove(index)

@@ -2,7 +2,7 @@
 
 use super::ddmin::remove_parts;
 use super::settings::remove_settings;
-use super::{Search, Size, Trial, steps};
+use super::{Search, Size, Trial, nodes, steps};
 use crate::report::Report;
 use crate::scenario::AppVisit;
 use crate::scenario::file::Scenario;
@@ -26,16 +26,15 @@ pub fn shrink(
     let mut search = Search::new(failing, report, trial, may_continue);
     search.small.visits = SMALL.visits;
     search.repeat(round);
-    (
-        Scenario {
-            seed: Some(search.seed),
-            ..search.best
-        }
-        .into_variant(),
-        search.runs,
-    )
+
+    let smallest = Scenario {
+        seed: Some(search.seed),
+        ..search.best
+    };
+    (smallest.into_variant(), search.runs)
 }
 
+/// Tries all steps once.
 fn round(search: &mut Search<'_>) {
     end_early(search);
     search.try_two_seeds(&Scenario {
@@ -46,7 +45,8 @@ fn round(search: &mut Search<'_>) {
     remove_visits(search);
     remove_pauses(search);
     remove_settings(search);
-    steps::remove_nodes(search);
+
+    nodes::remove_nodes(search);
     remove_single_visits(search);
     steps::move_events_earlier(search);
     steps::simplify_faults(search);
@@ -73,11 +73,19 @@ fn end_early(search: &mut Search<'_>) {
 
 fn remove_visits(search: &mut Search<'_>) {
     let len = search.best.app_visit.len();
-    remove_parts(len, (len / 24) >> search.effort, |part| {
+    remove_parts(len, steps::smallest_part(search, len), |part| {
         let mut candidate = search.best.clone();
         candidate.app_visit.drain(part);
         // A scenario that lists no visits would generate random ones.
-        !candidate.app_visit.is_empty() && search.try_many_seeds(&candidate, search.effort > 0)
+        if candidate.app_visit.is_empty() {
+            return false;
+        }
+
+        if search.effort > 0 {
+            search.try_many_seeds(&candidate)
+        } else {
+            search.try_two_seeds(&candidate)
+        }
     });
 }
 
@@ -99,16 +107,17 @@ fn remove_single_visits(search: &mut Search<'_>) {
         if !(2..=3 * SMALL.visits).contains(&search.best.app_visit.len()) {
             return;
         }
+
         let mut candidate = search.best.clone();
         candidate.app_visit.remove(index);
         if let [.., one, other] = &mut candidate.app_visit[..] {
             other.at = one.at;
         }
+
         if !search.try_two_seeds(&candidate) {
-            candidate
-                .app_visit
-                .iter_mut()
-                .for_each(|visit| visit.seed = search.effort);
+            for visit in &mut candidate.app_visit {
+                visit.seed = search.effort;
+            }
             search.try_two_seeds(&candidate);
         }
     }
@@ -117,15 +126,17 @@ fn remove_single_visits(search: &mut Search<'_>) {
 /// Renumbers the visits and their clients from 1.
 fn renumber(search: &mut Search<'_>) {
     let mut candidate = search.best.clone();
-    (1..)
-        .zip(&mut candidate.app_visit)
-        .for_each(|(id, visit)| visit.id = id);
+    for (id, visit) in (1..).zip(&mut candidate.app_visit) {
+        visit.id = id;
+    }
     search.try_some_seeds(&candidate);
 
     let mut candidate = search.best.clone();
     let mut clients: Vec<u32> = Vec::new();
     for AppVisit { client, .. } in &mut candidate.app_visit {
-        clients.extend((!clients.contains(client)).then_some(*client));
+        if !clients.contains(client) {
+            clients.push(*client);
+        }
         *client = clients.iter().position(|known| known == client).unwrap_or(0) as u32 + 1;
     }
     candidate.workload.clients = clients.len() as u32;

@@ -1,3 +1,5 @@
+//! Delta debugging, which finds a small part of a list that still causes a failure.
+
 /// Removes as much as possible from a list of length `len`.
 ///
 /// Tries to remove halves first, then smaller parts, down to `part_min` items. Each pass starts at the end,
@@ -16,6 +18,7 @@ pub fn remove_parts(mut len: usize, part_min: usize, mut remove: impl FnMut(std:
             }
             end = start;
         }
+
         if part <= part_min.max(1) {
             break;
         }

@@ -30,6 +30,7 @@ const KEPT: [&[&str]; 3] = [
     ],
 ];
 
+/// The sections that lead to a key, followed by the key.
 type Path = Vec<String>;
 
 /// Resets every setting that the failure does not need.
@@ -40,6 +41,7 @@ pub fn remove_settings(search: &mut Search<'_>) {
         value: Span::from_ms(1),
     };
     search.try_some_seeds(&candidate);
+
     let mut candidate = search.best.clone();
     candidate.workload.retries = 0;
     search.try_some_seeds(&candidate);
@@ -52,9 +54,12 @@ pub fn remove_settings(search: &mut Search<'_>) {
             return;
         }
         before = keys.len();
+
         remove_parts(keys.len(), 1, |part| {
-            let candidate = without(&search.best, &keys[part.clone()]);
-            let succeeded = candidate.is_some_and(|candidate| search.try_some_seeds(&candidate));
+            let Some(candidate) = without(&search.best, &keys[part.clone()]) else {
+                return false;
+            };
+            let succeeded = search.try_some_seeds(&candidate);
             if succeeded {
                 keys.drain(part);
             }
@@ -70,6 +75,7 @@ fn file_of(scenario: &Scenario) -> Table {
         ..scenario.clone()
     }
     .into_variant();
+
     let text = if scenario.app_visit.is_empty() {
         scenario.to_file()
     } else {
@@ -82,32 +88,36 @@ fn removable_keys(table: &Table, workload: &str) -> Vec<Path> {
     let mut paths = Vec::new();
     for (key, value) in table {
         match value {
-            Value::Table(inner) if SECTIONS.contains(&&**key) || key == workload => {
+            Value::Table(inner) if SECTIONS.contains(&key.as_str()) || key == workload => {
                 let inner = removable_keys(inner, workload).into_iter();
                 paths.extend(inner.map(|path| [vec![key.clone()], path].concat()));
             }
-            _ if KEPT.iter().any(|kept| kept.contains(&&**key)) => {}
+            _ if KEPT.iter().any(|kept| kept.contains(&key.as_str())) => {}
             _ => paths.push(vec![key.clone()]),
         }
     }
     paths
 }
 
-/// Returns `None` if the scenario is invalid without `keys`.
+/// Returns `scenario` without `keys`, or `None` if that is invalid.
 fn without(scenario: &Scenario, keys: &[Path]) -> Option<Scenario> {
     let mut file = file_of(scenario);
     for (key, sections) in keys.iter().filter_map(|path| path.split_last()) {
-        sections
-            .iter()
-            .try_fold(&mut file, |table, name| table.get_mut(name)?.as_table_mut())?
-            .remove(key);
+        let mut table = &mut file;
+        for name in sections {
+            table = table.get_mut(name)?.as_table_mut()?;
+        }
+        table.remove(key);
     }
+
     let parse = if scenario.app_visit.is_empty() {
         Scenario::parse
     } else {
         Scenario::parse_for_application
     };
     let mut candidate = parse("", &file.to_string()).ok()?.with_bug(scenario.bug());
+
+    // Restore what the file does not contain.
     candidate.seed = scenario.seed;
     candidate.custom_read_policy = scenario.custom_read_policy;
     candidate

@@ -6,6 +6,7 @@ use super::pick;
 use crate::scenario::faults::Fault;
 use crate::scenario::file::Scenario;
 use crate::scenario::{ClockSpec, KindSpec, QuorumSpec, Span};
+use crate::search::UNLIMITED_LOSSES;
 use crate::streams::Stream;
 
 /// For one seed in four, gives each bucket 1 to N homes at the start and makes membership changes more
@@ -16,31 +17,28 @@ pub(super) fn draw_replicas(stream: &mut Stream, scenario: &mut Scenario) {
     if scenario.cluster.n == 1 || stream.below(4) != 0 {
         return;
     }
+
     scenario.workload.buckets = buckets.min(scenario.workload.keys);
     for bucket in 0..scenario.workload.buckets {
         let n_val = Some(stream.between(1, u64::from(scenario.cluster.n)) as u8);
         // Set all properties on the same node, so that no change overwrites another.
-        let at = Span::from_ms(1);
-        let node = 1;
-        let node_confirms = None;
-        let allow_mult = None;
-        let last_write_wins = None;
-        let props = Fault::SetBucketProps {
-            at,
-            node,
+        scenario.fault.push(Fault::SetBucketProps {
+            at: Span::from_ms(1),
+            node: 1,
             bucket,
             n_val,
-            node_confirms,
-            allow_mult,
-            last_write_wins,
-        };
-        scenario.fault.push(props);
+            node_confirms: None,
+            allow_mult: None,
+            last_write_wins: None,
+        });
     }
-    scenario.cluster.spares = scenario.cluster.spares.max(2);
+
     // A node can become a key's home without having its data, which anti-entropy must then copy.
     scenario.cluster.anti_entropy = true;
     scenario.cluster.read_repair = true;
     scenario.cluster.hints = true;
+
+    scenario.cluster.spares = scenario.cluster.spares.max(2);
     if let Some(nemesis) = &mut scenario.nemesis {
         nemesis.join += moves;
         nemesis.leave += moves;
@@ -57,6 +55,7 @@ pub(super) fn draw_one_value(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(6) != 0 {
         return;
     }
+
     if !scenario.cluster.last_write_wins {
         scenario.fault.push(Fault::SetBucketProps {
             at: Span::from_ms(1),
@@ -67,11 +66,14 @@ pub(super) fn draw_one_value(stream: &mut Stream, scenario: &mut Scenario) {
             allow_mult: Some(false),
             last_write_wins: None,
         });
-        scenario.expect.lost_writes_max = Some(u64::from(u32::MAX));
+        scenario.expect.lost_writes_max = Some(UNLIMITED_LOSSES);
     }
+
     if let Some(nemesis) = &mut scenario.nemesis {
         nemesis.late_link += late_links;
-        nemesis.clock_jump *= u32::from(!has_exact_clocks);
+        if has_exact_clocks {
+            nemesis.clock_jump = 0;
+        }
     }
     if has_exact_clocks {
         scenario.clock = ClockSpec::default();
@@ -84,6 +86,7 @@ pub(super) fn draw_changes(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(6) != 0 || matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) {
         return;
     }
+
     let mut at = Span::default();
     for _ in 0..stream.between(1, 4) {
         if at.is_zero() || stream.below(3) > 0 {
@@ -93,21 +96,23 @@ pub(super) fn draw_changes(stream: &mut Stream, scenario: &mut Scenario) {
         scenario.fault.push(change);
     }
     scenario.fault.sort_by_key(Fault::at);
-    let keeps_one_value = |fault: &Fault| {
-        matches!(
-            fault,
-            Fault::SetBucketProps {
-                allow_mult: Some(false),
-                ..
-            } | Fault::SetBucketProps {
-                last_write_wins: Some(true),
-                ..
-            }
-        )
-    };
+
     if scenario.fault.iter().any(keeps_one_value) {
-        scenario.expect.lost_writes_max = Some(u64::from(u32::MAX));
+        scenario.expect.lost_writes_max = Some(UNLIMITED_LOSSES);
     }
+}
+
+/// Returns whether `fault` makes a bucket keep only one value, and so lose concurrent writes.
+fn keeps_one_value(fault: &Fault) -> bool {
+    let Fault::SetBucketProps {
+        allow_mult,
+        last_write_wins,
+        ..
+    } = fault
+    else {
+        return false;
+    };
+    *allow_mult == Some(false) || *last_write_wins == Some(true)
 }
 
 fn draw_change(stream: &mut Stream, scenario: &Scenario, at: Span) -> Fault {
@@ -124,35 +129,34 @@ fn draw_change(stream: &mut Stream, scenario: &Scenario, at: Span) -> Fault {
         allow_mult,
         last_write_wins,
     };
+
     match stream.below(8) {
         0 => Fault::ResetProps { at, node, bucket },
         1 => set(None, Some(stream.below(2) == 0), None),
         2 => set(None, None, Some(stream.below(2) == 0)),
         // Only anti-entropy copies existing keys when their replica count changes.
         3 | 4 if cluster.anti_entropy => set(Some(stream.between(1, n) as u8), None, None),
-        _ => {
-            let [r, w, pr, pw, dw] = [2, 2, 4, 4, 4].map(|one_in| {
-                let count = Quorum::Count(stream.between(1, n) as u8);
-                let quorum = pick(
-                    stream,
-                    &[count, count, Quorum::One, Quorum::Majority, Quorum::All],
-                );
-                (stream.below(one_in) == 0).then_some(QuorumSpec(quorum))
-            });
-            let [notfound_ok, basic_quorum] =
-                [(); 2].map(|()| pick(stream, &[None, Some(false), Some(true)]));
-            Fault::SetQuorums {
-                at,
-                node,
-                bucket,
-                r,
-                w,
-                pr,
-                pw,
-                dw,
-                notfound_ok,
-                basic_quorum,
-            }
-        }
+        _ => Fault::SetQuorums {
+            at,
+            node,
+            bucket,
+            r: draw_quorum(stream, n, 2),
+            w: draw_quorum(stream, n, 2),
+            pr: draw_quorum(stream, n, 4),
+            pw: draw_quorum(stream, n, 4),
+            dw: draw_quorum(stream, n, 4),
+            notfound_ok: pick(stream, &[None, Some(false), Some(true)]),
+            basic_quorum: pick(stream, &[None, Some(false), Some(true)]),
+        },
     }
+}
+
+/// Returns a quorum of at most `n` nodes, with a probability of 1 in `one_in`.
+fn draw_quorum(stream: &mut Stream, n: u64, one_in: u64) -> Option<QuorumSpec> {
+    let count = Quorum::Count(stream.between(1, n) as u8);
+    let quorum = pick(
+        stream,
+        &[count, count, Quorum::One, Quorum::Majority, Quorum::All],
+    );
+    (stream.below(one_in) == 0).then_some(QuorumSpec(quorum))
 }

@@ -16,6 +16,7 @@ pub(super) fn draw(stream: &mut Stream) -> ClusterSpec {
     );
     let partitions = pick(stream, &[8, 8, 8, 8, 8, 8, 8, 8, 8, 8, 16, 16, 16, 16, 32, 128]);
     let n = stream.between(1, u64::from(nodes.min(5))) as u8;
+
     let mut quorum = || QuorumSpec(Quorum::Count(stream.between(1, u64::from(n)) as u8));
     ClusterSpec {
         r: quorum(),
@@ -41,8 +42,8 @@ pub(super) fn draw(stream: &mut Stream) -> ClusterSpec {
 /// next home. An exchange takes several round trips, which can exceed the interval between exchanges.
 pub(super) fn settle(cluster: &ClusterSpec) -> Span {
     let pairs = u64::from(cluster.partitions) * u64::from(cluster.n.saturating_sub(1));
-    let exchange = cluster.anti_entropy_interval.ns().max(100_000_000);
-    Span::from_ns(60_000_000_000 + 2 * pairs * exchange)
+    let exchange = cluster.anti_entropy_interval.max(Span::from_ms(100));
+    Span::from_ns(Span::from_ms(60_000).ns() + 2 * pairs * exchange.ns())
 }
 
 pub(super) fn draw_background_throttling(stream: &mut Stream, cluster: &mut ClusterSpec) {
@@ -55,11 +56,9 @@ pub(super) fn draw_background_throttling(stream: &mut Stream, cluster: &mut Clus
 /// Sometimes makes nodes reap tombstones so early that messages with older versions can still be in flight.
 pub(super) fn draw_early_reaping(stream: &mut Stream, cluster: &mut ClusterSpec) {
     let soon = Span::from_ms(stream.between(20, 300));
-    cluster.reap_after = if stream.below(3) == 0 {
-        soon
-    } else {
-        cluster.reap_after
-    };
+    if stream.below(3) == 0 {
+        cluster.reap_after = soon;
+    }
 }
 
 /// Sometimes disables one or two repair mechanisms, because a working one can mask a broken one.
@@ -87,11 +86,13 @@ pub(super) fn draw_repair_mechanisms(stream: &mut Stream, cluster: &mut ClusterS
 pub(super) fn draw_size_limits(stream: &mut Stream, scenario: &mut Scenario) {
     /// Causal histories, clocks and request IDs do not count towards the nodes' limits.
     const UNCOUNTED_BYTES: u32 = 16 << 10;
+
     let bytes_max = pick(stream, &[150_u32, 600, 1_500]);
     let cluster = &mut scenario.cluster;
     if stream.below(10) != 0 {
         return;
     }
+
     if let KindSpec::DataTypes { .. } = scenario.workload.kind {
         cluster.data_type_bytes_max = Some(bytes_max.into());
         scenario.disk.record_bytes_max = (cluster.nodes + cluster.spares + 1) * bytes_max + UNCOUNTED_BYTES;
@@ -118,20 +119,23 @@ pub(super) fn draw_digest_replies(stream: &mut Stream, scenario: &mut Scenario) 
 pub(super) fn draw_long_timeouts(stream: &mut Stream, scenario: &mut Scenario) {
     let cluster = &mut scenario.cluster;
     let is_usual = cluster.request_timeout == Span::from_ms(1_000) && scenario.nemesis.is_some();
-    if stream.below(12) == 0 && is_usual && !cluster.reap_after.is_zero() {
-        cluster.replica_timeout = Span::from_ms(stream.between(800, 3_000));
-        cluster.request_timeout = Span::from_ms(8_000);
-        // A sole founding member that is cut off on an old disk cannot know that others lack its tombstones.
-        if cluster.nodes > 1
-            || !scenario
-                .fault
-                .iter()
-                .any(|fault| matches!(fault, Fault::RollBack { .. }))
-        {
-            cluster.reap_after = Span::from_ms(stream.between(20, 150));
-        }
-        cluster.gossip_interval = Span::from_ms(100);
-        // Each lost background message costs a timeout.
-        scenario.settle = Span::from_ns(8 * scenario.settle.ns());
+    if stream.below(12) != 0 || !is_usual || cluster.reap_after.is_zero() {
+        return;
     }
+
+    cluster.replica_timeout = Span::from_ms(stream.between(800, 3_000));
+    cluster.request_timeout = Span::from_ms(8_000);
+    cluster.gossip_interval = Span::from_ms(100);
+
+    // A sole founding member that is cut off on an old disk cannot know that others lack its tombstones.
+    let rolls_back = scenario
+        .fault
+        .iter()
+        .any(|fault| matches!(fault, Fault::RollBack { .. }));
+    if cluster.nodes > 1 || !rolls_back {
+        cluster.reap_after = Span::from_ms(stream.between(20, 150));
+    }
+
+    // Each lost background message costs a timeout.
+    scenario.settle = Span::from_ns(8 * scenario.settle.ns());
 }

@@ -7,6 +7,8 @@ use crate::scenario::nemesis::NemesisSpec;
 use crate::streams::Stream;
 use crate::world::nemesis::lossy_nodes;
 
+/// Sets the probability with which the nemesis injects a fault when a node reaches a rare state.
+///
 /// Also adds coinciding faults to scenarios with stale disks and no random faults, because those reach the
 /// rarest states. Clusters that grow from one or two nodes are excluded: they must finish growing before they
 /// lose a disk.
@@ -21,6 +23,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
             ..NemesisSpec::default()
         });
     }
+
     if let Some(nemesis) = &mut scenario.nemesis {
         nemesis.coincide = coincide;
         if nemesis.is_idle() {

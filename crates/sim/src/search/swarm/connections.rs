@@ -12,10 +12,12 @@ use crate::streams::Stream;
 /// The approximate size of a request without padding.
 const REQUEST_BYTES: u64 = 100;
 
+/// For one in ten of the light scenarios with few clients, sends messages over connections.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(10) > 0 || !is_light(scenario) || scenario.workload.clients > 8 {
         return;
     }
+
     let keys = &mut scenario.further.network;
     keys.connections = Some(true);
     keys.connection_version = pick(stream, &[None, None, None, None, None, None, Some(2), Some(1)]);
@@ -23,32 +25,36 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     keys.small_message_bytes_max = pick(stream, &[None, Some(256), Some(2_048)]);
     keys.peer_queue_max = pick(stream, &[None, None, Some(32), Some(256)]);
     keys.peer_queue_bytes_max = pick(stream, &[None, Some(128 << 10), Some(512 << 10)]);
+
     use_streams(&mut scenario.network);
     scenario.network.bandwidth_kib = scenario.network.bandwidth_kib.max(100);
-    let is_padded = scenario.further.workload.value_bytes.is_some();
+    draw_padding(stream, scenario);
+}
+
+/// Enlarges the values of sets, maps and registers, unless they are padded already.
+fn draw_padding(stream: &mut Stream, scenario: &mut Scenario) {
     // A rollback is survivable only after N has been raised, which a saturated link would delay.
-    let must_grow_in_time = scenario
-        .fault
-        .iter()
-        .any(|fault| matches!(fault, Fault::RaiseN { .. }))
-        && scenario
-            .fault
-            .iter()
-            .any(|fault| matches!(fault, Fault::RollBack { .. }));
+    let faults = &scenario.fault;
+    let raises_n = faults.iter().any(|fault| matches!(fault, Fault::RaiseN { .. }));
+    let rolls_back = faults.iter().any(|fault| matches!(fault, Fault::RollBack { .. }));
+    let is_padded = scenario.further.workload.value_bytes.is_some();
+    if (raises_n && rolls_back) || is_padded {
+        return;
+    }
+
     match scenario.workload.kind {
-        _ if must_grow_in_time => {}
         KindSpec::DataTypes {
             of: TypeSpec::Set | TypeSpec::Map,
             ..
-        } if !is_padded => {
-            large_values::draw(stream, scenario);
-        }
-        KindSpec::Registers { .. } if !is_padded && has_no_size_limits(scenario) => {
+        } => large_values::draw(stream, scenario),
+        KindSpec::Registers { .. } if has_no_size_limits(scenario) => {
             let median = pick(stream, &[100, 500]);
             scenario.further.workload.value_bytes = Some(median);
+
             // The links of earlier releases cannot carry a value whose transfer takes longer than a request.
             let is_current = scenario.further.network.connection_version.is_none();
             scenario.further.workload.value_bytes_sigma = Some(if is_current { 2.5 } else { 1.5 });
+
             // Siblings of such values would overflow a reduced queue, whereas a real queue holds many pages
             // of hints.
             scenario.further.network.peer_queue_bytes_max = None;
@@ -67,22 +73,23 @@ pub(super) fn share_one_large_set(scenario: &mut Scenario) {
             ..
         }
     );
-    if !is_set
-        || !scenario.fault.is_empty()
-        || !is_light(scenario)
-        || scenario.further.cluster.defaults.is_some()
-    {
+    let has_drawn_settings = scenario.further.cluster.defaults.is_none();
+    let is_suitable = is_set && scenario.fault.is_empty() && is_light(scenario) && has_drawn_settings;
+    if !is_suitable {
         return;
     }
+
     write_busily(scenario, Span::from_ms(1_500), 1, 100.0);
     scenario.workload.buckets = 1;
     scenario.further.workload.rate_changes = None;
+
     scenario.network.bandwidth_kib = 12_000;
     scenario.further.network = FurtherNetworkKeys {
         connections: Some(true),
         peer_queue_bytes_max: Some(256 << 10),
         ..FurtherNetworkKeys::default()
     };
+
     scenario.further.workload.value_bytes = Some(5_000);
     scenario.further.workload.value_bytes_sigma = None;
     scenario.cluster.data_type_bytes_max = None;

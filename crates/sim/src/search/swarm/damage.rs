@@ -23,6 +23,7 @@ pub(super) fn draw_blocks_everywhere(stream: &mut Stream, scenario: &mut Scenari
     cluster.w = two;
     cluster.anti_entropy = true;
     cluster.spares = 0;
+
     let mut at_ms = stream.between(1_500, 3_000);
     let side = vec![stream.between(1, nodes.into()) as u32];
     scenario.fault = vec![Fault::Partition {
@@ -30,6 +31,7 @@ pub(super) fn draw_blocks_everywhere(stream: &mut Stream, scenario: &mut Scenari
         lasts: Span::from_ms(2_000),
         side,
     }];
+
     at_ms += 1_000;
     for turn in 0..nodes + stream.below(4) as u32 {
         let at = Span::from_ms(at_ms);
@@ -42,6 +44,7 @@ pub(super) fn draw_blocks_everywhere(stream: &mut Stream, scenario: &mut Scenari
         });
         at_ms += stream.between(60, 600);
     }
+
     scenario.duration = Span::from_ms(at_ms + 1_000);
     keep_harmless_faults(scenario);
 }
@@ -49,11 +52,12 @@ pub(super) fn draw_blocks_everywhere(stream: &mut Stream, scenario: &mut Scenari
 /// For one seed in eight, replaces the other kinds of data loss with disk damage, because they would
 /// otherwise use up the fault budget first.
 pub(super) fn draw_journals(stream: &mut Stream, scenario: &mut Scenario) {
-    let may_lose_data = |nemesis: &&mut NemesisSpec| nemesis.wipe_disk + nemesis.damage_disk > 0;
-    let Some(nemesis) = scenario.nemesis.as_mut().filter(may_lose_data) else {
+    let Some(nemesis) = &mut scenario.nemesis else {
         return;
     };
-    if stream.below(8) == 0 {
+
+    let may_lose_data = nemesis.wipe_disk + nemesis.damage_disk > 0;
+    if may_lose_data && stream.below(8) == 0 {
         let all: u32 = nemesis.weights().iter().map(|(.., weight)| weight).sum();
         *nemesis = NemesisSpec {
             damage_disk: all / 2 + 1,

@@ -13,6 +13,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(6) != 0 {
         return;
     }
+
     let bucket_ttl = pick(stream, &[0, 1, 1, 4]);
     let count = stream.between((bucket_ttl == 0).into(), 3);
     let write_ttls = (0..count).map(|_| pick(stream, &[0, 1, 1, 2, 5])).collect();
@@ -21,6 +22,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         write_ttls,
     });
     scenario.workload.requests.reuse_id = Probability::default();
+
     // Values expire only if clients leave their keys alone for a while.
     let keys = scenario.workload.keys;
     scenario.workload.keys = keys.max(pick(stream, &[1, 16, 40]));
@@ -29,6 +31,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
             every: Span::from_ms(stream.between(150, 800)),
         });
     }
+
     let has_exact_clocks = stream.below(2) == 0;
     if has_exact_clocks {
         scenario.clock = ClockSpec::default();
@@ -40,6 +43,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
             pick(stream, &[0, 1, 3])
         };
     }
+
     if stream.below(2) == 0 {
         draw_wrong_clock(stream, scenario);
     }
@@ -63,6 +67,7 @@ pub(super) fn draw_leases(stream: &mut Stream, scenario: &mut Scenario) {
     if scenario.expiry.is_none() || !has_carts || stream.below(15) != 0 {
         return;
     }
+
     let workload = &mut scenario.workload;
     workload.kind = KindSpec::Cart {
         remove: tenths(0),
@@ -71,6 +76,7 @@ pub(super) fn draw_leases(stream: &mut Stream, scenario: &mut Scenario) {
     workload.keys = workload.buckets;
     workload.arrivals = ArrivalSpec::Open { rate: 25.0 };
     workload.delete = tenths(0);
+
     scenario.expiry = Some(ExpirySpec {
         bucket_ttl: 1,
         write_ttls: Vec::new(),
@@ -85,6 +91,7 @@ pub(super) fn draw_leases(stream: &mut Stream, scenario: &mut Scenario) {
 /// Makes one clock wrong, from the start or from a random time, and sometimes corrects it later.
 fn draw_wrong_clock(stream: &mut Stream, scenario: &mut Scenario) {
     const DAY_MS: i64 = 86_400_000;
+
     let node = stream.between(1, scenario.cluster.nodes.into()) as u32;
     let by_ms = pick(stream, &[DAY_MS, -DAY_MS]);
     let last_ms = scenario.duration.ns() / 1_000_000 - 1;
@@ -98,6 +105,7 @@ fn draw_wrong_clock(stream: &mut Stream, scenario: &mut Scenario) {
         node,
         by_ms,
     });
+
     if stream.below(2) == 0 {
         let at = Span::from_ms(stream.between(from_ms, last_ms));
         scenario.fault.push(Fault::ClockJump {

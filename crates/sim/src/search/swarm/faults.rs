@@ -81,7 +81,7 @@ pub(super) fn draw(stream: &mut Stream) -> NemesisSpec {
     }
 }
 
-/// A rollback needs a copy, so the two kinds of fault are enabled together.
+/// Sometimes enables rollbacks. A rollback needs a copy, so the two kinds of fault are enabled together.
 pub(super) fn draw_rollbacks(stream: &mut Stream, scenario: &mut Scenario) {
     let nemesis = scenario.nemesis.get_or_insert_default();
     nemesis.copy_stopped = pick(stream, &[0, 0, 0, 0, 2]);

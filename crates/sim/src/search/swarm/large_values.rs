@@ -11,9 +11,11 @@ const ELEMENTS_MAX: u32 = 10;
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     let element_bytes = pick(stream, &[3_000, 3_000, 5_000, 9_000]);
     scenario.further.workload.value_bytes = Some(element_bytes);
+
     // A request without padding is about 100 bytes. Scale the bandwidth so that the links have the same
     // headroom as without padding.
     scenario.network.bandwidth_kib *= u64::from(element_bytes / 100);
+
     let room = ELEMENTS_MAX * element_bytes;
     let nodes = scenario.cluster.nodes + scenario.cluster.spares;
     if let Some(bytes_max) = &mut scenario.cluster.data_type_bytes_max {

@@ -16,21 +16,23 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         return;
     }
     scenario.listing = Some(ListingSpec { every });
+
     let n = scenario.cluster.n;
-    let mut increases = scenario.fault.clone();
-    increases.retain_mut(|fault| {
+    let mut increases = Vec::new();
+    for mut fault in scenario.fault.iter().cloned() {
         let Fault::SetBucketProps {
             at: when,
             n_val: Some(homes),
             ..
-        } = fault
+        } = &mut fault
         else {
-            return false;
+            continue;
         };
-        let is_increased = *homes < n && pick(stream, &[true, true, false]);
-        *when = at;
-        *homes = n;
-        is_increased
-    });
+        if *homes < n && pick(stream, &[true, true, false]) {
+            *when = at;
+            *homes = n;
+            increases.push(fault);
+        }
+    }
     scenario.fault.extend(increases);
 }

@@ -12,32 +12,36 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         &[None, None, None, None, Some(Routing::Sticky), Some(Routing::Ring)],
     );
     keys.backoff = pick(stream, &[None, None, None, None, Some(10), Some(300)]).map(Span::from_ms);
+
     // Runs with disk queues must keep their load at a chosen fraction of the disks' capacity.
     if scenario.disk.device.is_some() {
         return;
     }
+
     let has_plain_values = !matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
     if stream.below(12) == 0 && has_plain_values {
         keys.value_bytes = Some(pick(stream, &[100, 1_000]));
         keys.value_bytes_sigma = Some(1.0);
     }
-    let mut moment = || Span::from_ns(stream.below(scenario.duration.ns() / 2));
-    let first = moment();
-    let second = moment();
+
+    // The change of the rate and the slow disk start together.
+    let at = Span::from_ns(stream.below(scenario.duration.ns() / 2));
+    let period = Span::from_ns(stream.below(scenario.duration.ns() / 2));
     if let ArrivalSpec::Open { rate } = scenario.workload.arrivals
         && stream.below(3) == 0
     {
-        let back = RateChange::new(Span::from_ns(first.ns() + second.ns()), rate, second);
-        let away = RateChange::new(first, rate * pick(stream, &[0.0, 3.0]), Span::default());
+        let away = RateChange::new(at, rate * pick(stream, &[0.0, 3.0]), Span::default());
+        let back = RateChange::new(Span::from_ns(at.ns() + period.ns()), rate, period);
         keys.rate_changes = Some(vec![away, back]);
     }
+
     if stream.below(10) == 0 {
         let node = stream.between(1, scenario.cluster.nodes.into()) as u32;
-        let lasts = pick(stream, &[None, Some(second)]);
+        let lasts = pick(stream, &[None, Some(period)]);
         scenario.further.disk.slow = Some(vec![SlowDisk {
             node,
             factor: pick(stream, &[3, 20]),
-            at: first,
+            at,
             lasts,
         }]);
     }

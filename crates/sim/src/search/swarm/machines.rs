@@ -3,6 +3,7 @@
 use super::pick;
 use crate::scenario::file::Scenario;
 use crate::scenario::{ClockSpec, DiskSpec, Latency, Span};
+use crate::search::UNLIMITED_LOSSES;
 use crate::streams::Stream;
 
 pub(super) fn draw_disk(stream: &mut Stream) -> DiskSpec {
@@ -37,5 +38,5 @@ pub(super) fn draw_clock(stream: &mut Stream) -> ClockSpec {
 pub(super) fn draw_clock_use(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.clock.tick = Span::from_ms(pick(stream, &[0, 0, 16, 1_000]));
     scenario.cluster.last_write_wins = stream.below(8) == 0;
-    scenario.expect.lost_writes_max = scenario.cluster.last_write_wins.then_some(u64::from(u32::MAX));
+    scenario.expect.lost_writes_max = scenario.cluster.last_write_wins.then_some(UNLIMITED_LOSSES);
 }

@@ -11,6 +11,7 @@ pub(super) fn draw(stream: &mut Stream) -> NetworkSpec {
     let duplication = pick(stream, &[0, 0, 1, 20]) as f64 / 1_000.0;
     let reordering = pick(stream, &[0, 0, 10, 100]) as f64 / 1_000.0;
     let late_by = Span::from_ms(pick(stream, &[5, 50, 500]));
+
     NetworkSpec {
         reordering: Probability::new(reordering).unwrap_or_default(),
         reordering_delay: Latency::Exponential {

@@ -9,6 +9,7 @@ use super::{pick, tenths};
 use crate::scenario::faults::Fault;
 use crate::scenario::file::Scenario;
 use crate::scenario::{KindSpec, QuorumSpec, RequestMix, Span};
+use crate::search::UNLIMITED_LOSSES;
 use crate::streams::Stream;
 
 /// A node restarts on a stale disk while it is cut off, and only then accepts writes with W = 1. It may
@@ -23,15 +24,14 @@ pub(super) fn draw_unreplicated_writes(stream: &mut Stream, scenario: &mut Scena
         side: vec![node],
     });
     set_w(scenario, Span::from_ms(at_ms + 500), node, 1);
+
     for _ in 0..pick(stream, &[0, 0, 1, 2]) {
         let at = Span::from_ms(at_ms + stream.between(600, alone_ms + 300));
-        let lasts = Span::from_ms(50);
-        let stops = [
-            Fault::Crash { at, lasts, node },
-            Fault::Restart { at, lasts, node },
-        ];
-        scenario.fault.push(stops[stream.index(2)].clone());
+        scenario
+            .fault
+            .push(draw_stop(stream, at, Span::from_ms(50), node));
     }
+
     scenario.fault.sort_by_key(Fault::at);
     keep_harmless_faults(scenario);
 }
@@ -41,6 +41,7 @@ pub(super) fn draw_unreplicated_writes(stream: &mut Stream, scenario: &mut Scena
 pub(super) fn draw_second_loss(stream: &mut Stream, scenario: &mut Scenario) {
     let (old, at_ms) = draw_stale_disk(stream, scenario);
     set_w(scenario, Span::from_ms(1), 1, 3);
+
     let node = old % scenario.cluster.nodes + 1;
     let nodes = scenario.cluster.nodes;
     let at = Span::from_ms(at_ms - 200 + stream.between(0, 400));
@@ -60,6 +61,7 @@ pub(super) fn draw_second_loss(stream: &mut Stream, scenario: &mut Scenario) {
             back: Span::from_ms(1_000),
         },
     });
+
     scenario.fault.sort_by_key(Fault::at);
     scenario.cluster.spares = 1;
     scenario.nemesis = None;
@@ -78,6 +80,7 @@ pub(super) fn draw_two_stale_disks(stream: &mut Stream, scenario: &mut Scenario)
         node: side[1],
         back,
     });
+
     scenario.fault.push(Fault::Partition {
         at,
         lasts: Span::from_ms(stream.between(1_500, 3_500)),
@@ -85,6 +88,7 @@ pub(super) fn draw_two_stale_disks(stream: &mut Stream, scenario: &mut Scenario)
     });
     set_w(scenario, Span::from_ms(1), 1, 3);
     set_w(scenario, Span::from_ms(at_ms + 500), first, 2);
+
     scenario.fault.sort_by_key(Fault::at);
     scenario.nemesis = None;
 }
@@ -105,6 +109,7 @@ pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(100) != 0 || scenario.workload.keys > 40 {
         return;
     }
+
     draw_plain_cluster(stream, scenario, Span::from_ms(1_000));
     let founders = pick(stream, &[1, 1, 2]);
     let cluster = &mut scenario.cluster;
@@ -116,6 +121,7 @@ pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut Scenario) {
     // them.
     cluster.reap_after = Span::from_ms(2_500);
     scenario.further.cluster.founding_wait = Some(Span::from_ms(1_000));
+
     let lasts = Span::from_ms(100);
     let copied: Vec<u32> = (1..=founders).collect();
     let mut faults = vec![Fault::CopyStopped {
@@ -123,19 +129,29 @@ pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut Scenario) {
         lasts,
         nodes: copied.clone(),
     }];
+
     let at = Span::from_ms(2_500);
     faults.extend((founders + 1..=4).map(|node| Fault::Join { at, node }));
     faults.push(Fault::RaiseN { at, n: 3 });
+
     // A sole founding member that left would never meet the others again: it lists only itself, and they do
     // not contact it.
-    let leaving = if founders == 1 { 0 } else { stream.below(3) as u32 };
-    if copied.contains(&leaving) {
+    let leaving = if founders == 1 {
+        None
+    } else {
+        match stream.below(3) {
+            0 => None,
+            node => Some(node as u32),
+        }
+    };
+    if let Some(node) = leaving {
         faults.push(Fault::Leave {
             at: Span::from_ms(5_000),
-            node: leaving,
+            node,
         });
     }
-    let side = if leaving == 2 { copied } else { vec![1] };
+
+    let side = if leaving == Some(2) { copied } else { vec![1] };
     let at_ms = stream.between(11_000, 12_000);
     let alone_ms = stream.between(300, 1_500);
     faults.push(Fault::RollBack {
@@ -148,14 +164,12 @@ pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut Scenario) {
         lasts: Span::from_ms(alone_ms),
         side,
     });
+
     for _ in 0..pick(stream, &[0, 1, 2]) {
         let at = Span::from_ms(at_ms + stream.between(100, alone_ms + 200));
-        let stops = [
-            Fault::Crash { at, lasts, node: 1 },
-            Fault::Restart { at, lasts, node: 1 },
-        ];
-        faults.push(stops[stream.index(2)].clone());
+        faults.push(draw_stop(stream, at, lasts, 1));
     }
+
     faults.sort_by_key(Fault::at);
     scenario.fault = faults;
     scenario.nemesis = None;
@@ -165,22 +179,24 @@ pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut Scenario) {
 /// Each key has one home, and one home restarts on a stale disk. Only the writes made since that copy may be
 /// lost.
 pub(super) fn draw_only_home(stream: &mut Stream, scenario: &mut Scenario) {
-    if !matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) {
-        draw_stale_disk(stream, scenario);
-        let cluster = &mut scenario.cluster;
-        let one = QuorumSpec(Quorum::Count(1));
-        cluster.n = 1;
-        cluster.r = one;
-        cluster.w = one;
-        scenario.nemesis = None;
-        scenario.expect.lost_writes_max = Some(u32::MAX.into());
+    if matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) {
+        return;
     }
+
+    draw_stale_disk(stream, scenario);
+    let cluster = &mut scenario.cluster;
+    let one = QuorumSpec(Quorum::Count(1));
+    cluster.n = 1;
+    cluster.r = one;
+    cluster.w = one;
+
+    scenario.nemesis = None;
+    scenario.expect.lost_writes_max = Some(UNLIMITED_LOSSES);
 }
 
 /// Adds disk failures, and crashes at chosen protocol steps, to the histories with a stale disk.
 pub(super) fn draw_extra_faults(stream: &mut Stream, scenario: &mut Scenario) {
-    let is_of_one = |fault: &Fault| matches!(fault, Fault::RollBack { nodes, .. } if nodes.len() == 1);
-    if scenario.fault.iter().any(is_of_one) && stream.below(2) == 0 {
+    if rolls_back_one_node(scenario) && stream.below(2) == 0 {
         let nemesis = scenario.nemesis.get_or_insert_default();
         nemesis.read_errors = 1;
         nemesis.write_errors = 1;
@@ -193,12 +209,6 @@ pub(super) fn draw_extra_faults(stream: &mut Stream, scenario: &mut Scenario) {
 
 /// Gives a disk a past before it is copied: earlier boots, unclean stops, and hints for a peer.
 pub(super) fn draw_past(stream: &mut Stream, scenario: &mut Scenario) {
-    let copy = scenario.fault.iter().find_map(|fault| match fault {
-        Fault::CopyStopped { at, nodes, .. } => Some((at.ns(), nodes.first().copied().unwrap_or(1))),
-        Fault::RestoreDisk { at, back, node, .. } => Some((at.ns().saturating_sub(back.ns()), *node)),
-        Fault::RestoreCluster { at, back, .. } => Some((at.ns().saturating_sub(back.ns()), 1)),
-        _ => None,
-    });
     // The nemesis makes its own copies at any time, and mostly of disks that no fault has hit yet.
     let has_random_copies = scenario
         .nemesis
@@ -206,10 +216,15 @@ pub(super) fn draw_past(stream: &mut Stream, scenario: &mut Scenario) {
     if has_random_copies && stream.below(3) == 0 {
         scenario.nemesis.get_or_insert_default().rolling_restart += 3;
     }
-    let nodes = scenario.cluster.nodes;
-    let Some((copied_ns, node)) = copy.filter(|(at_ns, _)| *at_ns >= 1_000_000_000 && nodes > 2) else {
+
+    let Some((copied_ns, node)) = scenario.fault.iter().find_map(disk_copy) else {
         return;
     };
+    let nodes = scenario.cluster.nodes;
+    if copied_ns < Span::from_ms(1_000).ns() || nodes <= 2 {
+        return;
+    }
+
     let lasts = Span::from_ms(20);
     for _ in 0..stream.below(4) {
         let at = Span::from_ns(stream.between(copied_ns / 4, copied_ns - 2 * lasts.ns()));
@@ -226,11 +241,20 @@ pub(super) fn draw_past(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.fault.sort_by_key(Fault::at);
 }
 
+/// For a copy or a restore of disks, returns when the copy is made, in nanoseconds, and its first node.
+fn disk_copy(fault: &Fault) -> Option<(u64, u32)> {
+    match fault {
+        Fault::CopyStopped { at, nodes, .. } => Some((at.ns(), nodes.first().copied().unwrap_or(1))),
+        Fault::RestoreDisk { at, back, node, .. } => Some((at.ns().saturating_sub(back.ns()), *node)),
+        Fault::RestoreCluster { at, back, .. } => Some((at.ns().saturating_sub(back.ns()), 1)),
+        _ => None,
+    }
+}
+
 /// Makes all writes blind if a key's only home can be rolled back, so that losing a write cannot bring back
 /// what it replaced.
 pub(super) fn make_losable_writes_blind(scenario: &mut Scenario) {
-    let is_of_one = |fault: &Fault| matches!(fault, Fault::RollBack { nodes, .. } if nodes.len() == 1);
-    if scenario.cluster.n == 1 && scenario.cluster.nodes > 1 && scenario.fault.iter().any(is_of_one) {
+    if scenario.cluster.n == 1 && scenario.cluster.nodes > 1 && rolls_back_one_node(scenario) {
         scenario.workload.requests = RequestMix::default();
         scenario.workload.kind = KindSpec::Cart {
             remove: tenths(0),
@@ -238,6 +262,21 @@ pub(super) fn make_losable_writes_blind(scenario: &mut Scenario) {
         };
         scenario.workload.keys = 150;
         scenario.workload.delete = tenths(0);
+    }
+}
+
+fn rolls_back_one_node(scenario: &Scenario) -> bool {
+    scenario
+        .fault
+        .iter()
+        .any(|fault| matches!(fault, Fault::RollBack { nodes, .. } if nodes.len() == 1))
+}
+
+/// Returns a crash or a clean restart of `node`.
+fn draw_stop(stream: &mut Stream, at: Span, lasts: Span, node: u32) -> Fault {
+    match stream.index(2) {
+        0 => Fault::Crash { at, lasts, node },
+        _ => Fault::Restart { at, lasts, node },
     }
 }
 
@@ -252,6 +291,7 @@ fn draw_stale_disk(stream: &mut Stream, scenario: &mut Scenario) -> (u32, u64) {
     cluster.r = two;
     cluster.w = two;
     cluster.anti_entropy = true;
+
     let node = stream.between(1, cluster.nodes.into()) as u32;
     let lasts = Span::from_ms(100);
     let copied_ms = stream.between(1_500, 2_500);
@@ -272,25 +312,20 @@ fn draw_stale_disk(stream: &mut Stream, scenario: &mut Scenario) -> (u32, u64) {
     (node, at_ms)
 }
 
+/// Has an operator set W for all buckets, through `node`.
 fn set_w(scenario: &mut Scenario, at: Span, node: u32, w: u8) {
-    let w = Some(QuorumSpec(Quorum::Count(w)));
-    let r = None;
-    let pr = None;
-    let pw = None;
-    let dw = None;
-    let notfound_ok = None;
-    let basic_quorum = None;
-    let set = |bucket| Fault::SetQuorums {
-        at,
-        node,
-        bucket,
-        r,
-        w,
-        pr,
-        pw,
-        dw,
-        notfound_ok,
-        basic_quorum,
-    };
-    scenario.fault.extend((0..scenario.workload.buckets).map(set));
+    for bucket in 0..scenario.workload.buckets {
+        scenario.fault.push(Fault::SetQuorums {
+            at,
+            node,
+            bucket,
+            r: None,
+            w: Some(QuorumSpec(Quorum::Count(w))),
+            pr: None,
+            pw: None,
+            dw: None,
+            notfound_ok: None,
+            basic_quorum: None,
+        });
+    }
 }

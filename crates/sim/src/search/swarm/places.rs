@@ -12,9 +12,11 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         scenario.cluster.read_policy = ReadPolicySpec::Hedged;
         scenario.cluster.hedge_after = Span::from_ms(pick(stream, &[0, 0, 1, 30, 1_000]));
     }
+
     if stream.below(4) == 0 {
         draw_zones(stream, scenario);
     }
+
     let network = &mut scenario.network;
     let slow = Some(Latency::Exponential {
         min: Span::default(),
@@ -30,10 +32,10 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         6 => network.client = slow,
         _ => {}
     }
-    if stream.below(16) == 0
-        && !scenario.cluster.old_ring
-        && scenario.cluster.nodes <= scenario.cluster.partitions
-    {
+
+    let cluster = &scenario.cluster;
+    let can_list_homes = !cluster.old_ring && cluster.nodes <= cluster.partitions;
+    if stream.below(16) == 0 && can_list_homes {
         draw_homes(stream, scenario);
     }
 }
@@ -49,6 +51,7 @@ fn draw_zones(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.zone[0].nodes = (1..=stream.below(3) as u32)
         .take(scenario.cluster.nodes as usize)
         .collect();
+
     let min = Span::from_ms(pick(stream, &[0, 2, 10, 25]));
     // With the short timeout of a large cluster, no reply from a distant zone would ever arrive in time. A
     // longer timeout is no better if a get needs a second node, the one-way latency is at least the timeout,
@@ -72,8 +75,11 @@ fn draw_homes(stream: &mut Stream, scenario: &mut Scenario) {
     let cluster = &mut scenario.cluster;
     for first in 0..cluster.nodes {
         let mut others: Vec<u32> = (1..=cluster.nodes).collect();
-        let first = others.swap_remove(first as usize);
-        let rest = (1..cluster.n).map(|_| others.swap_remove(stream.index(others.len().min(2))));
-        cluster.homes.push(std::iter::once(first).chain(rest).collect());
+        let mut homes = vec![others.swap_remove(first as usize)];
+        for _ in 1..cluster.n {
+            let index = stream.index(others.len().min(2));
+            homes.push(others.swap_remove(index));
+        }
+        cluster.homes.push(homes);
     }
 }

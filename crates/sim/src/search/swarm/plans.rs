@@ -11,15 +11,22 @@ use crate::scenario::file::Scenario;
 use crate::scenario::{QuorumSpec, Span};
 use crate::streams::Stream;
 
+/// For about one seed in eight, has one or two nodes join. An operator then raises N, cancels the change, or
+/// does both.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     let cluster = &scenario.cluster;
     if stream.below(8) != 0 || cluster.nodes > 12 || cluster.old_ring || has_rollback(scenario) {
         return;
     }
+
+    let kind = stream.below(4);
+    let starts_with_n_nodes = kind == 0;
+    let raises_n = kind < 3;
+    let cancels = kind > 1;
+
     let mut drawn = scenario.clone();
     let founders = u32::from(cluster.n);
-    let kind = stream.below(4);
-    if kind == 0 && cluster.homes.is_empty() && scenario.zone.is_empty() {
+    if starts_with_n_nodes && cluster.homes.is_empty() && scenario.zone.is_empty() {
         resize(&mut drawn, founders, cluster.partitions);
     }
     let Scenario {
@@ -29,20 +36,18 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         ..
     } = &mut drawn;
     speed_up(cluster);
+
     let mut at = Span::from_ms(stream.between(500, duration.ns() / 2_000_000));
     let joins = stream.between(1, 2) as u32;
     let first = cluster.nodes + cluster.spares + 1;
     cluster.spares += joins;
     fault.extend((first..first + joins).map(|node| Fault::Join { at, node }));
-    if kind < 3 {
+
+    if raises_n {
         // The faults generated so far rely on W, so it must not decrease.
-        if stream.below(2) == 0
-            && cluster
-                .w
-                .0
-                .resolve(Quorum::Majority, cluster.n)
-                .is_ok_and(|w| w <= cluster.n / 2 + 1)
-        {
+        let w = cluster.w.0.resolve(Quorum::Majority, cluster.n);
+        let is_at_most_majority = w.is_ok_and(|w| w <= cluster.n / 2 + 1);
+        if stream.below(2) == 0 && is_at_most_majority {
             cluster.r = QuorumSpec(Quorum::Majority);
             cluster.w = QuorumSpec(Quorum::Majority);
         }
@@ -52,10 +57,17 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
             n: cluster.n + stream.between(1, joins.into()) as u8,
         });
     }
-    if kind > 1 {
+
+    if cancels {
         let at = Span::from_ns(at.ns() + stream.between(0, 600) * 1_000_000);
         fault.push(Fault::Cancel { at, dead: Vec::new() });
     }
+
+    adopt_if_valid(scenario, drawn);
+}
+
+/// Replaces `scenario` with `drawn`, which has additional membership changes, unless that is invalid.
+fn adopt_if_valid(scenario: &mut Scenario, mut drawn: Scenario) {
     // These changes move the keys once more.
     drawn.settle = Span::from_ns(2 * drawn.settle.max(settle(&drawn.cluster)).ns());
     if drawn.check().is_ok() {
@@ -74,14 +86,11 @@ pub(super) fn draw_interrupted_leave(stream: &mut Stream, scenario: &mut Scenari
             Fault::Leave { .. } | Fault::Remove { .. } | Fault::Replace { .. } | Fault::RaiseN { .. }
         )
     });
-    if stream.below(6) != 0
-        || !has_spare_member
-        || has_other_plan
-        || cluster.old_ring
-        || has_rollback(scenario)
-    {
+    let is_suitable = has_spare_member && !has_other_plan && !cluster.old_ring && !has_rollback(scenario);
+    if stream.below(6) != 0 || !is_suitable {
         return;
     }
+
     let mut drawn = scenario.clone();
     let Scenario {
         cluster,
@@ -90,17 +99,21 @@ pub(super) fn draw_interrupted_leave(stream: &mut Stream, scenario: &mut Scenari
         ..
     } = &mut drawn;
     speed_up(cluster);
+
     let leaves_at_ms = stream.between(500, duration.ns() / 2_000_000);
     let node = stream.between(1, cluster.nodes.into()) as u32;
     fault.push(Fault::Leave {
         at: Span::from_ms(leaves_at_ms),
         node,
     });
+
     let at = Span::from_ms(leaves_at_ms + stream.between(0, 600));
     if stream.below(2) == 0 {
         fault.push(Fault::Cancel { at, dead: Vec::new() });
         let at = Span::from_ns(stream.between(at.ns(), 2 * duration.ns()));
-        fault.extend((at < *duration).then_some(Fault::Leave { at, node }));
+        if at < *duration {
+            fault.push(Fault::Leave { at, node });
+        }
     } else {
         cluster.spares += 1;
         fault.push(Fault::Join {
@@ -108,11 +121,8 @@ pub(super) fn draw_interrupted_leave(stream: &mut Stream, scenario: &mut Scenari
             node: cluster.nodes + cluster.spares,
         });
     }
-    // These changes move the keys once more.
-    drawn.settle = Span::from_ns(2 * drawn.settle.max(settle(&drawn.cluster)).ns());
-    if drawn.check().is_ok() {
-        *scenario = drawn;
-    }
+
+    adopt_if_valid(scenario, drawn);
 }
 
 pub(super) fn draw_operator_habits(stream: &mut Stream, scenario: &mut Scenario) {
@@ -126,6 +136,7 @@ pub(super) fn draw_sole_founder(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(150) != 0 || scenario.workload.keys > 40 {
         return;
     }
+
     draw_plain_cluster(stream, scenario, Span::from_ms(1_000));
     let cluster = &mut scenario.cluster;
     speed_up(cluster);
@@ -133,6 +144,7 @@ pub(super) fn draw_sole_founder(stream: &mut Stream, scenario: &mut Scenario) {
     cluster.n = 1;
     cluster.spares = 2;
     scenario.further.cluster.founding_wait = Some(Span::from_ms(2_500));
+
     let grows_at = Span::from_ms(2_600);
     let at = Span::from_ms(8_000);
     scenario.fault = vec![

@@ -13,9 +13,11 @@ pub(super) fn draw_limits(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(3) != 0 {
         return;
     }
+
     let keys = &mut scenario.further.cluster;
     keys.reap_batch_max = Some(pick(stream, &[1, 2, 8]));
     keys.reap_waiting_drops_max = pick(stream, &[None, Some(1), Some(8)]);
+
     // Each candidate waits several times for `reap_after`, and the run must end in time.
     if scenario.cluster.reap_after <= Span::from_ms(300) {
         let candidates = pick(stream, &[None, Some(4), Some(16)]);
@@ -29,19 +31,23 @@ pub(super) fn draw_many_deletes(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(50) != 0 || matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) {
         return;
     }
+
     draw_plain_cluster(stream, scenario, Span::from_ms(1_000));
     scenario.nemesis = None;
     scenario.duration = Span::from_ms(5_000);
     scenario.settle = Span::from_ms(300_000);
+
     scenario.cluster.reap_after = Span::from_ms(pick(stream, &[20, 100, 500]));
     scenario.further = FurtherKeys::default();
     scenario.further.cluster.reap_batch_max = Some(pick(stream, &[1, 2, 4]));
     scenario.further.cluster.tombstone_retention = pick(stream, &[None, Some(Span::from_ms(2_000))]);
+
     if stream.below(2) == 0 {
         draw_slow_links(stream, scenario);
     } else {
         draw_slow_disks(stream, scenario);
     }
+
     let workload = &mut scenario.workload;
     workload.kind = KindSpec::Cart {
         remove: Probability::default(),
@@ -65,12 +71,13 @@ fn draw_slow_links(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.cluster.replica_timeout = Span::from_ms(3 * one_way_ms);
 }
 
-/// The cluster may have a single node, so that no peer helps it with its fence.
+/// Makes disks slow. The cluster may have a single node, so that no peer helps it with its fence.
 fn draw_slow_disks(stream: &mut Stream, scenario: &mut Scenario) {
     let cluster = &mut scenario.cluster;
     cluster.nodes = pick(stream, &[1, 1, 3]);
     cluster.n = cluster.nodes as u8;
     cluster.replica_timeout = Span::from_ms(400);
+
     let read_ms = pick(stream, &[20, 60, 150]);
     // The run can end only when no scan for tombstones is in progress.
     cluster.reap_after = cluster.reap_after.max(Span::from_ms(4 * read_ms));

@@ -14,9 +14,11 @@ pub(super) fn draw_among_other_faults(stream: &mut Stream, scenario: &mut Scenar
     if stream.below(5) != 0 {
         return;
     }
+
     scenario.cluster.reap_after = soon;
     scenario.cluster.gossip_interval = Span::from_ms(100);
     scenario.workload.delete = Probability::new(0.3).unwrap_or_default();
+
     let nemesis = scenario.nemesis.get_or_insert_default();
     nemesis.late_link += 5;
     nemesis.wipe_key += 4;
@@ -37,6 +39,7 @@ pub(super) fn draw_without_other_faults(stream: &mut Stream, scenario: &mut Scen
     if stream.below(12) != 0 || shows_one_value {
         return;
     }
+
     let Some(nemesis) = &mut scenario.nemesis else {
         return;
     };
@@ -47,6 +50,7 @@ pub(super) fn draw_without_other_faults(stream: &mut Stream, scenario: &mut Scen
         lasts: nemesis.lasts,
         ..NemesisSpec::default()
     };
+
     scenario.cluster.reap_after = soon;
     scenario.cluster.gossip_interval = Span::from_ms(100);
     scenario.workload.delete = tenths(3);

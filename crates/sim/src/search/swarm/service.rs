@@ -16,6 +16,7 @@ pub(super) fn draw_read_rule(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.further.cluster.fallbacks_fill_reads = (stream.below(8) == 0).then_some(false);
 }
 
+/// Turns a few scenarios into runs with disk queues or slow links.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     match stream.below(240) {
         0..3 => draw_queues(stream, scenario),
@@ -48,6 +49,7 @@ pub(super) fn draw_plain_cluster(stream: &mut Stream, scenario: &mut Scenario, r
         ..ClusterSpec::of(stream.between(3, 5) as u32)
     };
     scenario.settle = settle(&scenario.cluster);
+
     scenario.network = NetworkSpec::default();
     scenario.disk = DiskSpec::default();
     scenario.zone = Vec::new();
@@ -60,6 +62,7 @@ pub(super) fn draw_plain_cluster(stream: &mut Stream, scenario: &mut Scenario, r
 /// requests are needed to saturate them.
 fn draw_queues(stream: &mut Stream, scenario: &mut Scenario) {
     draw_plain_cluster(stream, scenario, Span::from_ms(2_000));
+
     let nodes = scenario.cluster.nodes;
     let access_ms = stream.between(5, 8);
     let fixed = |ms| Latency::Fixed {
@@ -73,6 +76,7 @@ fn draw_queues(stream: &mut Stream, scenario: &mut Scenario) {
         scanned: Span::from_us(20),
         kib: Span::from_us(1),
     });
+
     let workload = &mut scenario.workload;
     let mut requests_per_visit = 2;
     if !matches!(workload.kind, KindSpec::DataTypes { .. }) {
@@ -81,6 +85,8 @@ fn draw_queues(stream: &mut Stream, scenario: &mut Scenario) {
         };
         requests_per_visit = 1;
     }
+
+    // The load is a percentage of the disks' capacity, counting three accesses for each request.
     let percent = pick(stream, &[35, 45, 55, 55, 120]);
     let rate = 10 * percent * u64::from(nodes) / (3 * access_ms * requests_per_visit);
     workload.arrivals = ArrivalSpec::Open { rate: rate as f64 };
@@ -90,6 +96,7 @@ fn draw_queues(stream: &mut Stream, scenario: &mut Scenario) {
     workload.requests = RequestMix::default();
     workload.crash = Probability::default();
     workload.delete = Probability::default();
+
     let at = Span::from_ms(2_000);
     let lasts = Span::from_ms(stream.between(200, 1_500));
     let what = pick(stream, &[Stall::Everything, Stall::Syncs]);
@@ -114,6 +121,7 @@ fn draw_slow_links(stream: &mut Stream, scenario: &mut Scenario) {
         min,
         mean: Span::from_ms(5),
     };
+
     scenario.cluster.partitions = 8;
     scenario.cluster.swim_interval = Span::from_ns(10 * min.ns());
     scenario.settle = Span::from_ms(600_000);

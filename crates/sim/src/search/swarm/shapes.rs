@@ -13,6 +13,7 @@ use crate::scenario::{
 };
 use crate::streams::Stream;
 
+/// Gives some seeds one of the special shapes. Independently, one seed in five gets random zones and weights.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     match stream.below(400) {
         0..32 => draw_membership_churn(stream, scenario),
@@ -28,16 +29,18 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         122..126 => old_copies::draw_only_home(stream, scenario),
         _ => {}
     }
+
     if stream.below(5) == 0 {
         scenario.cluster.zones = pick(stream, &[0, 2, 3, 4]);
         scenario.cluster.weights = (0..stream.below(4))
             .map(|_| stream.between(1, 4) as u16)
             .collect();
-        let reshare = u32::from(!has_rollback(scenario)) * pick(stream, &[0, 2]);
-        scenario
-            .nemesis
-            .iter_mut()
-            .for_each(|nemesis| nemesis.reshare = reshare);
+
+        let reshare = pick(stream, &[0, 2]);
+        let may_reshare = !has_rollback(scenario);
+        if let Some(nemesis) = &mut scenario.nemesis {
+            nemesis.reshare = if may_reshare { reshare } else { 0 };
+        }
     }
 }
 
@@ -72,6 +75,7 @@ fn draw_membership_churn(stream: &mut Stream, scenario: &mut Scenario) {
     );
     speed_up(&mut scenario.cluster);
     scenario.cluster.spares = 4;
+
     let nemesis = scenario.nemesis.get_or_insert_default();
     let others: u32 = nemesis.weights().iter().map(|(.., weight)| weight).sum();
     nemesis.join = others / 3 + 1;
@@ -91,6 +95,7 @@ fn draw_losses_in_a_row(stream: &mut Stream, scenario: &mut Scenario) {
     if cluster.w.0 == Quorum::Count(1) {
         cluster.w = QuorumSpec(Quorum::Count(2));
     }
+
     let mut weight = || pick(stream, &[0, 1, 2]);
     scenario.nemesis = Some(NemesisSpec {
         wipe_disk: 1 + weight(),
@@ -118,6 +123,7 @@ fn draw_rollback(stream: &mut Stream, scenario: &mut Scenario) {
     let lasts = Span::from_ms(stream.between(10, 500));
     let at = Span::from_ms(copied_ms + stream.between(600, 2_400));
     let copied_at = Span::from_ms(copied_ms);
+
     scenario.fault.clear();
     if stream.below(2) == 0 {
         scenario.fault.push(Fault::CopyStopped {
@@ -139,6 +145,7 @@ fn draw_rollback(stream: &mut Stream, scenario: &mut Scenario) {
             empty: Vec::new(),
         });
     }
+
     keep_harmless_faults(scenario);
 }
 
@@ -175,6 +182,7 @@ pub(super) fn keep_harmless_faults(scenario: &mut Scenario) {
 pub(super) fn write_busily(scenario: &mut Scenario, duration: Span, keys: u32, rate: f64) {
     scenario.duration = duration;
     scenario.fault.retain(|fault| fault.at() < duration);
+
     let workload = &mut scenario.workload;
     if !matches!(workload.kind, KindSpec::DataTypes { .. }) {
         workload.kind = KindSpec::Registers { read: tenths(1) };
@@ -184,6 +192,7 @@ pub(super) fn write_busily(scenario: &mut Scenario, duration: Span, keys: u32, r
     workload.crash = Probability::default();
     workload.arrivals = ArrivalSpec::Open { rate };
     workload.popularity = Some(PopularitySpec::Uniform);
+
     scenario.network = NetworkSpec {
         latency: Latency::Fixed {
             value: Span::from_us(300),
@@ -203,12 +212,14 @@ fn draw_many_nodes(stream: &mut Stream, scenario: &mut Scenario) {
     let duration = Span::from_ms(5_000);
     resize(scenario, nodes, 64);
     write_busily(scenario, duration, 60, 40.0);
+
     let cluster = &mut scenario.cluster;
     cluster.replica_timeout = Span::from_ms(10);
     cluster.request_timeout = Span::from_ms(2_000);
     cluster.anti_entropy_interval = Span::from_ms(200);
     cluster.gossip_interval = cluster.gossip_interval.max(Span::from_ms(400));
     scenario.settle = settle(cluster);
+
     let w = cluster
         .w
         .0
@@ -232,6 +243,7 @@ fn draw_many_keys(stream: &mut Stream, scenario: &mut Scenario) {
         stream.between(1_000, 2_000) as u32,
         600.0,
     );
+
     let cluster = &mut scenario.cluster;
     let workload = &scenario.workload;
     let rate = pick(stream, &[50, 200]);
@@ -241,6 +253,7 @@ fn draw_many_keys(stream: &mut Stream, scenario: &mut Scenario) {
         .background_latency_target
         .0
         .get_or_insert(Span::from_ms(50));
+
     // Each copy of a key can be moved, repaired, expired, timestamped and reaped, and is scanned for these.
     let steps = 8 * u64::from(workload.keys) * u64::from(cluster.n);
     scenario.settle = Span::from_ns(scenario.settle.ns() + steps * 1_000_000_000 / u64::from(rate));

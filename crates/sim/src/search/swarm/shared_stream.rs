@@ -24,6 +24,7 @@ pub(super) fn draw(streams: Streams, data_type: Option<TypeSpec>) -> Scenario {
     scenario
 }
 
+/// Generates a scenario with a cart workload, a nemesis and no listed faults.
 fn draw_base(stream: &mut Stream) -> Scenario {
     let cluster = cluster::draw(stream);
     Scenario {
@@ -55,6 +56,7 @@ fn draw_base(stream: &mut Stream) -> Scenario {
     }
 }
 
+/// Runs the generators that modify the base scenario.
 fn draw_options(stream: &mut Stream, scenario: &mut Scenario, data_type: Option<TypeSpec>) {
     cluster::draw_background_throttling(stream, &mut scenario.cluster);
     faults::draw_weights(stream, scenario, &[faults::RESTART, faults::RESTORE_DISK]);

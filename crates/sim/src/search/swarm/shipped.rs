@@ -15,24 +15,21 @@ const SLOWDOWN: u64 = 2;
 
 /// Converts half of the scenarios without listed faults, whose timing would depend on the drawn settings.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
-    if stream.below(2) != 0
-        || !scenario.fault.is_empty()
-        || !is_light(scenario)
-        || scenario.workload.clients > 8
-    {
+    let is_suitable = scenario.fault.is_empty() && is_light(scenario) && scenario.workload.clients <= 8;
+    if stream.below(2) != 0 || !is_suitable {
         return;
     }
     let Some(nemesis) = &mut scenario.nemesis else {
         return;
     };
+
     let slower = |span: Span| Span::from_ns(SLOWDOWN * span.ns());
     nemesis.every = slower(nemesis.every);
     nemesis.lasts = slower(nemesis.lasts);
     scenario.duration = slower(scenario.duration);
-    scenario
-        .listing
-        .iter_mut()
-        .for_each(|listing| listing.every = slower(listing.every));
+    if let Some(listing) = &mut scenario.listing {
+        listing.every = slower(listing.every);
+    }
 
     scenario.cluster = ClusterSpec {
         // A real node compares one partition per second, so a large ring idles for minutes after a loss.
@@ -54,6 +51,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         ..FurtherClusterKeys::default()
     };
     connections::use_streams(&mut scenario.network);
+
     *scenario = scenario.clone().with_defaults("");
     scenario.settle = scenario
         .settle
@@ -66,6 +64,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
             mean,
         },
     };
+
     scenario.workload.retries = 3;
     let keys = &mut scenario.further.workload;
     keys.routing = Some(Routing::Client);

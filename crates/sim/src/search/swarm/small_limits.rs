@@ -15,8 +15,8 @@ pub(super) fn draw_limits(stream: &mut Stream, scenario: &mut Scenario) {
     keys.puts_remembered_max = pick(stream, &[None, None, None, Some(8), Some(64)]);
 }
 
-/// The threshold for a large value is part of the formats and cannot be lowered, so this enlarges the
-/// elements instead.
+/// Sometimes makes sets and maps large. The threshold for a large value is part of the formats and cannot be
+/// lowered, so this enlarges the elements instead.
 pub(super) fn draw_large_values(stream: &mut Stream, scenario: &mut Scenario) {
     let has_elements = matches!(
         scenario.workload.kind,
@@ -30,6 +30,7 @@ pub(super) fn draw_large_values(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
+/// For a few seeds, has many clients write a single key.
 pub(super) fn draw_hot_key(stream: &mut Stream, scenario: &mut Scenario) {
     let has_data_type = matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
     let is_drawn = stream.below(if has_data_type { 32 } else { 320 }) == 0;

@@ -10,17 +10,22 @@ use crate::scenario::file::Scenario;
 use crate::scenario::{QuorumSpec, Span};
 use crate::streams::Stream;
 
+/// The time of the changes that make up the cluster's history.
+const EARLY: Span = Span::from_ms(300);
+
 /// A node that has left rejoins under the same name. Meanwhile N is raised, an operator may cancel that, and
 /// W - 1 nodes lose data.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(80) != 0 || scenario.workload.keys > 150 || scenario.disk.device.is_some() {
         return;
     }
+
     let listing = scenario.listing;
     let expiry = scenario.expiry.take();
     draw_plain_cluster(stream, scenario, Span::from_ms(1_000));
     scenario.listing = listing;
     scenario.expiry = expiry;
+
     let cluster = &mut scenario.cluster;
     speed_up(cluster);
     cluster.nodes = 6;
@@ -29,50 +34,30 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     cluster.w = QuorumSpec(Quorum::Count(4));
     cluster.anti_entropy_interval = Span::from_ms(100);
     cluster.reap_after = Span::from_ms(pick(stream, &[50, 1_500]));
-    let [soon, at, lasts] = [300, 5_000, stream.between(10, 400)].map(Span::from_ms);
+
+    let lasts = Span::from_ms(stream.between(10, 400));
+    let at = Span::from_ms(5_000);
     let mut faults = vec![
-        Fault::Leave { at: soon, node: 6 },
+        Fault::Leave { at: EARLY, node: 6 },
         Fault::Join { at, node: 7 },
         Fault::RaiseN { at, n: 5 },
     ];
-    let cancels_at = (stream.below(2) == 0).then(|| Span::from_ms(stream.between(5_000, 5_600)));
-    faults.extend(cancels_at.map(|at| Fault::Cancel { at, dead: Vec::new() }));
+    let mut cancels_at = None;
+    if stream.below(2) == 0 {
+        let at = Span::from_ms(stream.between(5_000, 5_600));
+        faults.push(Fault::Cancel { at, dead: Vec::new() });
+        cancels_at = Some(at);
+    }
+
     let at = Span::from_ms(stream.between(4_700, 5_800));
-    faults.extend([2, 3].map(|node| Fault::RestoreDisk {
-        at,
-        lasts,
-        node,
-        back: Span::from_ms(stream.between(200, 4_500)),
-    }));
-    let node = 4;
-    let bucket = 0;
-    let node_confirms = None;
-    let allow_mult = None;
-    let last_write_wins = None;
-    faults.push(match stream.below(3) {
-        0 => Fault::WipeDisk { at, lasts, node },
-        1 => Fault::DamageDisk {
-            at,
-            lasts,
-            node,
-            what: DiskDamage::Block,
-        },
-        _ => Fault::SetBucketProps {
-            at: soon,
-            node,
-            bucket,
-            n_val: Some(3),
-            node_confirms,
-            allow_mult,
-            last_write_wins,
-        },
-    });
+    faults.extend(draw_losses(stream, at, lasts));
+
     let kind = stream.below(3);
     let is_careful = stream.below(2) == 0;
     faults.push(match kind {
         // A careful operator runs `ok-to-stop` just as the ring change is being reverted.
         0 => Fault::Restart {
-            at: cancels_at.filter(|_| is_careful).unwrap_or(at),
+            at: if is_careful { cancels_at.unwrap_or(at) } else { at },
             lasts,
             node: 5,
         },
@@ -85,13 +70,14 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         _ => Fault::SetBucketProps {
             at,
             node: 5,
-            bucket,
+            bucket: 0,
             n_val: None,
             node_confirms: Some(1),
-            allow_mult,
-            last_write_wins,
+            allow_mult: None,
+            last_write_wins: None,
         },
     });
+
     faults.sort_by_key(Fault::at);
     scenario.fault = faults;
     scenario.duration = Span::from_ms(9_000);
@@ -99,4 +85,40 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.further.cluster.careful_operators = Some(is_careful);
     keep_harmless_faults(scenario);
     scenario.nemesis.get_or_insert_default().every = Span::from_ms(2_500);
+}
+
+/// Gives nodes 2 and 3 stale disks. Node 4 loses data too, or else a bucket has had only three homes from
+/// early on.
+fn draw_losses(stream: &mut Stream, at: Span, lasts: Span) -> Vec<Fault> {
+    let mut faults = Vec::new();
+    for node in [2, 3] {
+        let back = Span::from_ms(stream.between(200, 4_500));
+        faults.push(Fault::RestoreDisk {
+            at,
+            lasts,
+            node,
+            back,
+        });
+    }
+
+    let node = 4;
+    faults.push(match stream.below(3) {
+        0 => Fault::WipeDisk { at, lasts, node },
+        1 => Fault::DamageDisk {
+            at,
+            lasts,
+            node,
+            what: DiskDamage::Block,
+        },
+        _ => Fault::SetBucketProps {
+            at: EARLY,
+            node,
+            bucket: 0,
+            n_val: Some(3),
+            node_confirms: None,
+            allow_mult: None,
+            last_write_wins: None,
+        },
+    });
+    faults
 }

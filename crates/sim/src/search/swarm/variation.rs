@@ -13,10 +13,12 @@ pub(crate) fn vary(stream: &mut Stream, scenario: &mut Scenario) {
     if !is_light(scenario) {
         return;
     }
+
     let mut varied = scenario.clone();
     for _ in 0..=stream.below(2) {
         vary_subject(stream, &mut varied);
     }
+
     varied.settle = varied.settle.max(settle(&varied.cluster));
     if varied.check().is_ok() {
         *scenario = varied;

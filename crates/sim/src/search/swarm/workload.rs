@@ -20,6 +20,7 @@ pub(super) fn draw(stream: &mut Stream) -> WorkloadSpec {
     let remove = tenths(pick(stream, &[0, 2, 4]));
     let delete = tenths(pick(stream, &[0, 0, 1, 3]));
     let blind = tenths(pick(stream, &[0, 1, 5]));
+
     WorkloadSpec {
         kind: KindSpec::Cart { remove, blind },
         clients,
@@ -51,6 +52,7 @@ pub(super) fn draw_variant(stream: &mut Stream, workload: &mut WorkloadSpec) {
         5 => workload.kind = KindSpec::Counters { read },
         _ => workload.kind = KindSpec::Ycsb { mix, scan_max },
     }
+
     let theta = pick(stream, &[50, 99, 99, 150]) as f64 / 100.0;
     let hotspot = PopularitySpec::Hotspot {
         keys: tenths(2),
@@ -63,10 +65,12 @@ pub(super) fn draw_variant(stream: &mut Stream, workload: &mut WorkloadSpec) {
         3 => Some(hotspot),
         _ => None,
     };
+
     let rate = stream.between(5, 45) as f64;
     if stream.below(4) == 0 {
         workload.arrivals = ArrivalSpec::Open { rate };
     }
+
     workload.crash = Probability::new(pick(stream, &[0, 0, 0, 1, 5]) as f64 / 100.0).unwrap_or_default();
     let away_ms = pick(stream, &[5, 100, 1_000, 4_000]);
     workload.restart_after = Latency::Exponential {
@@ -75,7 +79,7 @@ pub(super) fn draw_variant(stream: &mut Stream, workload: &mut WorkloadSpec) {
     };
 }
 
-/// With many keys, some are used so rarely that nodes reap their tombstones during the run.
+/// Sometimes adds keys. With many, some are used so rarely that nodes reap their tombstones during the run.
 pub(super) fn draw_more_keys(stream: &mut Stream, scenario: &mut Scenario) {
     let keys = scenario.workload.keys;
     scenario.workload.keys = pick(stream, &[keys, keys, keys, keys, 16, 16, 30, 60]);
@@ -83,14 +87,21 @@ pub(super) fn draw_more_keys(stream: &mut Stream, scenario: &mut Scenario) {
 
 /// Switches the workload to a data type: always if one is `wanted`, otherwise for one seed in eight.
 pub(super) fn draw_data_type(stream: &mut Stream, scenario: &mut Scenario, wanted: Option<TypeSpec>) {
-    let drawn = Some(pick(stream, &DATA_TYPES)).filter(|_| stream.below(8) == 0);
-    let Some(of) = wanted.or(drawn) else { return };
+    let drawn = pick(stream, &DATA_TYPES);
+    let is_drawn = stream.below(8) == 0;
+    let of = match wanted {
+        Some(wanted) => wanted,
+        None if is_drawn => drawn,
+        None => return,
+    };
+
     scenario.cluster.last_write_wins = false;
     scenario.expect.lost_writes_max = None;
     // Data type keys are in buckets of other bucket types, which these faults do not change.
     scenario
         .fault
         .retain(|fault| !matches!(fault, Fault::SetBucketProps { .. }));
+
     scenario.workload = WorkloadSpec {
         kind: KindSpec::DataTypes {
             of,
@@ -124,6 +135,7 @@ pub(super) fn draw_unusual_requests(stream: &mut Stream, scenario: &mut Scenario
         between(6, 300, 3_000),
         between(pick(stream, &[1, 20]), 3_000, 900_000),
     ];
+
     let has_plain_values = !matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
     scenario.workload.requests = RequestMix {
         timeout: (stream.below(4) == 0).then_some(Latency::Mixture { of }),
@@ -133,6 +145,7 @@ pub(super) fn draw_unusual_requests(stream: &mut Stream, scenario: &mut Scenario
         blind_delete: tenths(pick(stream, &[0, 0, 0, 1]) * u64::from(has_plain_values)),
         listed: Vec::new(),
     };
+
     // With this interval, clients list only at the end, where a checker compares the listings with gets.
     if stream.below(2) == 0 {
         scenario.listing.get_or_insert(ListingSpec {
@@ -141,11 +154,12 @@ pub(super) fn draw_unusual_requests(stream: &mut Stream, scenario: &mut Scenario
     }
 }
 
-/// Swarm runs are short, so old writes are forgotten only if checkpoints are frequent.
+/// Sometimes makes checkpoints frequent. Swarm runs are so short that old writes are forgotten only then.
 pub(super) fn draw_checkpoints(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.judge_every = Span::from_ms(pick(stream, &[10_000, 10_000, 10_000, 1_000]));
 }
 
+/// For about one seed in five, makes some puts and deletes conditional.
 pub(super) fn draw_conditions(stream: &mut Stream, scenario: &mut Scenario) {
     let every = pick(stream, &[2, 5]);
     // The load on disks with queues leaves no room for additional gets.
@@ -153,12 +167,16 @@ pub(super) fn draw_conditions(stream: &mut Stream, scenario: &mut Scenario) {
         (stream.below(5) == 0 && scenario.disk.device.is_none()).then_some(every);
 }
 
+/// For one seed in four, adds the ledger to the workload if the scenario allows it. Half of these seeds also
+/// create a bucket type named `ledger`.
 pub(super) fn draw_ledger(stream: &mut Stream, scenario: &mut Scenario) {
     let every = Span::from_ms(pick(stream, &[350, 700]));
     let is_possible = scenario.disk.device.is_none() && scenario.cluster.anti_entropy;
-    scenario.further.workload.ledger_every = (stream.below(4) == 0 && is_possible).then_some(every);
-    let has_ledger = scenario.further.workload.ledger_every.is_some();
-    scenario.further.workload.ledger_writers = pick(stream, &[None, Some(2), Some(3)]).filter(|_| has_ledger);
+    let has_ledger = stream.below(4) == 0 && is_possible;
+    let writers = pick(stream, &[None, Some(2), Some(3)]);
+    scenario.further.workload.ledger_every = has_ledger.then_some(every);
+    scenario.further.workload.ledger_writers = if has_ledger { writers } else { None };
+
     if has_ledger && stream.below(2) == 0 {
         let at = Span::from_ms(1);
         let steps = [TypeStep::Create, TypeStep::Activate].map(|step| Fault::SetType {
