@@ -7,8 +7,7 @@ use cartwheel_core::version::Policy;
 use strum::VariantArray;
 
 use crate::internal;
-use crate::report::{Counter, Promise};
-use crate::report::{Report, Violations};
+use crate::report::{Counter, Promise, Report, Violations};
 
 impl Counter {
     /// Every variant of this enum.
@@ -108,6 +107,7 @@ impl Report {
         }
     }
 
+    /// Stores the released counters in `counters`, and the newer ones by name in the measurements.
     pub(crate) fn set_counts(&mut self, counts: &BTreeMap<internal::Counter, u64>) {
         self.counters = released_entries(counts);
         let newer = counts

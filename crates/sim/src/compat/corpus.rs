@@ -49,7 +49,8 @@ impl KeptScenario {
 
     /// Returns the name under which [`Corpus::write_new`] saves the scenario.
     pub fn file_name(&self) -> String {
-        Mark::Count(self.first_to.0.into_open(), self.first_to.1).file_name()
+        let (counter, power) = self.first_to;
+        Mark::Count(counter.into_open(), power).file_name()
     }
 }
 
@@ -114,6 +115,7 @@ impl Corpus {
         self.grow(|corpus| corpus.learn(ran.keys().map(run)));
     }
 
+    /// Applies `change` to the open corpus, and converts the scenarios that it added.
     pub(super) fn grow<T>(&mut self, change: impl FnOnce(&mut corpus::Corpus) -> T) -> T {
         let known = self.open.kept().len();
         let result = change(&mut self.open);

@@ -1,8 +1,8 @@
 //! The released faults, and the released `[nemesis]` section.
 
-use super::serde_as_open;
 use cartwheel_core::internal::{Frozen, frozen_enum};
 
+use super::serde_as_open;
 use crate::internal;
 use crate::scenario::faults::released::{DiskDamage, Stall, Trigger};
 use crate::scenario::{Probability, QuorumSpec, Span, TypeStep};
@@ -233,6 +233,7 @@ impl Fault {
     }
 }
 
+/// Defines `NemesisSpec` and `FaultKind` from the released kinds of fault and the names of their weights.
 macro_rules! frozen_nemesis {
     ($($kind:ident $weight:ident,)*) => {
         /// Faults at random times, within the budget that the cluster must survive. Each kind of fault has a
@@ -263,8 +264,13 @@ macro_rules! frozen_nemesis {
 
         impl NemesisSpec {
             pub(super) fn released_part(open: internal::NemesisSpec) -> Self {
-                let internal::NemesisSpec { every, lasts, $($weight,)* follow_up, losses_after_healing, .. } = open;
-                Self { every, lasts, $($weight,)* follow_up, losses_after_healing }
+                Self {
+                    every: open.every,
+                    lasts: open.lasts,
+                    $($weight: open.$weight,)*
+                    follow_up: open.follow_up,
+                    losses_after_healing: open.losses_after_healing,
+                }
             }
 
             /// Returns these settings combined with the newer weights from `open`.
@@ -300,11 +306,8 @@ impl NemesisSpec {
         let weights = self.into_open().weights();
         std::array::from_fn(|index| {
             let (kind, name, weight) = weights[index];
-            (
-                FaultKind::from_open(kind).expect("newer kinds come last"),
-                name,
-                weight,
-            )
+            let kind = FaultKind::from_open(kind).expect("newer kinds come last");
+            (kind, name, weight)
         })
     }
 }
@@ -317,7 +320,8 @@ impl Frozen for NemesisSpec {
     }
 
     fn from_open(open: Self::Open) -> Option<Self> {
-        Some(Self::released_part(open)).filter(|released| released.into_open() == open)
+        let released = Self::released_part(open);
+        (released.into_open() == open).then_some(released)
     }
 }
 

@@ -9,8 +9,7 @@ use super::checks::released_entries;
 use super::corpus::Corpus;
 use super::scenario::{Scenario, ScenarioFile};
 use crate::internal;
-use crate::report::Counter;
-use crate::report::Report;
+use crate::report::{Counter, Report};
 use crate::search::fuzz as open;
 
 #[doc(hidden)]
@@ -55,6 +54,7 @@ impl Campaign {
             .into_iter()
             .map(|(seed, mutant)| (seed, Scenario::of(mutant)))
             .collect();
+
         Self {
             seeds,
             simulated_ns,
@@ -125,9 +125,11 @@ pub fn fuzz_files_with_corpus(
 ) -> (Campaign, BTreeMap<u64, ScenarioFile>) {
     let fresh = |seed| fresh(seed).to_open();
     let run = |scenario: &internal::Scenario, seed| run(&ScenarioFile::of(scenario.clone()), seed);
+
     let fuzzer = open::Fuzzer::new(threads, on_failure);
     corpus.grow(|corpus| fuzzer.run_with_corpus(seeds, corpus, fresh, run, progress));
     let campaign = fuzzer.finish();
+
     let mutants = campaign
         .mutants
         .iter()
@@ -147,13 +149,8 @@ pub fn fuzz(
     scenario: impl Fn(u64) -> Scenario + Sync,
     progress: impl Fn(&Report) -> bool + Sync,
 ) -> Campaign {
-    fuzz_by(
-        seeds,
-        threads,
-        on_failure,
-        |seed| Some(scenario(seed).into_open().run(seed)),
-        progress,
-    )
+    let run = |seed| Some(scenario(seed).into_open().run(seed));
+    fuzz_by(seeds, threads, on_failure, run, progress)
 }
 
 #[deprecated(
@@ -169,16 +166,9 @@ pub fn fuzz_with_corpus(
     progress: impl Fn(&Report) -> bool + Sync,
 ) -> Campaign {
     let run = |file: &ScenarioFile, seed| Some(file.base.to_open().run(seed));
-    fuzz_files_with_corpus(
-        seeds,
-        threads,
-        on_failure,
-        corpus,
-        |seed| fresh(seed).into(),
-        run,
-        progress,
-    )
-    .0
+    let fresh = |seed| fresh(seed).into();
+    let (campaign, _) = fuzz_files_with_corpus(seeds, threads, on_failure, corpus, fresh, run, progress);
+    campaign
 }
 
 #[doc(hidden)]
@@ -196,14 +186,7 @@ pub fn fuzz_with_corpus_by(
     progress: impl Fn(&Report) -> bool + Sync,
 ) -> Campaign {
     let run = |file: &ScenarioFile, seed| run(&file.base, seed);
-    fuzz_files_with_corpus(
-        seeds,
-        threads,
-        on_failure,
-        corpus,
-        |seed| fresh(seed).into(),
-        run,
-        progress,
-    )
-    .0
+    let fresh = |seed| fresh(seed).into();
+    let (campaign, _) = fuzz_files_with_corpus(seeds, threads, on_failure, corpus, fresh, run, progress);
+    campaign
 }

@@ -132,18 +132,22 @@ impl<'a> Adapter<'a> {
         let wants_steps = on_node_step.is_some() || on_node_event.is_some();
         let on_step: OnStep<'a> = Box::new(move |step| {
             with_released_step(step, |step| {
-                on_node_step.iter_mut().for_each(|on_step| on_step(step));
-                on_node_event
-                    .iter_mut()
-                    .for_each(|on_event| pass_event_on(step, on_event));
+                if let Some(on_step) = &mut on_node_step {
+                    on_step(step);
+                }
+                if let Some(on_event) = &mut on_node_event {
+                    pass_event_on(step, on_event);
+                }
             });
         });
+
         let on_scenario = observers
             .on_explicit_scenario
             .take()
             .map(|on_scenario| -> OnScenario<'a> {
                 Box::new(move |scenario| on_scenario(Scenario::of(scenario)))
             });
+
         Self {
             observers,
             on_step: wants_steps.then_some(on_step),
@@ -191,8 +195,9 @@ fn with_released_step(step: internal::NodeStep<'_>, observe: impl FnOnce(NodeSte
             cause,
             outputs: &outputs,
             next,
-        })
+        });
     };
+
     match cause {
         internal::StepCause::Start(config, boot) => observe(StepCause::Start(config, boot)),
         internal::StepCause::Input(input) => {
@@ -203,6 +208,7 @@ fn with_released_step(step: internal::NodeStep<'_>, observe: impl FnOnce(NodeSte
     }
 }
 
+/// Passes `step` to `on_event`, unless [`Input`] cannot express its input.
 fn pass_event_on(step: NodeStep<'_>, on_event: &mut dyn FnMut(NodeEvent<'_>)) {
     let NodeStep {
         node,

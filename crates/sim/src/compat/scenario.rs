@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 
-use super::serde_as_open;
 use cartwheel_core::flaw::Flaw;
 use cartwheel_core::internal::Frozen;
 use cartwheel_core::read_policy::CustomReadPolicy;
@@ -11,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::checks::{open_counts, released_entries};
 use super::faults::{Fault, NemesisSpec};
+use super::serde_as_open;
 use crate::internal;
 use crate::report::Counter;
 use crate::scenario::origin::Origin;
@@ -128,6 +128,7 @@ pub struct ExpectSpec {
 }
 
 impl ScenarioFile {
+    /// Splits `open` into the released base and the newer parts.
     pub(super) fn of(open: internal::Scenario) -> Self {
         let mut newer = Newer::default();
         let mut fault = Vec::new();
@@ -137,13 +138,19 @@ impl ScenarioFile {
                 None => newer.faults.push((index, listed)),
             }
         }
+
         newer.weights = NemesisSpec::default().with_newer(open.nemesis.unwrap_or_default());
-        newer.nemesis = open.nemesis.filter(|nemesis| {
-            !nemesis.is_idle()
-                && NemesisSpec::released_part(*nemesis)
-                    .with_newer(internal::NemesisSpec::default())
-                    .is_idle()
-        });
+        let mut nemesis = None;
+        if let Some(whole) = open.nemesis {
+            let released = NemesisSpec::released_part(whole);
+            let has_only_newer_faults = !whole.is_idle() && released.into_open().is_idle();
+            if has_only_newer_faults {
+                newer.nemesis = Some(whole);
+            } else {
+                nemesis = Some(released);
+            }
+        }
+
         let expect = ExpectSpec {
             lost_writes_min: open.expect.lost_writes_min,
             lost_writes_max: open.expect.lost_writes_max,
@@ -156,6 +163,7 @@ impl ScenarioFile {
         newer
             .happened
             .retain(|counter, _| Counter::from_open(*counter).is_none());
+
         let base = Scenario {
             name: open.name,
             about: open.about,
@@ -178,12 +186,10 @@ impl ScenarioFile {
             flaw: open.flaw,
             custom_read_policy: open.custom_read_policy,
             fault,
-            nemesis: open
-                .nemesis
-                .filter(|_| newer.nemesis.is_none())
-                .map(NemesisSpec::released_part),
+            nemesis,
             expect,
         };
+
         Self {
             base,
             further: open.further,
@@ -192,6 +198,7 @@ impl ScenarioFile {
         }
     }
 
+    /// Joins the base and the newer parts again.
     pub(super) fn to_open(&self) -> internal::Scenario {
         let Self {
             base,
@@ -199,10 +206,12 @@ impl ScenarioFile {
             origin,
             newer,
         } = self.clone();
+
         let mut fault = base.fault.into_open();
         for (index, listed) in newer.faults {
             fault.insert(index.min(fault.len()), listed);
         }
+
         let mut expect = internal::ExpectSpec {
             lost_writes_min: base.expect.lost_writes_min,
             lost_writes_max: base.expect.lost_writes_max,
@@ -212,6 +221,7 @@ impl ScenarioFile {
             happened: open_counts(&base.expect.happened),
         };
         expect.happened.extend(newer.happened);
+
         internal::Scenario {
             name: base.name,
             about: base.about,

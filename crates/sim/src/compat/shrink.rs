@@ -7,8 +7,7 @@ use cartwheel_check::{Guarantee, Judge, Violation};
 use cartwheel_core::internal::{Frozen, frozen_enum};
 
 use super::scenario::{Scenario, ScenarioFile};
-use crate::report::Promise;
-use crate::report::Report;
+use crate::report::{Promise, Report};
 use crate::search::shrink as open;
 
 #[expect(deprecated, reason = "programs for earlier releases call it")]
@@ -88,8 +87,7 @@ impl ScenarioFile {
 }
 
 frozen_enum! {
-    /// The ways in which a run can violate an invariant. [`Failure`] also covers newer
-    /// invariants.
+    /// The ways in which a run can violate an invariant. [`Failure`] also covers newer invariants.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub enum Symptom for open::Symptom {
         /// An acknowledged write was lost.

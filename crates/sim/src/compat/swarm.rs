@@ -14,8 +14,7 @@ pub fn data_types_file(seed: u64) -> ScenarioFile {
     ScenarioFile::of(swarm::data_types(seed))
 }
 
-/// Returns the scenario for `seed` with a workload of large
-/// sets or maps.
+/// Returns the scenario for `seed` with a workload of large sets or maps.
 pub fn large_data_types_file(seed: u64) -> ScenarioFile {
     ScenarioFile::of(swarm::large_data_types(seed))
 }

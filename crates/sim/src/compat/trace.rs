@@ -12,8 +12,7 @@ use super::checks::released_entries;
 use super::scenario::{Scenario, ScenarioFile};
 use crate::explain::cause::Cause;
 use crate::explain::page::{PageHead, write_run};
-use crate::report::Counter;
-use crate::report::Report;
+use crate::report::{Counter, Report};
 use crate::run::replay::View;
 use crate::streams::Streams;
 use crate::trace::{Recording, TraceDigest, TraceMerger};
@@ -66,13 +65,8 @@ pub fn write(
     recording: &Recording,
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    write_with_cause(
-        scenario,
-        report,
-        Cause::of_recording(report, recording).as_ref(),
-        recording,
-        out,
-    )
+    let cause = Cause::of_recording(report, recording);
+    write_with_cause(scenario, report, cause.as_ref(), recording, out)
 }
 
 #[doc(hidden)]
