@@ -17,14 +17,14 @@ impl Clock {
         let Some(max_ns) = keys.client_offset_max.map(|max| max.ns()) else {
             return Self::default();
         };
+
         let mut draws = Draws::from(Draws::from(seed).bits().wrapping_add(client as u64));
         let mut errors = Vec::new();
         let mut at_ns = 0;
         while at_ns <= scenario.duration.ns() && errors.len() <= JUMPS_MAX {
-            errors.push((
-                at_ns,
-                draws.between(0, 2 * max_ns).cast_signed() - max_ns.cast_signed(),
-            ));
+            let error_ns = draws.between(0, 2 * max_ns).cast_signed() - max_ns.cast_signed();
+            errors.push((at_ns, error_ns));
+
             let Some(every) = keys.client_jump_every else {
                 break;
             };
@@ -50,9 +50,7 @@ impl Clock {
 
 /// Formats an offset, for example as `1.250 s ahead`.
 pub fn error_in_words(error_ns: i64) -> String {
-    format!(
-        "{:.3} s {}",
-        error_ns.unsigned_abs() as f64 / 1e9,
-        if error_ns < 0 { "behind" } else { "ahead" }
-    )
+    let seconds = error_ns.unsigned_abs() as f64 / 1e9;
+    let direction = if error_ns < 0 { "behind" } else { "ahead" };
+    format!("{seconds:.3} s {direction}")
 }

@@ -64,6 +64,7 @@ pub fn fuzz(options: &Options, settings: &Settings) -> Result<Result<Summary, Bo
         workers,
         ..copy(Some(session))
     };
+
     campaign::validate(&command, settings)?;
     let result = match campaign::fuzz(&command, settings) {
         Ok(summary) if summary.seeds == 0 => {
@@ -71,7 +72,10 @@ pub fn fuzz(options: &Options, settings: &Settings) -> Result<Result<Summary, Bo
         }
         result => result,
     };
-    Ok(command.breakdown().map_or(result, |why| Err(why.into())))
+    match command.breakdown() {
+        Some(why) => Ok(Err(why.into())),
+        None => Ok(result),
+    }
 }
 
 impl Subject for Command<'_> {

@@ -31,13 +31,14 @@ pub use self::pb::server_info;
 pub use self::traffic::Traffic;
 use self::validity::KeysOfActors;
 use crate::met::Met;
-use crate::program::{Definition, Reply, Request};
+use crate::program::{Definition, Reply, Request, Route};
 use crate::run::Variation;
 use crate::story::{Story, shown_values};
 
 /// The ticket bit that marks a request's timeout.
 const TIMEOUT: Ticket = 1 << 62;
 
+/// A request that reveals a bug in the application.
 pub struct InvalidRequest {
     pub ticket: Ticket,
     pub client: usize,
@@ -54,14 +55,22 @@ pub struct Replacement {
     pub after_ns: u64,
 }
 
+/// A pause that a client will take in the middle of its visit.
+pub struct Pause {
+    /// The number of responses until the pause, including the one that it delays.
+    pub responses_left: u32,
+    pub duration_ns: u64,
+}
+
+/// The requests and sleeps of one run's clients.
 pub struct Gateway<'a> {
     pub first_invalid: Option<InvalidRequest>,
     /// Request counts by client, which the run drains.
     pub traffic: BTreeMap<usize, Traffic>,
     /// The errors of clients that do not report their own, which the run drains.
     pub met: Vec<(usize, Met)>,
-    /// For each client that will pause: after how many more responses, and for how many nanoseconds.
-    pub pauses: BTreeMap<usize, (u32, u64)>,
+    /// The upcoming pauses, by client.
+    pub pauses: BTreeMap<usize, Pause>,
     pub last_request_ns: u64,
     definition: &'a Definition,
     keys_of_actors: KeysOfActors,
@@ -75,9 +84,11 @@ pub struct Gateway<'a> {
     /// The requests whose responses have reached a paused client, so that they can no longer time out.
     paused: BTreeSet<Ticket>,
     variation: Variation,
+    /// The write whose result was replaced, so that its retries can be replaced too.
     replaced_request: Option<RequestId>,
 }
 
+/// A request in flight.
 struct Served {
     client: usize,
     node: u32,
@@ -99,17 +110,14 @@ struct Served {
 /// data.
 fn is_answer(input: &AppInput) -> bool {
     use ClientError::{Invalid, Refused, SiblingsTooLarge, Unfit};
-    matches!(
-        input,
-        AppInput::Executed(
-            _,
-            Ok(_)
-                | Err(AttemptFailure::Error(
-                    Unfit(_) | Refused(_) | Invalid(_) | SiblingsTooLarge { .. }
-                ))
-        ) | AppInput::Listed(_, Ok(_))
-            | AppInput::Changed(_, Ok(()))
-    )
+    match input {
+        AppInput::Executed(_, Ok(_)) | AppInput::Listed(_, Ok(_)) | AppInput::Changed(_, Ok(())) => true,
+        AppInput::Executed(_, Err(AttemptFailure::Error(error))) => matches!(
+            error,
+            Unfit(_) | Refused(_) | Invalid(_) | SiblingsTooLarge { .. }
+        ),
+        _ => false,
+    }
 }
 
 impl<'a> Gateway<'a> {
@@ -141,21 +149,23 @@ impl<'a> Gateway<'a> {
 
     /// Returns when the next sleep ends, unless a request is pending.
     pub fn next_wake_ns(&self) -> Option<u64> {
-        self.replies_in_flight
-            .values()
-            .map(|(at_ns, _)| *at_ns)
-            .min()
-            .filter(|_| self.requests.is_empty())
+        if !self.requests.is_empty() {
+            return None;
+        }
+        self.replies_in_flight.values().map(|(at_ns, _)| *at_ns).min()
     }
 
+    /// Starts to serve a request. Its reply comes from a later call of [`Self::handle`].
     pub fn send(
         &mut self,
-        (cluster, story): (&mut Cluster<'_, '_>, &mut Story),
-        (ticket, client, node): (Ticket, usize, u32),
+        cluster: &mut Cluster<'_, '_>,
+        story: &mut Story,
+        Route { ticket, client, node }: Route,
         request: Request,
         timeout_ns: Option<u64>,
     ) {
         self.last_request_ns = cluster.now_ns();
+
         let n = cluster
             .status(node)
             .map_or(u8::MAX, |status| status.cluster().homes_per_key());
@@ -169,6 +179,7 @@ impl<'a> Gateway<'a> {
                 Request::Http(request) => Reply::Http(Box::new(http::serve(&asked, *request).await)),
             }
         });
+
         if let Some(timeout_ns) = timeout_ns {
             cluster.wake(ticket | TIMEOUT, timeout_ns);
         }
@@ -194,7 +205,7 @@ impl<'a> Gateway<'a> {
         self.reply_after(cluster, ticket, ns, Reply::Done);
     }
 
-    /// Returns whether the request was still running.
+    /// Cancels a request or a sleep. Returns `true` if it was still running.
     pub fn abandon(&mut self, cluster: &mut Cluster<'_, '_>, story: &mut Story, ticket: Ticket) -> bool {
         let served = self.requests.remove(&ticket);
         if let Some((call, _)) = served.as_ref().and_then(|served| served.call.as_ref()) {
@@ -217,61 +228,55 @@ impl<'a> Gateway<'a> {
             AppInput::Woken(ticket) if ticket & TIMEOUT != 0 => {
                 let ticket = ticket & !TIMEOUT;
                 self.note_error(ticket, Met::TimedOut);
-                return self
-                    .abandon(cluster, story, ticket)
-                    .then_some((ticket, Reply::TimedOut));
+                let was_running = self.abandon(cluster, story, ticket);
+                return was_running.then_some((ticket, Reply::TimedOut));
             }
-            AppInput::Woken(ticket)
-                if let Some(Err(error)) = self
-                    .requests
-                    .get_mut(&ticket)
-                    .and_then(|served| served.replaced.take()) =>
-            {
-                (ticket, Answered::Executed(Err(error.into())))
+            AppInput::Woken(ticket) => {
+                if let Some(served) = self.requests.get_mut(&ticket)
+                    && let Some(Err(error)) = served.replaced.take()
+                {
+                    (ticket, Answered::Executed(Err(error.into())))
+                } else {
+                    let (_, reply) = self.replies_in_flight.remove(&ticket)?;
+                    return Some((ticket, reply));
+                }
             }
-            AppInput::Woken(ticket) => return Some((ticket, self.replies_in_flight.remove(&ticket)?.1)),
             AppInput::Executed(ticket, result) => {
                 story.end_execution(cluster, ticket, &result);
                 if let Some(met) = result.as_ref().err().and_then(Met::of) {
                     self.note_error(ticket, met);
                 }
-                match result {
-                    Ok(answer) => (
-                        ticket,
-                        Answered::Executed(Ok(self.on_answer(cluster, ticket, answer)?)),
-                    ),
-                    Err(AttemptFailure::Error(error)) => {
-                        let is_not_applied = cluster.take_not_applied(ticket);
-                        (
-                            ticket,
-                            Answered::Executed(Err(serve::Failure {
-                                error,
-                                is_not_applied,
-                            })),
-                        )
-                    }
+
+                let result = match result {
+                    Ok(answer) => Ok(self.on_answer(cluster, ticket, answer)?),
+                    Err(AttemptFailure::Error(error)) => Err(serve::Failure {
+                        error,
+                        is_not_applied: cluster.take_not_applied(ticket),
+                    }),
                     Err(failure) => {
                         let served = self.requests.remove(&ticket)?;
                         let is_refused = failure == AttemptFailure::Unreachable && !served.has_reached_node;
                         return Some((ticket, if is_refused { Reply::Refused } else { Reply::Broken }));
                     }
-                }
+                };
+                (ticket, Answered::Executed(result))
             }
             AppInput::Listed(ticket, result) => {
                 let served = self.requests.get_mut(&ticket)?;
                 let client = served.client;
                 let (listing, began_ns) = served.listing.take()?;
                 story.end_listing(cluster, ticket, &listing, &result);
-                (
-                    ticket,
-                    Answered::Listed(
-                        result.map(|entries| self.on_entries(client, &listing, began_ns, entries)),
-                    ),
-                )
+
+                let result = match result {
+                    Ok(entries) => Ok(self.on_entries(client, &listing, began_ns, entries)),
+                    Err(error) => Err(error),
+                };
+                (ticket, Answered::Listed(result))
             }
             AppInput::Changed(ticket, result) => (ticket, Answered::Changed(result)),
             AppInput::Start | AppInput::Visit(_) | AppInput::Converged => return None,
         };
+
         let served = self.requests.get_mut(&ticket)?;
         served.has_reached_node = true;
         if is_answer {
@@ -281,10 +286,15 @@ impl<'a> Gateway<'a> {
         Some((ticket, self.advance(cluster, story, ticket)?))
     }
 
+    /// Counts an error on behalf of a client that does not report its own.
     fn note_error(&mut self, ticket: Ticket, met: Met) {
-        let Some(served) = self.requests.get(&ticket).filter(|_| self.definition.is_command) else {
+        if !self.definition.is_command {
+            return;
+        }
+        let Some(served) = self.requests.get(&ticket) else {
             return;
         };
+
         self.met.push((served.client, met));
         if served.is_writing && matches!(met, Met::TimedOut | Met::QuorumUnmet | Met::Broken) {
             self.met.push((served.client, Met::UnknownOutcome));
@@ -299,8 +309,9 @@ impl<'a> Gateway<'a> {
         began_ns: u64,
         entries: Vec<Entry>,
     ) -> Vec<Entry> {
-        self.traffic.entry(client).or_default().stale_reads +=
-            u64::from(self.acknowledged.contradicts(listing, began_ns, &entries));
+        let is_stale = self.acknowledged.contradicts(listing, began_ns, &entries);
+        self.traffic.entry(client).or_default().stale_reads += u64::from(is_stale);
+
         self.listings += 1;
         match &self.variation {
             Variation::Listing(index, others) if index + 1 == self.listings => others.clone(),
@@ -308,6 +319,7 @@ impl<'a> Gateway<'a> {
         }
     }
 
+    /// Records a successful step, and returns the answer with which its request continues.
     fn on_answer(
         &mut self,
         cluster: &Cluster<'_, '_>,
@@ -317,10 +329,12 @@ impl<'a> Gateway<'a> {
         let served = self.requests.get_mut(&ticket)?;
         let (_, key) = served.call.as_ref()?;
         self.keys_of_actors.learn(key, &answer);
+
         // The node may have stopped while its response was in flight.
         let status = std::iter::once(served.node)
             .chain(0..self.n.into())
             .find_map(|node| cluster.status(node));
+
         let siblings = if answer.siblings.versions().len() > 1 {
             shown_values(&answer)
         } else {
@@ -328,32 +342,28 @@ impl<'a> Gateway<'a> {
         };
         let traffic = self.traffic.entry(served.client).or_default();
         traffic.siblings_max = traffic.siblings_max.max(siblings as u64);
+
         if served.is_writing {
             self.acknowledged.insert(key, &answer, cluster.now_ns());
         } else {
             let policy = status.as_ref().map_or(Policy::OneValue, |status| {
                 status.effective_props_of_key(key).policy
             });
-            traffic.stale_reads += u64::from(
-                served
-                    .expected
-                    .iter()
-                    .any(|version| lacks(&answer, version, policy)),
-            );
+            let is_stale = served
+                .expected
+                .iter()
+                .any(|version| lacks(&answer, version, policy));
+            traffic.stale_reads += u64::from(is_stale);
             traffic.sibling_reads += u64::from(siblings > 1);
         }
+
         let homes = status.map_or(0, |status| status.homes_among(key, &answer.by));
         let answer = served.replaced.take().and_then(Result::ok).unwrap_or(answer);
         Some(serve::Reply { answer, homes })
     }
 
-    fn execute(
-        &mut self,
-        cluster: &mut Cluster<'_, '_>,
-        story: &mut Story,
-        ticket: Ticket,
-        step: Step,
-    ) -> Option<()> {
+    /// Sends a step that accesses a key to the cluster, unless the run's variation replaces it with an error.
+    fn execute(&mut self, cluster: &mut Cluster<'_, '_>, story: &mut Story, ticket: Ticket, step: Step) {
         let Step {
             request,
             key,
@@ -361,33 +371,37 @@ impl<'a> Gateway<'a> {
             timeout,
             is_get_for_write,
         } = step;
-        let served = self.requests.get_mut(&ticket)?;
+        let Some(served) = self.requests.get_mut(&ticket) else {
+            return;
+        };
         let Served { client, node, .. } = *served;
-        story.begin_execution(cluster, (ticket, client, node), request, &key, &op);
+
+        story.begin_execution(cluster, Route { ticket, client, node }, request, &key, &op);
         if let Some(why) = self.keys_of_actors.complaint(&key, &op) {
             self.first_invalid
                 .get_or_insert(InvalidRequest { ticket, client, why });
         }
+
         self.executions += 1;
+        let is_retry_of_replaced = served.is_writing && self.replaced_request == Some(request);
         if let Variation::Request(replacement) = &self.variation
-            && (replacement.index + 1 == self.executions
-                || served.is_writing && self.replaced_request == Some(request))
+            && (replacement.index + 1 == self.executions || is_retry_of_replaced)
         {
             self.replaced_request = served.is_writing.then_some(request);
             served.replaced = Some(replacement.result.clone());
             if replacement.result.is_err() {
                 cluster.wake(ticket, replacement.after_ns);
-                return Some(());
+                return;
             }
         }
+
         if served.is_writing {
             self.acknowledged.on_sent(&key, request);
-        }
-        served.expected = if served.is_writing {
-            Vec::new()
+            served.expected = Vec::new();
         } else {
-            self.acknowledged.of(&key)
-        };
+            served.expected = self.acknowledged.of(&key);
+        }
+
         let execute = if is_get_for_write {
             Cluster::get_for_write
         } else {
@@ -401,7 +415,6 @@ impl<'a> Gateway<'a> {
             timeout,
         );
         served.call = Some((call, key));
-        Some(())
     }
 
     /// Runs the steps of a request until one has to wait. Returns the reply only if the last step already
@@ -411,36 +424,37 @@ impl<'a> Gateway<'a> {
             let served = self.requests.get_mut(&ticket)?;
             let client = served.client;
             let node = served.node;
-            let question = match served
-                .steps
-                .as_mut()
-                .poll(&mut Context::from_waker(Waker::noop()))
-            {
+            let mut context = Context::from_waker(Waker::noop());
+            let question = match served.steps.as_mut().poll(&mut context) {
                 Poll::Ready(reply) => return self.finish(cluster, story, ticket, reply),
                 Poll::Pending => served.questions.take_question(),
             };
+
             if !matches!(question, Question::Props(_)) {
                 served.is_writing =
                     matches!(&question, Question::Execute(step) if !matches!(step.op, ClientOp::Get(_)));
                 *self.traffic.entry(client).or_default() += Traffic::request(served.is_writing);
             }
+
             match question {
-                Question::Execute(step) => self.execute(cluster, story, ticket, step)?,
+                Question::Execute(step) => self.execute(cluster, story, ticket, step),
                 Question::Props(owner) if let Some(status) = cluster.status(node) => {
                     let props = status
                         .cluster()
                         .has_type(owner.bucket_type())
                         .then(|| OwnerProps::of(&status, &owner, "n1".into()));
-                    served
-                        .questions
-                        .answer(Answered::Props(props.map(Box::new), status.serves()));
+                    served.questions.answer(Answered::Props {
+                        props: props.map(Box::new),
+                        is_serving: status.serves(),
+                    });
                     continue;
                 }
+                // The node is down, so the client gets a connection error or no reply.
                 Question::Props(_) => _ = self.round_trip_ns(cluster, ticket),
                 Question::List(listing) => {
                     served.listing = Some((listing.clone(), cluster.now_ns()));
                     self.round_trip_ns(cluster, ticket)?;
-                    story.begin_listing(cluster.now_ns(), (ticket, client, node), &listing.query);
+                    story.begin_listing(cluster.now_ns(), Route { ticket, client, node }, &listing.query);
                     cluster.list(ticket, node, listing);
                 }
                 Question::Change(op) => {
@@ -452,6 +466,7 @@ impl<'a> Gateway<'a> {
         }
     }
 
+    /// Ends a request whose steps have produced `reply`. Returns the reply if it reaches the client now.
     fn finish(
         &mut self,
         cluster: &mut Cluster<'_, '_>,
@@ -475,20 +490,26 @@ impl<'a> Gateway<'a> {
             });
             *self.traffic.entry(served.client).or_default() += Traffic::answer(served.is_writing);
         }
+
         if served.has_reached_node
-            && let Some((responses, pause_ns)) = self.pauses.remove(&served.client)
+            && let Some(mut pause) = self.pauses.remove(&served.client)
         {
-            if responses <= 1 {
-                story.note_pause(cluster.now_ns(), served.client, pause_ns);
+            if pause.responses_left <= 1 {
+                story.note_pause(cluster.now_ns(), served.client, pause.duration_ns);
                 self.paused.insert(ticket);
-                self.reply_after(cluster, ticket, pause_ns, reply);
+                self.reply_after(cluster, ticket, pause.duration_ns, reply);
                 return None;
             }
-            self.pauses.insert(served.client, (responses - 1, pause_ns));
+            pause.responses_left -= 1;
+            self.pauses.insert(served.client, pause);
         }
+
+        // A step that accessed a key has already paid for the round trip.
         if served.call.is_some() {
-            return self.requests.remove(&ticket).map(|_| reply);
+            self.requests.remove(&ticket);
+            return Some(reply);
         }
+
         let client = served.client;
         let ns = self.round_trip_ns(cluster, ticket)?;
         self.traffic.entry(client).or_default().contacts += 1;

@@ -28,8 +28,10 @@ const OUTAGES_US: [u64; 8] = [
     45 * SECOND,
     130 * SECOND,
 ];
+/// The number of generated scenarios against which a user's settings are validated.
+const CHECKED_SEEDS: u64 = 64;
 
-/// All times are in microseconds.
+/// A scenario under construction. All times are in microseconds.
 struct Generator<'a> {
     draws: Draws,
     names: &'a [String],
@@ -59,25 +61,25 @@ pub fn check(settings: &Table, names: &[String]) -> Result<(), String> {
             "{NAME}: each seed generates `{key}`; to choose it, write a scenario with another name"
         ));
     }
-    let seeds = if settings.is_empty() { 0 } else { 64 };
-    (0..seeds).try_for_each(|seed| scenario(seed, names, 0, settings).map(drop))
+
+    if !settings.is_empty() {
+        for seed in 0..CHECKED_SEEDS {
+            scenario(seed, names, 0, settings)?;
+        }
+    }
+    Ok(())
 }
 
+/// Generates the scenario of `seed`, and applies `settings` to it.
+///
 /// `names` lists the application's visits and must not be empty. `setup_ns` is the approximate duration of
 /// its setup.
 pub fn scenario(seed: u64, names: &[String], setup_ns: u64, settings: &Table) -> Result<Scenario, String> {
-    let stated = |path: &[&str]| {
-        let value = path[1..]
-            .iter()
-            .try_fold(settings.get(path[0])?, |value, key| value.get(key))?;
-        // The parser rejects numbers that are out of range.
-        Some(value.as_integer()?.clamp(1, 1_000).unsigned_abs())
-    };
     let mut draws = Draws::from(!seed);
-    let nodes = pick(&mut draws, &[3, 4, 5, 5]).max(stated(&["cluster", "n"]).unwrap_or(0));
-    let nodes = stated(&["cluster", "nodes"]).unwrap_or(nodes);
-    let clients = stated(&["workload", "clients"])
-        .or(stated(&["workload", "cart", "clients"]))
+    let nodes = pick(&mut draws, &[3, 4, 5, 5]).max(count_in(settings, &["cluster", "n"]).unwrap_or(0));
+    let nodes = count_in(settings, &["cluster", "nodes"]).unwrap_or(nodes);
+    let clients = count_in(settings, &["workload", "clients"])
+        .or(count_in(settings, &["workload", "cart", "clients"]))
         .unwrap_or(draws.between(2, 4));
     let burst_max = pick(&mut draws, &[2, 3, 3, 4, 4, 12]);
     let mut generator = Generator {
@@ -89,32 +91,48 @@ pub fn scenario(seed: u64, names: &[String], setup_ns: u64, settings: &Table) ->
         faults: Vec::new(),
         visits: Vec::new(),
     };
-    let mut now = (setup_ns / 500).next_multiple_of(SECOND).max(CALM_US_MIN);
+
+    let twice_setup_us = setup_ns / 500;
+    let mut now = twice_setup_us.next_multiple_of(SECOND).max(CALM_US_MIN);
     generator.burst(now);
     for _ in 0..generator.draws.between(1, 3) {
         let begin = now + generator.draws.between(200 * MS, 3 * SECOND);
         let lasts = pick(&mut generator.draws, &OUTAGES_US);
         now = begin + lasts;
         generator.outage(begin, lasts);
+
         let just_before = begin - generator.draws.below(15 * MS);
         let during = generator.draws.between(begin, now);
         for at in [just_before, during, now] {
             generator.burst(at);
         }
     }
+
     let mut text = generator.text(now + 3 * SECOND);
     if !settings.is_empty() {
         let mut table: Table = text.parse().expect("a generated scenario is TOML");
         merge(&mut table, settings);
-        table["workload"]
-            .as_table_mut()
-            .map(|workload| workload.remove("clients"));
+        // The generated text already has this number, as `workload.cart.clients`.
+        if let Some(workload) = table["workload"].as_table_mut() {
+            workload.remove("clients");
+        }
         text = table.to_string();
     }
+
     let mut scenario =
         Scenario::parse_for_application(NAME, &text).map_err(|error| error.without_line().to_string())?;
     draw_pauses(&mut Draws::from(seed), &mut scenario.app_visit);
     Ok(scenario)
+}
+
+/// Returns the number that `settings` have under the nested keys `path`.
+fn count_in(settings: &Table, path: &[&str]) -> Option<u64> {
+    let mut value = settings.get(path[0])?;
+    for key in &path[1..] {
+        value = value.get(key)?;
+    }
+    // The parser rejects numbers that are out of range.
+    Some(value.as_integer()?.clamp(1, 1_000).unsigned_abs())
 }
 
 fn merge(table: &mut Table, changes: &Table) {
@@ -145,7 +163,15 @@ fn pick<T: Copy>(draws: &mut Draws, choices: &[T]) -> T {
     choices[draws.index(choices.len())]
 }
 
+/// Quotes `text` for TOML, whose strings are like JSON's except that DEL must be escaped.
+fn quoted(text: &str) -> String {
+    serde_json::Value::from(text)
+        .to_string()
+        .replace('\x7f', "\\u007f")
+}
+
 impl Generator<'_> {
+    /// Adds a few visits of each client in quick succession.
     fn burst(&mut self, begin: u64) {
         let pause_max = pick(&mut self.draws, &[MS, 10 * MS, 10 * MS, 100 * MS]);
         for client in 1..=self.clients {
@@ -157,6 +183,7 @@ impl Generator<'_> {
         }
     }
 
+    /// Adds the faults of one outage of a random kind.
     fn outage(&mut self, at: u64, lasts: u64) {
         let all: Vec<u64> = (1..=self.nodes).collect();
         let first = self.draws.below(self.nodes);
@@ -170,6 +197,7 @@ impl Generator<'_> {
                 .map(|node| format!(", node = {node}{keys}"))
                 .collect()
         };
+
         let (kind, faults): (&str, Vec<String>) = match self.draws.below(13) {
             // Both sides stay available, which causes siblings and stale reads.
             0..=3 => ("partition", vec![format!(", side = {side:?}")]),
@@ -184,6 +212,7 @@ impl Generator<'_> {
             11 if lasts <= 12 * SECOND => ("crash_loop", each(&all, ", every = '150ms'")),
             _ => ("kill", each(&others, "")),
         };
+
         for keys in faults {
             self.faults.push(format!(
                 "{{ {kind} = {{ at = '{at}us', lasts = '{lasts}us'{keys} }} }}"
@@ -191,17 +220,21 @@ impl Generator<'_> {
         }
     }
 
+    /// Returns the scenario as TOML.
     fn text(mut self, duration: u64) -> String {
         let Self { nodes, clients, .. } = self;
         self.visits.sort_unstable();
-        let visits = self.visits.iter().zip(1..).map(|((at, client), id)| {
-            let name = serde_json::Value::from(self.names[self.draws.index(self.names.len())].as_str());
-            let name = name.to_string().replace('\x7f', "\\u007f");
+        let mut visits = Vec::new();
+        for ((at, client), id) in self.visits.iter().zip(1..) {
+            let name = quoted(&self.names[self.draws.index(self.names.len())]);
             let seed = self.draws.bits() as u32;
-            format!("{{ at = '{at}us', client = {client}, name = {name}, id = {id}, seed = {seed} }}")
-        });
-        let visits = visits.collect::<Vec<_>>().join(", ");
+            visits.push(format!(
+                "{{ at = '{at}us', client = {client}, name = {name}, id = {id}, seed = {seed} }}"
+            ));
+        }
+        let visits = visits.join(", ");
         let faults = self.faults.join(", ");
+
         let client_clocks = pick(
             &mut self.draws,
             &[
@@ -214,6 +247,7 @@ impl Generator<'_> {
         );
         // With a zone, a partition also cuts off clients and drops their responses.
         let zone = pick(&mut self.draws, &["", "", "zone = [{ name = 'site' }]"]);
+
         format!(
             "name = '{NAME}'
             about = 'Outages, wrong clocks and bursts of visits, drawn from the seed.'

@@ -22,19 +22,50 @@ pub enum Met {
 }
 
 impl Met {
-    /// Each condition, with its machine-readable name and its label in a summary.
-    pub const ALL: [(Self, &str, &str); 10] = [
-        (Self::TimedOut, "timed_out", "timeout"),
-        (Self::QuorumUnmet, "quorum_unmet", "unmet quorum"),
-        (Self::Unreachable, "unreachable", "unreachable cluster"),
-        (Self::Broken, "broken", "broken connection"),
-        (Self::Overloaded, "overloaded", "overloaded node"),
-        (Self::ConditionFailed, "condition_failed", "failed condition"),
-        (Self::UnknownOutcome, "unknown_outcome", "unknown outcome"),
-        (Self::Siblings, "siblings", "sibling read"),
-        (Self::StaleRead, "stale_read", "stale read"),
-        (Self::Crash, "crash", "crash"),
+    pub const ALL: [Self; 10] = [
+        Self::TimedOut,
+        Self::QuorumUnmet,
+        Self::Unreachable,
+        Self::Broken,
+        Self::Overloaded,
+        Self::ConditionFailed,
+        Self::UnknownOutcome,
+        Self::Siblings,
+        Self::StaleRead,
+        Self::Crash,
     ];
+
+    /// Returns the machine-readable name.
+    pub fn key(self) -> &'static str {
+        match self {
+            Self::TimedOut => "timed_out",
+            Self::QuorumUnmet => "quorum_unmet",
+            Self::Unreachable => "unreachable",
+            Self::Broken => "broken",
+            Self::Overloaded => "overloaded",
+            Self::ConditionFailed => "condition_failed",
+            Self::UnknownOutcome => "unknown_outcome",
+            Self::Siblings => "siblings",
+            Self::StaleRead => "stale_read",
+            Self::Crash => "crash",
+        }
+    }
+
+    /// Returns the name in a printed summary.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::TimedOut => "timeout",
+            Self::QuorumUnmet => "unmet quorum",
+            Self::Unreachable => "unreachable cluster",
+            Self::Broken => "broken connection",
+            Self::Overloaded => "overloaded node",
+            Self::ConditionFailed => "failed condition",
+            Self::UnknownOutcome => "unknown outcome",
+            Self::Siblings => "sibling read",
+            Self::StaleRead => "stale read",
+            Self::Crash => "crash",
+        }
+    }
 
     /// Classifies a failed attempt. An unreachable node is no error yet, because there are others.
     pub fn of(failure: &AttemptFailure) -> Option<Self> {

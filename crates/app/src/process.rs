@@ -25,6 +25,7 @@ use crate::program::{
 /// Headers that the client ignores, omitted to save it parsing time.
 const UNREAD: [&str; 4] = ["etag", "last-modified", "link", "vary"];
 
+/// The application's first line.
 #[derive(Deserialize)]
 struct Greeting {
     definition: Definition,
@@ -38,6 +39,7 @@ struct Greeting {
     finishes: bool,
 }
 
+/// A message to the application.
 #[derive(Serialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 enum Line<'a> {
@@ -75,6 +77,7 @@ enum Line<'a> {
     Failed(Box<Failure>),
 }
 
+/// An [`Action`], as the application encodes it.
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Step {
@@ -123,6 +126,7 @@ pub fn serve(on_error: fn(&str) -> !) {
         workers,
         finishes,
     } = pipes.receive().unwrap_or_else(|why| on_error(&why));
+
     let worker = |pipes| Process {
         definition: definition.clone(),
         pipes: Mutex::new(pipes),
@@ -141,20 +145,21 @@ pub fn serve(on_error: fn(&str) -> !) {
         on_error: Some(on_error),
         ..worker(pipes)
     };
-    let result = match fuzz(
-        &process,
-        &Settings {
-            threads: 1,
-            ..settings
-        },
-    ) {
+
+    let settings = Settings {
+        threads: 1,
+        ..settings
+    };
+    let result = match fuzz(&process, &settings) {
         Ok(summary) => Line::Passed {
             text: summary.to_string(),
             summary: Box::new(summary),
         },
         Err(failure) => Line::Failed(failure),
     };
-    process.pipes().send(&result).unwrap_or_else(|why| on_error(&why));
+    if let Err(why) = process.pipes().send(&result) {
+        on_error(&why);
+    }
 }
 
 impl Pipes {
@@ -178,10 +183,11 @@ impl Pipes {
         self.buffer.clear();
         serde_json::to_writer(&mut self.buffer, line).map_err(|error| error.to_string())?;
         self.buffer.push(b'\n');
+
         self.output
             .write_all(&self.buffer)
-            .and_then(|()| self.output.flush())
-            .map_err(|error| error.to_string())
+            .map_err(|error| error.to_string())?;
+        self.output.flush().map_err(|error| error.to_string())
     }
 
     fn receive<T: serde::de::DeserializeOwned>(&mut self) -> Result<T, String> {
@@ -199,6 +205,7 @@ impl Process {
         self.pipes.lock().expect("no thread panics with the lock")
     }
 
+    /// Sends `line`, and returns what the application does in response.
     fn exchange(&self, line: &Line<'_>) -> Vec<Action> {
         let mut pipes = self.pipes();
         let steps = if self.has_quit() {
@@ -206,9 +213,10 @@ impl Process {
         } else {
             pipes.send(line).and_then(|()| pipes.receive::<Vec<Step>>())
         };
-        steps
-            .map(|steps| steps.into_iter().flat_map(actions).collect())
-            .unwrap_or_else(|message| {
+
+        match steps {
+            Ok(steps) => steps.into_iter().flat_map(actions).collect(),
+            Err(message) => {
                 if let Some(on_error) = self.on_error {
                     on_error(&message);
                 }
@@ -217,7 +225,8 @@ impl Process {
                     place: "a worker".into(),
                     message,
                 })]
-            })
+            }
+        }
     }
 }
 
@@ -242,7 +251,10 @@ impl Subject for Process {
     }
 
     fn workers(&self) -> Vec<&dyn Subject> {
-        self.workers.iter().for_each(|mut worker| _ = worker.finish());
+        // An exchange reveals whether a worker has quit.
+        for mut worker in &self.workers {
+            worker.finish();
+        }
         self.workers
             .iter()
             .filter(|worker| !worker.has_quit())
@@ -265,10 +277,10 @@ impl Program for &Process {
                     .iter()
                     .filter(|(name, _)| !UNREAD.contains(&name.as_str()));
                 let headers = read
-                    .map(|(name, value)| (name.as_str(), text(value.as_bytes())))
+                    .map(|(name, value)| (name.as_str(), from_latin1(value.as_bytes())))
                     .collect();
                 let status = response.status().as_u16();
-                let body = text(response.body());
+                let body = from_latin1(response.body());
                 return self.exchange(&Line::Response {
                     now_ns,
                     ticket,
@@ -290,21 +302,19 @@ impl Program for &Process {
     }
 
     fn finish(&mut self) -> Option<Mistake> {
-        let actions = if self.finishes {
-            self.exchange(&Line::Finish)
-        } else {
-            Vec::new()
-        };
-        actions.into_iter().find_map(|action| {
+        if !self.finishes {
+            return None;
+        }
+        for action in self.exchange(&Line::Finish) {
             if let Action::Fail(mistake) = action {
-                Some(mistake)
-            } else {
-                None
+                return Some(mistake);
             }
-        })
+        }
+        None
     }
 }
 
+/// Converts `step`. A request's source location becomes an action of its own, before the request.
 fn actions(mut step: Step) -> impl Iterator<Item = Action> {
     let place = if let Step::Send { place, .. } = &mut step {
         place.take()
@@ -328,11 +338,12 @@ fn action(step: Step) -> Action {
             ..
         } => {
             let is_too_long = path.len() >= usize::from(u16::MAX);
-            let head = http::Request::builder().method(&*method).uri(path);
-            let head = headers
-                .iter()
-                .fold(head, |head, (name, value)| head.header(name, &*bytes(value)));
-            let request = match head.body(bytes(&body)) {
+            let mut head = http::Request::builder().method(&*method).uri(path);
+            for (name, value) in &headers {
+                head = head.header(name, &*to_latin1(value));
+            }
+
+            let request = match head.body(to_latin1(&body)) {
                 Ok(request) => Request::Http(Box::new(request)),
                 Err(_) if is_too_long => Request::Malformed(StatusCode::URI_TOO_LONG),
                 Err(_) => Request::Malformed(StatusCode::BAD_REQUEST),
@@ -354,13 +365,13 @@ fn action(step: Step) -> Action {
     }
 }
 
-fn text(bytes: &[u8]) -> String {
+fn from_latin1(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) if text.is_ascii() => text.to_owned(),
         _ => bytes.iter().map(|byte| char::from(*byte)).collect(),
     }
 }
 
-fn bytes(text: &str) -> Bytes {
+fn to_latin1(text: &str) -> Bytes {
     text.chars().map(|letter| letter as u8).collect()
 }

@@ -14,6 +14,7 @@ use crate::met::Met;
 pub const SETUP: &str = "setup";
 pub const CHECK: &str = "check";
 
+/// What an application declares about itself.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct Definition {
     pub visits: Vec<String>,
@@ -31,6 +32,16 @@ pub struct Definition {
     pub is_command: bool,
 }
 
+impl Definition {
+    /// Returns the names of the setup, the visits and the check, as far as the application has them.
+    pub(crate) fn task_names(&self) -> impl Iterator<Item = &str> {
+        let setup = self.has_setup.then_some(SETUP);
+        let visits = self.visits.iter().map(String::as_str);
+        let check = self.has_check.then_some(CHECK);
+        setup.into_iter().chain(visits).chain(check)
+    }
+}
+
 /// What an application needs to know at the start of a run.
 #[derive(Debug, Serialize)]
 pub struct Start {
@@ -46,6 +57,7 @@ pub struct Start {
     pub allows_crashes: bool,
 }
 
+/// An application under test, which lasts for a whole campaign.
 pub trait Subject: Sync {
     fn definition(&self) -> &Definition;
 
@@ -77,6 +89,7 @@ pub trait Subject: Sync {
     }
 }
 
+/// An application during one run.
 pub trait Program {
     /// Runs the application until all its visits are waiting.
     fn step(&mut self, now_ns: u64, event: Event) -> Vec<Action>;
@@ -85,20 +98,32 @@ pub trait Program {
     fn finish(&mut self) -> Option<Mistake>;
 }
 
+/// An input to a [`Program`].
 #[derive(Debug)]
 pub enum Event {
     Begin(Task),
     Reply(Ticket, Reply),
 }
 
+/// One execution of a visit, the setup or the check.
 #[derive(Clone, Debug, Serialize)]
 pub struct Task {
     pub client: usize,
     pub name: String,
+    /// The number of the visit within its run, or 0 for the setup and the check.
     pub id: u64,
     pub seed: u32,
 }
 
+/// A request's ticket, and the client and node between which it travels.
+#[derive(Clone, Copy)]
+pub(crate) struct Route {
+    pub ticket: Ticket,
+    pub client: usize,
+    pub node: u32,
+}
+
+/// An output of a [`Program`].
 #[derive(Debug)]
 pub enum Action {
     /// Without `timeout_ns`, the client must abandon a request that gets no reply.
@@ -111,6 +136,7 @@ pub enum Action {
     },
     /// Cancels a request or sleep, which then gets no reply.
     Abandon(Ticket),
+    /// Asks for a reply after this many nanoseconds.
     Sleep(Ticket, u64),
     Note {
         client: usize,
@@ -179,8 +205,22 @@ pub struct Mistake {
 }
 
 impl Task {
+    pub(crate) fn setup_or_check(name: &str) -> Self {
+        Self {
+            client: 0,
+            name: name.into(),
+            id: 0,
+            seed: 0,
+        }
+    }
+
+    pub(crate) fn is_setup_or_check(&self) -> bool {
+        self.id == 0
+    }
+
+    /// Returns the name by which a report refers to this task, such as `add #2`.
     pub fn label(&self) -> String {
-        if self.id == 0 {
+        if self.is_setup_or_check() {
             self.name.clone()
         } else {
             format!("{} #{}", self.name, self.id)

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use cartwheel_core::bucket::{Props, TypeError};
-use cartwheel_core::listing::Entry;
-use cartwheel_core::listing::Indexer;
+use cartwheel_core::listing::{Entry, Indexer};
 use cartwheel_core::membership::PlanError;
 use cartwheel_core::{AdminOp, Status};
 use cartwheel_sim::Report;
@@ -12,10 +11,10 @@ use cartwheel_sim::internal::application::{self, AppInput, Application, Cluster,
 use cartwheel_sim::internal::{Observers, Scenario};
 
 use crate::clocks::Clock;
-use crate::gateway::{Gateway, InvalidRequest, Replacement, Traffic};
+use crate::gateway::{Gateway, InvalidRequest, Pause, Replacement, Traffic};
 use crate::met::Met;
 use crate::program::{
-    Action, CHECK, Definition, Ending, Event, Mistake, Program, SETUP, Start, Subject, Task,
+    Action, CHECK, Definition, Ending, Event, Mistake, Program, Route, SETUP, Start, Subject, Task,
 };
 use crate::story::{Story, one_line};
 
@@ -39,6 +38,7 @@ const CHECK_SLEEP_NS_MAX: u64 = 400 * 86_400 * SECOND_NS;
 /// A check that wakes up this often without a request is polling for something that never happens.
 const SKIPS_MAX: u32 = 5_000;
 
+/// The result of one run.
 pub struct Outcome {
     /// Whether the application's check judges writes that a single-value bucket discards.
     pub may_discard_writes: bool,
@@ -79,6 +79,13 @@ pub enum Variation {
     Listing(usize, Vec<Entry>),
 }
 
+/// A wait for the nodes to agree on bucket types and properties, before the setup or the first visits.
+#[derive(Clone, Copy)]
+struct Waiting {
+    since_ns: u64,
+    needs_setup: bool,
+}
+
 struct Run<'a> {
     definition: &'a Definition,
     program: Box<dyn Program + 'a>,
@@ -87,8 +94,7 @@ struct Run<'a> {
     founders: u32,
     clocks: Vec<Clock>,
     types: &'a [(String, Props)],
-    /// When the visits started waiting for the nodes to agree, and whether the setup has yet to run.
-    waiting: Option<(u64, bool)>,
+    waiting: Option<Waiting>,
     /// The current visit of each busy client, and its start time.
     tasks: BTreeMap<usize, (Task, u64)>,
     /// The visit that each client started last, to which its requests are attributed.
@@ -107,13 +113,16 @@ struct Run<'a> {
     tallies: BTreeMap<String, Tally>,
 }
 
+/// Runs `subject` with one seed.
+///
 /// `types` are the subject's bucket types. Of `recorder`, only the fields about recordings are used.
 pub fn run(
     subject: &dyn Subject,
     types: &[(String, Props)],
     scenario: &Scenario,
     seed: u64,
-    (story, variation): (Story, Variation),
+    story: Story,
+    variation: Variation,
     recorder: Observers<'_>,
 ) -> Outcome {
     let definition = subject.definition();
@@ -135,7 +144,10 @@ pub fn run(
         founders: scenario.cluster.nodes,
         clocks: start.clocks,
         types,
-        waiting: Some((0, definition.has_setup)),
+        waiting: Some(Waiting {
+            since_ns: 0,
+            needs_setup: definition.has_setup,
+        }),
         tasks: BTreeMap::new(),
         latest_tasks: BTreeMap::new(),
         last_end_ns: 0,
@@ -148,14 +160,19 @@ pub fn run(
         mistake: None,
         tallies: BTreeMap::new(),
     };
+
     let mut observers = Observers::default();
     observers.on_recording = recorder.on_recording.map(|callback| callback as _);
     observers.wants_whole_recording = recorder.wants_whole_recording;
     let (report, expanded) = application::run(scenario, seed, &mut run, observers);
+
     if let Some(Mistake { place, message }) = run.program.finish() {
         run.fail("teardown".into(), &place, message);
     }
-    (0..clients).for_each(|client| run.count_traffic(client));
+    for client in 0..clients {
+        run.count_traffic(client);
+    }
+
     let Run {
         mistake,
         invalid,
@@ -213,16 +230,11 @@ impl Application for Run<'_> {
         if self.mistake.is_some() {
             return;
         }
-        let once = |name: &str| Task {
-            client: 0,
-            name: name.into(),
-            id: 0,
-            seed: 0,
-        };
+
         match input {
             AppInput::Start | AppInput::Woken(PREPARATION) => {
                 if self.prepare(cluster) {
-                    self.begin(cluster, once(SETUP));
+                    self.begin(cluster, Task::setup_or_check(SETUP));
                 }
             }
             AppInput::Changed(PREPARATION, Err(PlanError::Type(error)))
@@ -232,41 +244,40 @@ impl Application for Run<'_> {
             }
             AppInput::Woken(WATCH) => self.watch(cluster),
             AppInput::Visit(visit) => {
-                let pause = visit
-                    .pause
-                    .map(|pause| (visit.pause_after.unwrap_or(1), pause.ns()));
-                self.gateway
-                    .pauses
-                    .extend(pause.map(|pause| (visit.client as usize - 1, pause)));
-                self.begin(
-                    cluster,
-                    Task {
-                        client: visit.client as usize - 1,
-                        name: visit.name,
-                        id: visit.id,
-                        seed: visit.seed,
-                    },
-                );
+                let client = visit.client as usize - 1;
+                if let Some(duration) = visit.pause {
+                    let pause = Pause {
+                        responses_left: visit.pause_after.unwrap_or(1),
+                        duration_ns: duration.ns(),
+                    };
+                    self.gateway.pauses.insert(client, pause);
+                }
+
+                let task = Task {
+                    client,
+                    name: visit.name,
+                    id: visit.id,
+                    seed: visit.seed,
+                };
+                self.begin(cluster, task);
             }
-            AppInput::Converged
-                if self.definition.has_check
-                    && self.tallies.get(SETUP).is_none_or(|tally| tally.done > 0) =>
-            {
-                self.begin(cluster, once(CHECK));
-                self.held
-                    .take()
-                    .into_iter()
-                    .flatten()
-                    .for_each(|input| self.handle(cluster, input));
+            AppInput::Converged if self.definition.has_check && !self.has_setup_failed() => {
+                self.begin(cluster, Task::setup_or_check(CHECK));
+                for input in self.held.take().unwrap_or_default() {
+                    self.handle(cluster, input);
+                }
             }
             input if let Some(held) = &mut self.held => held.push(input),
             input => {
                 let reply = self.gateway.handle(cluster, &mut self.story, input);
-                std::mem::take(&mut self.gateway.met)
-                    .into_iter()
-                    .for_each(|(client, met)| self.count_met(client, met));
+                for (client, met) in std::mem::take(&mut self.gateway.met) {
+                    self.count_met(client, met);
+                }
                 self.check_requests(cluster);
-                if let Some((ticket, reply)) = reply.filter(|_| self.mistake.is_none()) {
+
+                if let Some((ticket, reply)) = reply
+                    && self.mistake.is_none()
+                {
                     self.step(cluster, Event::Reply(ticket, reply));
                 }
             }
@@ -275,40 +286,55 @@ impl Application for Run<'_> {
 }
 
 impl Run<'_> {
+    fn has_setup_failed(&self) -> bool {
+        self.tallies.get(SETUP).is_some_and(|tally| tally.done == 0)
+    }
+
     /// Takes the next step in preparing for the first visits. Returns `true` if the setup should start now.
     fn prepare(&mut self, cluster: &mut Cluster<'_, '_>) -> bool {
-        let Some((since_ns, needs_setup)) = self.waiting else {
+        let Some(Waiting {
+            since_ns,
+            needs_setup,
+        }) = self.waiting
+        else {
             return false;
         };
+
         let serving =
             (0..self.founders).find(|node| cluster.status(*node).is_some_and(|status| status.serves()));
         let types_exist = self
             .types
             .iter()
             .all(|(name, _)| cluster.has_type(name.as_bytes()));
-        let is_late = cluster.now_ns()
-            >= since_ns
-                + if types_exist {
-                    PREPARATION_NS_MAX
-                } else {
-                    VISIT_NS_MAX
-                };
+        let wait_ns_max = if types_exist {
+            PREPARATION_NS_MAX
+        } else {
+            VISIT_NS_MAX
+        };
+        let is_late = cluster.now_ns() >= since_ns + wait_ns_max;
+
         let next = serving.and_then(|node| Some((node, self.next_change(&cluster.status(node)?)?)));
         let has_types = serving.is_some() && next.is_none();
         if let Some((node, op)) = next {
             cluster.change(PREPARATION, node, op);
         }
-        if !(is_late || has_types && cluster.is_ready()) {
+
+        let may_start = is_late || (has_types && cluster.is_ready());
+        if !may_start {
             cluster.wake(PREPARATION, POLL_NS);
             return false;
         }
+
         self.waiting = None;
         if !needs_setup {
-            (0..self.clocks.len()).for_each(|client| cluster.resume(client));
+            for client in 0..self.clocks.len() {
+                cluster.resume(client);
+            }
         }
         needs_setup
     }
 
+    /// Returns the next step in creating the bucket types, or `None` if the node has them all.
     fn next_change(&self, status: &Status<'_>) -> Option<AdminOp> {
         let (name, props) = self
             .types
@@ -325,21 +351,26 @@ impl Run<'_> {
     }
 
     fn begin(&mut self, cluster: &mut Cluster<'_, '_>, task: Task) {
-        let error_ns = if task.id == 0 {
+        let error_ns = if task.is_setup_or_check() {
             0
         } else {
             self.clocks[task.client].error_ns(cluster.now_ns())
         };
         self.story.begin_task(cluster.now_ns(), &task, error_ns);
+
+        // The client's requests so far belong to its previous visit.
         self.count_traffic(task.client);
         self.latest_tasks.insert(task.client, task.clone());
         self.tasks.insert(task.client, (task.clone(), cluster.now_ns()));
-        if !std::mem::replace(&mut self.is_watching, true) {
+
+        if !self.is_watching {
+            self.is_watching = true;
             cluster.wake(WATCH, SECOND_NS);
         }
         self.step(cluster, Event::Begin(task));
     }
 
+    /// Enforces the time limits of visits and background tasks. Runs periodically while there is work.
     fn watch(&mut self, cluster: &mut Cluster<'_, '_>) {
         let late = self
             .tasks
@@ -353,10 +384,12 @@ impl Run<'_> {
                 .note(cluster.now_ns(), task.client, || "is still running".into());
             self.fail(task.label(), "its time limit", message.into());
         }
+
         let are_visits_over = self.waiting.is_none() && self.tasks.is_empty() && !cluster.may_begin_visits();
         if are_visits_over && cluster.now_ns() > self.last_end_ns + BACKGROUND_NS_MAX {
             self.held.get_or_insert_default();
         }
+
         self.is_watching = self.has_work();
         if self.is_watching {
             let after_ns = self.skip_sleep(cluster).unwrap_or(SECOND_NS);
@@ -364,7 +397,8 @@ impl Run<'_> {
         }
     }
 
-    /// Pauses the nodes until just after the next timer, if the check is only sleeping. Returns the length of the pause.
+    /// Pauses the nodes until just after the next timer, if the check is only sleeping. Returns the length of
+    /// the pause.
     fn skip_sleep(&mut self, cluster: &mut Cluster<'_, '_>) -> Option<u64> {
         let now_ns = cluster.now_ns();
         let (_, began_ns) = self.tasks.values_mut().find(|(task, _)| task.name == CHECK)?;
@@ -375,6 +409,7 @@ impl Run<'_> {
         {
             return None;
         }
+
         self.skips += 1;
         // The next call must come before the nodes resume, so that it can extend their pause.
         let skipped_ns = wake_ns.saturating_sub(now_ns) + 1;
@@ -385,13 +420,8 @@ impl Run<'_> {
 
     fn count_met(&mut self, client: usize, met: Met) {
         if let Some(task) = self.latest_tasks.get(&client) {
-            *self
-                .tallies
-                .entry(task.name.clone())
-                .or_default()
-                .met
-                .entry(met)
-                .or_default() += 1;
+            let tally = self.tallies.entry(task.name.clone()).or_default();
+            *tally.met.entry(met).or_default() += 1;
         }
     }
 
@@ -400,11 +430,8 @@ impl Run<'_> {
     }
 
     fn count_traffic(&mut self, client: usize) {
-        if let Some((traffic, task)) = self
-            .gateway
-            .traffic
-            .remove(&client)
-            .zip(self.latest_tasks.get(&client))
+        if let Some(traffic) = self.gateway.traffic.remove(&client)
+            && let Some(task) = self.latest_tasks.get(&client)
         {
             self.tallies.entry(task.name.clone()).or_default().traffic += traffic;
         }
@@ -416,10 +443,8 @@ impl Run<'_> {
         let Some(request) = self.gateway.first_invalid.take() else {
             return;
         };
-        if self
-            .tasks
-            .get(&request.client)
-            .is_some_and(|(task, _)| [SETUP, CHECK].contains(&&*task.name))
+        if let Some((task, _)) = self.tasks.get(&request.client)
+            && [SETUP, CHECK].contains(&&*task.name)
         {
             self.may_be_caught = Some(request);
         } else {
@@ -427,6 +452,7 @@ impl Run<'_> {
         }
     }
 
+    /// Fails the run because of an invalid request, unless the test allows those.
     fn fail_by(&mut self, cluster: &Cluster<'_, '_>, InvalidRequest { ticket, client, why }: InvalidRequest) {
         if let Some(task) = self.latest_tasks.get(&client)
             && !self.definition.allows_invalid_requests
@@ -440,6 +466,7 @@ impl Run<'_> {
         }
     }
 
+    /// Records a failure, unless there is an earlier one.
     fn fail(&mut self, who: String, place: &str, message: String) {
         self.mistake.get_or_insert((
             who,
@@ -450,6 +477,7 @@ impl Run<'_> {
         ));
     }
 
+    /// Passes `event` to the application, and carries out its actions.
     fn step(&mut self, cluster: &mut Cluster<'_, '_>, event: Event) {
         for action in self.program.step(cluster.now_ns(), event) {
             match action {
@@ -462,8 +490,9 @@ impl Run<'_> {
                 } => {
                     self.may_be_caught = None;
                     self.gateway.send(
-                        (cluster, &mut self.story),
-                        (ticket, client, node),
+                        cluster,
+                        &mut self.story,
+                        Route { ticket, client, node },
                         request,
                         timeout_ns.map(|ns| ns.min(2 * VISIT_NS_MAX)),
                     );
@@ -490,16 +519,24 @@ impl Run<'_> {
         let Some((task, began_ns)) = self.tasks.remove(&client) else {
             return;
         };
-        let clock = &self.clocks[client];
-        for at_ns in clock.jumps(began_ns, cluster.now_ns()).filter(|_| task.id > 0) {
-            self.story
-                .note_clock(at_ns, client, "jumps to", clock.error_ns(at_ns));
+
+        if !task.is_setup_or_check() {
+            let clock = &self.clocks[client];
+            for at_ns in clock.jumps(began_ns, cluster.now_ns()) {
+                self.story
+                    .note_clock(at_ns, client, "jumps to", clock.error_ns(at_ns));
+            }
         }
         self.last_end_ns = cluster.now_ns();
         self.gateway.pauses.remove(&client);
-        if let (Some(request), Ending::Error(_)) = (self.may_be_caught.take(), &ending) {
+
+        // Test code that ends with the error of its invalid request did not expect it.
+        if let Some(request) = self.may_be_caught.take()
+            && matches!(ending, Ending::Error(_))
+        {
             self.fail_by(cluster, request);
         }
+
         let tally = self.tallies.entry(task.name.clone()).or_default();
         let is_done = matches!(ending, Ending::Done);
         match ending {
@@ -527,12 +564,16 @@ impl Run<'_> {
                 self.fail(task.label(), &place, message);
             }
         }
+
         match &*task.name {
             // The setup may have changed properties, so wait for the nodes to agree again. If a fault aborted
             // the setup, the visits would run without its data, so they never start.
             SETUP if is_done => {
                 self.setup_ns = Some(cluster.now_ns());
-                self.waiting = Some((cluster.now_ns(), false));
+                self.waiting = Some(Waiting {
+                    since_ns: cluster.now_ns(),
+                    needs_setup: false,
+                });
                 cluster.wake(PREPARATION, 0);
             }
             SETUP | CHECK => {}

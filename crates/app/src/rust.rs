@@ -298,41 +298,29 @@ impl<S: 'static> App<S> {
     }
 
     #[track_caller]
-    fn campaign(&self, scenario: &Path, seeds: Option<Range<u64>>) -> Result<Summary, Box<Failure>> {
+    fn settings(&self, scenario: &Path, seeds: Option<Range<u64>>) -> Settings {
         // The test harness names each thread after its test.
         let test = std::thread::current()
             .name()
             .filter(|name| *name != "main")
             .map(str::to_owned);
-        let package = std::env::var("CARGO_PKG_NAME")
-            .into_iter()
-            .flat_map(|name| ["-p".into(), name]);
         let command = match &test {
-            Some(test) => {
-                let filter = [test.clone(), "--".into(), "--exact".into()];
-                ["cargo".into(), "test".into()]
-                    .into_iter()
-                    .chain(package)
-                    .chain(filter)
-                    .collect()
-            }
+            Some(test) => cargo_test_command(test),
             None => std::env::args().collect(),
         };
+
         let file = std::panic::Location::caller().file();
+        let scenario_text = cartwheel_scenarios::read(scenario).ok();
         let owner = Owner {
             test: test
                 .as_ref()
                 .map(|test| format!("{file}::{test}"))
                 .unwrap_or_default(),
             application: self.definition.visits.join(", "),
-            options: format!(
-                "{:?} {} {:?}",
-                cartwheel_scenarios::read(scenario).ok(),
-                self.crashes,
-                self.flaw
-            ),
+            options: format!("{scenario_text:?} {} {:?}", self.crashes, self.flaw),
         };
-        let settings = Settings {
+
+        Settings {
             scenario: scenario.into(),
             has_default_seeds: seeds.is_none(),
             seeds: seeds.unwrap_or(DEFAULT_SEEDS),
@@ -352,9 +340,15 @@ impl<S: 'static> App<S> {
                 .chain(std::env::current_exe())
                 .collect(),
             ..Settings::default()
-        };
+        }
+    }
+
+    #[track_caller]
+    fn campaign(&self, scenario: &Path, seeds: Option<Range<u64>>) -> Result<Summary, Box<Failure>> {
+        let settings = self.settings(scenario, seeds);
         panics::install_hook();
         let guard = simulation::Campaign::begin();
+
         // Use a new thread: the caller may be inside a tokio runtime, and each run needs its own.
         let result = std::thread::scope(|scope| {
             let thread = std::thread::Builder::new().name(simulation::RUN_THREAD.into());
@@ -363,10 +357,21 @@ impl<S: 'static> App<S> {
                 .expect("a thread can be started")
                 .join()
         });
+
         let mut summary = result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
         summary.refused = guard.refusals();
         Ok(summary)
     }
+}
+
+/// Returns the command line that runs only `test`.
+fn cargo_test_command(test: &str) -> Vec<String> {
+    let mut command = vec!["cargo".into(), "test".into()];
+    if let Ok(package) = std::env::var("CARGO_PKG_NAME") {
+        command.extend(["-p".into(), package]);
+    }
+    command.extend([test, "--", "--exact"].map(String::from));
+    command
 }
 
 #[track_caller]

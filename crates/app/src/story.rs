@@ -1,41 +1,40 @@
 //! The story of a run: a timeline of the visits' requests and responses, with their values.
 
 mod accesses;
+mod words;
 
 use std::collections::BTreeMap;
 
-use cartwheel_core::datatype::MergedValue;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::listing::{Entry, Listing, ListingError, Query};
 use cartwheel_core::version::{Context, Policy, Value};
-use cartwheel_core::{Answer, ClientOp, Key, Quorum};
-use cartwheel_riak::content::Content;
+use cartwheel_core::{Answer, ClientOp, Key};
 use cartwheel_sim::internal::application::{AttemptFailure, Cluster, Ticket, operation_in_words};
 use cartwheel_sim::internal::{Scenario, fault_in_words};
-use cartwheel_sim::trace::data_type_in_words;
 
 pub use self::accesses::{Access, Listed};
+pub use self::words::{answer_in_words, entries_in_words, one_line, shown_values, value_in_words};
+use self::words::{options_in_words, query_in_words};
 use crate::clocks::error_in_words;
-use crate::program::{SETUP, Task};
+use crate::program::{Route, SETUP, Task};
 
 /// The middle of a longer story is omitted.
 const LINES_MAX: usize = 60;
 const SETUP_LINES_MAX: usize = 8;
-const SIBLINGS_MAX: usize = 6;
-const VALUE_LETTERS_MAX: usize = 100;
 
-/// Most runs do not record a story, in which case the methods do nothing.
+/// The timeline of one run. Most runs do not record it, in which case the methods do nothing.
 #[derive(Debug, Default)]
 pub struct Story {
     /// The request whose source location the application should report.
     pub locate: Option<Ticket>,
+    /// The source location that it has reported.
     pub place: Option<String>,
     is_recorded: bool,
     /// The tickets of the requests, in the order of their lines.
     tickets: Vec<Ticket>,
     lines: Vec<Line>,
-    /// The line of each request in flight, and whether it is a read.
-    open: BTreeMap<Ticket, (usize, bool)>,
+    /// The index in `lines` of each request in flight.
+    open: BTreeMap<Ticket, usize>,
     /// The current visit of each client.
     labels: BTreeMap<usize, String>,
     /// Each attempt of a get or a put.
@@ -57,7 +56,13 @@ struct Line {
     who: String,
     text: String,
     /// The full request, of which `text` only shows a part. `None` for a note.
-    request: Option<(Option<RequestId>, Option<ClientOp>)>,
+    request: Option<Sent>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Sent {
+    Operation(RequestId, Box<ClientOp>),
+    Listing,
 }
 
 impl Story {
@@ -106,17 +111,17 @@ impl Story {
 
     pub fn note_pause(&mut self, at_ns: u64, client: usize, pause_ns: u64) {
         let [at, seconds] = [at_ns, pause_ns].map(|ns| ns as f64 / 1e9);
-        self.pauses.extend(
-            self.labels
-                .get(&client)
-                .map(|who| format!("{who} paused for {seconds} s at {at:.4} s")),
-        );
+        if let Some(who) = self.labels.get(&client) {
+            self.pauses
+                .push(format!("{who} paused for {seconds} s at {at:.4} s"));
+        }
         self.note(at_ns, client, || format!("PAUSES for {seconds} s"));
     }
 
     pub fn note_crash(&mut self, at_ns: u64, client: usize) {
-        self.crashes
-            .extend(self.labels.get(&client).map(|who| (who.clone(), at_ns)));
+        if let Some(who) = self.labels.get(&client) {
+            self.crashes.push((who.clone(), at_ns));
+        }
         self.note(at_ns, client, || "CRASHES before its next request".into());
     }
 
@@ -135,7 +140,7 @@ impl Story {
     pub fn begin_execution(
         &mut self,
         cluster: &Cluster<'_, '_>,
-        place: (Ticket, usize, u32),
+        route: Route,
         id: RequestId,
         key: &Key,
         op: &ClientOp,
@@ -143,6 +148,7 @@ impl Story {
         if !self.is_recorded {
             return;
         }
+
         let at_ns = cluster.now_ns();
         let text = match op {
             ClientOp::Get(_) => format!("reads {key}"),
@@ -161,8 +167,9 @@ impl Story {
             }
             ClientOp::Update { op, .. } => format!("changes {key} by {}", operation_in_words(op, None)),
         };
-        let who = self.labels.get(&place.1).cloned().unwrap_or_default();
-        self.open_accesses.insert(place.0, self.accesses.len());
+
+        let who = self.labels.get(&route.client).cloned().unwrap_or_default();
+        self.open_accesses.insert(route.ticket, self.accesses.len());
         self.accesses.push(Access {
             who,
             at_ns,
@@ -173,46 +180,31 @@ impl Story {
             result: None,
             is_stored: false,
             keeps_one_value: cluster
-                .status(place.2)
+                .status(route.node)
                 .is_some_and(|status| status.effective_props_of_key(key).policy != Policy::KeepSiblings),
             updates: Vec::new(),
         });
-        self.begin_request(
-            at_ns,
-            place,
-            &(text + &options_in_words(op)),
-            (Some(id), Some(op.clone())),
-        );
+
+        let text = text + &options_in_words(op);
+        self.begin_request(at_ns, route, &text, Sent::Operation(id, Box::new(op.clone())));
     }
 
-    pub fn begin_listing(&mut self, at_ns: u64, place: (Ticket, usize, u32), query: &Query) {
+    pub fn begin_listing(&mut self, at_ns: u64, route: Route, query: &Query) {
         if self.is_recorded {
             let verb = if let Query::Index { .. } = query {
                 "queries"
             } else {
                 "lists"
             };
-            self.begin_request(
-                at_ns,
-                place,
-                &format!("{verb} {}", query_in_words(query)),
-                (None, None),
-            );
+            let text = format!("{verb} {}", query_in_words(query));
+            self.begin_request(at_ns, route, &text, Sent::Listing);
         }
     }
 
-    fn begin_request(
-        &mut self,
-        at_ns: u64,
-        (ticket, client, node): (Ticket, usize, u32),
-        text: &str,
-        request: (Option<RequestId>, Option<ClientOp>),
-    ) {
+    fn begin_request(&mut self, at_ns: u64, route: Route, text: &str, request: Sent) {
+        let Route { ticket, client, node } = route;
         self.tickets.push(ticket);
-        self.open.insert(
-            ticket,
-            (self.lines.len(), matches!(request.1, Some(ClientOp::Get(_)))),
-        );
+        self.open.insert(ticket, self.lines.len());
         self.note(at_ns, client, || format!("{text} at n{}", node + 1));
         self.lines.last_mut().expect("the note is there").request = Some(request);
     }
@@ -226,13 +218,11 @@ impl Story {
 
     /// Finds the unacknowledged writes that have taken effect, of the keys that satisfy `is_wanted`.
     fn note_stored_writes(&mut self, cluster: &Cluster<'_, '_>, is_wanted: impl Fn(&Key) -> bool) {
-        for write in self
-            .accesses
-            .iter_mut()
-            .filter(|access| !access.is_read() && access.answer().is_none())
-        {
-            write.is_stored =
-                write.is_stored || is_wanted(&write.key) && cluster.holds(&write.key, write.request);
+        for access in &mut self.accesses {
+            let is_unacknowledged_write = !access.is_read() && access.answer().is_none();
+            if is_unacknowledged_write && !access.is_stored && is_wanted(&access.key) {
+                access.is_stored = cluster.holds(&access.key, access.request);
+            }
         }
     }
 
@@ -252,7 +242,11 @@ impl Story {
                 self.note_stored_writes(cluster, |other| *other == key);
             }
         }
-        let is_read = self.open.get(&ticket).is_some_and(|(_, is_read)| *is_read);
+
+        let is_read = self
+            .open
+            .get(&ticket)
+            .is_some_and(|line| self.lines[*line].is_read());
         self.end_request(ticket, || match result {
             Ok(answer) if is_read => answer_in_words(answer),
             Ok(_) => "ok".into(),
@@ -269,7 +263,9 @@ impl Story {
         listing: &Listing,
         result: &Result<Vec<Entry>, ListingError>,
     ) {
-        if let (Some((line, _)), Ok(entries)) = (self.open.get(&ticket), result) {
+        if let Some(line) = self.open.get(&ticket)
+            && let Ok(entries) = result
+        {
             let Line { at_ns, who, .. } = self.lines[*line].clone();
             self.listings.push(Listed {
                 who,
@@ -280,6 +276,7 @@ impl Story {
             });
             self.note_stored_writes(cluster, |_| true);
         }
+
         self.end_request(ticket, || match result {
             Ok(entries) => entries_in_words(entries),
             Err(error) => error.to_string(),
@@ -287,12 +284,12 @@ impl Story {
     }
 
     fn end_request(&mut self, ticket: Ticket, result: impl FnOnce() -> String) {
-        if let Some((line, _)) = self.open.remove(&ticket) {
+        if let Some(line) = self.open.remove(&ticket) {
             self.lines[line].text += &format!(": {}", one_line(&result()));
         }
     }
 
-    /// `scenario` lists the faults of the run.
+    /// Formats the timeline, together with the faults that `scenario` lists.
     pub fn text(&self, scenario: &Scenario) -> String {
         let faults = scenario.fault.iter().map(|fault| Line {
             at_ns: fault.at().ns(),
@@ -300,6 +297,7 @@ impl Story {
             text: fault_in_words(fault),
             request: None,
         });
+
         let mut own = self.lines.clone();
         let of_setup = own.iter().take_while(|line| line.who == SETUP).count();
         // Keep the end of a failed setup.
@@ -307,6 +305,7 @@ impl Story {
             own[SETUP_LINES_MAX].text = format!("({} more lines)", of_setup - SETUP_LINES_MAX);
             own.drain(SETUP_LINES_MAX + 1..of_setup);
         }
+
         let mut lines: Vec<Line> = faults.chain(own).collect();
         lines.sort_by_key(|line| line.at_ns);
         let width = lines
@@ -315,6 +314,7 @@ impl Story {
             .max()
             .unwrap_or(0);
         let mut lines: Vec<String> = lines.iter().map(|line| line.text(width)).collect();
+
         if lines.len() > LINES_MAX {
             let left_out = lines.len() - LINES_MAX;
             lines.splice(
@@ -331,6 +331,7 @@ impl Story {
         let [one, other] = [self, other]
             .map(|story| Vec::from_iter(story.lines.iter().filter(|line| line.request.is_some())));
         let index = (0..one.len().max(other.len())).find(|index| one.get(*index) != other.get(*index))?;
+
         let [first, second] = [one, other].map(|lines| {
             lines
                 .get(index)
@@ -350,137 +351,13 @@ impl Story {
 }
 
 impl Line {
+    fn is_read(&self) -> bool {
+        matches!(&self.request, Some(Sent::Operation(_, op)) if matches!(**op, ClientOp::Get(_)))
+    }
+
     fn text(&self, width: usize) -> String {
-        format!(
-            "{:>9.4} s  {:width$}  {}",
-            self.at_ns as f64 / 1e9,
-            self.who,
-            self.text
-        )
+        let Self { who, text, .. } = self;
+        let at = self.at_ns as f64 / 1e9;
+        format!("{at:>9.4} s  {who:width$}  {text}")
     }
-}
-
-/// Describes the options that override the bucket's defaults.
-fn options_in_words(op: &ClientOp) -> String {
-    let (names, quorums, n, is_sloppy, is_conditional) = match op {
-        ClientOp::Get(options) => (
-            ["r", "pr"],
-            [Some(options.r), options.pr],
-            options.n,
-            options.sloppy,
-            false,
-        ),
-        ClientOp::Put { options, .. }
-        | ClientOp::Update { options, .. }
-        | ClientOp::Merge { options, .. } => (
-            ["w", "pw"],
-            [Some(options.w), options.pw],
-            options.n,
-            options.sloppy,
-            options.condition.is_some(),
-        ),
-    };
-    let quorum = |(name, quorum)| match quorum {
-        None | Some(Quorum::Default) => None,
-        Some(Quorum::Count(count)) => Some(format!("{name}={count}")),
-        Some(word) => Some(format!("{name}={word:?}").to_lowercase()),
-    };
-    let mut options: Vec<String> = names.into_iter().zip(quorums).filter_map(quorum).collect();
-    options.extend(n.map(|n| format!("n_val={n}")));
-    options.extend((!is_sloppy).then(|| "sloppy_quorum=false".into()));
-    if let ClientOp::Put { options: write, .. } | ClientOp::Update { options: write, .. } = op {
-        options.extend(write.ttl.map(|ttl| format!("ttl={ttl}")));
-    }
-    options.extend(is_conditional.then(|| "on a condition".into()));
-    if options.is_empty() {
-        String::new()
-    } else {
-        format!(" ({})", options.join(", "))
-    }
-}
-
-/// Returns the number of values that a client sees.
-pub fn shown_values(answer: &Answer) -> usize {
-    let shown = answer.clone().shown_to_client(RequestId(0));
-    shown
-        .siblings
-        .versions()
-        .iter()
-        .filter(|version| version.value != Value::Tombstone)
-        .count()
-}
-
-pub fn answer_in_words(answer: &Answer) -> String {
-    if let Some(value) = MergedValue::of_any(&answer.siblings) {
-        return data_type_in_words(&value);
-    }
-    let shown = answer.clone().shown_to_client(RequestId(0));
-    let values: Vec<String> = shown
-        .siblings
-        .versions()
-        .iter()
-        .map(|version| value_in_words(&version.value))
-        .collect();
-    match values.len() {
-        _ if !shown.siblings.is_found() => "not found".into(),
-        1 => values.concat(),
-        count @ ..=SIBLINGS_MAX => format!("{count} siblings, {}", values.join(" and ")),
-        count => format!(
-            "{count} siblings, such as {}",
-            values[..SIBLINGS_MAX].join(" and ")
-        ),
-    }
-}
-
-fn query_in_words(query: &Query) -> String {
-    match query {
-        Query::Buckets { .. } => "the buckets".into(),
-        Query::Keys { bucket, .. } => format!("the keys of {}", bytes_in_words(&bucket.name)),
-        Query::Index { bucket, field, .. } => {
-            format!("{} of {}", bytes_in_words(field), bytes_in_words(&bucket.name))
-        }
-    }
-}
-
-pub fn entries_in_words(entries: &[Entry]) -> String {
-    let keys = Vec::from_iter(entries.iter().map(|entry| &entry.key[..]));
-    if keys.is_empty() {
-        "nothing".into()
-    } else {
-        bytes_in_words(&keys.join(&b", "[..]))
-    }
-}
-
-pub fn value_in_words(value: &Value) -> String {
-    match value {
-        Value::Data(data) => {
-            bytes_in_words(&Content::from_data(data).map_or_else(|_| data.clone(), |content| content.value))
-        }
-        Value::Tombstone => "a delete".into(),
-        Value::DataType(value) => data_type_in_words(value),
-    }
-}
-
-fn bytes_in_words(bytes: &[u8]) -> String {
-    let Ok(text) = std::str::from_utf8(bytes) else {
-        return format!("{} bytes", bytes.len());
-    };
-    match text.char_indices().nth(VALUE_LETTERS_MAX) {
-        Some((end, _)) => format!("{}... ({} bytes)", &text[..end], bytes.len()),
-        None if text.is_empty() => "an empty value".into(),
-        None => text.into(),
-    }
-}
-
-/// Escapes control characters, so that user values can neither break lines nor control the terminal.
-pub fn one_line(text: &str) -> String {
-    text.chars()
-        .map(|letter| {
-            if letter.is_control() {
-                letter.escape_debug().to_string()
-            } else {
-                letter.into()
-            }
-        })
-        .collect()
 }

@@ -8,9 +8,10 @@ use cartwheel_sim::report::page::{Page, PageHead};
 use cartwheel_sim::trace::Recording;
 
 use super::{Campaign, saved, verdict};
-use crate::run::{Outcome, run};
+use crate::run::Outcome;
 
 impl Campaign<'_> {
+    /// Repeats a failed run to record it, and writes its page to `path`.
     pub(super) fn write_page(&self, path: &Path, outcome: &Outcome, cause: &Cause) -> std::io::Result<()> {
         let scenario = &outcome.expanded.clone().into_variant();
         let mut recording = Recording::default();
@@ -18,14 +19,8 @@ impl Campaign<'_> {
         let mut keep = |whole| recording = whole;
         observers.on_recording = Some(&mut keep);
         observers.wants_whole_recording = true;
-        run(
-            self.subject,
-            &self.types,
-            scenario,
-            outcome.report.seed,
-            Default::default(),
-            observers,
-        );
+        self.run_observed(scenario, outcome.report.seed, observers);
+
         // Most oracles assume the built-in workloads, so the page shows none of their results.
         let head = &PageHead {
             title: self.settings.test.clone(),
@@ -40,6 +35,7 @@ impl Campaign<'_> {
             expectations: Vec::new(),
             ..PageHead::of_run(scenario, &outcome.report)
         };
+
         let mut html = Vec::new();
         Page {
             window: &head.title,

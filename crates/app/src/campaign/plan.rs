@@ -35,22 +35,25 @@ impl Plan {
         }
     }
 
+    /// Combines `settings` with the environment variables that `variable` looks up.
     pub fn new(settings: &Settings, variable: impl Fn(&str) -> Option<String>) -> Result<Self, String> {
         let variable = |name| {
             variable(name)
                 .map(|text| text.trim().to_owned())
                 .filter(|text| !text.is_empty())
         };
-        let seconds =
-            match variable(SECONDS) {
-                Some(text) => {
-                    let seconds = text.parse().ok().filter(|seconds| *seconds > 0.0);
-                    Some(seconds.ok_or_else(|| {
-                        format!("{SECONDS}={text:?}; expected a positive number, such as 60")
-                    })?)
+
+        let seconds = match variable(SECONDS) {
+            Some(text) => match text.parse::<f64>() {
+                Ok(seconds) if seconds > 0.0 => Some(seconds),
+                _ => {
+                    return Err(format!(
+                        "{SECONDS}={text:?}; expected a positive number, such as 60"
+                    ));
                 }
-                None => settings.seconds,
-            };
+            },
+            None => settings.seconds,
+        };
         let shard = match variable(SHARD) {
             Some(text) => parse_shard(&text)
                 .ok_or_else(|| format!("{SHARD}={text:?}; expected I/N with 1 <= I <= N, such as 3/20"))?,
@@ -58,6 +61,7 @@ impl Plan {
                 .shard
                 .map_or(Shard::WHOLE, |(shard, of)| Shard { shard, of }),
         };
+
         let mut seeds = settings.seeds.clone();
         if settings.has_default_seeds && seconds.is_some() {
             seeds.end = SEED_MAX;
@@ -74,6 +78,7 @@ impl Plan {
             }
             None => {}
         }
+
         if seeds.is_empty() {
             return Err("nothing was checked: there are no seeds".into());
         }
@@ -81,6 +86,7 @@ impl Plan {
             let start = RandomState::new().hash_one(0) % FRESH_SEED_MAX;
             seeds = start..start.saturating_add(seeds.end - seeds.start).min(SEED_MAX);
         }
+
         let budget = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
         Ok(Self {
             seeds,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::Write;
-use std::sync::Mutex;
+use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use cartwheel_sim::internal::parallel;
@@ -11,7 +11,14 @@ const INTERVAL: Duration = Duration::from_secs(20);
 
 pub struct Progress {
     test: String,
-    state: Mutex<(String, BTreeMap<u64, Instant>)>,
+    state: Mutex<State>,
+}
+
+struct State {
+    /// What the campaign is doing.
+    activity: String,
+    /// When each running seed started.
+    running: BTreeMap<u64, Instant>,
 }
 
 /// Writes directly to stderr, because the test harness captures `eprintln` output until the test ends.
@@ -23,42 +30,43 @@ impl Progress {
     pub fn new(test: &str) -> Self {
         Self {
             test: test.into(),
-            state: Mutex::new(("running the first seed twice".into(), BTreeMap::new())),
+            state: Mutex::new(State {
+                activity: "running the first seed twice".into(),
+                running: BTreeMap::new(),
+            }),
         }
     }
 
-    fn with_state<T>(&self, work: impl FnOnce(&mut String, &mut BTreeMap<u64, Instant>) -> T) -> T {
-        let (text, running) = &mut *self.state.lock().expect("no thread panics with the lock");
-        work(text, running)
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("no thread panics with the lock")
     }
 
-    pub fn set(&self, new: String) {
-        self.with_state(|text, _| *text = new);
+    pub fn set(&self, activity: String) {
+        self.state().activity = activity;
     }
 
+    /// Marks `seed` as running for the duration of `run`.
     pub fn of_seed<T>(&self, seed: u64, run: impl FnOnce() -> T) -> T {
-        self.with_state(|_, running| running.insert(seed, Instant::now()));
+        self.state().running.insert(seed, Instant::now());
         let result = run();
-        self.with_state(|_, running| running.remove(&seed));
+        self.state().running.remove(&seed);
         result
     }
 
+    /// Prints the progress periodically for the duration of `work`.
     pub fn during<T>(&self, work: impl FnOnce() -> T) -> T {
         parallel::with_ticker(INTERVAL, || print(&self.line()), work)
     }
 
     fn line(&self) -> String {
-        self.with_state(|text, running| {
-            let slow = running
-                .iter()
-                .filter(|(_, began)| began.elapsed() >= INTERVAL / 2);
-            let slow = slow.map(|(seed, began)| {
-                format!(
-                    "; seed {seed} is still running after {} s",
-                    began.elapsed().as_secs()
-                )
-            });
-            format!("{}: {text}{}", self.test, slow.collect::<String>())
-        })
+        let state = self.state();
+        let mut line = format!("{}: {}", self.test, state.activity);
+        for (seed, began) in &state.running {
+            let elapsed = began.elapsed();
+            if elapsed >= INTERVAL / 2 {
+                line += &format!("; seed {seed} is still running after {} s", elapsed.as_secs());
+            }
+        }
+        line
     }
 }

@@ -12,6 +12,8 @@ use crate::story::one_line;
 
 const TEST: &str = "# test: ";
 const APPLICATION: &str = "# application: ";
+/// How much of a test's name goes into a file name.
+const NAME_CHARS_MAX: usize = 50;
 
 /// Identifies a campaign within a project.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -24,6 +26,7 @@ pub struct Owner {
 }
 
 impl Owner {
+    /// Returns the comment that records this owner in a file.
     pub fn comment(&self) -> String {
         format!(
             "{TEST}{}\n{APPLICATION}{}\n",
@@ -35,27 +38,19 @@ impl Owner {
     /// Returns the owner recorded in the file contents `text`, if it differs from `self`. A file without an
     /// owner, or one written by a script, matches any test.
     pub fn other_in(&self, text: &str) -> Option<String> {
-        let field = |name| {
-            text.lines()
-                .find_map(|line| line.strip_prefix(name))
-                .unwrap_or_default()
-                .trim_end()
-        };
-        let differs = |name, own: &str| {
-            !own.is_empty() && !field(name).is_empty() && field(name) != one_line(own).trim_end()
-        };
-        (differs(TEST, &self.test) && self.as_named_in(text).is_none()
-            || differs(APPLICATION, &self.application))
-        .then(|| {
-            format!("{} ({})", field(TEST), field(APPLICATION))
-                .trim_start()
-                .into()
-        })
+        let test = field(text, TEST).unwrap_or_default();
+        let application = field(text, APPLICATION).unwrap_or_default();
+
+        let is_other_test = differs(&self.test, test) && self.as_named_in(text).is_none();
+        if !is_other_test && !differs(&self.application, application) {
+            return None;
+        }
+        Some(format!("{test} ({application})").trim_start().into())
     }
 
     /// Returns this owner with the test name in `text`, if that has the same path from another directory.
     fn as_named_in(&self, text: &str) -> Option<Self> {
-        let test = text.lines().find_map(|line| line.strip_prefix(TEST))?.trim_end();
+        let test = field(text, TEST)?;
         let [own, other] = [&self.test, test].map(|name| Path::new(name.trim_start_matches("../")));
         (own.ends_with(other) || other.ends_with(own)).then(|| Self {
             test: test.into(),
@@ -74,25 +69,36 @@ impl Owner {
     }
 }
 
+/// Returns the rest of the first line that starts with `label`.
+fn field<'a>(text: &'a str, label: &str) -> Option<&'a str> {
+    text.lines()
+        .find_map(|line| line.strip_prefix(label))
+        .map(str::trim_end)
+}
+
+/// Returns whether two names differ. An empty name matches any other.
+fn differs(own: &str, recorded: &str) -> bool {
+    !own.is_empty() && !recorded.is_empty() && recorded != one_line(own).trim_end()
+}
+
 fn prefix(settings: &Settings) -> String {
     let letters = settings
         .test
         .chars()
         .map(|letter| if letter.is_alphanumeric() { letter } else { '-' });
-    format!("{}-", letters.take(50).collect::<String>().trim_matches('-'))
+    let name: String = letters.take(NAME_CHARS_MAX).collect();
+    format!("{}-", name.trim_matches('-'))
 }
 
 pub fn path(settings: &Settings, seed: u64) -> PathBuf {
-    let path = settings.failures.join(format!(
-        "{}{:08x}-{seed}.toml",
-        prefix(settings),
-        settings.owner.hash()
-    ));
+    let prefix = prefix(settings);
+    let hash = settings.owner.hash();
+    let path = settings.failures.join(format!("{prefix}{hash:08x}-{seed}.toml"));
     std::path::absolute(&path).unwrap_or(path)
 }
 
-/// Returns this campaign's saved failures by seed. A relative `failures` directory is looked for in and above the
-/// working directory and the test's own files.
+/// Returns this campaign's saved failures by seed. A relative `failures` directory is looked for in and above
+/// the working directory and the test's own files.
 pub fn find(settings: &Settings) -> BTreeMap<u64, PathBuf> {
     let starts = settings
         .sources
@@ -107,6 +113,7 @@ pub fn find(settings: &Settings) -> BTreeMap<u64, PathBuf> {
                 .map(|directory| directory.join(&settings.failures)),
         );
     }
+
     let files = directories
         .iter()
         .flat_map(std::fs::read_dir)
@@ -123,16 +130,22 @@ fn own_seed(settings: &Settings, file: &Path) -> Option<u64> {
     let name = file.file_name()?.to_str()?.strip_prefix(&prefix(settings))?;
     let (hash, seed) = name.strip_suffix(".toml")?.split_once('-')?;
     let hash = u32::from_str_radix(hash, 16).ok()?;
-    let owner = &settings.owner;
-    let is_own =
-        hash == owner.hash() || hash == owner.as_named_in(&std::fs::read_to_string(file).ok()?)?.hash();
-    seed.parse().ok().filter(|_| is_own)
+
+    // The test may have saved the file while it ran in another directory, and so had another path.
+    if hash != settings.owner.hash() {
+        let text = std::fs::read_to_string(file).ok()?;
+        if hash != settings.owner.as_named_in(&text)?.hash() {
+            return None;
+        }
+    }
+    seed.parse().ok()
 }
 
 /// Writes the file atomically, so that a crash cannot leave it partially written.
 pub fn write(path: &Path, text: &str) -> io::Result<()> {
     let directory = path.parent().unwrap_or(Path::new("."));
     std::fs::create_dir_all(directory)?;
+
     let mut file = tempfile::Builder::new().make_in(directory, |path| File::create_new(path))?;
     file.write_all(text.as_bytes())?;
     file.as_file().sync_all()?;

@@ -11,7 +11,9 @@ pub enum Runner {
 
 pub struct Seeds<I> {
     fresh: I,
+    /// The seeds whose workers quit while running them.
     returned: BTreeSet<u64>,
+    /// The lowest seed that has failed.
     pub failing: Option<u64>,
 }
 

@@ -83,77 +83,75 @@ impl Summary {
     pub(super) fn add(&mut self, outcome: Outcome) {
         self.seeds += 1;
         self.idle_seeds += usize::from(outcome.expanded.app_visit.is_empty());
+
         self.judgement.add(&outcome.report.judgement);
-        for ruling in self
-            .judgement
-            .guarantees
-            .values_mut()
-            .filter(|ruling| ruling.cases() == 0)
-        {
-            *ruling = Ruling::NotChecked {
-                why: "it did not apply to any request".into(),
-            };
+        for ruling in self.judgement.guarantees.values_mut() {
+            if ruling.cases() == 0 {
+                *ruling = Ruling::NotChecked {
+                    why: "it did not apply to any request".into(),
+                };
+            }
         }
+
         for (promise, _) in PROMISES {
-            *self.cases.entry(promise).or_default() += outcome
-                .report
-                .oracles
-                .get(&promise.to_string())
-                .map_or(0, Ruling::cases);
+            let ruling = outcome.report.oracles.get(&promise.to_string());
+            *self.cases.entry(promise).or_default() += ruling.map_or(0, Ruling::cases);
         }
-        for (
-            name,
-            Tally {
-                done,
-                errors,
-                crashes,
-                traffic,
-                first_error,
-                mut met,
-            },
-        ) in outcome.tallies
-        {
-            met.extend([
-                (Met::Siblings, traffic.sibling_reads),
-                (Met::StaleRead, traffic.stale_reads),
-                (Met::Crash, crashes),
-            ]);
-            let counts = self.met.entry(name.clone()).or_default();
-            for (kind, key, _) in Met::ALL {
-                *counts.entry(key).or_default() += met.get(&kind).copied().unwrap_or(0);
-            }
-            *self.traffic.entry(name.clone()).or_default() += traffic;
-            self.siblings_max = self.siblings_max.max(traffic.siblings_max);
-            *self.visits.entry(name.clone()).or_default() += done;
-            if crashes > 0 {
-                *self.crashes.entry(name.clone()).or_default() += crashes;
-            }
-            if let Some(error) = first_error {
-                *self.errors.entry(name.clone()).or_default() += errors;
-                let error = (outcome.report.seed, error);
-                let first = self.first_errors.entry(name).or_insert_with(|| error.clone());
-                *first = error.min(first.clone());
-            }
+
+        for (name, tally) in outcome.tallies {
+            self.add_tally(outcome.report.seed, name, tally);
         }
     }
 
-    pub(super) fn checked(self, definition: &Definition) -> Result<Self, Box<Failure>> {
-        let visits = definition.visits.iter().map(String::as_str);
-        let mut names = definition
-            .has_setup
-            .then_some(SETUP)
-            .into_iter()
-            .chain(visits)
-            .chain(definition.has_check.then_some(CHECK));
-        let seeds = counted(self.seeds as usize, "seed");
-        if let Some((name, why)) = names.find_map(|name| Some((name, self.lack_of(name)?))) {
-            return Err(format!("The test has not checked `{name}`: in {seeds}, it {why}").into());
+    /// Adds one run's totals for the visit `name`.
+    fn add_tally(&mut self, seed: u64, name: String, tally: Tally) {
+        let Tally {
+            done,
+            errors,
+            crashes,
+            traffic,
+            first_error,
+            mut met,
+        } = tally;
+
+        met.extend([
+            (Met::Siblings, traffic.sibling_reads),
+            (Met::StaleRead, traffic.stale_reads),
+            (Met::Crash, crashes),
+        ]);
+        let counts = self.met.entry(name.clone()).or_default();
+        for kind in Met::ALL {
+            *counts.entry(kind.key()).or_default() += met.get(&kind).copied().unwrap_or(0);
         }
+
+        *self.traffic.entry(name.clone()).or_default() += traffic;
+        self.siblings_max = self.siblings_max.max(traffic.siblings_max);
+        *self.visits.entry(name.clone()).or_default() += done;
+        if crashes > 0 {
+            *self.crashes.entry(name.clone()).or_default() += crashes;
+        }
+
+        if let Some(error) = first_error {
+            *self.errors.entry(name.clone()).or_default() += errors;
+            let error = (seed, error);
+            let first = self.first_errors.entry(name).or_insert_with(|| error.clone());
+            *first = error.min(first.clone());
+        }
+    }
+
+    /// Returns the summary, or a failure if the runs left some part of the application untested.
+    pub(super) fn checked(self, definition: &Definition) -> Result<Self, Box<Failure>> {
+        let seeds = counted(self.seeds as usize, "seed");
+        for name in definition.task_names() {
+            if let Some(why) = self.why_untested(name) {
+                return Err(format!("The test has not checked `{name}`: in {seeds}, it {why}").into());
+            }
+        }
+
         let mut all = Traffic::default();
-        definition
-            .visits
-            .iter()
-            .for_each(|name| all += self.traffic[name]);
+        for name in &definition.visits {
+            all += self.traffic[name];
+        }
         // A test may do its work in the setup or the check, and have visits that only ping.
         let has_answers = self.traffic.values().any(|traffic| traffic.answers > 0);
         let why = match all {
@@ -174,7 +172,7 @@ impl Summary {
     }
 
     /// Returns why the runs did not test the visit `name`, or `None` if they did.
-    fn lack_of(&self, name: &str) -> Option<String> {
+    fn why_untested(&self, name: &str) -> Option<String> {
         if let Some(done @ 1..) = self.visits.get(name) {
             let Traffic {
                 requests, answers, ..
@@ -183,6 +181,7 @@ impl Summary {
                 format!("sent {requests} requests, which all failed; propagate its errors to see why")
             });
         }
+
         Some(match self.first_errors.get(name) {
             Some((_, error)) => format!("always ended with an error, such as: {error}"),
             None if self.crashes.contains_key(name) => "always crashed; lower the crash probability".into(),
@@ -196,20 +195,14 @@ impl Summary {
 
 impl Summary {
     fn write_seeds(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "ran           {}, all passed",
-            counted(self.seeds as usize, "seed")
-        )?;
+        let seeds = counted(self.seeds as usize, "seed");
+        write!(f, "ran           {seeds}, all passed")?;
         if let Some(plan) = &self.plan {
             if plan.seeds.start > 0 {
                 write!(f, "; starting at {}", plan.seeds.start)?;
             }
-            if let Shard {
-                shard,
-                of: shards @ 2..,
-            } = plan.shard
-            {
+            let Shard { shard, of: shards } = plan.shard;
+            if shards > 1 {
                 write!(f, "; this is shard {shard}/{shards}")?;
             }
             match plan.count() {
@@ -221,25 +214,23 @@ impl Summary {
             }
         }
         writeln!(f)?;
+
         if self.idle_seeds > 0 {
+            let seeds = counted(self.idle_seeds, "seed");
             writeln!(
                 f,
-                "UNTESTED      {} ran no visits, because the setup failed or used up all the time",
-                counted(self.idle_seeds, "seed")
+                "UNTESTED      {seeds} ran no visits, because the setup failed or used up all the time"
             )?;
         }
         if self.saved > 0 {
-            writeln!(
-                f,
-                "saved         {} ran first and passed",
-                counted(self.saved as usize, "earlier failure")
-            )?;
+            let failures = counted(self.saved as usize, "earlier failure");
+            writeln!(f, "saved         {failures} ran first and passed")?;
         }
         if self.refused > 0 {
+            let requests = counted(self.refused as usize, "request");
             writeln!(
                 f,
-                "REFUSED       {} to real nodes, from threads that are not simulated",
-                counted(self.refused as usize, "request")
+                "REFUSED       {requests} to real nodes, from threads that are not simulated"
             )?;
         }
         Ok(())
@@ -249,69 +240,57 @@ impl Summary {
     fn write_risks(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         /// More than a few clients leave behind if they all merge what they read.
         const MANY_SIBLINGS: u64 = 25;
+
         if let count @ 2.. = self.siblings_max {
             let advice = if count < MANY_SIBLINGS {
                 ""
             } else {
                 "; writes without a context add up until nodes refuse them"
             };
-            writeln!(
-                f,
-                "{}",
-                row("siblings", format!("up to {count} in one key{advice}"))
-            )?;
+            let text = format!("up to {count} in one key{advice}");
+            writeln!(f, "{}", row("siblings", text))?;
         }
+
         if self.crashes.is_empty() && !self.is_of_command {
-            writeln!(
-                f,
-                "{}",
-                row(
-                    "crashes",
-                    "none; set `crashes` to 0.1 to stop visits between their requests"
-                )
-            )?;
+            let text = "none; set `crashes` to 0.1 to stop visits between their requests";
+            writeln!(f, "{}", row("crashes", text))?;
         }
+
         let how = if self.is_of_command {
             "by its port"
         } else {
             "with `v.per_client`"
         };
         let memory = "all clients share one process, which hides a stale cache or a local lock";
-        writeln!(
-            f,
-            "{}",
-            row("memory", format!("{memory}. Give each its own {how}"))
-        )
+        let text = format!("{memory}. Give each its own {how}");
+        writeln!(f, "{}", row("memory", text))
     }
 
-    /// Omits conditions that the visit cannot encounter, such as a stale read if it never reads.
+    /// Writes which conditions the visit `name` encountered, and which it never did. Omits those that it
+    /// cannot encounter, such as a stale read if it never reads.
     fn write_met(&self, f: &mut fmt::Formatter<'_>, name: &str) -> fmt::Result {
         let Traffic { requests, writes, .. } = self.traffic[name];
         if requests == 0 && self.is_of_command {
-            return writeln!(
-                f,
-                "{}",
-                row(
-                    "  UNTESTED",
-                    "it sent no request to its ports; does it use real nodes?"
-                )
-            );
+            let text = "it sent no request to its ports; does it use real nodes?";
+            return writeln!(f, "{}", row("  UNTESTED", text));
         }
+
         let mut met = Vec::new();
         let mut never = Vec::new();
-        for (kind, key, words) in Met::ALL {
+        for kind in Met::ALL {
             let is_possible = match kind {
                 Met::ConditionFailed => false,
                 Met::UnknownOutcome => writes > 0,
                 Met::Siblings | Met::StaleRead => requests > writes,
                 _ => true,
             };
-            match self.met[name][key] {
-                0 if is_possible => never.push(words),
+            match self.met[name][kind.key()] {
+                0 if is_possible => never.push(kind.label()),
                 0 => {}
-                count => met.push(format!("{words} {count}")),
+                count => met.push(format!("{} {count}", kind.label())),
             }
         }
+
         if !met.is_empty() {
             writeln!(f, "{}", row("  met", met.join(", ")))?;
         }
@@ -328,12 +307,15 @@ impl fmt::Display for Summary {
         if self.seeds == 0 {
             return Ok(());
         }
+
         for (name, done) in &self.visits {
             write!(f, "{name:13} {done} done")?;
             if let Some(crashes) = self.crashes.get(name) {
                 write!(f, ", {crashes} crashed")?;
             }
-            if let Some((errors, (_, first))) = self.errors.get(name).zip(self.first_errors.get(name)) {
+            if let Some(errors) = self.errors.get(name)
+                && let Some((_, first)) = self.first_errors.get(name)
+            {
                 write!(f, ", {errors} ended with an error, such as: {first}")?;
             }
             writeln!(f)?;
@@ -341,15 +323,12 @@ impl fmt::Display for Summary {
                 self.write_met(f, name)?;
             }
         }
+
         self.write_risks(f)?;
         for (promise, words) in PROMISES {
             if let Some(cases @ 1..) = self.cases.get(&promise).copied() {
-                writeln!(
-                    f,
-                    "{:13} {words}: {}",
-                    promise.to_string(),
-                    Ruling::Held { cases }
-                )?;
+                let name = promise.to_string();
+                writeln!(f, "{name:13} {words}: {}", Ruling::Held { cases })?;
             }
         }
         write!(f, "{}", self.judgement)

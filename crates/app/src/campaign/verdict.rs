@@ -28,65 +28,76 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// A store failure takes precedence, because it can cause the application to fail.
+    /// Classifies a run, or returns `None` if it passed. A store failure takes precedence, because it can
+    /// cause the application to fail.
     pub fn of(outcome: &Outcome) -> Option<Self> {
-        let of_application = || Some(Self::Application(outcome.mistake.as_ref()?.1.place.clone()));
         match symptom(outcome) {
             Some(symptom @ Symptom::LostWrite) if may_lose_writes(&outcome.report) => {
                 Some(Self::KnownLimit(symptom))
             }
-            symptom => symptom.map(Self::Store).or_else(of_application),
+            Some(symptom) => Some(Self::Store(symptom)),
+            None => {
+                let (_, mistake) = outcome.mistake.as_ref()?;
+                Some(Self::Application(mistake.place.clone()))
+            }
         }
     }
 }
 
-/// The `NoUndo` invariant is only checked in runs with a single-value bucket.
+/// Returns whether the run has a single-value bucket. Only such runs check the `NoUndo` invariant.
 fn keeps_one_value(report: &Report) -> bool {
     report.violations_of(Promise::NoUndo).is_some()
 }
 
+/// Returns whether a lost write in this run is within the store's known limits.
 fn may_lose_writes(report: &Report) -> bool {
     report.judgement.is_green() && (keeps_one_value(report) || !report.judgement.exemptions.is_empty())
 }
 
-/// A loss within a known limit is considered last, so that it cannot mask a bug in the store.
+/// Returns how the store failed, if it did.
 fn symptom(outcome: &Outcome) -> Option<Symptom> {
     let report = &outcome.report;
     let is_destroyed = [Exemption::LastCopyDestroyed, Exemption::RolledBack]
         .iter()
         .any(|exemption| report.judgement.exemptions.contains_key(exemption));
     let is_intended = outcome.may_discard_writes && keeps_one_value(report) && !is_destroyed;
-    let loss = (!may_lose_writes(report)).then_some(Symptom::LostWrite);
-    let guarantees = Guarantee::ALL.map(Symptom::Guarantee);
-    let promises = PROMISES.map(|(promise, _)| Symptom::Broken(promise));
-    let ends = [Symptom::Diverged, Symptom::HintsLeft, Symptom::Unfinished];
-    loss.into_iter()
-        .chain([Symptom::Broken(Promise::CodecTruth)])
-        .chain(guarantees)
-        .chain(promises)
-        .chain(ends)
-        .chain((!is_intended).then_some(Symptom::LostWrite))
-        .find(|symptom| symptom.is_in(report))
+
+    let mut symptoms = Vec::new();
+    if !may_lose_writes(report) {
+        symptoms.push(Symptom::LostWrite);
+    }
+    symptoms.push(Symptom::Broken(Promise::CodecTruth));
+    symptoms.extend(Guarantee::ALL.map(Symptom::Guarantee));
+    symptoms.extend(PROMISES.map(|(promise, _)| Symptom::Broken(promise)));
+    symptoms.extend([Symptom::Diverged, Symptom::HintsLeft, Symptom::Unfinished]);
+    // A loss within a known limit comes last, so that it cannot mask a bug in the store.
+    if !is_intended {
+        symptoms.push(Symptom::LostWrite);
+    }
+
+    symptoms.into_iter().find(|symptom| symptom.is_in(report))
 }
 
+/// Returns the first lines of a failure report, which say what failed.
 pub fn cause(outcome: &Outcome) -> String {
-    let of_store = symptom(outcome).map(|symptom| format!("{}.", symptom.cause(&outcome.report)));
-    let of_request = outcome.invalid.as_ref().map(|(name, _)| {
-        format!(
+    let mut lines = Vec::new();
+    if let Some(symptom) = symptom(outcome) {
+        lines.push(format!("{}.", symptom.cause(&outcome.report)));
+    }
+    if let Some((name, _)) = &outcome.invalid {
+        lines.push(format!(
             "The test has not checked `{name}`, because it sends an invalid request. If that is \
              intended, use `allow_invalid_requests`."
-        )
-    });
-    let of_application = outcome.mistake.as_ref().map(|(who, mistake)| {
-        format!(
-            "{who} fails at {}: {}",
-            outcome.story.place.as_ref().unwrap_or(&mistake.place),
-            mistake.message
-        )
-    });
-    Vec::from_iter(of_store.into_iter().chain(of_request).chain(of_application)).join("\n")
+        ));
+    }
+    if let Some((who, mistake)) = &outcome.mistake {
+        let place = outcome.story.place.as_ref().unwrap_or(&mistake.place);
+        lines.push(format!("{who} fails at {place}: {}", mistake.message));
+    }
+    lines.join("\n")
 }
 
+/// Says whether the store, the application or the settings are to blame for a failed run.
 pub fn whose_fault(outcome: &Outcome, definition: &Definition) -> String {
     let judgement = &outcome.report.judgement;
     let exemptions = Vec::from_iter(judgement.exemptions.keys().map(|exemption| exemption.name())).join(", ");
@@ -95,18 +106,21 @@ pub fn whose_fault(outcome: &Outcome, definition: &Definition) -> String {
         .iter()
         .filter(|(_, ruling)| ruling.cases() > 0);
     let checked = Vec::from_iter(checked.map(|(guarantee, _)| guarantee.to_string())).join(", ");
+
     match symptom(outcome) {
-        Some(Symptom::LostWrite) if may_lose_writes(&outcome.report) => format!(
-            "The fault is in the settings or the scenario: the store lost the write within a known limit \
-             ({}). Its README lists these limits. In a bucket without siblings, a test with a `check` judges \
-             such losses itself. To tolerate any loss, raise `expect.lost_writes_max` in the scenario; one \
-             with `name = \"hostile\"` changes the default scenarios.",
-            if exemptions.is_empty() {
+        Some(Symptom::LostWrite) if may_lose_writes(&outcome.report) => {
+            let limits = if exemptions.is_empty() {
                 Exemption::OneValueBucket.name()
             } else {
                 &exemptions
-            }
-        ),
+            };
+            format!(
+                "The fault is in the settings or the scenario: the store lost the write within a known limit \
+                 ({limits}). Its README lists these limits. In a bucket without siblings, a test with a \
+                 `check` judges such losses itself. To tolerate any loss, raise `expect.lost_writes_max` in \
+                 the scenario; one with `name = \"hostile\"` changes the default scenarios."
+            )
+        }
         Some(_) => "The fault is in the store. Please report it, with this test and its file.".into(),
         None if let Some(caveat) = &definition.caveat => {
             format!("The store has kept its guarantees. {caveat}")

@@ -11,9 +11,7 @@ mod writes;
 
 use std::collections::BTreeSet;
 
-use cartwheel_core::version::Value;
-use cartwheel_core::{Answer, ClientOp};
-use cartwheel_core::{ClientError, Key, UnmetCondition};
+use cartwheel_core::{Answer, ClientError, Key, UnmetCondition};
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::internal::cause::Cause;
 use cartwheel_sim::scenario::{FurtherClockKeys, Span};
@@ -28,10 +26,17 @@ use crate::story::{Access, Story, answer_in_words, one_line};
 /// How many of the latest reads, and of the latest writes of each kind, are examined.
 const SUSPECTS_MAX: usize = 32;
 const FINDINGS_MAX: usize = 2;
+/// How many of the latest pauses, and of the latest clock offsets, are mentioned.
+const CIRCUMSTANCES_MAX: usize = 4;
+/// The longest time that a write waits for a substituted error.
+const ERROR_DELAY_NS_MAX: u64 = 10_000_000_000;
+/// A sequential run lasts the original duration times the number of clients, plus this margin.
+const SERIAL_MARGIN_NS: u64 = 10_000_000_000;
 
 /// Repeats a run with the same seed. Returns `None` once the time budget is used up.
 pub type Repeat<'a> = &'a dyn Fn(&Scenario, Story, Variation) -> Option<Outcome>;
 
+/// A failed run, and the means to experiment with it.
 struct Inquiry<'a> {
     failed: &'a Outcome,
     /// The visit that failed.
@@ -41,6 +46,7 @@ struct Inquiry<'a> {
     repeat: Repeat<'a>,
 }
 
+/// An explanation that an experiment has confirmed.
 struct Finding {
     key: Key,
     sentences: Vec<String>,
@@ -60,6 +66,10 @@ impl Finding {
             is_effect: false,
         }
     }
+
+    fn say(&mut self, sentence: impl Into<String>) {
+        self.sentences.push(sentence.into());
+    }
 }
 
 /// Adds to `cause` the reasons why the visit `who` failed.
@@ -72,12 +82,14 @@ pub fn explain(failed: &Outcome, who: &str, repeat: Repeat<'_>, cause: &mut Caus
         writes: writes::of(accesses),
         repeat,
     };
+
     let circumstances: Vec<String> = inquiry
         .crashes()
         .into_iter()
         .chain(inquiry.pauses())
         .chain(inquiry.clocks())
         .collect();
+
     let (ordinary, mut findings): (Vec<_>, Vec<_>) = inquiry
         .findings()
         .into_iter()
@@ -85,14 +97,16 @@ pub fn explain(failed: &Outcome, who: &str, repeat: Repeat<'_>, cause: &mut Caus
     if findings.is_empty() && ordinary.len() == 1 {
         findings = ordinary;
     }
+
     let mut sentences: Vec<String> = findings
         .into_iter()
         .take(FINDINGS_MAX)
         .flat_map(|finding| finding.sentences)
         .collect();
     if sentences.is_empty() {
-        sentences = inquiry.compare_with_serial_run(circumstances.is_empty());
+        sentences = inquiry.compare_with_serial_run(&circumstances);
     }
+
     for sentence in sentences.iter().chain(&circumstances) {
         cause.say(one_line(sentence));
     }
@@ -139,38 +153,24 @@ impl<'a> Inquiry<'a> {
         (self.repeat)(scenario, Story::default(), variation).is_some_and(|outcome| self.has_passed(&outcome))
     }
 
+    /// Looks for the cause in the failed visit's reads, then in writes, and then in other visits' reads.
     fn findings(&self) -> Vec<Finding> {
-        let own_reads = self.own_reads();
-        let of_reads = own_reads.iter().filter_map(|index| {
-            self.stale_read(*index)
-                .or_else(|| self.wrong_values(*index))
-                .or_else(|| self.wrong_updates(*index))
-        });
-        let of_reads = of_reads.chain(self.wrong_listing(|listed| listed.who == self.who));
+        let own_listing = self.wrong_listing(|listed| listed.who == self.who);
+        let mut of_reads = Vec::new();
+        for index in self.own_reads() {
+            of_reads.extend(self.wrong_read(index));
+        }
+        of_reads.extend(own_listing);
+
+        // Only the first finding about each key is reported.
         let mut keys = BTreeSet::new();
-        let of_reads: Vec<Finding> = of_reads
-            .filter(|finding| keys.insert(finding.key.clone()))
-            .collect();
+        of_reads.retain(|finding| keys.insert(finding.key.clone()));
+
         // Changing the result of a write changes everything after it, so a run can pass by chance. The reads
         // show which keys matter.
         let is_certain = of_reads.iter().any(|finding| !finding.is_ordinary);
-        let suspects = || {
-            self.writes
-                .iter()
-                .rev()
-                .filter(|write| !is_certain || keys.contains(write.key()))
-        };
-        let failed = suspects().filter(|write| write.is_in_doubt && write.acknowledgement().is_none());
-        let conditional =
-            suspects().filter(|write| write.is_conditional() && write.acknowledgement().is_some());
-        let of_write = (failed
-            .take(SUSPECTS_MAX)
-            .find_map(|write| self.unknown_outcome(write)))
-        .or_else(|| {
-            conditional
-                .take(SUSPECTS_MAX)
-                .find_map(|write| self.second_winner(write))
-        });
+        let of_write = self.wrong_write(|write| !is_certain || keys.contains(write.key()));
+
         let mut findings: Vec<Finding> = of_write.into_iter().chain(of_reads).collect();
         if findings.iter().all(|finding| finding.is_effect) {
             let stale = self
@@ -182,13 +182,38 @@ impl<'a> Inquiry<'a> {
         findings
     }
 
+    /// Tests whether the failure depends on the result of the read at `index`.
+    fn wrong_read(&self, index: usize) -> Option<Finding> {
+        self.stale_read(index)
+            .or_else(|| self.wrong_values(index))
+            .or_else(|| self.wrong_updates(index))
+    }
+
+    /// Examines the failed and the conditional writes that satisfy `is_suspect`, latest first.
+    fn wrong_write(&self, is_suspect: impl Fn(&Write<'_>) -> bool) -> Option<Finding> {
+        let suspects = self.writes.iter().rev().filter(|write| is_suspect(write));
+
+        let failed = suspects
+            .clone()
+            .filter(|write| write.is_in_doubt && write.acknowledgement().is_none());
+        if let Some(finding) = failed
+            .take(SUSPECTS_MAX)
+            .find_map(|write| self.unknown_outcome(write))
+        {
+            return Some(finding);
+        }
+
+        let conditional =
+            suspects.filter(|write| write.is_conditional() && write.acknowledgement().is_some());
+        conditional
+            .take(SUSPECTS_MAX)
+            .find_map(|write| self.second_winner(write))
+    }
+
+    /// Returns whether the failure goes away if `write` never reaches the cluster, and fails with `error`.
     fn passes_without(&self, write: &Write<'_>, error: ClientError) -> bool {
-        let after_ns = write
-            .first
-            .ended_ns
-            .min(write.last.ended_ns)
-            .saturating_sub(write.first.at_ns)
-            .min(10_000_000_000);
+        let ended_ns = write.first.ended_ns.min(write.last.ended_ns);
+        let after_ns = ended_ns.saturating_sub(write.first.at_ns).min(ERROR_DELAY_NS_MAX);
         self.passes(Variation::Request(Replacement {
             index: write.index,
             result: Err(error),
@@ -203,44 +228,20 @@ impl<'a> Inquiry<'a> {
         {
             return None;
         }
+
         let wrote = write.first.in_words();
-        let mut finding = Finding::new(
-            write.key(),
-            [format!(
-                "{wrote}, and got an error. But the write took effect, which can happen"
-            )],
-        );
-        let is_retry = |later: &&Write<'_>| {
-            let is_same = match (&later.first.op, &write.first.op) {
-                (ClientOp::Put { value, .. }, ClientOp::Put { value: first, .. }) => {
-                    let are_values = ![value, first].contains(&&Value::Tombstone);
-                    if later.key() == write.key() {
-                        are_values || value == first
-                    } else {
-                        are_values && value == first
-                    }
-                }
-                (ClientOp::Update { op, .. }, ClientOp::Update { op: first, .. }) => {
-                    later.key() == write.key() && op == first
-                }
-                _ => false,
-            };
-            later.index > write.index && later.first.who == write.first.who && is_same
-        };
-        if let Some(retry) = self
-            .writes
-            .iter()
-            .filter(is_retry)
-            .find(|retry| retry.has_taken_effect())
-        {
+        let mut finding = Finding::new(write.key(), []);
+        finding.say(format!(
+            "{wrote}, and got an error. But the write took effect, which can happen"
+        ));
+        let mut retries = self.writes.iter().filter(|later| later.is_retry_of(write));
+        if let Some(retry) = retries.find(|retry| retry.has_taken_effect()) {
             let again = retry.first.in_words();
-            finding.sentences.push(format!(
+            finding.say(format!(
                 "Then {again}. That retry had a new request id, so it took effect too"
             ));
         }
-        finding
-            .sentences
-            .push("If the failed write has no effect, the run passes".into());
+        finding.say("If the failed write has no effect, the run passes");
         Some(finding)
     }
 
@@ -250,29 +251,29 @@ impl<'a> Inquiry<'a> {
             .writes_of(write.key())
             .rev()
             .find(|other| other.index < write.index && other.is_concurrent_with(write))?;
-        self.passes_without(write, ClientError::Unfit(UnmetCondition::Found)).then(|| {
-            Finding::new(
-                write.key(),
-                [
-                    concurrency_in_words(other, write),
-                    format!(
-                        "The condition of {} still held. A node checks it with a read before the write, so \
-                     it is not a lock",
-                        write.first.who
-                    ),
-                    "If that condition fails, the run passes".into(),
-                ],
-            )
-        })
+
+        if !self.passes_without(write, ClientError::Unfit(UnmetCondition::Found)) {
+            return None;
+        }
+
+        let who = &write.first.who;
+        let mut finding = Finding::new(write.key(), [concurrency_in_words(other, write)]);
+        finding.say(format!(
+            "The condition of {who} still held. A node checks it with a read before the write, so it is not \
+             a lock"
+        ));
+        finding.say("If that condition fails, the run passes");
+        Some(finding)
     }
 
+    /// Tests whether the failure depends on crashed visits, and describes one, preferably one that wrote.
     fn crashes(&self) -> Option<String> {
         let crashes = &self.failed.story.crashes;
         let last_write = |who: &str| {
             self.writes
                 .iter()
                 .rev()
-                .find(|write| write.first.who == who && write.is_done())
+                .find(|write| write.first.who == who && write.is_applied())
         };
         let (who, at_ns) = crashes
             .iter()
@@ -281,6 +282,7 @@ impl<'a> Inquiry<'a> {
         if !self.passes(Variation::NoCrashes) {
             return None;
         }
+
         let before = last_write(who)
             .map(|write| format!("{}. Then ", write.first.in_words()))
             .unwrap_or_default();
@@ -296,26 +298,33 @@ impl<'a> Inquiry<'a> {
         ))
     }
 
+    /// Tests whether the failure depends on paused clients.
     fn pauses(&self) -> Option<String> {
-        let latest = self.failed.story.pauses.rchunks(4).next()?.join(", and ");
+        let pauses = &self.failed.story.pauses;
+        let latest = pauses.rchunks(CIRCUMSTANCES_MAX).next()?.join(", and ");
+
         let mut scenario = self.failed.expanded.clone();
-        scenario.app_visit.iter_mut().for_each(|visit| visit.pause = None);
+        for visit in &mut scenario.app_visit {
+            visit.pause = None;
+        }
         self.passes_in(&scenario, Variation::None)
             .then(|| format!("{latest}, as for a garbage collection. Without pauses, the run passes"))
     }
 
+    /// Tests whether the failure depends on the clients' clock offsets.
     fn clocks(&self) -> Option<String> {
         let clocks = &self.failed.story.clocks;
-        let latest = clocks.rchunks(4).next()?.join(", and ");
+        let latest = clocks.rchunks(CIRCUMSTANCES_MAX).next()?.join(", and ");
+
         let mut scenario = self.failed.expanded.clone();
         scenario.further.clock = FurtherClockKeys::default();
         self.passes_in(&scenario, Variation::None)
             .then(|| format!("Clients have wrong clocks: {latest}. With correct clocks, the run passes"))
     }
 
-    /// Runs the same visits sequentially on one client without faults, and looks for a read whose result in
-    /// that run makes the failure disappear.
-    fn compare_with_serial_run(&self, is_unexplained: bool) -> Vec<String> {
+    /// Runs the same visits sequentially on one client without faults. Returns `None` if that shows nothing,
+    /// because time ran out.
+    fn run_serially(&self) -> Option<Outcome> {
         let original = &self.failed.expanded;
         let mut scenario = Scenario {
             fault: Vec::new(),
@@ -326,16 +335,22 @@ impl<'a> Inquiry<'a> {
             visit.client = 1;
             visit.pause = None;
         }
-        scenario.duration =
-            Span::from_ns(original.duration.ns() * u64::from(original.workload.clients) + 10_000_000_000);
-        let serial = (self.repeat)(&scenario, Story::recording(), Variation::NoCrashes);
-        let serial = serial.filter(|serial| {
-            serial.expanded.app_visit.len() >= original.app_visit.len() || serial.mistake.is_some()
-        });
+        let clients = u64::from(original.workload.clients);
+        scenario.duration = Span::from_ns(original.duration.ns() * clients + SERIAL_MARGIN_NS);
+
+        let serial = (self.repeat)(&scenario, Story::recording(), Variation::NoCrashes)?;
+        let has_all_visits = serial.expanded.app_visit.len() >= original.app_visit.len();
+        (has_all_visits || serial.mistake.is_some()).then_some(serial)
+    }
+
+    /// Looks for a read whose result in a sequential run makes the failure disappear. `circumstances` are the
+    /// explanations that have already been found.
+    fn compare_with_serial_run(&self, circumstances: &[String]) -> Vec<String> {
         let place = |outcome: &Outcome| outcome.mistake.as_ref().map(|(_, mistake)| mistake.place.clone());
         let order = "the visits run sequentially on one client, without faults";
+
         let mut sentences = Vec::new();
-        match &serial {
+        match &self.run_serially() {
             Some(serial) if self.has_passed(serial) => {
                 let findings: Vec<Vec<String>> = self
                     .own_reads()
@@ -345,19 +360,23 @@ impl<'a> Inquiry<'a> {
                 if let [finding] = &findings[..] {
                     return finding.clone();
                 }
-                sentences.extend(is_unexplained.then(|| format!("The run passes if {order}")));
+                if circumstances.is_empty() {
+                    sentences.push(format!("The run passes if {order}"));
+                }
             }
             Some(serial) if place(serial) == place(self.failed) => {
                 sentences.push(format!("It also fails if {order}"));
             }
             _ => {}
         }
-        sentences.extend(
-            is_unexplained.then(|| "Cartwheel cannot tell which read or write caused the failure".into()),
-        );
+
+        if circumstances.is_empty() {
+            sentences.push("Cartwheel cannot tell which read or write caused the failure".into());
+        }
         sentences
     }
 
+    /// Tests whether the failure goes away if the read at `index` returns what it does in the run `serial`.
     fn other_result(&self, index: usize, serial: &Outcome) -> Option<Vec<String>> {
         let read = &self.accesses[index];
         let answer = read.answer()?;
@@ -365,46 +384,40 @@ impl<'a> Inquiry<'a> {
         if !self.passes_with(index, other.siblings.clone()) {
             return None;
         }
+
         let mut sentences = vec![read.in_words()];
-        let writes = || {
-            self.writes_of(&read.key)
-                .rev()
-                .filter(|write| write.index < index)
-        };
-        let race = || {
-            let earlier = |later: &Write<'_>| {
-                writes().find(|other| other.index < later.index && other.is_concurrent_with(later))
-            };
-            writes()
-                .take(SUSPECTS_MAX)
-                .find_map(|later| Some(concurrency_in_words(earlier(later)?, later)))
-        };
-        let failure = || {
-            let failed =
-                writes().find(|write| write.acknowledgement().is_none() && write.has_taken_effect())?;
-            Some(format!(
-                "{}, and got an error. But the write took effect",
-                failed.first.in_words()
-            ))
-        };
-        let origin = || {
-            Some(format!(
-                "That value is there because {}",
-                writes().find(|write| write.is_among(answer))?.first.in_words()
-            ))
-        };
-        sentences.extend(
-            self.concurrency(answer, None)
-                .or_else(race)
-                .or_else(failure)
-                .or_else(origin),
-        );
+        sentences.extend(self.origin_of(index, answer));
         sentences.push(format!(
             "If the visits run sequentially without faults, that read returns {}. With this response, \
              the run passes",
             answer_in_words(other)
         ));
         Some(sentences)
+    }
+
+    /// Describes the writes that best explain why the read at `index` returned `answer`.
+    fn origin_of(&self, index: usize, answer: &Answer) -> Option<String> {
+        if let Some(siblings) = self.concurrency(answer, None) {
+            return Some(siblings);
+        }
+
+        let key = &self.accesses[index].key;
+        let writes = || self.writes_of(key).rev().filter(|write| write.index < index);
+        for later in writes().take(SUSPECTS_MAX) {
+            let earlier = writes().find(|other| other.index < later.index && other.is_concurrent_with(later));
+            if let Some(earlier) = earlier {
+                return Some(concurrency_in_words(earlier, later));
+            }
+        }
+
+        let failed = writes().find(|write| write.acknowledgement().is_none() && write.has_taken_effect());
+        if let Some(failed) = failed {
+            let wrote = failed.first.in_words();
+            return Some(format!("{wrote}, and got an error. But the write took effect"));
+        }
+
+        let wrote = writes().find(|write| write.is_among(answer))?.first.in_words();
+        Some(format!("That value is there because {wrote}"))
     }
 }
 

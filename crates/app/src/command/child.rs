@@ -21,6 +21,7 @@ pub struct Child {
     program: process::Child,
     /// A shell that kills the group when its input closes, which also happens if this process is killed.
     guard: process::Child,
+    /// The end of what the program has printed.
     tail: Arc<Mutex<VecDeque<u8>>>,
 }
 
@@ -33,7 +34,8 @@ impl Child {
             .stderr(Stdio::null())
             .process_group(0)
             .spawn()?;
-        let (mut output, writer) = io::pipe()?;
+
+        let (output, writer) = io::pipe()?;
         let program = Command::new(&options.command[0])
             .args(&options.command[1..])
             .env(PORT_VARIABLE, port.to_string())
@@ -47,20 +49,10 @@ impl Child {
             guard,
             tail: Arc::default(),
         };
+
         let tail = Arc::clone(&child.tail);
-        let shows_output = options.shows_output;
-        thread::spawn(move || {
-            let mut buffer = [0; 8_192];
-            while let Ok(count @ 1..) = output.read(&mut buffer) {
-                if shows_output {
-                    _ = io::stderr().write_all(&buffer[..count]);
-                }
-                let mut tail = tail.lock().expect("no thread panics with the lock");
-                tail.extend(&buffer[..count]);
-                let excess = tail.len().saturating_sub(TAIL_BYTES_MAX);
-                tail.drain(..excess);
-            }
-        });
+        let echo = options.shows_output.then(io::stderr);
+        thread::spawn(move || collect_output(output, &tail, echo));
         Ok(child)
     }
 
@@ -70,10 +62,13 @@ impl Child {
 
     /// Gives the program a second to exit.
     pub fn await_exit(&mut self) -> Option<ExitStatus> {
-        (0..EXIT_POLLS_MAX).find_map(|_| {
+        for _ in 0..EXIT_POLLS_MAX {
             thread::sleep(EXIT_POLL);
-            self.status()
-        })
+            if let Some(status) = self.status() {
+                return Some(status);
+            }
+        }
+        None
     }
 
     /// Returns `message`, followed by the end of the program's output.
@@ -86,6 +81,21 @@ impl Child {
         } else {
             format!("{message}\n\nIts last output:\n  {}", lines.join("\n  "))
         }
+    }
+}
+
+/// Reads `output` until it closes, keeps its end in `tail`, and copies all of it to `echo`.
+fn collect_output(mut output: impl Read, tail: &Mutex<VecDeque<u8>>, mut echo: Option<io::Stderr>) {
+    let mut buffer = [0; 8_192];
+    while let Ok(count @ 1..) = output.read(&mut buffer) {
+        if let Some(echo) = &mut echo {
+            _ = echo.write_all(&buffer[..count]);
+        }
+
+        let mut tail = tail.lock().expect("no thread panics with the lock");
+        tail.extend(&buffer[..count]);
+        let excess = tail.len().saturating_sub(TAIL_BYTES_MAX);
+        tail.drain(..excess);
     }
 }
 

@@ -47,13 +47,20 @@ struct Port {
     arrivals: mpsc::Sender<Arrival>,
 }
 
-/// Returns the HTTP port and the protocol buffers port, which are served by tasks of the current runtime.
-pub async fn open(client: usize, arrivals: mpsc::Sender<Arrival>) -> io::Result<[u16; 2]> {
+/// The port numbers of one client.
+#[derive(Clone, Copy)]
+pub struct Ports {
+    pub http: u16,
+    pub pb: u16,
+}
+
+/// Opens the ports of `client`, which are served by tasks of the current runtime.
+pub async fn open(client: usize, arrivals: mpsc::Sender<Arrival>) -> io::Result<Ports> {
     let port = Port { client, arrivals };
-    Ok([
-        port.clone().listen(Port::serve_http).await?,
-        port.listen(Port::serve_frames).await?,
-    ])
+    Ok(Ports {
+        http: port.clone().listen(Port::serve_http).await?,
+        pb: port.listen(Port::serve_frames).await?,
+    })
 }
 
 impl Port {
@@ -63,6 +70,7 @@ impl Port {
     {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let number = listener.local_addr()?.port();
+
         tokio::spawn(async move {
             loop {
                 match listener.accept().await {
@@ -104,6 +112,7 @@ impl Port {
             .title_case_headers(true)
             .half_close(true)
             .max_headers(HEADERS_MAX + 1);
+
         match server
             .serve_connection(TokioIo::new(stream), service_fn(|request| self.respond(request)))
             .await
@@ -123,21 +132,20 @@ impl Port {
         if request.uri().path() == "/ping" {
             return Ok(cartwheel_riak::http::pong().map(Full::new));
         }
+
         let (head, body) = request.into_parts();
         let request = match Limited::new(body, BODY_BYTES_MAX).collect().await {
             Ok(body) => Request::Http(Box::new(http::Request::from_parts(head, body.to_bytes()))),
             Err(error) if error.is::<LengthLimitError>() => Request::Malformed(StatusCode::PAYLOAD_TOO_LARGE),
             Err(error) => return Err(error),
         };
+
         let response = match self.ask(request).await? {
             Reply::Http(response) => *response,
             failure => {
                 let (code, text) = describe(&failure);
-                code.add_to(
-                    Response::builder()
-                        .status(StatusCode::SERVICE_UNAVAILABLE)
-                        .body(text.into())?,
-                )
+                let response = Response::builder().status(StatusCode::SERVICE_UNAVAILABLE);
+                code.add_to(response.body(text.into())?)
             }
         };
         Ok(response.map(Full::new))
@@ -148,42 +156,33 @@ impl Port {
             let length = stream.read_u32().await?;
             let mut request = BytesMut::from(&length.to_be_bytes()[..]);
             if let Err(error) = frame::announced(&request, HEADER_BYTES_MAX + BODY_BYTES_MAX) {
-                return self
-                    .reject(format!(
-                        "Its request to the protocol buffers port may be HTTP: {error}."
-                    ))
-                    .await;
+                let why = format!("Its request to the protocol buffers port may be HTTP: {error}.");
+                return self.reject(why).await;
             }
             let start = request.len();
             request.resize(start + length as usize, 0);
             stream.read_exact(&mut request[start..]).await?;
+
             let mut out = BytesMut::new();
             // Connection pools send the first four on their own, in real time.
             match request[start] {
                 code::PING_REQ => frame::put_bare(&mut out, code::PING_RESP),
                 code::SET_CLIENT_ID_REQ => frame::put_bare(&mut out, code::SET_CLIENT_ID_RESP),
                 code::GET_CLIENT_ID_REQ => {
-                    frame::put(
-                        &mut out,
-                        &RpbGetClientIdResp {
-                            client_id: vec![0; 4].into(),
-                        },
-                    );
+                    let client_id = vec![0; 4].into();
+                    frame::put(&mut out, &RpbGetClientIdResp { client_id });
                 }
                 code::GET_SERVER_INFO_REQ => frame::put(&mut out, &crate::gateway::server_info(1)),
                 _ => match self.ask(Request::Frame(request.freeze())).await? {
                     Reply::Frames(frames) => out.extend_from_slice(&frames),
                     failure => {
                         let (code, text) = describe(&failure);
-                        let code = Some(code.name().into());
-                        frame::put(
-                            &mut out,
-                            &RpbErrorResp {
-                                errmsg: text.into(),
-                                code,
-                                ..RpbErrorResp::default()
-                            },
-                        );
+                        let error = RpbErrorResp {
+                            errmsg: text.into(),
+                            code: Some(code.name().into()),
+                            ..RpbErrorResp::default()
+                        };
+                        frame::put(&mut out, &error);
                     }
                 },
             }

@@ -4,6 +4,8 @@
 use crate::program::{CHECK, Definition, SETUP};
 
 const VERSION: &str = "1";
+/// How much of an invalid line an error message quotes.
+const QUOTED_CHARS_MAX: usize = 200;
 
 /// What a program says about a running visit.
 #[derive(Debug, PartialEq, Eq)]
@@ -23,10 +25,8 @@ fn split_word(text: &str) -> (&str, &str) {
 }
 
 fn unexpected(line: &str, expected: &str) -> String {
-    format!(
-        "The program sent {:?}; expected {expected}.",
-        String::from_iter(line.chars().take(200))
-    )
+    let quoted: String = line.chars().take(QUOTED_CHARS_MAX).collect();
+    format!("The program sent {quoted:?}; expected {expected}.")
 }
 
 /// Reads the lines up to `visits`.
@@ -38,6 +38,7 @@ pub fn greeting(mut next_line: impl FnMut() -> Result<String, String>) -> Result
             &format!("`version {VERSION}`, the only version of this release"),
         ));
     }
+
     let mut definition = Definition {
         is_command: true,
         ..Definition::default()
@@ -76,6 +77,7 @@ pub fn parse(line: &str) -> Result<(u64, Line), String> {
             "`ok ID`, `error ID TEXT`, `fail ID TEXT`, `note ID TEXT` or `sleep ID MS`, each on one line",
         )
     };
+
     let (verb, rest) = split_word(line);
     let (id, text) = split_word(rest);
     let parsed = match verb {

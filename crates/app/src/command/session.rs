@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use super::Options;
 use super::child::{Child, PORT_VARIABLE};
-use super::ports::{self, Arrival, Call};
+use super::ports::{self, Arrival, Call, Ports};
 use super::protocol::{self, Line};
 use crate::program::{Definition, Task};
 use crate::story::one_line;
@@ -23,6 +23,7 @@ use crate::story::one_line;
 const START_FACTOR: u32 = 6;
 const LINE_BYTES_MAX: u64 = 1 << 20;
 const STOP_POLL: Duration = Duration::from_secs(1);
+const ACCEPT_POLL: Duration = Duration::from_millis(50);
 const ARRIVALS_MAX: usize = 64;
 /// How long to look out for a parallel request, the first few times that a visit gets to each of its steps.
 const LOOKOUT: Duration = Duration::from_millis(25);
@@ -37,7 +38,7 @@ pub struct Session {
     control: OwnedWriteHalf,
     sender: mpsc::Sender<Arrival>,
     arrivals: mpsc::Receiver<Arrival>,
-    ports: Vec<[u16; 2]>,
+    ports: Vec<Ports>,
     patience: Duration,
     is_stopped: fn() -> bool,
     /// How often each step of each visit has been reached.
@@ -56,6 +57,7 @@ pub enum Turn {
 }
 
 impl Session {
+    /// Starts the program, waits for it to connect, and reads its greeting.
     pub fn start(options: &Options) -> Result<(Self, Definition), String> {
         let cannot_start =
             |error: io::Error| format!("cannot start {}: {error}", options.command[0].display());
@@ -63,6 +65,7 @@ impl Session {
             .enable_all()
             .build()
             .map_err(cannot_start)?;
+
         let listener = runtime
             .block_on(TcpListener::bind((Ipv4Addr::LOCALHOST, 0)))
             .map_err(cannot_start)?;
@@ -70,6 +73,7 @@ impl Session {
         let mut child = Child::spawn(options, port).map_err(cannot_start)?;
         let stream = runtime.block_on(accept(&listener, &mut child, options))?;
         stream.set_nodelay(true).map_err(cannot_start)?;
+
         let (lines, control) = stream.into_split();
         let (sender, arrivals) = mpsc::channel(ARRIVALS_MAX);
         runtime.spawn(read_lines(lines, sender.clone()));
@@ -85,6 +89,7 @@ impl Session {
             runtime,
             child,
         };
+
         let mut definition = protocol::greeting(|| match session.receive(options.patience) {
             Some(Arrival::Line(line)) => Ok(line),
             Some(other) => Err(session.complaint(other)),
@@ -104,7 +109,7 @@ impl Session {
             .block_on(self.control.write_all(format!("{line}\n").as_bytes()));
     }
 
-    pub fn ports_of(&mut self, client: usize) -> Result<[u16; 2], String> {
+    pub fn ports_of(&mut self, client: usize) -> Result<Ports, String> {
         while self.ports.len() <= client {
             let opened = self
                 .runtime
@@ -134,26 +139,34 @@ impl Session {
             }
             None => return Err(self.hang(task, others)),
         };
+
+        match self.look_out(task, requests) {
+            Some(extra) => Err(self.complaint(extra)),
+            None => Ok(turn),
+        }
+    }
+
+    /// Returns anything that arrives after a visit has used its turn. Waiting costs real time, so it only
+    /// waits the first few times that a step is reached.
+    fn look_out(&mut self, task: &Task, requests: u32) -> Option<Arrival> {
         let times = self
             .lookouts
             .entry((task.name.clone(), requests.min(LOOKOUT_STEPS_MAX)))
             .or_default();
         *times = times.saturating_add(1);
-        let extra = if *times <= LOOKOUTS_MAX {
+
+        if *times <= LOOKOUTS_MAX {
             self.receive(LOOKOUT)
         } else {
             self.arrivals.try_recv().ok()
-        };
-        extra.map_or(Ok(turn), |extra| Err(self.complaint(extra)))
+        }
     }
 
     fn receive(&mut self, within: Duration) -> Option<Arrival> {
         let began = Instant::now();
         loop {
-            match self
-                .runtime
-                .block_on(async { timeout(within.min(STOP_POLL), self.arrivals.recv()).await })
-            {
+            let next = async { timeout(within.min(STOP_POLL), self.arrivals.recv()).await };
+            match self.runtime.block_on(next) {
                 Ok(arrival) => return arrival,
                 Err(_) if began.elapsed() >= within || (self.is_stopped)() => return None,
                 Err(_) => {}
@@ -161,6 +174,7 @@ impl Session {
         }
     }
 
+    /// Explains that `task` has been silent for too long.
     fn hang(&self, task: &Task, others: usize) -> String {
         let advice = if others > 0 {
             "Other visits are waiting for their responses, so each visit needs its own thread or task, and \
@@ -181,23 +195,19 @@ impl Session {
         match arrival {
             Arrival::Request(_) => OUT_OF_TURN.into(),
             Arrival::Invalid(why) => format!("The program cannot be simulated. {why}"),
-            Arrival::Line(line) => protocol::parse(&line).map_or_else(
-                |error| error,
-                |(id, _)| {
-                    format!(
-                        "The program sent {:?} out of turn: visit {id} is not running, or has not got its \
+            Arrival::Line(line) => match protocol::parse(&line) {
+                Ok((id, _)) => format!(
+                    "The program sent {:?} out of turn: visit {id} is not running, or has not got its \
                      response yet. Wait for each request, without a short real timeout.",
-                        line.trim()
-                    )
-                },
-            ),
+                    line.trim()
+                ),
+                Err(error) => error,
+            },
             Arrival::Closed => {
-                let how = self
-                    .child
-                    .await_exit()
-                    .map_or("closed its connection".into(), |status| {
-                        format!("exited ({status})")
-                    });
+                let how = match self.child.await_exit() {
+                    Some(status) => format!("exited ({status})"),
+                    None => "closed its connection".into(),
+                };
                 self.child.with_output(&format!(
                     "The program has {how} during the test. It must report each exception with `fail` or \
                      `error`, and run until its connection closes."
@@ -212,7 +222,7 @@ async fn accept(listener: &TcpListener, child: &mut Child, options: &Options) ->
     let began = Instant::now();
     let how = loop {
         let status = child.status();
-        if let Ok(Ok((stream, _))) = timeout(Duration::from_millis(50), listener.accept()).await {
+        if let Ok(Ok((stream, _))) = timeout(ACCEPT_POLL, listener.accept()).await {
             return Ok(stream);
         }
         match status {
@@ -222,6 +232,7 @@ async fn accept(listener: &TcpListener, child: &mut Child, options: &Options) ->
             None => {}
         }
     };
+
     Err(child.with_output(&format!(
         "the program has {how} without connecting to 127.0.0.1:${PORT_VARIABLE}; see \
          docs/use/testing-any-language.md"
@@ -232,20 +243,16 @@ async fn read_lines(stream: OwnedReadHalf, arrivals: mpsc::Sender<Arrival>) {
     let mut stream = BufReader::new(stream);
     let last = loop {
         let mut line = Vec::new();
-        match (&mut stream)
-            .take(LINE_BYTES_MAX)
-            .read_until(b'\n', &mut line)
-            .await
-        {
+        let mut limited = (&mut stream).take(LINE_BYTES_MAX);
+        match limited.read_until(b'\n', &mut line).await {
             Ok(0) | Err(_) => break Arrival::Closed,
             Ok(count) if count as u64 == LINE_BYTES_MAX => {
                 break Arrival::Invalid("It sent a line of 1 MiB or more.".into());
             }
             Ok(_) if line.trim_ascii().is_empty() => {}
             Ok(_) => {
-                _ = arrivals
-                    .send(Arrival::Line(String::from_utf8_lossy(&line).into()))
-                    .await
+                let line = String::from_utf8_lossy(&line).into();
+                _ = arrivals.send(Arrival::Line(line)).await;
             }
         }
     };

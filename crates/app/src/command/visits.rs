@@ -10,7 +10,7 @@ use http::header::CONTENT_TYPE;
 use http::{HeaderValue, StatusCode};
 
 use super::Command;
-use super::ports::Call;
+use super::ports::{Call, Ports};
 use super::protocol::Line;
 use super::session::{Session, Turn};
 use crate::clocks::Clock;
@@ -61,7 +61,10 @@ impl<'a> Visits<'a> {
                 Err(why) => _ = command.breakdown.set(why),
             }
         }
-        session.iter_mut().for_each(|session| session.send("reset"));
+        if let Some(session) = session.as_mut() {
+            session.send("reset");
+        }
+
         Self {
             command,
             session,
@@ -88,7 +91,7 @@ impl<'a> Visits<'a> {
     }
 
     fn wall_ms(&self, task: &Task) -> u64 {
-        let error_ns = if task.id == 0 {
+        let error_ns = if task.is_setup_or_check() {
             0
         } else {
             self.clocks[task.client].error_ns(self.now_ns)
@@ -100,16 +103,15 @@ impl<'a> Visits<'a> {
         if task.name == CHECK {
             self.require_contact()?;
         }
+
         let time = self.wall_ms(&task);
         let session = self.session()?;
-        let [http, pb] = session.ports_of(task.client)?;
+        let Ports { http, pb } = session.ports_of(task.client)?;
+        let Task { id, name, .. } = &task;
         // The seed fits a signed 32-bit integer.
-        session.send(&format!(
-            "visit {} {} {} {time} {http} {pb}",
-            task.id,
-            task.name,
-            task.seed >> 1
-        ));
+        let seed = task.seed >> 1;
+        session.send(&format!("visit {id} {name} {seed} {time} {http} {pb}"));
+
         let draws = Draws::from(u64::from(task.seed) << 16 | task.client as u64);
         self.run(Visit {
             task,
@@ -145,18 +147,28 @@ impl<'a> Visits<'a> {
         if is_refused && !visit.nodes_left.is_empty() {
             return Ok(vec![self.send(visit)]);
         }
-        let met = is_refused.then_some(Action::Met {
-            client: visit.task.client,
-            met: Met::Unreachable,
-        });
-        let note = withheld(&reply).map(|text| Action::Note {
-            client: visit.task.client,
-            text: text.into(),
-        });
+
+        let client = visit.task.client;
+        let mut actions = Vec::new();
+        if is_refused {
+            actions.push(Action::Met {
+                client,
+                met: Met::Unreachable,
+            });
+        }
+        if let Some(text) = withheld(&reply) {
+            actions.push(Action::Note {
+                client,
+                text: text.into(),
+            });
+        }
+
         self.resume(&mut visit, reply)?;
-        Ok(met.into_iter().chain(note).chain(self.run(visit)?).collect())
+        actions.extend(self.run(visit)?);
+        Ok(actions)
     }
 
+    /// Delivers `reply` to the visit's request, or wakes the visit if it sleeps.
     fn resume(&mut self, visit: &mut Visit, reply: Reply) -> Result<(), String> {
         let time = self.wall_ms(&visit.task);
         match visit.call.take() {
@@ -172,7 +184,7 @@ impl<'a> Visits<'a> {
     /// Returns the visit's next line, or `None` if it has sent a request instead.
     fn turn(&mut self, visit: &mut Visit) -> Result<Option<Line>, String> {
         visit.turns += 1;
-        let turns_max = if visit.task.id == 0 {
+        let turns_max = if visit.task.is_setup_or_check() {
             SETUP_TURNS_MAX
         } else {
             TURNS_MAX
@@ -183,12 +195,13 @@ impl<'a> Visits<'a> {
                 visit.task.label()
             ));
         }
+
         let others = self.waiting.len();
         let session = self.session()?;
         match session.turn(&visit.task, visit.requests, others)? {
             Turn::Says(line) => Ok(Some(line)),
             Turn::Sends(call) => {
-                session.has_contact |= visit.task.id > 0;
+                session.has_contact |= !visit.task.is_setup_or_check();
                 visit.requests += 1;
                 visit.call = Some(call);
                 Ok(None)
@@ -222,20 +235,20 @@ impl<'a> Visits<'a> {
                     return Ok(actions);
                 }
                 None => {
-                    let is_drawn = (visit.draws.below(1_000_000) as f64) < self.crashes * 1e6;
-                    if is_drawn && visit.task.id > 0 && visit.requests > 1 && self.cut_off(&mut visit)? {
+                    if self.draw_crash(&mut visit) && self.cut_off(&mut visit)? {
                         break Ending::Crashed;
                     }
-                    visit.nodes_left.clone_from(&self.nodes[client]);
-                    visit
-                        .nodes_left
-                        .rotate_left(visit.draws.index(self.nodes[client].len()));
+
+                    let nodes = &self.nodes[client];
+                    visit.nodes_left.clone_from(nodes);
+                    visit.nodes_left.rotate_left(visit.draws.index(nodes.len()));
                     actions.push(self.send(visit));
                     return Ok(actions);
                 }
             }
         };
-        if visit.task.id > 0 {
+
+        if !visit.task.is_setup_or_check() {
             self.last_ending = Some(ending.clone());
         }
         if let Ending::Failed(_) = ending {
@@ -243,6 +256,12 @@ impl<'a> Visits<'a> {
         }
         actions.push(Action::End { client, ending });
         Ok(actions)
+    }
+
+    /// Decides whether `visit` crashes before its latest request reaches a node.
+    fn draw_crash(&self, visit: &mut Visit) -> bool {
+        let is_drawn = (visit.draws.below(1_000_000) as f64) < self.crashes * 1e6;
+        is_drawn && !visit.task.is_setup_or_check() && visit.requests > 1
     }
 
     fn wait(&mut self, visit: Visit) -> Ticket {
@@ -254,12 +273,8 @@ impl<'a> Visits<'a> {
     fn send(&mut self, mut visit: Visit) -> Action {
         let client = visit.task.client;
         let node = visit.nodes_left.pop().expect("a node is left");
-        let request = visit
-            .call
-            .as_ref()
-            .expect("the visit has sent a request")
-            .request
-            .clone();
+        let call = visit.call.as_ref().expect("the visit has sent a request");
+        let request = call.request.clone();
         Action::Send {
             ticket: self.wait(visit),
             client,
@@ -269,8 +284,8 @@ impl<'a> Visits<'a> {
         }
     }
 
-    /// Refuses all further requests of a waiting visit, which to the cluster looks like a crash. Returns `true`
-    /// if the visit has ended, and `false` if it is still retrying.
+    /// Refuses all further requests of a waiting visit, which to the cluster looks like a crash. Returns
+    /// `true` if the visit has ended, and `false` if it is still retrying.
     fn cut_off(&mut self, visit: &mut Visit) -> Result<bool, String> {
         let last_request = visit.requests + CUT_OFF_REQUESTS_MAX;
         self.resume(visit, Reply::Refused)?;
@@ -288,6 +303,7 @@ impl<'a> Visits<'a> {
     fn end_visits(&mut self) -> Result<(), String> {
         while let Some((_, mut visit)) = self.waiting.pop_first() {
             if !self.cut_off(&mut visit)? {
+                // The visit will not end, so the next run needs a new process.
                 *self.session = None;
                 break;
             }
@@ -295,6 +311,7 @@ impl<'a> Visits<'a> {
         Ok(())
     }
 
+    /// Records that the program can no longer be simulated. Only the first reason is kept.
     fn break_down(&self, why: &str) -> Mistake {
         let message = self
             .command
@@ -314,11 +331,17 @@ impl Program for Visits<'_> {
             Event::Begin(task) => self.begin(task),
             Event::Reply(ticket, reply) => self.on_reply(ticket, reply),
         };
-        actions.unwrap_or_else(|why| vec![Action::Fail(self.break_down(&why))])
+        match actions {
+            Ok(actions) => actions,
+            Err(why) => vec![Action::Fail(self.break_down(&why))],
+        }
     }
 
     fn finish(&mut self) -> Option<Mistake> {
-        self.end_visits().err().map(|why| self.break_down(&why))
+        match self.end_visits() {
+            Ok(()) => None,
+            Err(why) => Some(self.break_down(&why)),
+        }
     }
 }
 

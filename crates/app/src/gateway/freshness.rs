@@ -11,6 +11,7 @@ use cartwheel_core::{Answer, Key};
 /// How many of the latest written keys each listing is compared with, which bounds its cost.
 const RECENT_KEYS_MAX: usize = 64;
 
+/// What the clients have written to each key.
 #[derive(Default)]
 pub struct Acknowledged(BTreeMap<Key, Writes>);
 
@@ -21,6 +22,15 @@ struct Writes {
     acknowledged_ns: u64,
     /// The writes that are in flight or have failed, and so may show at any time.
     unacknowledged: BTreeSet<RequestId>,
+}
+
+impl Writes {
+    /// Returns whether the key has certainly had just one version, which never expires, since `since_ns`.
+    fn is_settled(&self, since_ns: u64) -> bool {
+        self.acknowledged_ns <= since_ns
+            && self.unacknowledged.is_empty()
+            && matches!(&self.versions[..], [only] if only.expiry == Expiry::NEVER)
+    }
 }
 
 impl Acknowledged {
@@ -34,23 +44,16 @@ impl Acknowledged {
 
     /// Records the response to a write.
     pub fn insert(&mut self, key: &Key, answer: &Answer, now_ns: u64) {
-        let Some(own) = answer
-            .siblings
-            .versions()
-            .iter()
-            .find(|version| Some(version.dot) == answer.dot)
-        else {
+        let siblings = answer.siblings.versions();
+        let Some(own) = siblings.iter().find(|version| Some(version.dot) == answer.dot) else {
             return;
         };
-        let Writes {
-            versions,
-            acknowledged_ns,
-            unacknowledged,
-        } = self.0.entry(key.clone()).or_default();
-        *acknowledged_ns = now_ns;
-        unacknowledged.remove(&own.request);
-        versions.retain(|version| !own.past.contains(version.dot));
-        versions.push(own.clone());
+
+        let writes = self.0.entry(key.clone()).or_default();
+        writes.acknowledged_ns = now_ns;
+        writes.unacknowledged.remove(&own.request);
+        writes.versions.retain(|version| !own.past.contains(version.dot));
+        writes.versions.push(own.clone());
     }
 
     pub fn of(&self, key: &Key) -> Vec<Version> {
@@ -62,20 +65,13 @@ impl Acknowledged {
 
     /// Returns whether a listing shows an old state of a key whose only version was certain when it began.
     pub fn contradicts(&self, listing: &Listing, began_ns: u64, entries: &[Entry]) -> bool {
-        let settled = self.0.iter().filter(|(_, writes)| {
-            writes.acknowledged_ns <= began_ns
-                && writes.unacknowledged.is_empty()
-                && matches!(&writes.versions[..], [only] if only.expiry == Expiry::NEVER)
-        });
+        let settled = self.0.iter().filter(|(_, writes)| writes.is_settled(began_ns));
         let mut recent = Vec::from_iter(settled);
         recent.sort_by_key(|(_, writes)| Reverse(writes.acknowledged_ns));
+
         recent.into_iter().take(RECENT_KEYS_MAX).any(|(key, writes)| {
-            let (shown, wanted) = entries_of(
-                listing,
-                entries,
-                key,
-                &Siblings::from_versions(writes.versions.clone()),
-            );
+            let state = Siblings::from_versions(writes.versions.clone());
+            let (shown, wanted) = entries_of(listing, entries, key, &state);
             shown != wanted
         })
     }
@@ -88,6 +84,7 @@ pub fn entries_of(
     key: &Key,
     state: &Siblings,
 ) -> (Vec<Entry>, Vec<Entry>) {
+    // Any ring size will do, because the scan covers just this key's partition.
     const PARTITIONS: u32 = 8;
     let partitions = [key.token().partition(PARTITIONS)].into();
     let scan = Scan::new(listing.query.clone(), partitions, listing.after.clone(), u32::MAX);
@@ -98,9 +95,12 @@ pub fn entries_of(
             cartwheel_riak::index::entries,
         )
         .entries;
+
+    // A full page says nothing about the entries after its last one.
     if listing.limit.is_some_and(|limit| entries.len() >= limit as usize) {
         wanted.retain(|entry| Some(entry) <= entries.last());
     }
+
     let shown = entries.iter().filter(|entry| match &listing.query {
         // Other keys can keep a bucket in the list.
         Query::Buckets { .. } => wanted.contains(entry),

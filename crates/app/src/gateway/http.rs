@@ -12,11 +12,14 @@ pub async fn serve(node: &SimulatedNode, request: Request<Bytes>) -> Response {
     if request.headers().len() > HEADERS_MAX || head_bytes(&request) > HEADER_BYTES_MAX {
         return malformed(node, StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE);
     }
+
     let method = request.method().clone();
     let uri = request.uri().clone();
     let response = respond(node, request)
         .await
         .unwrap_or_else(|refusal| refused(&refusal));
+
+    // These statuses result from the data or from faults, so they do not make a request invalid.
     let status = response.status();
     let outcomes = [
         StatusCode::NOT_MODIFIED,
@@ -45,11 +48,8 @@ fn head_bytes(request: &Request<Bytes>) -> usize {
         .headers()
         .iter()
         .map(|(name, value)| name.as_str().len() + ": \r\n".len() + value.len());
-    request
-        .uri()
-        .path_and_query()
-        .map_or(0, |path| path.as_str().len())
-        + fields.sum::<usize>()
+    let path = request.uri().path_and_query();
+    path.map_or(0, |path| path.as_str().len()) + fields.sum::<usize>()
 }
 
 async fn respond(node: &SimulatedNode, request: Request<Bytes>) -> Result<Response, Refusal> {
@@ -59,11 +59,13 @@ async fn respond(node: &SimulatedNode, request: Request<Bytes>) -> Result<Respon
             limit: node.value_bytes_max(),
         });
     }
+
     let id = request_id(&head.headers)?.unwrap_or_else(|| node.new_request_id());
     let either = |result: Result<Response, Box<Response>>| result.unwrap_or_else(|response| *response);
     let too_long = Refusal::ListTooLong {
         limit: UNSTREAMED_BYTES_MAX,
     };
+
     Ok(match Call::parse(&head, node.defaults())? {
         Call::Ping => pong(),
         Call::Resources(resources) => resources.render(),
@@ -91,7 +93,10 @@ async fn respond(node: &SimulatedNode, request: Request<Bytes>) -> Result<Respon
             if !index.is_streamed && !index.is_head && entries.as_deref().is_ok_and(needs_stream) {
                 return Err(too_long);
             }
-            entries.map_or_else(|error| index.failed(&error), |entries| index.whole(&entries))
+            match entries {
+                Ok(entries) => index.whole(&entries),
+                Err(error) => index.failed(&error),
+            }
         }
     })
 }

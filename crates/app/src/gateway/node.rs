@@ -19,6 +19,9 @@ use http::StatusCode;
 
 use super::validity::{Validity, replacing_bytes};
 
+const WRONG_ANSWER: &str = "each question gets an answer of its kind";
+
+/// What a step needs from the simulated cluster.
 pub enum Question {
     Execute(Step),
     Props(Owner),
@@ -26,10 +29,14 @@ pub enum Question {
     Change(AdminOp),
 }
 
+/// The gateway's answer to a [`Question`].
 pub enum Answered {
     Executed(Result<Reply, Failure>),
-    /// The properties, if the node knows the bucket type, and whether the node is serving requests.
-    Props(Option<Box<OwnerProps>>, bool),
+    Props {
+        /// `None` if the node does not know the bucket type.
+        props: Option<Box<OwnerProps>>,
+        is_serving: bool,
+    },
     Listed(Result<Vec<Entry>, ListingError>),
     Changed(Result<(), PlanError>),
 }
@@ -45,6 +52,7 @@ pub struct SimulatedNode {
 
 impl SimulatedNode {
     pub fn new(n: u8, node: u32, ticket: Ticket) -> Self {
+        // Each ticket has its own range of request IDs.
         let last_id = Cell::new(1 << 127 | u128::from(ticket) << 32);
         Self {
             number: node + 1,
@@ -87,20 +95,23 @@ impl SimulatedNode {
         listing: Listing,
         filter: Option<TermFilter>,
     ) -> Result<Vec<Entry>, ListingError> {
+        // The limit counts matching entries, so with a filter it can only be applied afterwards.
         let entries_max = listing.limit.map_or(usize::MAX, |limit| limit as usize);
         let listing = Listing {
-            limit: listing.limit.filter(|_| filter.is_none()),
+            limit: if filter.is_some() { None } else { listing.limit },
             ..listing
         };
+
         let bucket_type = listing.query.bucket_type().to_vec();
         let Answered::Listed(entries) = self.ask(Question::List(listing)).await else {
-            unreachable!("{WRONG}")
+            unreachable!("{WRONG_ANSWER}")
         };
         self.validity.set(if entries == Err(ListingError::NoType) {
             Validity::NoType(bucket_type)
         } else {
             Validity::Valid
         });
+
         let is_wanted = |entry: &Entry| filter.as_ref().is_none_or(|filter| filter.admits(entry));
         Ok(entries?.into_iter().filter(is_wanted).take(entries_max).collect())
     }
@@ -110,8 +121,6 @@ impl SimulatedNode {
 pub fn needs_stream(entries: &[Entry]) -> bool {
     entries.iter().map(Entry::bytes).sum::<usize>() > UNSTREAMED_BYTES_MAX
 }
-
-const WRONG: &str = "each question gets an answer of its kind";
 
 impl Node for SimulatedNode {
     fn defaults(&self) -> &Defaults {
@@ -132,12 +141,13 @@ impl Node for SimulatedNode {
         let key = step.key.clone();
         let bytes = replacing_bytes(&step.op);
         let Answered::Executed(result) = self.ask(Question::Execute(step)).await else {
-            unreachable!("{WRONG}")
+            unreachable!("{WRONG_ANSWER}")
         };
-        self.validity
-            .set(result.as_ref().err().map_or(Validity::Valid, |failure| {
-                Validity::of(&failure.error, &key, bytes)
-            }));
+
+        self.validity.set(match &result {
+            Ok(_) => Validity::Valid,
+            Err(failure) => Validity::of(&failure.error, &key, bytes),
+        });
         result.map(|reply| Reply {
             answer: reply.answer.shown_to_client(request),
             ..reply
@@ -148,8 +158,9 @@ impl Node for SimulatedNode {
         // Called for its side effect: it records whether the bucket type is unknown to the node.
         _ = self.props(owner).await;
         let Answered::Changed(result) = self.ask(Question::Change(op)).await else {
-            unreachable!("{WRONG}")
+            unreachable!("{WRONG_ANSWER}")
         };
+
         if !matches!(result, Err(PlanError::Props(_) | PlanError::Type(_))) {
             self.validity.set(Validity::Valid);
         }
@@ -164,18 +175,21 @@ impl Node for SimulatedNode {
     }
 
     async fn props(&self, owner: &Owner) -> Result<Option<OwnerProps>, Unavailable> {
-        let answer = self.ask(Question::Props(owner.clone())).await;
-        if let Answered::Props(None, _) = answer {
-            self.validity.set(Validity::NoType(owner.bucket_type().to_vec()));
+        let Answered::Props { props, is_serving } = self.ask(Question::Props(owner.clone())).await else {
+            unreachable!("{WRONG_ANSWER}")
+        };
+        if let Some(props) = props {
+            return Ok(Some(*props));
         }
-        match answer {
-            Answered::Props(None, false) => Err(Unavailable {
+
+        self.validity.set(Validity::NoType(owner.bucket_type().to_vec()));
+        if !is_serving {
+            return Err(Unavailable {
                 status: StatusCode::SERVICE_UNAVAILABLE,
                 code: cartwheel_riak::ErrorCode::NotServing,
                 message: ClientError::NotAMember.to_string(),
-            }),
-            Answered::Props(props, _) => Ok(props.map(|props| *props)),
-            _ => unreachable!("{WRONG}"),
+            });
         }
+        Ok(None)
     }
 }

@@ -29,6 +29,7 @@ async fn respond(node: &SimulatedNode, request: Bytes, out: &mut BytesMut) -> Re
     let frame = frame::take(&mut request.into(), HEADER_BYTES_MAX + BODY_BYTES_MAX)?
         .ok_or(frame::FrameError::Empty)?;
     let bucket = |bucket_type: &Option<Bytes>, name: &Bytes| bucket_of(bucket_type.as_deref(), name);
+
     match Request::read(frame)? {
         Request::Ping => frame::put_bare(out, code::PING_RESP),
         Request::GetServerInfo => frame::put(out, &server_info(node.number)),
@@ -43,51 +44,35 @@ async fn respond(node: &SimulatedNode, request: Bytes, out: &mut BytesMut) -> Re
         Request::DtFetch(request) => frame::put(out, &pb::fetch(node, &request).await?),
         Request::DtUpdate(request) => frame::put(out, &pb::update(node, *request).await?),
         Request::ListKeys(request) => {
-            frame::put(
-                out,
-                &RpbListKeysResp {
-                    keys: names(list(node, list_keys(&request)?).await?),
-                    done: Some(true),
-                },
-            );
+            let response = RpbListKeysResp {
+                keys: names(list(node, list_keys(&request)?).await?),
+                done: Some(true),
+            };
+            frame::put(out, &response);
         }
         Request::ListBuckets(request) => {
             let entries = list(node, list_buckets(&request)?).await?;
             if !request.stream() && needs_stream(&entries) {
                 return Err(pb::list_too_long());
             }
-            frame::put(
-                out,
-                &RpbListBucketsResp {
-                    buckets: names(entries),
-                    done: Some(true),
-                },
-            );
+            let response = RpbListBucketsResp {
+                buckets: names(entries),
+                done: Some(true),
+            };
+            frame::put(out, &response);
         }
         Request::Index(request) => query(node, &Index::new(&request)?, out).await?,
         Request::GetBucket(request) => {
-            frame::put(
-                out,
-                &pb::get_props(
-                    node,
-                    &Owner::Bucket(bucket(&request.bucket_type, &request.bucket)),
-                )
-                .await?,
-            );
+            let owner = Owner::Bucket(bucket(&request.bucket_type, &request.bucket));
+            frame::put(out, &pb::get_props(node, &owner).await?);
         }
         Request::GetBucketType(request) => {
-            frame::put(
-                out,
-                &pb::get_props(node, &Owner::Type(request.bucket_type.to_vec())).await?,
-            );
+            let owner = Owner::Type(request.bucket_type.to_vec());
+            frame::put(out, &pb::get_props(node, &owner).await?);
         }
         Request::SetBucket(request) => {
-            pb::set_props(
-                node,
-                &Owner::Bucket(bucket(&request.bucket_type, &request.bucket)),
-                &request.props,
-            )
-            .await?;
+            let owner = Owner::Bucket(bucket(&request.bucket_type, &request.bucket));
+            pb::set_props(node, &owner, &request.props).await?;
             frame::put_bare(out, code::SET_BUCKET_RESP);
         }
         Request::SetBucketType(request) => {
@@ -124,21 +109,20 @@ async fn query(node: &SimulatedNode, index: &Index, out: &mut BytesMut) -> Resul
     let entries = node.list(index.listing.clone(), index.term_filter()?).await;
     let entries = entries.map_err(|error| listing_refusal(&index.listing.query, &error))?;
     let continuation = index.continuation(entries.len(), entries.last());
+
     if !index.has_bodies {
         if !index.is_streamed && needs_stream(&entries) {
             return Err(pb::list_too_long());
         }
-        let done = index.is_streamed.then_some(true);
-        frame::put(
-            out,
-            &RpbIndexResp {
-                continuation,
-                done,
-                ..index.found(&entries)
-            },
-        );
+        let response = RpbIndexResp {
+            continuation,
+            done: index.is_streamed.then_some(true),
+            ..index.found(&entries)
+        };
+        frame::put(out, &response);
         return Ok(());
     }
+
     let mut objects = Vec::new();
     for (key, op) in entries.iter().map(|entry| index.read(entry)) {
         let answer = Step::new(node.new_request_id(), &key, op, None)
@@ -147,13 +131,12 @@ async fn query(node: &SimulatedNode, index: &Index, out: &mut BytesMut) -> Resul
             .await?;
         objects.extend(Index::object(&key, &answer, node.defaults().context_format)?);
     }
-    frame::put(
-        out,
-        &RpbIndexBodyResp {
-            objects,
-            continuation,
-            done: Some(true),
-        },
-    );
+
+    let response = RpbIndexBodyResp {
+        objects,
+        continuation,
+        done: Some(true),
+    };
+    frame::put(out, &response);
     Ok(())
 }

@@ -19,7 +19,7 @@ pub enum Validity {
 }
 
 impl Validity {
-    /// `replacing_bytes` is the result of the function of the same name.
+    /// Classifies a failed step. `replacing_bytes` is the size of its value, if it is a put with a context.
     pub fn of(error: &ClientError, key: &Key, replacing_bytes: Option<u64>) -> Self {
         match error {
             ClientError::NoType => Self::NoType(key.bucket_type().to_vec()),
@@ -84,6 +84,7 @@ impl KeysOfActors {
         }
     }
 
+    /// Returns why `op` is invalid, if it has the context of another key.
     pub fn complaint(&self, key: &Key, op: &ClientOp) -> Option<String> {
         let (ClientOp::Put { context, .. }
         | ClientOp::Update {
@@ -93,6 +94,7 @@ impl KeysOfActors {
         else {
             return None;
         };
+
         let other = context
             .0
             .entries()

@@ -7,8 +7,9 @@ use cartwheel_sim::trace::Recording;
 
 use crate::App;
 use crate::campaign::{check, verdict};
-use crate::run::run;
+use crate::run::{Variation, run};
 use crate::rust::panics;
+use crate::story::Story;
 
 /// Runs one seed, without shrinking or explaining a failure.
 ///
@@ -24,12 +25,14 @@ pub fn run_once<S: 'static>(
     panics::install_hook();
     let mut observers = Observers::default();
     observers.on_recording = on_recording.map(|callback| callback as _);
+
     let outcome = run(
         app,
         &check(app, scenario)?,
         scenario,
         seed,
-        Default::default(),
+        Story::default(),
+        Variation::None,
         observers,
     );
     match verdict::Kind::of(&outcome) {

@@ -59,16 +59,14 @@ pub struct Executor<'a, S> {
 }
 
 impl<'a, S: 'static> Executor<'a, S> {
-    pub fn new(
-        app: &'a App<S>,
-        Start {
+    pub fn new(app: &'a App<S>, start: &Start) -> Self {
+        let Start {
             seed,
             nodes,
             clocks,
             locate,
             allows_crashes,
-        }: &Start,
-    ) -> Self {
+        } = start;
         let outbox = Outbox::new(*locate);
         let of_blocking_tasks = outbox.clone();
         let runtime = runtime::Builder::new_current_thread()
@@ -77,19 +75,19 @@ impl<'a, S: 'static> Executor<'a, S> {
             .on_thread_start(move || panics::report_to(Some(of_blocking_tasks.clone())))
             .build()
             .expect("building a runtime without I/O cannot fail");
+
         let entered = runtime.enter();
         set_world(Some(Rc::new(SimulatedWorld::new(outbox.clone(), *seed, nodes))));
-        let client = |(client, nodes): (usize, &Vec<u32>)| {
-            let built = app
-                .client
-                .clone()
-                .build(nodes.iter().map(|node| address(client, *node)));
-            built.unwrap_or_else(|error| panic!("invalid client settings: {error}"))
-        };
-        let clients = nodes.iter().enumerate().map(client).collect();
+        let mut clients = Vec::new();
+        for (client, nodes) in nodes.iter().enumerate() {
+            let addresses = nodes.iter().map(|node| address(client, *node));
+            let built = app.client.clone().build(addresses);
+            clients.push(built.unwrap_or_else(|error| panic!("invalid client settings: {error}")));
+        }
         let state = Rc::new((app.new_state)());
         let began = Instant::now();
         drop(entered);
+
         Self {
             app,
             visits: FuturesUnordered::new(),
@@ -107,15 +105,13 @@ impl<'a, S: 'static> Executor<'a, S> {
         }
     }
 
-    fn begin(
-        &mut self,
-        Task {
+    fn begin(&mut self, task: Task) {
+        let Task {
             client,
             name,
             id,
             seed,
-        }: Task,
-    ) {
+        } = task;
         let random = Draws::from(u64::from(seed)).into();
         let outbox = self.outbox.clone();
         let is_setup_or_check = [SETUP, CHECK].contains(&&*name);
@@ -138,6 +134,7 @@ impl<'a, S: 'static> Executor<'a, S> {
             instances: instances.clone(),
             outbox,
         });
+
         let functions = self.app.functions.iter().filter(|(of, _)| *of == name);
         let parts = Vec::from_iter(
             functions.map(|(_, function)| function(Rc::clone(&visit), Rc::clone(&self.state))),
@@ -160,32 +157,25 @@ impl<'a, S: 'static> Executor<'a, S> {
             }
             Ending::Done
         };
+
         let crashes = if is_setup_or_check { 0.0 } else { self.crashes };
         let running =
             AssertUnwindSafe(with_crashes(running, self.outbox.clone(), crashes, seed)).catch_unwind();
-        self.visits
-            .push(Box::pin(CLIENT.scope(client, running).map(move |ending| {
-                if matches!(ending, Ok(Ending::Crashed)) {
-                    instances.clear();
-                }
-                Action::End {
-                    client,
-                    ending: ending.unwrap_or_else(|_| Ending::Failed(panics::take_last())),
-                }
-            })));
-    }
-}
-
-impl<S: 'static> Program for Executor<'_, S> {
-    fn step(&mut self, now_ns: u64, event: Event) -> Vec<Action> {
-        match event {
-            Event::Begin(task) => {
-                self.last_action_ns = now_ns;
-                self.begin(task);
+        let ended = CLIENT.scope(client, running).map(move |result| {
+            let ending = result.unwrap_or_else(|_| Ending::Failed(panics::take_last()));
+            if matches!(ending, Ending::Crashed) {
+                instances.clear();
             }
-            Event::Reply(ticket, reply) => self.outbox.reply(ticket, reply),
-        }
-        let passed = Duration::from_nanos(now_ns - std::mem::replace(&mut self.now_ns, now_ns));
+            Action::End { client, ending }
+        });
+        self.visits.push(Box::pin(ended));
+    }
+
+    /// Advances tokio's clock to `now_ns`, and polls the visits and the tasks that they have spawned.
+    fn advance_to(&mut self, now_ns: u64) {
+        let passed = Duration::from_nanos(now_ns - self.now_ns);
+        self.now_ns = now_ns;
+
         let visits = &mut self.visits;
         let outbox = &self.outbox;
         let work = async {
@@ -204,20 +194,44 @@ impl<S: 'static> Program for Executor<'_, S> {
                 yield_now().await;
             }
         };
+
         panics::report_to(Some(outbox.clone()));
         self.runtime.block_on(unconstrained(work));
         panics::report_to(None);
+    }
+
+    /// Returns the next tick, unless nothing is waiting or a pending tick comes soon enough.
+    fn schedule_tick(&mut self, now_ns: u64) -> Option<Action> {
+        let idle_ns = now_ns - self.last_action_ns;
+        let due_ns = (now_ns + 1 + idle_ns / 100).next_multiple_of(TICK_NS);
+        let is_waiting = !self.visits.is_empty() || self.runtime.metrics().num_alive_tasks() > 0;
+        let is_scheduled = now_ns < self.next_tick_ns && self.next_tick_ns <= due_ns;
+        if !is_waiting || is_scheduled {
+            return None;
+        }
+
+        self.next_tick_ns = due_ns;
+        Some(tick(now_ns, due_ns))
+    }
+}
+
+impl<S: 'static> Program for Executor<'_, S> {
+    fn step(&mut self, now_ns: u64, event: Event) -> Vec<Action> {
+        match event {
+            Event::Begin(task) => {
+                self.last_action_ns = now_ns;
+                self.begin(task);
+            }
+            Event::Reply(ticket, reply) => self.outbox.reply(ticket, reply),
+        }
+        self.advance_to(now_ns);
+
         let mut actions = self.outbox.take();
         actions.extend(panics::take_caught().map(Action::Fail));
         if !actions.is_empty() {
             self.last_action_ns = now_ns;
         }
-        let due_ns = (now_ns + 1 + (now_ns - self.last_action_ns) / 100).next_multiple_of(TICK_NS);
-        let is_waiting = !self.visits.is_empty() || self.runtime.metrics().num_alive_tasks() > 0;
-        if is_waiting && (self.next_tick_ns <= now_ns || due_ns < self.next_tick_ns) {
-            self.next_tick_ns = due_ns;
-            actions.push(tick(now_ns, due_ns));
-        }
+        actions.extend(self.schedule_tick(now_ns));
         actions
     }
 
@@ -225,6 +239,7 @@ impl<S: 'static> Program for Executor<'_, S> {
         let _entered = self.runtime.enter();
         // A running visit may still borrow the state.
         self.visits.clear();
+
         panics::report_to(Some(self.outbox.clone()));
         for teardown in &self.app.teardowns {
             _ = std::panic::catch_unwind(AssertUnwindSafe(|| teardown(&self.state)));
@@ -253,15 +268,20 @@ pub async fn with_crashes(
     let mut draws = Draws::from(!u64::from(seed));
     let mut has_sent = false;
     let mut crashes_before = |action: &Action| {
-        matches!(
-            action,
-            Action::Send {
-                request: Request::Frame(_),
-                ..
-            }
-        ) && std::mem::replace(&mut has_sent, true)
-            && draws.unit() < probability
+        let Action::Send {
+            request: Request::Frame(_),
+            ..
+        } = action
+        else {
+            return false;
+        };
+        if !has_sent {
+            has_sent = true;
+            return false;
+        }
+        draws.unit() < probability
     };
+
     let mut visit = pin!(visit);
     poll_fn(|context| {
         let first = outbox.len();

@@ -22,25 +22,35 @@ pub fn install_hook() {
         let earlier = panic::take_hook();
         panic::set_hook(Box::new(move |panic| {
             let Ok(Some(outbox)) = OUTBOX.try_with(|outbox| outbox.borrow().clone()) else {
-                return earlier(panic);
+                earlier(panic);
+                return;
             };
-            let place = panic
-                .location()
-                .map(|location| format!("{}:{}", location.file(), location.line()))
-                .unwrap_or_default();
-            let mut message = panic.payload_as_str().unwrap_or("a panic").to_owned();
-            if message.contains("IO is disabled") {
-                message = "a visit can await only its client, timers and tasks, but no socket or process of \
-                     its own"
-                    .into();
-            }
+
+            let mistake = mistake_of(panic);
             // Tokio catches a task's panic, and the application might never join the task.
             match tokio::task::try_id() {
-                Some(_) => outbox.push(Action::Fail(Mistake { place, message })),
-                None => FIRST.set(FIRST.take().or(Some(Mistake { place, message }))),
+                Some(_) => outbox.push(Action::Fail(mistake)),
+                None => FIRST.set(FIRST.take().or(Some(mistake))),
             }
         }));
     });
+}
+
+fn mistake_of(panic: &panic::PanicHookInfo<'_>) -> Mistake {
+    let place = panic
+        .location()
+        .map(|location| format!("{}:{}", location.file(), location.line()))
+        .unwrap_or_default();
+
+    let mut message = panic.payload_as_str().unwrap_or("a panic");
+    // Tokio's own message advises enabling I/O, which a test cannot do.
+    if message.contains("IO is disabled") {
+        message = "a visit can await only its client, timers and tasks, but no socket or process of its own";
+    }
+    Mistake {
+        place,
+        message: message.into(),
+    }
 }
 
 /// Captures this thread's panics, or prints them again if `outbox` is `None`.
@@ -53,6 +63,7 @@ pub fn take_caught() -> Option<Mistake> {
     FIRST.take()
 }
 
+/// Returns the panic to report for a visit that has unwound.
 pub fn take_last() -> Mistake {
     FIRST.take().unwrap_or_else(|| Mistake {
         place: "an unknown location".into(),

@@ -20,21 +20,22 @@ pub fn of_caller() -> Option<String> {
     let text = Backtrace::force_capture().to_string();
     let mut lines = text.lines().map(str::trim).peekable();
     while let Some(line) = lines.next() {
+        // A frame is a line `12: function`, which `at file:line:column` may follow.
         let function = line.split_once(": ").map_or(line, |(_, function)| function);
         let file = lines
             .next_if(|line| line.starts_with("at "))
             .and_then(|line| Some(line["at ".len()..].rsplit_once(':')?.0));
-        let is_library = function
-            .split(['<', ' ', '&'])
-            .any(|path| CRATES.iter().any(|name| path.starts_with(name)))
-            || file.is_some_and(|file| DIRECTORIES.iter().any(|directory| file.contains(directory)));
-        if function.contains("::") && !is_library {
-            return Some(
-                file.unwrap_or(function.trim_end_matches("::{{closure}}"))
-                    .trim_start_matches("./")
-                    .into(),
-            );
+
+        if function.contains("::") && !is_library(function, file) {
+            let place = file.unwrap_or(function.trim_end_matches("::{{closure}}"));
+            return Some(place.trim_start_matches("./").into());
         }
     }
     None
+}
+
+fn is_library(function: &str, file: Option<&str>) -> bool {
+    let mut paths = function.split(['<', ' ', '&']);
+    paths.any(|path| CRATES.iter().any(|name| path.starts_with(name)))
+        || file.is_some_and(|file| DIRECTORIES.iter().any(|directory| file.contains(directory)))
 }

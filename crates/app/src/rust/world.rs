@@ -65,11 +65,11 @@ impl Outbox {
     /// ones. Returns `true` if there was one.
     pub fn cut(&self, first: usize, is_cut: impl FnMut(&Action) -> bool) -> bool {
         let actions = &mut self.state().actions;
-        actions[first..]
-            .iter()
-            .position(is_cut)
-            .inspect(|kept| actions.truncate(first + kept))
-            .is_some()
+        let Some(kept) = actions[first..].iter().position(is_cut) else {
+            return false;
+        };
+        actions.truncate(first + kept);
+        true
     }
 
     pub fn take(&self) -> Vec<Action> {
@@ -78,10 +78,12 @@ impl Outbox {
 
     pub fn reply(&self, ticket: Ticket, reply: Reply) {
         let waiting = self.state().waiting.remove(&ticket);
-        _ = waiting.map(|waiting| waiting.send(reply));
+        if let Some(waiting) = waiting {
+            _ = waiting.send(reply);
+        }
     }
 
-    fn send(&self, (client, node): (usize, u32), request: Request) -> Pending {
+    fn send(&self, Endpoints { client, node }: Endpoints, request: Request) -> Pending {
         let mut state = self.state();
         let (sender, reply) = oneshot::channel();
         state.last_ticket += 1;
@@ -89,6 +91,7 @@ impl Outbox {
         if state.locate == Some(ticket) {
             state.actions.extend(place::of_caller().map(Action::Place));
         }
+
         state.waiting.insert(ticket, sender);
         state.actions.push(Action::Send {
             ticket,
@@ -127,16 +130,24 @@ pub struct SimulatedWorld {
     began: Instant,
 }
 
+/// The two ends of a simulated connection.
+#[derive(Clone, Copy)]
+struct Endpoints {
+    client: usize,
+    node: u32,
+}
+
+/// Returns the address at which `client` reaches `node`. Its port identifies the client.
 pub fn address(client: usize, node: u32) -> String {
     format!("n{}:{}", node + 1, client + 1)
 }
 
-fn parse_address(address: &str) -> Option<(usize, u32)> {
+fn parse_address(address: &str) -> Option<Endpoints> {
     let (node, client) = address.strip_prefix('n')?.split_once(':')?;
-    Some((
-        client.parse::<usize>().ok()?.checked_sub(1)?,
-        node.parse::<u32>().ok()?.checked_sub(1)?,
-    ))
+    Some(Endpoints {
+        client: client.parse::<usize>().ok()?.checked_sub(1)?,
+        node: node.parse::<u32>().ok()?.checked_sub(1)?,
+    })
 }
 
 impl SimulatedWorld {
@@ -161,6 +172,7 @@ impl World for SimulatedWorld {
             let Ok(Reply::Done) = (&mut pending.reply).await else {
                 return Err(ErrorKind::ConnectionRefused.into());
             };
+
             let stream = Stream {
                 outbox,
                 ends,
@@ -173,9 +185,14 @@ impl World for SimulatedWorld {
     }
 
     fn nodes_instead_of(&self, address: &str) -> Option<&[String]> {
-        let known = parse_address(address).and_then(|(client, _)| self.addresses.get(client));
+        let known = parse_address(address).and_then(|ends| self.addresses.get(ends.client));
         let is_simulated = known.is_some_and(|known| known[0] == address);
-        (!is_simulated).then(|| &*self.addresses[CLIENT.try_with(|client| *client).unwrap_or(0)])
+        if is_simulated {
+            return None;
+        }
+
+        let client = CLIENT.try_with(|client| *client).unwrap_or(0);
+        Some(&self.addresses[client])
     }
 
     fn on_error(&self, error: &Error) {
@@ -188,15 +205,19 @@ impl World for SimulatedWorld {
             Error::Condition(_) => Some(Met::ConditionFailed),
             _ => None,
         };
+
         // A spawned task cannot be attributed to a visit.
         let Ok(client) = CLIENT.try_with(|client| *client) else {
             return;
         };
-        for met in kind
-            .into_iter()
-            .chain((error.fate() == Fate::Unknown).then_some(Met::UnknownOutcome))
-        {
+        if let Some(met) = kind {
             self.outbox.push(Action::Met { client, met });
+        }
+        if error.fate() == Fate::Unknown {
+            self.outbox.push(Action::Met {
+                client,
+                met: Met::UnknownOutcome,
+            });
         }
     }
 
@@ -209,9 +230,10 @@ impl World for SimulatedWorld {
     }
 }
 
+/// The client's end of a simulated connection.
 struct Stream {
     outbox: Outbox,
-    ends: (usize, u32),
+    ends: Endpoints,
     written: BytesMut,
     pending: Option<Pending>,
     received: Bytes,
@@ -252,6 +274,7 @@ impl AsyncRead for Stream {
             };
             self.received = frames;
         }
+
         let length = room.remaining().min(self.received.len());
         room.put_slice(&self.received.split_to(length));
         Poll::Ready(Ok(()))

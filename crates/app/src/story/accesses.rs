@@ -11,8 +11,10 @@ use super::{answer_in_words, entries_in_words, query_in_words, value_in_words};
 /// One attempt of a get or a put.
 #[derive(Clone, Debug)]
 pub struct Access {
+    /// The label of the visit.
     pub who: String,
     pub at_ns: u64,
+    /// When the attempt ended, or `u64::MAX` while it is in flight.
     pub ended_ns: u64,
     pub request: RequestId,
     pub key: Key,
@@ -21,6 +23,7 @@ pub struct Access {
     pub result: Option<Result<Answer, AttemptFailure>>,
     /// Whether a disk was found to hold this write, although it was not acknowledged.
     pub is_stored: bool,
+    /// Whether the key's bucket keeps a single value instead of siblings.
     pub keeps_one_value: bool,
     /// The data type updates that the answer reflects.
     pub updates: Vec<RequestId>,
@@ -43,13 +46,10 @@ impl Listed {
         } else {
             "listed"
         };
-        format!(
-            "{} {verb} {} at {:.4} s, and got {}",
-            self.who,
-            query_in_words(&self.listing.query),
-            self.at_ns as f64 / 1e9,
-            entries_in_words(&self.entries)
-        )
+        let query = query_in_words(&self.listing.query);
+        let at = self.at_ns as f64 / 1e9;
+        let entries = entries_in_words(&self.entries);
+        format!("{} {verb} {query} at {at:.4} s, and got {entries}", self.who)
     }
 }
 

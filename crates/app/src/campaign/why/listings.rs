@@ -1,6 +1,6 @@
 //! Finds the write that a listing or an index query should have reflected.
 
-use cartwheel_core::version::{Expiry, Siblings};
+use cartwheel_core::version::Siblings;
 
 use super::reads::{as_siblings, concurrency_in_words};
 use super::writes::Write;
@@ -13,24 +13,27 @@ impl Inquiry<'_> {
     /// Examines the listings that satisfy `is_wanted`, latest first.
     pub(super) fn wrong_listing(&self, is_wanted: impl Fn(&Listed) -> bool) -> Option<Finding> {
         let listings = self.failed.story.listings.iter().enumerate().rev();
-        let mut listings = listings
-            .filter(|(_, listed)| is_wanted(listed))
-            .take(SUSPECTS_MAX);
-        listings.find_map(|(index, listed)| {
+        let suspects = listings.filter(|(_, listed)| is_wanted(listed));
+        for (index, listed) in suspects.take(SUSPECTS_MAX) {
             // A write of another visit matters as long as this one still acts on the result.
             let own = self.accesses.iter().filter(|access| access.who == listed.who);
             let used_until_ns = own.map(|access| access.ended_ns).fold(listed.ended_ns, u64::max);
-            let mut writes = self.writes.iter().rev().filter(|write| {
-                write.has_taken_effect()
-                    && write.first.at_ns
-                        < if write.first.who == listed.who {
-                            listed.at_ns
-                        } else {
-                            used_until_ns
-                        }
-            });
-            writes.find_map(|write| self.unlisted_write(index, listed, write))
-        })
+
+            for write in self.writes.iter().rev() {
+                let matters_until_ns = if write.first.who == listed.who {
+                    listed.at_ns
+                } else {
+                    used_until_ns
+                };
+                if write.has_taken_effect()
+                    && write.first.at_ns < matters_until_ns
+                    && let Some(finding) = self.unlisted_write(index, listed, write)
+                {
+                    return Some(finding);
+                }
+            }
+        }
+        None
     }
 
     /// Tests whether the failure goes away if the listing shows a key as `write` has left it.
@@ -44,6 +47,7 @@ impl Inquiry<'_> {
         if shown == wanted {
             return None;
         }
+
         entries.retain(|entry| !shown.contains(entry));
         entries.extend(wanted);
         entries.sort();
@@ -51,6 +55,7 @@ impl Inquiry<'_> {
         if !self.passes(Variation::Listing(index, entries)) {
             return None;
         }
+
         Some(Finding::new(
             write.key(),
             [listed.in_words(), self.why_unlisted(listed, write), proof],
@@ -63,6 +68,7 @@ impl Inquiry<'_> {
             self.writes_of(write.key())
                 .filter(|other| other.has_taken_effect() && other.first.at_ns < listed.ended_ns)
         };
+
         if write.acknowledgement().is_none() {
             format!("{wrote}, and got an error. The write took effect, but the result does not show it")
         } else if write.last.ended_ns > listed.at_ns {
@@ -77,11 +83,7 @@ impl Inquiry<'_> {
                 "{}. A query matches every value that is kept",
                 concurrency_in_words(other, write)
             )
-        } else if write
-            .versions
-            .iter()
-            .any(|version| version.expiry != Expiry::NEVER)
-        {
+        } else if write.has_ttl() {
             format!("{wrote}, with a time to live. It had expired, or the result was stale")
         } else {
             format!(

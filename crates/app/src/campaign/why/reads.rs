@@ -24,6 +24,7 @@ impl<'a> Inquiry<'a> {
         let Some(original) = read.answer() else {
             return false;
         };
+
         // Keep the original context, so that a subsequent write does not refer to dots that were never
         // issued.
         let answer = Answer {
@@ -50,23 +51,22 @@ impl<'a> Inquiry<'a> {
         };
         let missed: Vec<&Write<'_>> = self.writes_of(&read.key).filter(is_missed).collect();
         let last = missed.last()?;
+
         let states = missed.iter().filter_map(|write| write.acknowledgement());
         let fresh = states.fold(answer.siblings.clone(), |all, one| {
             all.merge(&one.siblings, Policy::KeepSiblings)
         });
-        self.passes_with(index, fresh).then(|| {
-            Finding::new(
-                &read.key,
-                [
-                    read.in_words(),
-                    format!(
-                        "That read was stale, which is possible unless PR + PW > N: {}, which was \
-                         acknowledged before the read began. With a fresh response, the run passes",
-                        last.first.in_words()
-                    ),
-                ],
-            )
-        })
+        if !self.passes_with(index, fresh) {
+            return None;
+        }
+
+        let wrote = last.first.in_words();
+        let mut finding = Finding::new(&read.key, [read.in_words()]);
+        finding.say(format!(
+            "That read was stale, which is possible unless PR + PW > N: {wrote}, which was acknowledged \
+             before the read began. With a fresh response, the run passes"
+        ));
+        Some(finding)
     }
 
     /// Looks for values that are missing from the read, or that it should have returned without their
@@ -77,15 +77,16 @@ impl<'a> Inquiry<'a> {
         let is_earlier_put = |write: &&Write<'_>| write.index < index && write.first.value().is_some();
         let mut puts: Vec<&Write<'_>> = self.writes_of(&read.key).filter(is_earlier_put).collect();
         puts.drain(..puts.len().saturating_sub(WRITES_MAX));
-        let shown = || answer.siblings.versions().iter().map(|version| &version.value);
+
+        let written_at = answer.context().0.latest();
         let passes_beside = |added: &[&Write<'a>]| {
-            let values = shown().chain(added.iter().filter_map(|write| write.first.value()));
-            !added.is_empty() && self.passes_with(index, as_siblings(values, answer.context().0.latest()))
+            let values = values_in(answer).chain(added.iter().filter_map(|write| write.first.value()));
+            !added.is_empty() && self.passes_with(index, as_siblings(values, written_at))
         };
         let mut missing: Vec<&Write<'_>> = puts
             .iter()
             .copied()
-            .filter(|write| !shown().any(|value| Some(value) == write.first.value()))
+            .filter(|write| !shows_value_of(answer, write))
             .collect();
         if passes_beside(&missing) {
             // A later value may include an earlier one, so the lost value is the latest one that is still
@@ -98,103 +99,89 @@ impl<'a> Inquiry<'a> {
             } else {
                 " and the later values"
             };
-            return self.finding(
-                read,
-                missing[0],
-                &format!("also returns {}{more}", text_of(missing[0])),
-            );
+            let proof = format!("also returns {}{more}", text_of(missing[0]));
+            return self.finding(read, missing[0], &proof);
         }
-        let passes_alone = |write: &&&Write<'_>| {
-            self.passes_with(
-                index,
-                as_siblings(write.first.value().into_iter(), answer.context().0.latest()),
-            )
-        };
-        // A check can pass with less data even though the key is intact. So require that the write added
-        // something that is now missing, or removed something that has reappeared.
-        let present: BTreeSet<String> = shown().flat_map(words).collect();
-        let is_undone = |write: &&&Write<'_>| {
-            let own = words_of(write);
-            let replaced = self
-                .writes_of(&read.key)
-                .filter(|old| write.replaces(old))
-                .flat_map(words_of);
-            let has_removed = replaced
-                .filter(|word| !own.contains(word))
-                .any(|word| present.contains(&word));
-            !shown().eq(write.first.value()) && (!own.is_subset(&present) || has_removed)
-        };
-        let wanted = puts.iter().rev().filter(is_undone).find(passes_alone)?;
-        self.finding(read, wanted, &format!("returns only {}", text_of(wanted)))
+
+        for write in puts.into_iter().rev() {
+            // A check can pass with less data even though the key is intact, so passing alone proves nothing.
+            if self.is_undone(write, answer)
+                && self.passes_with(index, as_siblings(write.first.value().into_iter(), written_at))
+            {
+                return self.finding(read, write, &format!("returns only {}", text_of(write)));
+            }
+        }
+        None
     }
 
+    /// Returns whether `answer` lacks a word that `write` wrote, or has one that it removed.
+    fn is_undone(&self, write: &Write<'a>, answer: &Answer) -> bool {
+        if values_in(answer).eq(write.first.value()) {
+            return false;
+        }
+
+        let present: BTreeSet<String> = values_in(answer).flat_map(words).collect();
+        let written = words_of(write);
+        let replaced = self.writes_of(write.key()).filter(|old| write.replaces(old));
+        let mut removed = replaced.flat_map(words_of).filter(|word| !written.contains(word));
+        !written.is_subset(&present) || removed.any(|word| present.contains(&word))
+    }
+
+    /// Explains what became of the write `wanted`. `proof` is the change to `read` that makes the run pass.
     fn finding(&self, read: &Access, wanted: &Write<'a>, proof: &str) -> Option<Finding> {
         let answer = read.answer()?;
         let wrote = wanted.first.in_words();
         let mut finding = Finding::new(&read.key, [read.in_words()]);
         let replacing = self
             .writes_of(&read.key)
-            .find(|write| write.is_done() && write.replaces(wanted));
-        let is_shown = answer
-            .siblings
-            .versions()
-            .iter()
-            .any(|version| Some(&version.value) == wanted.first.value());
-        if wanted.is_among(answer) && !is_shown {
-            finding
-                .sentences
-                .push(format!("{wrote}. Its time to live had ended, so it had expired"));
+            .find(|write| write.is_applied() && write.replaces(wanted));
+
+        if wanted.is_among(answer) && !shows_value_of(answer, wanted) {
+            finding.say(format!("{wrote}. Its time to live had ended, so it had expired"));
         } else if wanted.is_among(answer) {
             finding.sentences.extend(self.concurrency(answer, Some(wanted)));
-        } else if wanted.has_unmet_condition() && !wanted.is_done() {
-            finding.sentences.push(format!(
+        } else if wanted.has_unmet_condition() && !wanted.is_applied() {
+            finding.say(format!(
                 "{wrote}, on a condition that did not hold. The node refused it, and stored nothing"
             ));
-        } else if !wanted.is_done() {
-            finding.sentences.push(format!(
+        } else if !wanted.is_applied() {
+            finding.say(format!(
                 "{wrote}, but got an error, and no read returned that value"
             ));
         } else if let Some(replacing) = replacing {
-            finding.sentences.push(wrote);
+            finding.say(wrote);
             self.explain_replacement(wanted, replacing, &mut finding)?;
-        } else if wanted
-            .versions
-            .iter()
-            .any(|version| version.expiry != Expiry::NEVER)
-        {
-            finding.sentences.push(format!(
+        } else if wanted.has_ttl() {
+            finding.say(format!(
                 "{wrote}. No write replaced it, but it had a time to live"
             ));
         } else if wanted.is_known_to(answer) {
-            finding.sentences.push(format!(
+            finding.say(format!(
                 "{wrote}. Another write replaced it without reading it, as happens in a single-value bucket"
             ));
         } else {
-            finding
-                .sentences
-                .push(format!("{wrote}, and the read does not show that yet"));
+            finding.say(format!("{wrote}, and the read does not show that yet"));
         }
-        finding
-            .sentences
-            .push(format!("If the read {proof}, the run passes"));
+
+        finding.say(format!("If the read {proof}, the run passes"));
         Some(finding)
     }
 
-    /// Returns `None` if the new value only added to the old one. Such a key is intact, even if a check
-    /// passes with less data.
+    /// Explains how `new` came to replace `old`. Returns `None` if the new value only added to the old one.
+    /// Such a key is intact, even if a check passes with less data.
     fn explain_replacement(&self, old: &Write<'a>, new: &Write<'a>, finding: &mut Finding) -> Option<()> {
         let reads = self.earlier_answers(new.index);
         let wrote = new.first.in_words();
         match reads[..] {
             [first, .., last] if !old.is_known_to(first) && old.is_known_to(last) => {
-                finding.sentences.push(format!(
+                finding.say(format!(
                     "{wrote}, and so replaced that value. Its first read had returned {}, but it sent the \
                  context of a later read",
                     answer_in_words(first)
                 ));
             }
             [.., last] if last.siblings.versions().len() > 1 => {
-                finding.sentences.push(format!(
+                finding.say(format!(
                     "{wrote}, and so replaced all that it had read: {}",
                     answer_in_words(last)
                 ));
@@ -204,9 +191,7 @@ impl<'a> Inquiry<'a> {
                 return None;
             }
             _ => {
-                finding
-                    .sentences
-                    .push(format!("{wrote}, and so replaced that value"));
+                finding.say(format!("{wrote}, and so replaced that value"));
                 finding.is_ordinary = true;
             }
         }
@@ -225,16 +210,14 @@ impl<'a> Inquiry<'a> {
 }
 
 pub fn concurrency_in_words(one: &Write<'_>, other: &Write<'_>) -> String {
-    format!(
-        "{}, and {}. Neither had read the other's value, {}",
-        one.first.in_words(),
-        other.first.in_words(),
-        if one.last.keeps_one_value || other.last.keeps_one_value {
-            "and this bucket shows only one"
-        } else {
-            "so the store kept both as siblings"
-        }
-    )
+    let result = if one.last.keeps_one_value || other.last.keeps_one_value {
+        "and this bucket shows only one"
+    } else {
+        "so the store kept both as siblings"
+    };
+    let one = one.first.in_words();
+    let other = other.first.in_words();
+    format!("{one}, and {other}. Neither had read the other's value, {result}")
 }
 
 /// Returns a dot that no node has issued.
@@ -263,6 +246,14 @@ pub fn as_siblings<'v>(values: impl Iterator<Item = &'v Value>, written_at: Wall
     Siblings::from_versions(versions.collect())
 }
 
+fn values_in(answer: &Answer) -> impl Iterator<Item = &Value> {
+    answer.siblings.versions().iter().map(|version| &version.value)
+}
+
+fn shows_value_of(answer: &Answer, write: &Write<'_>) -> bool {
+    values_in(answer).any(|value| Some(value) == write.first.value())
+}
+
 fn text_of(write: &Write<'_>) -> String {
     write.first.value().map(value_in_words).unwrap_or_default()
 }
@@ -271,6 +262,7 @@ fn words_of(write: &Write<'_>) -> BTreeSet<String> {
     write.first.value().map(words).unwrap_or_default()
 }
 
+/// Splits a value into its alphanumeric words, so that values can be compared without knowing their format.
 fn words(value: &Value) -> BTreeSet<String> {
     let text = match value {
         Value::Data(data) => Content::from_data(data)

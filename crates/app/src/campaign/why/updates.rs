@@ -28,13 +28,18 @@ impl Inquiry<'_> {
         let is_included = |write: &Write<'_>| read.updates.contains(&write.first.request);
         let included = Vec::from_iter(all.iter().copied().filter(|write| is_included(write)));
         let value = data_type_in_words(&value_of(&all, is_included)?);
+
         // After a delete, an expiry or a concurrent remove, the value is not just its updates in order.
-        if MergedValue::of_any(&answer.siblings)
-            .map_or(!included.is_empty(), |found| data_type_in_words(&found) != value)
-        {
+        let is_explained = match MergedValue::of_any(&answer.siblings) {
+            Some(found) => data_type_in_words(&found) == value,
+            None => included.is_empty(),
+        };
+        if !is_explained {
             return None;
         }
-        let passes = |is_counted: &dyn Fn(&Write<'_>) -> bool| {
+
+        // Returns the value of the counted updates, if reading it instead makes the run pass.
+        let passing_value = |is_counted: &dyn Fn(&Write<'_>) -> bool| {
             let other = value_of(&all, is_counted)?;
             let words = data_type_in_words(&other);
             let siblings = as_siblings(
@@ -43,47 +48,54 @@ impl Inquiry<'_> {
             );
             (words != value && self.passes_with(index, siblings)).then_some(words)
         };
+
         // A visit that went on after a missing update may have relied on it, so such updates are tried first.
         let mut suspects = all.clone();
         suspects.sort_by_key(|write| {
             !is_included(write) && included.iter().any(|other| other.first.who == write.first.who)
         });
-        let mut missing = None;
-        let wanted =
-            passes(&|write| is_included(write) && write.acknowledgement().is_some()).or_else(|| {
-                suspects.iter().rev().take(SUSPECTS_MAX).find_map(|toggled| {
-                    missing = Some(*toggled).filter(|write| !is_included(write));
-                    passes(&|write| is_included(write) != (write.index == toggled.index))
-                })
-            })?;
+
+        // The first experiment leaves out all failed updates. Each further one adds or removes one update.
+        let mut wanted = passing_value(&|write| is_included(write) && write.acknowledgement().is_some());
+        let mut toggled = None;
+        for suspect in suspects.into_iter().rev().take(SUSPECTS_MAX) {
+            if wanted.is_some() {
+                break;
+            }
+            wanted = passing_value(&|write| is_included(write) != (write.index == suspect.index));
+            toggled = Some(suspect);
+        }
+        let wanted = wanted?;
+
         let mut finding = Finding {
             is_effect: true,
             ..Finding::new(&read.key, [read.in_words()])
         };
         finding.sentences.extend(self.composition(included));
-        finding
-            .sentences
-            .extend(missing.map(|write| format!("It lacks this change: {}", self.update_in_words(write))));
-        finding
-            .sentences
-            .push(format!("If the read returns {wanted}, the run passes"));
+        if let Some(write) = toggled
+            && !is_included(write)
+        {
+            finding.say(format!("It lacks this change: {}", self.update_in_words(write)));
+        }
+        finding.say(format!("If the read returns {wanted}, the run passes"));
         Some(finding)
     }
 
+    /// Lists the updates that make up a value. If there are too many, it prefers those that got an error.
     fn composition(&self, mut updates: Vec<&Write<'_>>) -> Option<String> {
         let count = updates.len();
+        if count == 0 {
+            return None;
+        }
         if count > SHOWN_MAX {
             updates.sort_by_key(|write| write.acknowledgement().is_none());
             updates.drain(..count - SHOWN_MAX);
         }
+
         let parts = Vec::from_iter(updates.iter().map(|write| self.update_in_words(write))).join("; ");
         let such_as = if count > SHOWN_MAX { ", such as" } else { "" };
-        (count > 0).then(|| {
-            format!(
-                "That value is made up of {}{such_as}: {parts}",
-                counted(count, "change")
-            )
-        })
+        let changes = counted(count, "change");
+        Some(format!("That value is made up of {changes}{such_as}: {parts}"))
     }
 
     fn update_in_words(&self, write: &Write<'_>) -> String {
@@ -109,15 +121,12 @@ fn value_of(writes: &[&Write<'_>], is_selected: impl Fn(&Write<'_>) -> bool) -> 
         };
         let value = value.get_or_insert_with(|| DataType::new(op.kind()));
         if is_selected(write) && value.kind() == op.kind() {
+            let mutation = Mutation {
+                op: op.clone(),
+                context: None,
+            };
             // A remove that finds nothing has no effect.
-            _ = value.apply(
-                &Mutation {
-                    op: op.clone(),
-                    context: None,
-                },
-                made_up_dot(number),
-                RequestId(number.into()),
-            );
+            _ = value.apply(&mutation, made_up_dot(number), RequestId(number.into()));
         }
     }
     value

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cartwheel_core::id::RequestId;
-use cartwheel_core::version::{Dot, Version};
+use cartwheel_core::version::{Dot, Expiry, Value, Version};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key};
 use cartwheel_sim::internal::application::AttemptFailure;
 
@@ -26,11 +26,11 @@ pub struct Write<'a> {
 pub fn of(accesses: &[Access]) -> Vec<Write<'_>> {
     let mut writes: Vec<Write<'_>> = Vec::new();
     let mut places: BTreeMap<(&Key, RequestId), usize> = BTreeMap::new();
-    for (index, access) in accesses
-        .iter()
-        .enumerate()
-        .filter(|(_, access)| !access.is_read())
-    {
+    for (index, access) in accesses.iter().enumerate() {
+        if access.is_read() {
+            continue;
+        }
+
         let place = *places
             .entry((&access.key, access.request))
             .or_insert(writes.len());
@@ -46,20 +46,13 @@ pub fn of(accesses: &[Access]) -> Vec<Write<'_>> {
         }
         writes[place].last = access;
         writes[place].is_stored |= access.is_stored;
-        writes[place].is_in_doubt |= matches!(
-            access.result,
-            None | Some(Err(AttemptFailure::Disconnected
-                | AttemptFailure::Error(
-                    ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. }
-                )))
-        );
+        writes[place].is_in_doubt |= has_unknown_outcome(access);
     }
+
+    // A version carries its request ID, so any response can reveal the dot of a failed write.
     for access in accesses {
-        for version in access
-            .answer()
-            .iter()
-            .flat_map(|answer| answer.siblings.versions())
-        {
+        let Some(answer) = access.answer() else { continue };
+        for version in answer.siblings.versions() {
             if let Some(place) = places.get(&(&access.key, version.request))
                 && writes[*place].dots().all(|dot| dot != version.dot)
             {
@@ -68,6 +61,17 @@ pub fn of(accesses: &[Access]) -> Vec<Write<'_>> {
         }
     }
     writes
+}
+
+fn has_unknown_outcome(attempt: &Access) -> bool {
+    match &attempt.result {
+        None | Some(Err(AttemptFailure::Disconnected)) => true,
+        Some(Err(AttemptFailure::Error(error))) => matches!(
+            error,
+            ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. }
+        ),
+        Some(Ok(_) | Err(AttemptFailure::Unreachable)) => false,
+    }
 }
 
 impl Write<'_> {
@@ -87,15 +91,16 @@ impl Write<'_> {
     }
 
     /// Returns whether any response showed that this write was applied.
-    pub fn is_done(&self) -> bool {
+    pub fn is_applied(&self) -> bool {
         self.dots().next().is_some()
     }
 
-    /// Like [`Self::is_done`], but also for a write that only the disks show, so that its dot is unknown.
+    /// Like [`Self::is_applied`], but also for a write that only the disks show, so that its dot is unknown.
     pub fn has_taken_effect(&self) -> bool {
-        self.is_stored || self.is_done()
+        self.is_stored || self.is_applied()
     }
 
+    /// Returns whether this write is one of the siblings in `read`.
     pub fn is_among(&self, read: &Answer) -> bool {
         read.siblings
             .versions()
@@ -109,20 +114,51 @@ impl Write<'_> {
         self.dots().any(|dot| context.0.contains(dot))
     }
 
+    /// Returns whether this is a put whose context covers `other`.
     pub fn replaces(&self, other: &Self) -> bool {
-        matches!(&self.first.op, ClientOp::Put { context, .. }
-            if self.key() == other.key() && other.dots().any(|dot| context.0.contains(dot)))
+        let ClientOp::Put { context, .. } = &self.first.op else {
+            return false;
+        };
+        self.key() == other.key() && other.dots().any(|dot| context.0.contains(dot))
+    }
+
+    /// Returns whether this looks like the application's own retry of `earlier`: the same visit does the same
+    /// kind of write to the key again, or stores the same value under another key.
+    pub fn is_retry_of(&self, earlier: &Write<'_>) -> bool {
+        if self.index <= earlier.index || self.first.who != earlier.first.who {
+            return false;
+        }
+
+        let is_same_key = self.key() == earlier.key();
+        match (&self.first.op, &earlier.first.op) {
+            (ClientOp::Put { value, .. }, ClientOp::Put { value: first, .. }) => {
+                let are_values = *value != Value::Tombstone && *first != Value::Tombstone;
+                if is_same_key {
+                    are_values || value == first
+                } else {
+                    are_values && value == first
+                }
+            }
+            (ClientOp::Update { op, .. }, ClientOp::Update { op: first, .. }) => is_same_key && op == first,
+            _ => false,
+        }
     }
 
     /// Returns whether both are applied puts, and neither saw the other.
     pub fn is_concurrent_with(&self, other: &Self) -> bool {
-        let is_stored_put = |write: &Self| write.first.value().is_some() && write.is_done();
+        let is_stored_put = |write: &Self| write.first.value().is_some() && write.is_applied();
         self.index != other.index
             && self.key() == other.key()
             && is_stored_put(self)
             && is_stored_put(other)
             && !self.replaces(other)
             && !other.replaces(self)
+    }
+
+    pub fn has_ttl(&self) -> bool {
+        self.versions
+            .iter()
+            .any(|version| version.expiry != Expiry::NEVER)
     }
 
     pub fn is_conditional(&self) -> bool {

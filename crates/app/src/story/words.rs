@@ -1,0 +1,149 @@
+//! Describes requests, responses and values for a failure report.
+
+use cartwheel_core::datatype::MergedValue;
+use cartwheel_core::id::RequestId;
+use cartwheel_core::listing::{Entry, Query};
+use cartwheel_core::version::Value;
+use cartwheel_core::{Answer, ClientOp, Quorum};
+use cartwheel_riak::content::Content;
+use cartwheel_sim::trace::data_type_in_words;
+
+const SIBLINGS_MAX: usize = 6;
+const VALUE_LETTERS_MAX: usize = 100;
+
+/// Describes the options that override the bucket's defaults.
+pub(super) fn options_in_words(op: &ClientOp) -> String {
+    let mut words = Vec::new();
+    let mut is_conditional = false;
+    let (n, is_sloppy) = match op {
+        ClientOp::Get(options) => {
+            words.extend(quorum_in_words("r", Some(options.r)));
+            words.extend(quorum_in_words("pr", options.pr));
+            (options.n, options.sloppy)
+        }
+        ClientOp::Put { options, .. }
+        | ClientOp::Update { options, .. }
+        | ClientOp::Merge { options, .. } => {
+            words.extend(quorum_in_words("w", Some(options.w)));
+            words.extend(quorum_in_words("pw", options.pw));
+            is_conditional = options.condition.is_some();
+            (options.n, options.sloppy)
+        }
+    };
+
+    if let Some(n) = n {
+        words.push(format!("n_val={n}"));
+    }
+    if !is_sloppy {
+        words.push("sloppy_quorum=false".into());
+    }
+    if let ClientOp::Put { options, .. } | ClientOp::Update { options, .. } = op
+        && let Some(ttl) = options.ttl
+    {
+        words.push(format!("ttl={ttl}"));
+    }
+    if is_conditional {
+        words.push("on a condition".into());
+    }
+
+    if words.is_empty() {
+        String::new()
+    } else {
+        format!(" ({})", words.join(", "))
+    }
+}
+
+fn quorum_in_words(name: &str, quorum: Option<Quorum>) -> Option<String> {
+    match quorum? {
+        Quorum::Default => None,
+        Quorum::Count(count) => Some(format!("{name}={count}")),
+        word => Some(format!("{name}={word:?}").to_lowercase()),
+    }
+}
+
+/// Returns the number of values that a client sees.
+pub fn shown_values(answer: &Answer) -> usize {
+    let shown = answer.clone().shown_to_client(RequestId(0));
+    shown
+        .siblings
+        .versions()
+        .iter()
+        .filter(|version| version.value != Value::Tombstone)
+        .count()
+}
+
+pub fn answer_in_words(answer: &Answer) -> String {
+    if let Some(value) = MergedValue::of_any(&answer.siblings) {
+        return data_type_in_words(&value);
+    }
+
+    let shown = answer.clone().shown_to_client(RequestId(0));
+    let values: Vec<String> = shown
+        .siblings
+        .versions()
+        .iter()
+        .map(|version| value_in_words(&version.value))
+        .collect();
+    match values.len() {
+        _ if !shown.siblings.is_found() => "not found".into(),
+        1 => values.concat(),
+        count @ ..=SIBLINGS_MAX => format!("{count} siblings, {}", values.join(" and ")),
+        count => format!(
+            "{count} siblings, such as {}",
+            values[..SIBLINGS_MAX].join(" and ")
+        ),
+    }
+}
+
+pub(super) fn query_in_words(query: &Query) -> String {
+    match query {
+        Query::Buckets { .. } => "the buckets".into(),
+        Query::Keys { bucket, .. } => format!("the keys of {}", bytes_in_words(&bucket.name)),
+        Query::Index { bucket, field, .. } => {
+            format!("{} of {}", bytes_in_words(field), bytes_in_words(&bucket.name))
+        }
+    }
+}
+
+pub fn entries_in_words(entries: &[Entry]) -> String {
+    let keys = Vec::from_iter(entries.iter().map(|entry| &entry.key[..]));
+    if keys.is_empty() {
+        "nothing".into()
+    } else {
+        bytes_in_words(&keys.join(&b", "[..]))
+    }
+}
+
+pub fn value_in_words(value: &Value) -> String {
+    match value {
+        Value::Data(data) => {
+            bytes_in_words(&Content::from_data(data).map_or_else(|_| data.clone(), |content| content.value))
+        }
+        Value::Tombstone => "a delete".into(),
+        Value::DataType(value) => data_type_in_words(value),
+    }
+}
+
+fn bytes_in_words(bytes: &[u8]) -> String {
+    let Ok(text) = std::str::from_utf8(bytes) else {
+        return format!("{} bytes", bytes.len());
+    };
+    match text.char_indices().nth(VALUE_LETTERS_MAX) {
+        Some((end, _)) => format!("{}... ({} bytes)", &text[..end], bytes.len()),
+        None if text.is_empty() => "an empty value".into(),
+        None => text.into(),
+    }
+}
+
+/// Escapes control characters, so that user values can neither break lines nor control the terminal.
+pub fn one_line(text: &str) -> String {
+    text.chars()
+        .map(|letter| {
+            if letter.is_control() {
+                letter.escape_debug().to_string()
+            } else {
+                letter.into()
+            }
+        })
+        .collect()
+}
