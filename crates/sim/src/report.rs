@@ -52,8 +52,9 @@ impl Violations {
 
     pub(crate) fn add(&mut self, sentence: String) {
         self.count += 1;
-        self.examples
-            .extend((self.examples.len() < Self::EXAMPLES_MAX).then_some(sentence));
+        if self.examples.len() < Self::EXAMPLES_MAX {
+            self.examples.push(sentence);
+        }
     }
 
     /// Converts the violations to a verdict. `why` is the reason it gives if there were no cases to check.
@@ -201,6 +202,7 @@ impl Report {
         self.lost.truncate(Self::EXAMPLES_MAX);
         self.diverged_keys = verdict.diverged.len() as u64;
         self.diverged = verdict.diverged.into_iter().take(Self::EXAMPLES_MAX).collect();
+
         let lost = Violations {
             count: self.lost_writes,
             examples: self.lost.clone(),
@@ -211,11 +213,13 @@ impl Report {
         );
         self.oracles
             .insert(CONVERGE.into(), self.convergence(scenario, keys));
+
         let is_green =
             self.judgement.is_green() && self.oracles.values().all(|ruling| ruling.violations() == 0);
         self.verdict = if is_green { "green" } else { "red" }.to_string();
         self.expectations = self.check_expectations(scenario);
         self.expectations_hold = self.expectations.iter().all(|expectation| expectation.holds);
+
         // Stale and failed requests are violations only if they exceed the scenario's limits.
         let within = Vec::from_iter(
             [STALE_READS, AVAILABILITY]
@@ -228,30 +232,28 @@ impl Report {
         self
     }
 
+    /// Returns the verdict on whether the cluster came to rest: equal replicas, no hints, and no unfinished
+    /// work.
     fn convergence(&self, scenario: &Scenario, keys: u64) -> Ruling {
-        let converges = scenario.cluster.converges();
-        let diverged = self
-            .diverged
-            .iter()
-            .filter(|_| converges)
-            .map(|copies| format!("replicas of {} differ", copies.key));
-        let hints = (self.hints_left > 0).then(|| plural(self.hints_left, "hint is left", "hints are left"));
-        let others = self.unfinished.len() as u64 + u64::from(hints.is_some());
-        let examples = diverged
-            .chain(hints)
-            .chain(self.unfinished.clone())
-            .take(Self::EXAMPLES_MAX)
-            .collect();
-        let (diverged, keys) = if converges {
-            (self.diverged_keys, keys)
-        } else {
-            (0, 0)
-        };
-        Violations {
-            count: diverged + others,
-            examples,
+        let mut violations = Violations::default();
+        let mut cases = 0;
+        // Replicas may differ if the scenario disables repair.
+        if scenario.cluster.converges() {
+            for copies in &self.diverged {
+                violations.add(format!("replicas of {} differ", copies.key));
+            }
+            // `diverged` lists only the first few keys.
+            violations.count = self.diverged_keys;
+            cases = keys;
         }
-        .ruling(keys, "neither anti-entropy nor read repair is on")
+
+        if self.hints_left > 0 {
+            violations.add(plural(self.hints_left, "hint is left", "hints are left"));
+        }
+        for work in &self.unfinished {
+            violations.add(work.clone());
+        }
+        violations.ruling(cases, "neither anti-entropy nor read repair is on")
     }
 
     /// Returns whether the named oracle had at least one case to check in this run.
@@ -263,45 +265,42 @@ impl Report {
     /// priority.
     #[deprecated(note = "use `shrink::Symptom::cause`, which gives a clearer description")]
     pub fn explanation(&self) -> Option<String> {
-        let lost = || self.lost.first().cloned();
-        let unexpected = lost().filter(|_| self.misses(LOSSES));
-        let broken = || {
-            let mut promises = self.violations_by_promise();
-            promises.find_map(|(promise, broken)| Some(format!("{promise}: {}", broken.examples.first()?)))
-        };
-        let diverged = || {
-            self.wrongly_diverged()
-                .first()
-                .map(|diverged| format!("replicas of {} differ", diverged.key))
-        };
-        unexpected.or_else(broken).or_else(diverged).or_else(lost)
+        if let Some(lost) = self.lost.first()
+            && self.misses(LOSSES)
+        {
+            return Some(lost.clone());
+        }
+        for (promise, broken) in self.violations_by_promise() {
+            if let Some(example) = broken.examples.first() {
+                return Some(format!("{promise}: {example}"));
+            }
+        }
+        if let Some(diverged) = self.wrongly_diverged().first() {
+            return Some(format!("replicas of {} differ", diverged.key));
+        }
+        self.lost.first().cloned()
     }
 
     /// Describes all problems in the report, in one sentence each.
     pub fn explanations(&self) -> Vec<String> {
-        let lost = self.lost.iter().map(|why| format!("{why}."));
-        let diverged = self
-            .wrongly_diverged()
-            .iter()
-            .map(|diverged| format!("Replicas of {} differ.", diverged.key));
-        let unfinished = self.unfinished.iter().map(|what| format!("Unfinished: {what}."));
-        let broken = self.violations_by_promise().flat_map(|(promise, broken)| {
-            broken
-                .examples
-                .into_iter()
-                .map(move |example| format!("{promise}: {example}"))
-        });
-        let guarantees = self.judgement.convictions().flat_map(|(guarantee, ruling)| {
-            ruling
-                .examples()
-                .iter()
-                .map(move |example| format!("{guarantee}: {example}"))
-        });
-        lost.chain(guarantees)
-            .chain(diverged)
-            .chain(broken)
-            .chain(unfinished)
-            .collect()
+        let mut sentences: Vec<String> = self.lost.iter().map(|why| format!("{why}.")).collect();
+        for (guarantee, ruling) in self.judgement.convictions() {
+            for example in ruling.examples() {
+                sentences.push(format!("{guarantee}: {example}"));
+            }
+        }
+        for diverged in self.wrongly_diverged() {
+            sentences.push(format!("Replicas of {} differ.", diverged.key));
+        }
+        for (promise, broken) in self.violations_by_promise() {
+            for example in broken.examples {
+                sentences.push(format!("{promise}: {example}"));
+            }
+        }
+        for what in &self.unfinished {
+            sentences.push(format!("Unfinished: {what}."));
+        }
+        sentences
     }
 
     /// Returns the fraction of requests that succeeded without a retry, between 0 and 1, or NaN if there were
@@ -331,14 +330,9 @@ impl Report {
     /// Returns the diverged keys that count as violations. Replicas may differ if the scenario disables
     /// repair.
     pub(crate) fn wrongly_diverged(&self) -> &[DivergedKey] {
-        if self
-            .oracles
-            .get(CONVERGE)
-            .is_some_and(|ruling| ruling.cases() == 0)
-        {
-            &[]
-        } else {
-            &self.diverged
+        match self.oracles.get(CONVERGE) {
+            Some(ruling) if ruling.cases() == 0 => &[],
+            _ => &self.diverged,
         }
     }
 
@@ -357,15 +351,18 @@ impl Report {
 
     fn check_expectations(&self, scenario: &Scenario) -> Vec<Expectation> {
         let expect = &scenario.expect;
-        let lost_max =
-            expect
-                .lost_writes_max
-                .unwrap_or(if expect.lost_writes_min > 0 { u64::MAX } else { 0 });
         let mut found: Vec<Expectation> = Vec::new();
-        found.extend(at_most(LOSSES, self.lost_writes, lost_max).filter(|_| self.has_checked(NO_LOST_ACK)));
+
+        if self.has_checked(NO_LOST_ACK) {
+            // A scenario that demands losses allows any number of them, unless it sets a limit.
+            let default_max = if expect.lost_writes_min > 0 { NO_LIMIT } else { 0 };
+            let max = expect.lost_writes_max.unwrap_or(default_max);
+            found.extend(at_most(LOSSES, self.lost_writes, max));
+        }
         if expect.lost_writes_min > 0 {
             found.push(at_least(LOSSES, self.lost_writes, expect.lost_writes_min));
         }
+
         if scenario.cluster.converges() {
             found.extend(at_most(
                 DIVERGED_KEYS,
@@ -373,22 +370,22 @@ impl Report {
                 expect.diverged_keys_max,
             ));
         }
-        found.extend(
-            expect
-                .stale_reads_max
-                .and_then(|max| at_most(STALE_READS, self.count_of(counter::Counter::StaleReads), max)),
-        );
+        if let Some(max) = expect.stale_reads_max {
+            let stale_reads = self.count_of(counter::Counter::StaleReads);
+            found.extend(at_most(STALE_READS, stale_reads, max));
+        }
         found.extend(at_most("hints left", self.hints_left, 0));
         found.extend(at_most("things unfinished", self.unfinished.len() as u64, 0));
-        for (promise, broken) in self
-            .violations_by_promise()
-            .filter(|(promise, _)| self.has_checked(&promise.to_string()))
-        {
-            found.extend(at_most(&format!("{promise} broken"), broken.count, 0));
+
+        for (promise, broken) in self.violations_by_promise() {
+            if self.has_checked(&promise.to_string()) {
+                found.extend(at_most(&format!("{promise} broken"), broken.count, 0));
+            }
         }
         for (guarantee, ruling) in self.judgement.rulings().filter(|(_, ruling)| ruling.cases() > 0) {
             found.extend(at_most(&format!("{guarantee} broken"), ruling.violations(), 0));
         }
+
         let actual = self.availability;
         let min = expect.availability_min.value();
         if !actual.is_nan() || min > 0.0 {
@@ -398,23 +395,23 @@ impl Report {
                 holds: actual >= min,
             });
         }
+
         let happened = expect.happened.iter();
         found.extend(happened.map(|(counter, min)| at_least(&counter.name(), self.count_of(*counter), *min)));
-        if let Some(ruling) = self
-            .oracles
-            .get(Self::LINEARIZABLE)
-            .filter(|ruling| ruling.cases() > 0)
+
+        if let Some(ruling) = self.oracles.get(Self::LINEARIZABLE)
+            && ruling.cases() > 0
         {
             let max = scenario.further.expect.nonlinearizable_keys_max.unwrap_or(0);
-            found.extend(at_most(
-                &format!("{} broken", Self::LINEARIZABLE),
-                ruling.violations(),
-                max,
-            ));
+            let what = format!("{} broken", Self::LINEARIZABLE);
+            found.extend(at_most(&what, ruling.violations(), max));
         }
         found
     }
 }
+
+/// The maximum that stands for no expectation at all.
+const NO_LIMIT: u64 = u64::MAX;
 
 pub(crate) const NO_LOST_ACK: &str = "NoLostAck";
 pub(crate) const CONVERGE: &str = "Converge";
@@ -436,11 +433,13 @@ fn number_or_null<'de, D: Deserializer<'de>>(from: D) -> Result<f64, D::Error> {
 
 /// Returns `None` if there is no limit.
 fn at_most(what: &str, found: u64, max: u64) -> Option<Expectation> {
-    let expectation = || Expectation {
+    if max == NO_LIMIT {
+        return None;
+    }
+    Some(Expectation {
         what: format!("{what}: {found}, at most {max}"),
         holds: found <= max,
-    };
-    (max != u64::MAX).then(expectation)
+    })
 }
 
 fn at_least(what: &str, found: u64, min: u64) -> Expectation {
@@ -460,6 +459,7 @@ pub fn percent(part: f64) -> String {
     format!("{:.3} %", shown * 100.0)
 }
 
+/// Lists the versions that each replica of a diverged key has.
 pub fn describe_copies(diverged: &DivergedKey) -> String {
     let copies = diverged
         .copies

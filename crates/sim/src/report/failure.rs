@@ -24,12 +24,12 @@ impl Failure {
     /// Returns the most serious failure in `report`. An expected event that did not occur does not count as a
     /// failure.
     pub fn of(report: &Report) -> Option<Self> {
-        let of_limit = || {
-            [Self::NotLinearizable, Self::StaleReads, Self::LowAvailability]
-                .into_iter()
-                .find(|failure| failure.is_in(report))
-        };
-        Symptom::of(report).map(Self::Symptom).or_else(of_limit)
+        if let Some(symptom) = Symptom::of(report) {
+            return Some(Self::Symptom(symptom));
+        }
+        [Self::NotLinearizable, Self::StaleReads, Self::LowAvailability]
+            .into_iter()
+            .find(|failure| failure.is_in(report))
     }
 
     /// Returns whether `report` shows this failure.
@@ -45,9 +45,10 @@ impl Failure {
     /// Returns the name of the check that found this failure in `report`.
     pub fn check(self, report: &Report) -> String {
         match self {
-            Self::Symptom(symptom) => symptom
-                .judge(report)
-                .map_or_else(|| symptom.oracle(), |judge| judge.to_string()),
+            Self::Symptom(symptom) => match symptom.judge(report) {
+                Some(judge) => judge.to_string(),
+                None => symptom.oracle(),
+            },
             Self::StaleReads => STALE_READS.into(),
             Self::LowAvailability => AVAILABILITY.into(),
             Self::NotLinearizable => Report::LINEARIZABLE.into(),
@@ -60,31 +61,31 @@ impl Failure {
             Self::Symptom(symptom) => return symptom.cause(report),
             Self::StaleReads => "More gets were stale than the scenario allows",
             Self::LowAvailability => "Fewer requests succeeded than the scenario requires",
-            Self::NotLinearizable => {
-                return self
-                    .violations(report)
-                    .next()
-                    .map_or("A history is not linearizable".into(), |violation| {
-                        violation.sentence.clone()
-                    });
-            }
+            Self::NotLinearizable => "A history is not linearizable",
         };
-        self.violations(report)
-            .next()
-            .map_or(problem.into(), |first| format!("{problem}: {}", first.sentence))
+
+        match self.violations(report).next() {
+            // This sentence already names the problem.
+            Some(first) if self == Self::NotLinearizable => first.sentence.clone(),
+            Some(first) => format!("{problem}: {}", first.sentence),
+            None => problem.into(),
+        }
     }
 
     /// Returns the first violations in `report` that belong to this failure.
     pub fn violations(self, report: &Report) -> impl Iterator<Item = &Violation> {
         let check = self.check(report);
-        report.judgement.violations.iter().filter(move |violation| {
-            violation.check == check
-                && match self {
-                    Self::Symptom(Symptom::Diverged) => violation.kind == ViolationKind::Diverged,
-                    Self::Symptom(Symptom::HintsLeft) => violation.kind == ViolationKind::HintLeft,
-                    Self::Symptom(Symptom::Unfinished) => false,
-                    _ => true,
-                }
-        })
+        let violations = report.judgement.violations.iter();
+        violations.filter(move |violation| violation.check == check && self.covers(violation))
+    }
+
+    /// Returns whether a violation of this failure's check belongs to it. Three symptoms share `Converge`.
+    fn covers(self, violation: &Violation) -> bool {
+        match self {
+            Self::Symptom(Symptom::Diverged) => violation.kind == ViolationKind::Diverged,
+            Self::Symptom(Symptom::HintsLeft) => violation.kind == ViolationKind::HintLeft,
+            Self::Symptom(Symptom::Unfinished) => false,
+            _ => true,
+        }
     }
 }

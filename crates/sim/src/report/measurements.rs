@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantArray};
 
+/// The fraction by which the load of a balanced node may differ from the mean (Dynamo paper, section 6.2).
+const BALANCE_TOLERANCE: f64 = 0.15;
+
 /// Additional measurements of a run. Times are in microseconds of simulated time. A time or a mean is `None`
 /// if the run had nothing to measure.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -26,7 +29,8 @@ pub struct Measurements {
     pub ring_change_us: Option<u64>,
     /// How long the run takes to end after `duration`, if it is red only because `settle` is shorter.
     pub settle_needed_us: Option<u64>,
-    /// What the named counters include beyond one for each fault, such as the crash that a disk wipe begins with.
+    /// What the named counters include beyond one for each fault, such as the crash that a disk wipe begins
+    /// with.
     pub parts_of_faults: BTreeMap<String, u64>,
     /// The number of visits in which every request succeeded.
     pub visits_succeeded: u64,
@@ -104,16 +108,25 @@ impl Measurements {
             .filter(|node| node.is_member)
             .map(|node| node.disk_requests as f64)
             .collect();
-        let mean = Some(loads.iter().sum::<f64>() / loads.len() as f64).filter(|mean| *mean > 0.0);
-        let outside = |mean: f64| {
-            loads
-                .iter()
-                .filter(|load| (*load - mean).abs() > 0.15 * mean)
-                .count()
-        };
+        let total: f64 = loads.iter().sum();
+        if total == 0.0 {
+            return Self {
+                imbalance: None,
+                out_of_balance: None,
+                nodes,
+                ..self
+            };
+        }
+
+        let members = loads.len() as f64;
+        let mean = total / members;
+        let busiest = loads.iter().copied().fold(0.0, f64::max);
+        let outliers = loads
+            .iter()
+            .filter(|load| (*load - mean).abs() > BALANCE_TOLERANCE * mean);
         Self {
-            imbalance: mean.map(|mean| loads.iter().copied().fold(0.0, f64::max) / mean),
-            out_of_balance: mean.map(|mean| outside(mean) as f64 / loads.len() as f64),
+            imbalance: Some(busiest / mean),
+            out_of_balance: Some(outliers.count() as f64 / members),
             nodes,
             ..self
         }

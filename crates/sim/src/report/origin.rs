@@ -18,10 +18,11 @@ impl Origin {
     /// Returns a message about whether `report` matches the recorded run. Returns `None` if the seed or
     /// planted bug differs, or if both build and digest match.
     pub fn compare(&self, report: &Report) -> Option<String> {
-        let digest = self
-            .digest
-            .as_ref()
-            .filter(|_| (self.seed, &self.flaw) == (report.seed, &report.flaw))?;
+        let digest = self.digest.as_ref()?;
+        if self.seed != report.seed || self.flaw != report.flaw {
+            return None;
+        }
+
         let differs = format!("THIS RUN DIFFERS from the recorded one, whose trace digest is {digest}");
         match (*digest == report.trace_digest, self.other_build()) {
             (true, None) => None,

@@ -55,6 +55,7 @@ impl Feature {
 }
 
 /// The pairs of features that occurred together, on the same key or at the same time.
+// For each feature, the bits of the features that it occurred with.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FeaturePairs(Vec<u64>);
 
@@ -63,36 +64,35 @@ impl FeaturePairs {
     pub(crate) fn meet(&mut self, these: u64, those: u64) {
         self.0.resize(Feature::VARIANTS.len(), 0);
         for (place, partners) in self.0.iter_mut().enumerate() {
-            *partners |= ((these >> place & 1) * those) | ((those >> place & 1) * these);
+            if (these >> place) & 1 == 1 {
+                *partners |= those;
+            }
+            if (those >> place) & 1 == 1 {
+                *partners |= these;
+            }
         }
     }
 
     /// Adds the pairs of another run.
     pub fn add(&mut self, other: &Self) {
         self.0.resize(Feature::VARIANTS.len(), 0);
-        self.0
-            .iter_mut()
-            .zip(&other.0)
-            .for_each(|(own, theirs)| *own |= theirs);
+        for (own, theirs) in self.0.iter_mut().zip(&other.0) {
+            *own |= theirs;
+        }
     }
 
     /// Returns the names of the pairs that are possible on a real node but never occurred.
     pub fn missing(&self) -> Vec<[&'static str; 2]> {
-        let all = || Feature::VARIANTS.iter().copied();
-        let allowed = all().flat_map(|a| {
-            all()
-                .filter(move |b| a < *b && !a.excludes(*b))
-                .map(move |b| [a, b])
-        });
-        let is_missing = |[a, b]: &[Feature; 2]| {
-            self.0
-                .get(*a as usize)
-                .is_none_or(|partners| partners & b.bit() == 0)
-        };
-        allowed
-            .filter(is_missing)
-            .map(|pair| pair.map(Into::into))
-            .collect()
+        let mut missing = Vec::new();
+        for (index, &first) in Feature::VARIANTS.iter().enumerate() {
+            let partners = self.0.get(index).copied().unwrap_or(0);
+            for &second in &Feature::VARIANTS[index + 1..] {
+                if !first.excludes(second) && partners & second.bit() == 0 {
+                    missing.push([first.into(), second.into()]);
+                }
+            }
+        }
+        missing
     }
 }
 

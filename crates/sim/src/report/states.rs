@@ -125,12 +125,12 @@ impl ReachedStates {
 
     /// Adds the states of another run.
     pub fn add(&mut self, other: &Self) {
-        self.0
-            .iter_mut()
-            .zip(other.0)
-            .for_each(|(own, theirs)| *own |= theirs);
+        for (own, theirs) in self.0.iter_mut().zip(other.0) {
+            *own |= theirs;
+        }
     }
 
+    /// Returns each reached combination of a state and a situation.
     pub fn iter(&self) -> impl Iterator<Item = (State, Situation)> {
         Situation::VARIANTS
             .iter()

@@ -1,3 +1,5 @@
+//! What oracles and checkers can find wrong with a run, ranked and put into words.
+
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -51,9 +53,9 @@ impl Symptom {
     pub(crate) fn all_in(report: &Report) -> impl Iterator<Item = Self> {
         // A collapse also delays hints and repairs, but what clients see is the failed requests.
         let recovers = report.judgement.service.get(&Service::Recovers);
-        let collapse = recovers
-            .filter(|ruling| ruling.violations() > 0)
-            .map(|_| Self::Guarantee(Guarantee::Writable));
+        let has_collapsed = recovers.is_some_and(|ruling| ruling.violations() > 0);
+        let collapse = has_collapsed.then_some(Self::Guarantee(Guarantee::Writable));
+
         let [lost, codec, others @ ..] = LEADING;
         [lost, codec]
             .into_iter()
@@ -121,24 +123,23 @@ impl Symptom {
     pub fn cause(self, report: &Report) -> String {
         let check = Failure::Symptom(self).check(report);
         let problem = self.problem_in(report);
-        match self.examples(report).first().filter(|_| !self.has_many_rules()) {
-            Some(example) => format!("{problem} ({check}): {example}"),
-            None => format!("{problem} ({check})"),
+        match self.examples(report).first() {
+            Some(example) if !self.has_many_rules() => format!("{problem} ({check}): {example}"),
+            _ => format!("{problem} ({check})"),
         }
     }
 
     /// Describes what went wrong in `report`, in general terms if possible.
     pub(crate) fn problem_in(self, report: &Report) -> String {
-        let example = self
-            .examples(report)
-            .into_iter()
-            .next()
-            .filter(|_| self.has_many_rules());
-        example.unwrap_or_else(|| {
-            self.judge(report)
-                .map_or_else(|| self.problem(), Judge::problem)
-                .into()
-        })
+        if self.has_many_rules()
+            && let Some(example) = self.examples(report).into_iter().next()
+        {
+            return example;
+        }
+        match self.judge(report) {
+            Some(judge) => judge.problem().into(),
+            None => self.problem().into(),
+        }
     }
 
     /// Returns whether the check covers such different rules that only an example can say what happened.

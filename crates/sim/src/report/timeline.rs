@@ -16,6 +16,7 @@ pub struct TimelineEntry {
     pub background_records: u64,
 }
 
+/// A builder of consecutive [`TimelineEntry`]s.
 #[derive(Debug, Default)]
 pub(crate) struct Timeline {
     entries: Vec<TimelineEntry>,
@@ -48,6 +49,7 @@ impl Timeline {
         }
     }
 
+    /// Ends the current interval, and starts the next.
     fn close(&mut self) {
         self.latencies_us.sort_unstable();
         let rank = (self.latencies_us.len() * 99).div_ceil(100);
@@ -57,6 +59,7 @@ impl Timeline {
             p99_us,
             ..self.current
         });
+
         self.latencies_us.clear();
         self.current = TimelineEntry {
             from_ms: self.current.from_ms + Self::ENTRY_MS,
