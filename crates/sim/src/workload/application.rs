@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check as check;
 use cartwheel_check::{Attempt, Failure, KeyHistory, KeyKind, Operation, Outcome, WriteId};
+use cartwheel_core::datatype::Op;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::listing::{Entry, ListingError};
 use cartwheel_core::membership::PlanError;
@@ -25,6 +26,7 @@ use crate::scenario::AppVisit;
 use crate::util::lookup::Lookup;
 use crate::util::node_index::NodeIndex;
 
+/// What an application has written and read during a run.
 #[derive(Debug, Default)]
 pub(super) struct AppWrites {
     indexes: BTreeMap<Key, usize>,
@@ -49,6 +51,7 @@ struct AppKey {
     final_state: Option<Siblings>,
 }
 
+/// A put, a delete or a change to a data type, across all its attempts.
 #[derive(Debug)]
 struct AppWrite {
     key: usize,
@@ -57,13 +60,16 @@ struct AppWrite {
     /// Its entries in the key's history. A change to a set has one per element.
     entries: std::ops::Range<usize>,
     attempts: usize,
+    /// The number of attempts in flight.
     running: usize,
     /// Set only for a put or a delete.
     operation: Option<Operation>,
+    /// Whether an attempt has ended without being refused.
     may_be_done: bool,
     is_acked: bool,
 }
 
+/// An attempt of an application's request, while it is in flight.
 #[derive(Debug)]
 pub(crate) struct AppAttempt {
     /// The request, whose ID can differ from the one that the application sent.
@@ -73,8 +79,15 @@ pub(crate) struct AppAttempt {
     pub is_not_applied: bool,
     client: usize,
     key: usize,
-    /// The index of the write, and of this attempt within it.
-    write: Option<(usize, usize)>,
+    /// `None` for a get.
+    write: Option<AttemptIndex>,
+}
+
+/// The index of a write, and of one attempt within it.
+#[derive(Clone, Copy, Debug)]
+struct AttemptIndex {
+    write: usize,
+    attempt: usize,
 }
 
 impl AppWrite {
@@ -89,6 +102,11 @@ impl AppWrite {
             }
     }
 
+    /// Returns whether any attempt so far may have taken effect.
+    fn may_be_applied(&self) -> bool {
+        self.may_be_done || self.running > 0
+    }
+
     fn entries<'a>(&self, key: &'a mut AppKey, plain: &'a mut KeyHistory) -> &'a mut [check::Write] {
         match (&self.op, &mut key.changes) {
             (ClientOp::Update { .. }, Some(changes)) => &mut changes.history.writes[self.entries.clone()],
@@ -96,9 +114,10 @@ impl AppWrite {
         }
     }
 
+    /// Marks the key's history as one that the checkers cannot follow, if the retry `again` makes it so.
     fn note_retry(&self, key: &mut AppKey, again: &ClientOp) {
-        match (&self.op, again, &mut key.changes) {
-            (ClientOp::Put { context, .. }, ClientOp::Put { context: other, .. }, _) => {
+        match (&self.op, again) {
+            (ClientOp::Put { context, .. }, ClientOp::Put { context: other, .. }) => {
                 key.is_ambiguous |= context != other;
             }
             (
@@ -108,9 +127,12 @@ impl AppWrite {
                     context: other,
                     ..
                 },
-                Some(changes),
-            ) if self.is_acked || (op, context) != (other_op, other) => {
-                changes.history.kind = KeyKind::Opaque;
+            ) => {
+                if let Some(changes) = &mut key.changes
+                    && (self.is_acked || op != other_op || context != other)
+                {
+                    changes.history.kind = KeyKind::Opaque;
+                }
             }
             _ => {}
         }
@@ -118,6 +140,43 @@ impl AppWrite {
 }
 
 impl AppWrites {
+    /// Returns the index of the write that `sent` retries.
+    fn retried_write(&self, key: usize, sent: &OutgoingRequest) -> Option<usize> {
+        let mut earlier = self.by_sent_id.get(&sent.request)?.iter().copied();
+        earlier.find(|index| self.writes[*index].is_retried_by(key, &sent.op))
+    }
+
+    /// Records the state that a response returned with its context, and the writes of its versions.
+    fn note_answer(&mut self, truth: &Truth, key: usize, now_ns: u64, answer: &Answer) {
+        let earlier = self
+            .shown
+            .insert((key, answer.context()), (answer.siblings.clone(), now_ns));
+        if earlier.is_some() {
+            return;
+        }
+
+        for version in answer.siblings.versions() {
+            if let Some(write) = truth.of_version(version) {
+                self.keys[key].versions.insert(version.dot, write);
+            }
+        }
+    }
+
+    /// Returns the writes that a client has seen if it sends `context`.
+    fn seen_with(&self, truth: &Truth, key: usize, context: &Context) -> BTreeSet<WriteId> {
+        if let Some((state, _)) = self.shown.get(&(key, context.clone())) {
+            return truth.of_siblings(state).collect();
+        }
+
+        // The context combines several responses, or came from another key.
+        let mut seen = BTreeSet::new();
+        for &last in context.0.entries() {
+            let covered = self.keys[key].versions.range(Dot { counter: 0, ..last }..=last);
+            seen.extend(covered.map(|(_, write)| *write));
+        }
+        seen
+    }
+
     pub fn add_final_read(&mut self, key: usize, state: &Siblings) {
         if let Some(key) = self.keys.get_mut(key) {
             key.final_state = Some(state.clone());
@@ -154,6 +213,7 @@ impl Clients {
         self.clients[client].stream.bits()
     }
 
+    /// Records the start of an attempt, which is either a get, a new write or a retry.
     pub(crate) fn begin_application_attempt(
         &mut self,
         client: usize,
@@ -172,28 +232,27 @@ impl Clients {
                 write: None,
             };
         }
+
         // The attempts of one write differ in their attempt numbers.
         let numbered = request.op.clone();
         if let ClientOp::Put { context, .. } = &mut request.op {
             *context = context.without_attempt(request.request);
         }
-        let mut earlier = self
-            .app
-            .by_sent_id
-            .get(&request.request)
-            .into_iter()
-            .flatten()
-            .copied();
-        let repeated = earlier.find(|index| self.app.writes[*index].is_retried_by(key, &request.op));
-        let index = repeated.unwrap_or_else(|| self.begin_application_write(client, key, now_ns, &request));
+        let index = match self.app.retried_write(key, &request) {
+            Some(index) => index,
+            None => self.begin_application_write(client, key, now_ns, &request),
+        };
         let write = &mut self.app.writes[index];
         write.note_retry(&mut self.app.keys[key], &request.op);
+
+        // An attempt number is tied to the ID that was sent, so a write with a new ID goes without it.
         if request.request == write.request {
             request.op = numbered;
         }
         request.request = write.request;
+
         let entries = write.entries(&mut self.app.keys[key], &mut self.log.histories[key]);
-        if write.may_be_done || write.running > 0 {
+        if write.may_be_applied() {
             self.truth.mark_repeated(write.request);
         }
         let node = NodeIndex::from_position(request.node).number();
@@ -209,26 +268,33 @@ impl Clients {
         }
         write.attempts += 1;
         write.running += 1;
+
         AppAttempt {
             request,
             began_ns: now_ns,
             client,
             key,
             is_not_applied: false,
-            write: Some((index, write.attempts - 1)),
+            write: Some(AttemptIndex {
+                write: index,
+                attempt: write.attempts - 1,
+            }),
         }
     }
 
+    /// Returns the index of `key`, adding the key if it is new.
     fn index_of(&mut self, key: &Key) -> usize {
-        self.app.indexes.get(key).copied().unwrap_or_else(|| {
-            let index = self.keyspace.push(key.clone());
-            self.log
-                .histories
-                .push(KeyHistory::new(self.keyspace.name(index), KeyKind::Siblings));
-            self.app.indexes.insert(key.clone(), index);
-            self.app.keys.push(AppKey::default());
-            index
-        })
+        if let Some(index) = self.app.indexes.get(key) {
+            return *index;
+        }
+
+        let index = self.keyspace.push(key.clone());
+        self.log
+            .histories
+            .push(KeyHistory::new(self.keyspace.name(index), KeyKind::Siblings));
+        self.app.indexes.insert(key.clone(), index);
+        self.app.keys.push(AppKey::default());
+        index
     }
 
     fn unused_id(&mut self, client: usize) -> RequestId {
@@ -256,28 +322,20 @@ impl Clients {
             sent.request
         };
         self.app.used_ids.insert(request, ());
+
         let first = self.log.histories[key].writes.len();
         let (entries, operation) = match &sent.op {
-            ClientOp::Put { context, value, .. } => (
-                first..first + 1,
-                Some(self.begin_put(client, key, now_ns, request, context, value)),
-            ),
+            ClientOp::Put { context, value, .. } => {
+                let operation = self.begin_put(client, key, now_ns, request, context, value);
+                (first..first + 1, Some(operation))
+            }
             ClientOp::Update { op, context, .. } => {
-                let read = context
-                    .as_ref()
-                    .and_then(|context| self.app.shown.get(&(key, context.clone())));
-                let changes = self.app.keys[key]
-                    .changes
-                    .get_or_insert_with(|| ChangeHistory::new(self.keyspace.name(key), op));
-                let new_id = || {
-                    let id = self.truth.reserve_id();
-                    self.log.changes.insert(request, id);
-                    id
-                };
-                (changes.begin((client, request), op, read, new_id), None)
+                let entries = self.begin_update(client, key, request, op, context.as_ref());
+                (entries, None)
             }
             ClientOp::Get(_) | ClientOp::Merge { .. } => (first..first, None),
         };
+
         let write = AppWrite {
             key,
             request,
@@ -289,14 +347,33 @@ impl Clients {
             may_be_done: false,
             is_acked: false,
         };
-        self.app
-            .by_sent_id
-            .get_or_default(sent.request)
-            .push(self.app.writes.len());
+        let index = self.app.writes.len();
+        self.app.by_sent_id.get_or_default(sent.request).push(index);
         self.app.writes.push(write);
-        self.app.writes.len() - 1
+        index
     }
 
+    /// Adds a change to the history of a data type, and returns the range of its entries.
+    fn begin_update(
+        &mut self,
+        client: usize,
+        key: usize,
+        request: RequestId,
+        op: &Op,
+        context: Option<&Context>,
+    ) -> std::ops::Range<usize> {
+        let read = context.and_then(|context| self.app.shown.get(&(key, context.clone())));
+        let changes = self.app.keys[key]
+            .changes
+            .get_or_insert_with(|| ChangeHistory::new(self.keyspace.name(key), op));
+        changes.begin(client, request, op, read, || {
+            let id = self.truth.reserve_id();
+            self.log.changes.insert(request, id);
+            id
+        })
+    }
+
+    /// Adds a put or a delete to the ground truth and the log.
     fn begin_put(
         &mut self,
         client: usize,
@@ -306,24 +383,7 @@ impl Clients {
         context: &Context,
         value: &Value,
     ) -> Operation {
-        let seen: BTreeSet<WriteId> = match self.app.shown.get(&(key, context.clone())) {
-            Some((state, _)) => self.truth.of_siblings(state).collect(),
-            // The context combines several responses, or came from another key.
-            None => {
-                let up_to = |last: &Dot| {
-                    self.app.keys[key]
-                        .versions
-                        .range(Dot { counter: 0, ..*last }..=*last)
-                };
-                context
-                    .0
-                    .entries()
-                    .iter()
-                    .flat_map(up_to)
-                    .map(|(_, write)| *write)
-                    .collect()
-            }
-        };
+        let seen = self.app.seen_with(&self.truth, key, context);
         let deletes = *value == Value::Tombstone;
         let id = self.truth.begin(key, &seen, deletes);
         self.truth.set_client(id, client);
@@ -332,6 +392,7 @@ impl Clients {
         if *context == Context::EMPTY {
             self.overwrites.insert(id, now_ns);
         }
+
         let (change, what) = if deletes {
             (check::Change::Delete, "deletes the key")
         } else {
@@ -346,6 +407,7 @@ impl Clients {
             attempts: Vec::new(),
         };
         self.log.histories[key].writes.push(entry);
+
         let key = self.keyspace.name(key).to_owned();
         Operation {
             id,
@@ -363,39 +425,35 @@ impl Clients {
     /// Ends an attempt. `failure` describes what a failed write would have needed.
     pub(crate) fn end_application_attempt(
         &mut self,
-        AppAttempt {
+        attempt: AppAttempt,
+        now_ns: u64,
+        result: Result<&Answer, &AttemptFailure>,
+        failure: Option<Failure>,
+    ) {
+        let AppAttempt {
             request,
             began_ns: start_ns,
             client,
             key,
             write,
             is_not_applied,
-        }: AppAttempt,
-        now_ns: u64,
-        result: Result<&Answer, &AttemptFailure>,
-        failure: Option<Failure>,
-    ) {
+        } = attempt;
         if let Ok(answer) = result {
-            if self
-                .app
-                .shown
-                .insert((key, answer.context()), (answer.siblings.clone(), now_ns))
-                .is_none()
-            {
-                let versions = answer.siblings.versions().iter();
-                self.app.keys[key].versions.extend(
-                    versions.filter_map(|version| Some((version.dot, self.truth.of_version(version)?))),
-                );
-            }
+            self.app.note_answer(&self.truth, key, now_ns, answer);
             self.log
                 .add_read(&self.truth, key, request.node, now_ns, &answer.siblings);
         }
+
         let outcome = match result {
             Ok(_) => Outcome::Acked,
             Err(failure) if failure.is_maybe_done() && !is_not_applied => Outcome::Unknown,
             Err(_) => Outcome::Refused,
         };
-        let id = write.and_then(|write| self.end_write_attempt(write, now_ns, outcome, result.ok(), failure));
+        let id = match write {
+            Some(index) => self.end_write_attempt(index, now_ns, outcome, result.ok(), failure),
+            None => None,
+        };
+
         let (tally, kind) = match &request.op {
             ClientOp::Get(_) => (&mut self.gets, "get"),
             ClientOp::Put {
@@ -410,6 +468,7 @@ impl Clients {
         if result.is_ok() {
             self.count_success(now_ns, kind);
         }
+
         let node = request.node;
         let answer = result.ok().cloned();
         self.finished = Some(FinishedRequest {
@@ -428,26 +487,32 @@ impl Clients {
         });
     }
 
+    /// Records the outcome of a write's attempt. Returns the write's ID if it is a put or a delete.
     fn end_write_attempt(
         &mut self,
-        (index, attempt): (usize, usize),
+        index: AttemptIndex,
         now_ns: u64,
         outcome: Outcome,
         answer: Option<&Answer>,
         mut failure: Option<Failure>,
     ) -> Option<WriteId> {
-        let write = &mut self.app.writes[index];
+        let write = &mut self.app.writes[index.write];
         write.running -= 1;
         write.may_be_done |= outcome != Outcome::Refused;
         for entry in write.entries(&mut self.app.keys[write.key], &mut self.log.histories[write.key]) {
-            let attempt = &mut entry.attempts[attempt];
+            let attempt = &mut entry.attempts[index.attempt];
             attempt.ended_ns = now_ns;
             attempt.outcome = outcome;
             attempt.failure = failure.take().map(Box::new);
         }
-        let Some(answer) = answer.filter(|_| !std::mem::replace(&mut write.is_acked, true)) else {
-            return write.operation.as_ref().map(|operation| operation.id);
+
+        // Only the first acknowledgement of a write goes into the ground truth.
+        let answer = match answer {
+            Some(answer) if !write.is_acked => answer,
+            _ => return write.operation.as_ref().map(|operation| operation.id),
         };
+        write.is_acked = true;
+
         if let ClientOp::Update { op, context, .. } = write.op.clone() {
             let change = Change {
                 key: write.key,
@@ -459,6 +524,7 @@ impl Clients {
             self.truth
                 .add_change(change, self.keyspace.keys()[write.key].clone());
         }
+
         let operation = write.operation.as_mut()?;
         operation.ended_ns = now_ns;
         operation.acked_by = answer.by.iter().map(ToString::to_string).collect();
@@ -479,18 +545,20 @@ impl Clients {
         let AppWrites { writes, mut keys, .. } = std::mem::take(&mut self.app);
         for write in writes {
             let key = &mut keys[write.key];
-            if let Some(changes) = key
-                .changes
-                .as_mut()
-                .filter(|_| write.may_be_done || write.running > 0)
+            if let Some(changes) = &mut key.changes
+                && write.may_be_applied()
             {
                 changes.note_maybe_applied(write.request);
-                if write.operation.is_some() || destroyed.contains(&write.request) && write.entries.len() > 1
-                {
+                let is_put_or_delete = write.operation.is_some();
+                let has_lost_several_entries = destroyed.contains(&write.request) && write.entries.len() > 1;
+                if is_put_or_delete || has_lost_several_entries {
                     changes.history.kind = KeyKind::Opaque;
                 }
             }
-            if let Some(operation) = write.operation.filter(|_| !key.is_ambiguous) {
+
+            if let Some(operation) = write.operation
+                && !key.is_ambiguous
+            {
                 let entry = &self.log.histories[write.key].writes[write.entries.start];
                 let ended_ns = operation.ended_ns.min(entry.ended_ns());
                 self.history.record(Operation {
@@ -500,11 +568,13 @@ impl Clients {
                 });
             }
         }
+
         for (index, key) in keys.into_iter().enumerate() {
             let plain = &mut self.log.histories[index];
             if key.is_ambiguous {
                 plain.kind = KeyKind::Opaque;
             }
+
             let Some(mut changes) = key.changes else { continue };
             if has_expired(&self.keyspace.keys()[index]) {
                 changes.history.kind = KeyKind::Opaque;
@@ -515,6 +585,7 @@ impl Clients {
     }
 }
 
+/// An event that the simulator delivers to an application.
 #[derive(Debug)]
 pub enum AppInput {
     Start,

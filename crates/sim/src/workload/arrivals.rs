@@ -34,17 +34,19 @@ impl Arrivals {
             ArrivalSpec::Closed { think } => return Self::Closed { think: think.clone() },
             ArrivalSpec::Open { rate } => *rate,
         };
+
         let mut periods = Vec::new();
         let mut from_ns = 0;
         let mut add = |until_ns, rates| {
-            let from_ns = std::mem::replace(&mut from_ns, until_ns);
             periods.push(Period {
                 from_ns,
                 until_ns,
                 rates,
                 clients: clients.into(),
             });
+            from_ns = until_ns;
         };
+
         for change in changes {
             add(change.at.ns(), [rate; 2]);
             add(
@@ -54,6 +56,7 @@ impl Arrivals {
             rate = change.rate;
         }
         add(u64::MAX, [rate; 2]);
+
         Self::Open {
             periods: periods.into(),
             last_arrival_ns: None,
@@ -70,11 +73,17 @@ impl Arrivals {
                 last_arrival_ns,
             } => {
                 let after_ns = last_arrival_ns.unwrap_or(now_ns);
-                let mut later =
-                    periods[periods.partition_point(|period| period.until_ns <= after_ns)..].iter();
-                let next = later.find_map(|period| period.first_arrival(after_ns, stream));
-                *last_arrival_ns = Some(next.unwrap_or(u64::MAX));
-                next
+                let current = periods.partition_point(|period| period.until_ns <= after_ns);
+                for period in &periods[current..] {
+                    if let Some(at_ns) = period.first_arrival(after_ns, stream) {
+                        *last_arrival_ns = Some(at_ns);
+                        return Some(at_ns);
+                    }
+                }
+
+                // No period lasts beyond this time, so later calls find no arrival either.
+                *last_arrival_ns = Some(u64::MAX);
+                None
             }
         }
     }
@@ -85,15 +94,24 @@ impl Period {
     /// probability current rate / higher rate.
     fn first_arrival(&self, after_ns: u64, stream: &mut Stream) -> Option<u64> {
         let [first, last] = self.rates;
-        let highest = Some(first.max(last)).filter(|rate| *rate > 0.0)?;
+        let highest = first.max(last);
+        let has_arrivals = highest > 0.0;
+        if !has_arrivals {
+            return None;
+        }
+
         let mean = Span::from_ns((self.clients / highest * 1e9) as u64);
         let gap = Latency::Exponential {
             min: Span::default(),
             mean,
         };
+
         let mut at_ns = after_ns.max(self.from_ns);
         loop {
-            at_ns = Some(at_ns.saturating_add(gap.sample(stream))).filter(|ns| *ns < self.until_ns)?;
+            at_ns = at_ns.saturating_add(gap.sample(stream));
+            if at_ns >= self.until_ns {
+                return None;
+            }
             let progress = (at_ns - self.from_ns) as f64 / (self.until_ns - self.from_ns) as f64;
             if first == last || stream.unit() * highest <= first + (last - first) * progress {
                 return Some(at_ns);

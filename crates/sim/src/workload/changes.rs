@@ -76,6 +76,7 @@ pub(super) fn blind_change(of: TypeSpec, request: RequestId) -> Op {
         adds: vec![element(drawn)],
         removes: Vec::new(),
     };
+
     match of {
         TypeSpec::Counter => Op::Counter(amount),
         TypeSpec::Set => Op::Set(adds),
@@ -118,6 +119,7 @@ pub(super) fn with_amount(op: &Op, amount: i64) -> Op {
 pub(super) fn removal(of: TypeSpec, request: RequestId, read: &Answer) -> Option<(Op, Context)> {
     let value = MergedValue::of_any(&read.siblings)?;
     let drawn = random_bits(request);
+
     let op = match (of, value.state()) {
         (TypeSpec::Set, State::Set(set)) => {
             let element = nth(set.elements(), drawn)?;
@@ -133,6 +135,7 @@ pub(super) fn removal(of: TypeSpec, request: RequestId, read: &Answer) -> Option
             let FieldValue::Set(set) = field_at(&value, &[SET], FieldKind::Set)? else {
                 return None;
             };
+            // The choice of this arm has used up the remainders by 2 and by 3.
             let removes = vec![nth(set.elements(), drawn / 6)?];
             update(
                 SET,
@@ -169,9 +172,11 @@ pub fn effect(op: &Op) -> Option<Effect> {
 
 fn map_effect(path: Path, op: &MapOp) -> Option<Effect> {
     if let Some(field) = op.removes.first() {
+        // The only field that clients remove is the nested map, which contains just a set.
         let path = [path, vec![field_name(&field.name)?, SET]].concat();
         return Some(Effect::Remove(path, None));
     }
+
     let (name, op) = op.updates.first()?;
     let path = [path, vec![field_name(name)?]].concat();
     match op {
@@ -184,15 +189,11 @@ fn map_effect(path: Path, op: &MapOp) -> Option<Effect> {
 }
 
 fn set_effect(path: Path, op: &SetOp) -> Option<Effect> {
-    let adds = op
-        .adds
-        .first()
-        .map(|element| Effect::Add(path.clone(), element.clone()));
-    adds.or_else(|| {
-        op.removes
-            .first()
-            .map(|element| Effect::Remove(path, Some(element.clone())))
-    })
+    if let Some(element) = op.adds.first() {
+        return Some(Effect::Add(path, element.clone()));
+    }
+    let element = op.removes.first()?;
+    Some(Effect::Remove(path, Some(element.clone())))
 }
 
 /// Returns whether `held` contains `dot` or a version that has seen it. A data type's clock is never pruned.
@@ -203,6 +204,7 @@ pub fn has_seen(held: &Siblings, dot: Dot) -> bool {
     })
 }
 
+/// Returns the value of the counter at `path`, or 0 if there is none.
 pub fn counter_value(value: &DataType, path: &Path) -> i128 {
     match (value.state(), field_at(value, path, FieldKind::Counter)) {
         (State::Counter(counter), _) if path.is_empty() => counter.value(),
@@ -211,6 +213,7 @@ pub fn counter_value(value: &DataType, path: &Path) -> i128 {
     }
 }
 
+/// Returns the elements of the set at `path`, if there is one.
 pub fn elements<'a>(value: &'a DataType, path: &Path) -> impl Iterator<Item = &'a Bytes> + use<'a> {
     let set = match (value.state(), field_at(value, path, FieldKind::Set)) {
         (State::Set(set), _) if path.is_empty() => Some(set),
@@ -247,14 +250,14 @@ fn field_at<'a>(value: &'a DataType, path: &[&'static str], kind: FieldKind) -> 
         (_, Some(FieldValue::Map(map))) => map,
         _ => return None,
     };
-    map.0
-        .get(&Field {
-            name: name(last),
-            kind,
-        })
-        .map(|entry| &entry.value)
+    let field = Field {
+        name: name(last),
+        kind,
+    };
+    map.0.get(&field).map(|entry| &entry.value)
 }
 
+/// Picks an element by the random number `drawn`.
 fn nth<'a>(elements: impl Iterator<Item = &'a Bytes>, drawn: u64) -> Option<Bytes> {
     let elements: Vec<&Bytes> = elements.collect();
     let index = drawn.checked_rem(elements.len() as u64)?;
@@ -279,7 +282,8 @@ fn field_name(name: &Bytes) -> Option<&'static str> {
 }
 
 fn element(drawn: u64) -> Bytes {
-    let number = if drawn >> 62 == 0 {
+    let is_rare = drawn >> 62 == 0;
+    let number = if is_rare {
         ELEMENTS + (drawn >> 32) % RARE_ELEMENTS
     } else {
         drawn % ELEMENTS

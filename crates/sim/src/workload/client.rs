@@ -26,12 +26,14 @@ pub struct OutgoingRequest {
     pub timeout: Option<Span>,
 }
 
+/// What a client does next.
 #[derive(Debug)]
 #[allow(
     clippy::large_enum_variant,
     reason = "programs match on `Ask`, and a step is not stored"
 )]
 pub enum NextStep {
+    /// The client sends this request.
     Ask(OutgoingRequest),
     /// The client starts a visit after this many nanoseconds.
     Think(u64),
@@ -59,6 +61,7 @@ pub struct Client {
     pub to_load: VecDeque<u32>,
     /// Whether the current visit preloads a key, in which case its request is excluded from the statistics.
     pub is_loading: bool,
+    /// The number of requests that the client has started.
     pub requests: u64,
     pub pending: Option<PendingRequest>,
     /// The remaining visits, if the scenario lists them.
@@ -99,15 +102,25 @@ impl Client {
     }
 }
 
+/// A visit that has yet to start.
 #[derive(Clone, Copy, Debug)]
 pub struct Arrival {
     pub at_ns: u64,
     /// Whether the visit arrived within `duration`, while its client was busy.
     pub is_waiting: bool,
-    /// The key, kind and size, if the visit is a row of a request file.
-    pub row: Option<(u32, RequestKind, Option<u32>)>,
+    /// The visit's request, if it comes from a request file.
+    pub row: Option<FileRow>,
 }
 
+/// A row of a request file.
+#[derive(Clone, Copy, Debug)]
+pub struct FileRow {
+    pub key: u32,
+    pub kind: RequestKind,
+    pub size: Option<u32>,
+}
+
+/// What a client has seen of a key: a context, and the writes whose versions came with it.
 #[derive(Clone, Debug, Default)]
 pub struct KeyView {
     pub context: Context,
@@ -115,6 +128,7 @@ pub struct KeyView {
 }
 
 impl KeyView {
+    /// Returns the condition that the key has not changed since this view.
     pub fn condition(&self) -> Condition {
         if self.writes.is_empty() {
             Condition::NoneMatch
@@ -146,14 +160,16 @@ pub struct PendingRequest {
     pub sent_ns: u64,
     pub timeout: Option<Span>,
     pub node: usize,
-    /// The node of the first attempt since the client started, and the number of retries since.
-    pub route: (usize, usize),
+    /// The node of the first attempt since the client started.
+    pub first_node: usize,
+    /// How often the request has moved on to another node since then.
+    pub moves: usize,
     /// Whether a failed attempt may have been applied.
     pub maybe_done: bool,
     /// Whether the node has said that the current attempt has had no effect.
     pub is_not_applied: bool,
-    /// The number of such attempts, which the client sends along as the client libraries do. `None` if it
-    /// does not number them, because it has crashed or its ID is not unique.
+    /// The number of failed attempts that may have been applied, which the client sends along as the client
+    /// libraries do. `None` if it does not number them, because it has crashed or its ID is not unique.
     pub attempt_number: Option<u32>,
     pub action: Action,
     pub sloppy: bool,
@@ -183,10 +199,12 @@ pub struct FinishedRequest {
 impl FinishedRequest {
     /// Describes the first request of a visit that never got to start. No node has seen it, so it has no ID.
     pub fn missed(
-        (client, node): (usize, usize),
+        client: usize,
+        node: usize,
         key: usize,
         kind: &'static str,
-        (start_ns, end_ns): (u64, u64),
+        start_ns: u64,
+        end_ns: u64,
     ) -> Self {
         Self {
             client,
@@ -205,12 +223,21 @@ impl FinishedRequest {
     }
 }
 
-/// The purpose of a request. After a read, `more` keys follow. `Changing` is for data types.
+/// The purpose of a request.
 #[derive(Clone, Debug)]
 pub enum Action {
+    /// A get, after which the visit reads `more` keys.
     Reading { more: u32 },
+    /// A put or a delete.
     Writing(PendingWrite),
+    /// An update of a data type.
     Changing { op: Op, context: Option<Context> },
+}
+
+impl Action {
+    pub(super) fn is_read(&self) -> bool {
+        matches!(self, Self::Reading { .. })
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -219,6 +246,7 @@ pub struct PendingWrite {
     pub value: Value,
     pub seen: KeyView,
     pub edit: Edit,
+    /// A description for the report, such as `adds item 7`.
     pub what: String,
 }
 

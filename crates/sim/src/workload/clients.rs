@@ -1,4 +1,8 @@
 //! The client loop: each client starts a visit, sends and retries requests, and records the outcome.
+//!
+//! The clients are passive. A driver calls [`Clients::begin`] when a visit is due, delivers the request, and
+//! passes the result to [`Clients::on_response`], which returns the next step. A visit to a cart, for
+//! example, yields a get, then a put with that get's context, and then a pause.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
@@ -14,7 +18,9 @@ use cartwheel_core::{Answer, ClientError, ClientOp, Key, Quorum, ReadOptions, Wr
 use super::application::AppWrites;
 use super::arrivals::Arrivals;
 use super::changes::{self, Change};
-use super::client::{Action, Client, FinishedRequest, KeyView, NextStep, OutgoingRequest, PendingRequest};
+use super::client::{
+    Action, Client, FinishedRequest, KeyView, NextStep, OutgoingRequest, PendingRequest, PendingWrite,
+};
 use super::gaps::Gaps;
 use super::keyspace::Keyspace;
 use super::log::RequestLog;
@@ -38,6 +44,7 @@ use crate::util::node_index::NodeIndex;
 /// puts would accumulate.
 const VERSIONS_MAX: usize = 32;
 
+/// The simulated clients of a run, with their records of what they sent and received.
 #[derive(Debug)]
 pub struct Clients {
     pub(super) keyspace: Keyspace,
@@ -137,33 +144,22 @@ impl Clients {
         streams: Streams,
     ) -> Self {
         let mut keyspace = Keyspace::new(spec, streams);
-        keys.requests
-            .iter()
-            .flat_map(|file| file.keys())
-            .for_each(|(name, key)| keyspace.rename(key, name));
-        let arrivals = Arrivals::new(
-            &spec.arrivals,
-            keys.rate_changes.as_deref().unwrap_or_default(),
-            spec.clients,
-        );
+        for (name, key) in keys.requests.iter().flat_map(|file| file.keys()) {
+            keyspace.rename(key, name);
+        }
+
+        let rate_changes = keys.rate_changes.as_deref().unwrap_or_default();
+        let arrivals = Arrivals::new(&spec.arrivals, rate_changes, spec.clients);
         let loaded = match spec.kind {
             KindSpec::Ycsb { .. } if script.is_empty() => keyspace.existing() as u32,
             _ => 0,
         };
-        let script_of = |client| {
-            let mut visits: VecDeque<_> = script
-                .iter()
-                .filter(|visit| visit.client == client)
-                .cloned()
-                .collect();
-            visits.make_contiguous().sort_by_key(|visit| visit.at);
-            visits
-        };
         let client = |client| Client {
             to_load: (client..loaded).step_by(spec.clients as usize).collect(),
-            script: script_of(client + 1),
+            script: visits_of(client + 1, script),
             ..Client::new(client, arrivals.clone(), streams)
         };
+
         Self {
             log: RequestLog::new(&spec.kind, &keyspace),
             unusual_visits: spec
@@ -310,8 +306,13 @@ impl Clients {
             read_your_writes,
             monotonic_reads,
         } = self.sessions;
-        let playback = self.playback.as_ref().filter(|_| !self.scripted);
+        let playback = if self.scripted {
+            None
+        } else {
+            self.playback.as_ref()
+        };
         let measured_s = self.end_ns.saturating_sub(self.measured_from_ns) as f64 / 1e9;
+
         Measurements {
             throughput_per_s: (self.loads_left == 0 && measured_s > 0.0)
                 .then(|| self.completed as f64 / measured_s),
@@ -361,6 +362,7 @@ impl Clients {
             .extend(counts.into_iter().filter(|(_, count)| *count > 0));
     }
 
+    /// Returns the time from which the latency of the pending request of `client` counts.
     pub fn waiting_since(&self, client: usize) -> Option<u64> {
         self.clients[client]
             .pending
@@ -382,6 +384,7 @@ impl Clients {
         if arrival_ns < now_ns {
             self.count(Counter::LateVisits);
         }
+
         let action = match does {
             VisitAction::AddBlindly => {
                 self.count(Counter::BlindPuts);
@@ -408,10 +411,11 @@ impl Clients {
             }
             _ => Action::Reading { more: 0 },
         };
+
         if let Action::Writing(write) = &action {
             self.overwrites.insert(write.id, now_ns);
         }
-        let request = self.choose_request(client, matches!(action, Action::Reading { .. }));
+        let request = self.choose_request(client, action.is_read());
         self.start_request(client, key, arrival_ns, now_ns, action, request)
     }
 
@@ -445,6 +449,7 @@ impl Clients {
         }
     }
 
+    /// Makes `action` the pending request of `client`, and returns its first attempt.
     pub(super) fn start_request(
         &mut self,
         client: usize,
@@ -452,55 +457,31 @@ impl Clients {
         began_ns: u64,
         sent_ns: u64,
         action: Action,
-        request: RequestSpec,
+        spec: RequestSpec,
     ) -> OutgoingRequest {
-        let RequestSpec {
-            node,
-            strict,
-            primary,
-            crash,
-        } = request;
-        let UnusualVisit {
-            read_timeout,
-            write_timeout,
-            reuse_id,
-            ..
-        } = self.clients[client].unusual;
-        let timeout = if matches!(action, Action::Reading { .. }) {
-            read_timeout
+        let node = NodeIndex::from_number(spec.node).position();
+        let unusual = self.clients[client].unusual;
+        let timeout = if action.is_read() {
+            unusual.read_timeout
         } else {
-            write_timeout
+            unusual.write_timeout
         };
+
         let request = self.next_request(client);
+        self.clients[client].requests += 1;
         let mut sent_id = request;
-        let state = &mut self.clients[client];
-        state.requests += 1;
         if let Action::Writing(write) = &action {
-            self.truth.set_request(write.id, request);
-            self.truth.set_times(write.id, sent_ns, None);
             // The oracles identify a write by its value. A tombstone has none, so it always gets a unique ID.
-            sent_id = self
-                .last_write_id
-                .filter(|_| reuse_id && write.value != Value::Tombstone)
-                .unwrap_or(request);
+            if unusual.reuse_id && write.value != Value::Tombstone {
+                sent_id = self.last_write_id.unwrap_or(request);
+            }
             self.last_write_id = Some(sent_id);
-            let change = if write.value == Value::Tombstone {
-                check::Change::Delete
-            } else {
-                check::Change::Put
-            };
-            self.log.begin_write(
-                client,
-                key,
-                write.id,
-                change,
-                write.seen.writes.iter().copied().collect(),
-            );
+            self.record_write_start(client, key, write, request, sent_ns);
         }
-        self.log
-            .begin_attempt(client, NodeIndex::from_number(node).position(), sent_ns);
+
+        self.log.begin_attempt(client, node, sent_ns);
         self.gaps.begin(client, key, sent_ns);
-        state.pending = Some(PendingRequest {
+        self.clients[client].pending = Some(PendingRequest {
             key,
             began_ns,
             first_sent_ns: sent_ns,
@@ -512,30 +493,58 @@ impl Clients {
             timeout,
             sent_id,
             is_lenient: false,
-            node: NodeIndex::from_number(node).position(),
-            route: (NodeIndex::from_number(node).position(), 0),
+            node,
+            first_node: node,
+            moves: 0,
             maybe_done: false,
             is_not_applied: false,
             attempt_number: (sent_id == request).then_some(0),
             action,
-            sloppy: !strict,
-            primary: primary.then_some(Quorum::Majority),
-            crash,
+            sloppy: !spec.strict,
+            primary: spec.primary.then_some(Quorum::Majority),
+            crash: spec.crash,
         });
+
+        // A numbered attempt would supersede another write with its ID, as if that were an earlier attempt.
         if sent_id != request {
-            let running = self.clients.iter_mut().filter_map(|other| other.pending.as_mut());
-            running
-                .filter(|other| other.sent_id == sent_id)
-                .for_each(|other| other.attempt_number = None);
+            for other in &mut self.clients {
+                if let Some(pending) = &mut other.pending
+                    && pending.sent_id == sent_id
+                {
+                    pending.attempt_number = None;
+                }
+            }
         }
+
         self.transcribe_request(client, sent_ns);
-        let crash_after = crash.map(|crash| crash.after);
+        let crash_after = spec.crash.map(|crash| crash.after);
         OutgoingRequest {
             crash_after,
             ..self.ask(client)
         }
     }
 
+    fn record_write_start(
+        &mut self,
+        client: usize,
+        key: usize,
+        write: &PendingWrite,
+        request: RequestId,
+        sent_ns: u64,
+    ) {
+        self.truth.set_request(write.id, request);
+        self.truth.set_times(write.id, sent_ns, None);
+
+        let change = if write.value == Value::Tombstone {
+            check::Change::Delete
+        } else {
+            check::Change::Put
+        };
+        let seen = write.seen.writes.iter().copied().collect();
+        self.log.begin_write(client, key, write.id, change, seen);
+    }
+
+    /// Returns the ID that the next request of `client` will get.
     pub(super) fn next_request(&self, client: usize) -> RequestId {
         let id = (client as u128) << 64 | u128::from(self.clients[client].requests + 1);
         if self.keys.request_ids == Some(false) {
@@ -556,14 +565,17 @@ impl Clients {
         let Some(crash) = pending.crash.take() else {
             return 0;
         };
+
         pending.maybe_done = true;
         pending.attempt_number = None;
         pending.repetitions += 1;
         // The client's downtime does not count towards the request's latency.
         pending.down_ns += crash.lasts.ns();
         pending.node = NodeIndex::from_number(crash.node).position();
-        pending.route = (pending.node, 0);
+        pending.first_node = pending.node;
+        pending.moves = 0;
         pending.sent_ns += crash.after.ns() + crash.lasts.ns();
+
         self.log.begin_attempt(client, pending.node, pending.sent_ns);
         self.gaps.begin(client, pending.key, pending.sent_ns);
         self.truth.mark_repeated(pending.request);
@@ -586,6 +598,8 @@ impl Clients {
             is_lenient,
             ..
         } = *pending;
+
+        let attempt_number = pending.attempt_number.unwrap_or(0);
         let write_options = WriteOptions {
             sloppy,
             pw: primary,
@@ -599,34 +613,32 @@ impl Clients {
                 notfound_ok: Some(primary.is_none() && !is_lenient),
                 ..ReadOptions::default()
             }),
-            Action::Writing(write) => ClientOp::Put {
-                context: write
-                    .seen
-                    .context
-                    .clone()
-                    .with_attempt(request, pending.attempt_number.unwrap_or(0)),
-                value: write.value.clone(),
-                options: WriteOptions {
-                    ttl: self.expiry.ttl_of(write.id.0),
-                    condition: (write.id.0.checked_rem(self.conditional_every.into()) == Some(0))
-                        .then(|| write.seen.condition()),
-                    ..write_options
-                },
-            },
+            Action::Writing(write) => {
+                let is_conditional = write.id.0.checked_rem(self.conditional_every.into()) == Some(0);
+                ClientOp::Put {
+                    context: write.seen.context.clone().with_attempt(request, attempt_number),
+                    value: write.value.clone(),
+                    options: WriteOptions {
+                        ttl: self.expiry.ttl_of(write.id.0),
+                        condition: is_conditional.then(|| write.seen.condition()),
+                        ..write_options
+                    },
+                }
+            }
             Action::Changing { op, context } => {
                 let ttl = self.expiry.ttl_of(request.0 as u64 + client as u64);
+                let mut context = context.clone();
+                if attempt_number > 0 {
+                    context = Some(context.unwrap_or_default().with_attempt(request, attempt_number));
+                }
                 ClientOp::Update {
                     op: op.clone(),
-                    context: match (context, pending.attempt_number.unwrap_or(0)) {
-                        (context, 0) => context.clone(),
-                        (context, number) => {
-                            Some(context.clone().unwrap_or_default().with_attempt(request, number))
-                        }
-                    },
+                    context,
                     options: WriteOptions { ttl, ..write_options },
                 }
             }
         };
+
         let key = self.keyspace.keys()[pending.key].clone();
         OutgoingRequest {
             node,
@@ -652,6 +664,7 @@ impl Clients {
         if !self.clients[client].is_loading {
             self.finished = Some(self.tally(client, now_ns, &pending, result));
         }
+
         let PendingRequest {
             key, request, action, ..
         } = pending;
@@ -660,7 +673,7 @@ impl Clients {
             Err(_) if pending.maybe_done => Outcome::Unknown,
             Err(_) => Outcome::Refused,
         };
-        let read = result.ok().filter(|_| matches!(action, Action::Reading { .. }));
+        let read = if action.is_read() { result.ok() } else { None };
         self.transcribe_response(client, now_ns, outcome, read.map(|answer| &answer.siblings));
         if let Ok(answer) = result {
             self.remember(client, key, answer);
@@ -669,11 +682,13 @@ impl Clients {
             self.log
                 .add_read(&self.truth, key, pending.node, now_ns, &answer.siblings);
         }
+
         if self.clients[client].is_loading {
             self.loads_left = self.loads_left.saturating_sub(1);
             self.measured_from_ns = self.measured_from_ns.max(now_ns);
         }
         self.log.end_write(client);
+
         match (action, result) {
             (Action::Reading { more }, Ok(read)) => {
                 self.note_undone_removals(read);
@@ -709,6 +724,7 @@ impl Clients {
         self.end_visit(client, now_ns, result.map(drop).map_err(drop))
     }
 
+    /// Adds a finished request to the statistics, and returns its description.
     fn tally(
         &mut self,
         client: usize,
@@ -716,14 +732,13 @@ impl Clients {
         pending: &PendingRequest,
         result: Result<&Answer, &AttemptFailure>,
     ) -> FinishedRequest {
-        let (tally, kind, write) = match &pending.action {
-            Action::Reading { .. } => (&mut self.gets, "get", None),
-            Action::Writing(write) if write.value == Value::Tombstone => {
-                (&mut self.puts, "delete", Some(write.id))
-            }
-            Action::Writing(write) => (&mut self.puts, "put", Some(write.id)),
-            Action::Changing { .. } => (&mut self.puts, "update", None),
+        let (kind, write) = match &pending.action {
+            Action::Reading { .. } => ("get", None),
+            Action::Writing(write) if write.value == Value::Tombstone => ("delete", Some(write.id)),
+            Action::Writing(write) => ("put", Some(write.id)),
+            Action::Changing { .. } => ("update", None),
         };
+
         let PendingRequest {
             node,
             key,
@@ -734,15 +749,20 @@ impl Clients {
         } = *pending;
         let attempts = pending.attempts + pending.repetitions;
         let latency_us = (now_ns / 1_000).saturating_sub((start_ns + pending.down_ns) / 1_000);
+
         let tally = if start_ns < self.keys.warmup.unwrap_or_default().ns() {
+            // A request of the warm-up needs the name of its outcome, but stays out of the tallies.
             &mut Tally::default()
+        } else if pending.action.is_read() {
+            &mut self.gets
         } else {
-            tally
+            &mut self.puts
         };
         let outcome = tally.record(result.map(drop), latency_us, attempts);
         if result.is_ok() {
             self.count_success(now_ns, kind);
         }
+
         let answer = result.ok().cloned();
         FinishedRequest {
             client,
@@ -770,39 +790,36 @@ impl Clients {
         now_ns: u64,
         read: &Answer,
     ) -> NextStep {
-        let does = self.clients[client]
-            .plan
-            .as_ref()
-            .map_or(VisitAction::Read, |plan| plan.does);
+        let plan = self.clients[client].plan.as_ref();
         if more > 0
             && key + 1 < self.keyspace.keys().len()
-            && let Some(first) = self.clients[client].plan.as_ref().and_then(|plan| plan.read)
+            && let Some(first) = plan.and_then(|plan| plan.read)
         {
             let again = RequestSpec { crash: None, ..first };
             let action = Action::Reading { more: more - 1 };
             return NextStep::Ask(self.start_request(client, key + 1, now_ns, now_ns, action, again));
         }
-        if does == VisitAction::Read {
+
+        if plan.is_none_or(|plan| plan.does == VisitAction::Read) {
             let too_many =
                 read.siblings.versions().len() >= VERSIONS_MAX && !self.scripted && self.playback.is_none();
-            if !too_many
-                || self.clients[client]
-                    .plan
-                    .as_ref()
-                    .is_none_or(|plan| plan.reads > 1)
-            {
+            let reads_one_key = plan.is_some_and(|plan| plan.reads <= 1);
+            if !too_many || !reads_one_key {
                 return self.end_visit(client, now_ns, Ok(()));
             }
             self.choose_action(client, VisitAction::Add);
         }
+
         let is_blind_delete = self.is_blind_delete(client);
         if is_blind_delete && !read.siblings.is_found() {
             return self.end_visit(client, now_ns, Ok(()));
         }
-        let other = self.choose_other_read(client, key, (read, now_ns));
-        let (read, read_ns) = other
-            .as_ref()
-            .map_or((read, now_ns), |(read, at_ns)| (read, *at_ns));
+
+        let other = self.choose_other_read(client, key, read, now_ns);
+        let (read, read_ns) = match &other {
+            Some((other, at_ns)) => (other, *at_ns),
+            None => (read, now_ns),
+        };
         let action = match self.spec.kind {
             KindSpec::DataTypes { of, .. } => {
                 let request = self.next_request(client);
@@ -819,7 +836,9 @@ impl Clients {
             }
             _ => Action::Writing(self.decide(client, key, read)),
         };
+
         let mut request = self.choose_request(client, false);
+        // A real node does the read and the write of a delete without a context itself.
         if is_blind_delete {
             request.node = NodeIndex::from_position(node).number();
         }
@@ -841,7 +860,8 @@ impl Clients {
                 AttemptFailure::Error(ClientError::QuorumUnmet { got: 1.., .. })
             );
         let Some(PendingRequest {
-            route: (first, retries),
+            first_node,
+            moves,
             key,
             attempts,
             ..
@@ -849,56 +869,74 @@ impl Clients {
         else {
             return NextStep::Rest;
         };
-        let next_node = self.node_of_retry(client, key, first, retries + 1);
+        let next_node = self.node_of_retry(client, key, first_node, moves + 1);
         let backoff_ns = self.draw_backoff_ns(client, attempts);
+
         let Some(pending) = &mut self.clients[client].pending else {
             return NextStep::Rest;
         };
-        let is_maybe_done = !std::mem::take(&mut pending.is_not_applied) && failure.is_maybe_done();
-        if may_be_lenient && !pending.is_lenient && matches!(pending.action, Action::Reading { .. }) {
+        let is_not_applied = std::mem::take(&mut pending.is_not_applied);
+        if may_be_lenient && !pending.is_lenient && pending.action.is_read() {
             pending.is_lenient = true;
             pending.repetitions += 1;
             return NextStep::Ask(self.ask(client));
         }
+
+        let is_maybe_done = !is_not_applied && failure.is_maybe_done();
         pending.maybe_done |= is_maybe_done;
-        self.log.end_attempt(
-            client,
-            now_ns,
-            if is_maybe_done {
-                Outcome::Unknown
-            } else {
-                Outcome::Refused
-            },
-        );
+        let outcome = if is_maybe_done {
+            Outcome::Unknown
+        } else {
+            Outcome::Refused
+        };
+        self.log.end_attempt(client, now_ns, outcome);
+
         // The run does not wait for a client that backs off far beyond `duration`.
         let is_too_late = backoff_ns > 0
             && now_ns.saturating_add(backoff_ns) > self.end_ns.saturating_add(self.late_ns_max);
-        if pending.attempts > self.spec.retries
-            || is_too_late
-            || matches!(failure, AttemptFailure::Error(ClientError::Unfit(_)))
-        {
+        let has_unmet_condition = matches!(failure, AttemptFailure::Error(ClientError::Unfit(_)));
+        if pending.attempts > self.spec.retries || is_too_late || has_unmet_condition {
             return self.end_request(client, now_ns, Err(failure));
         }
+
         if pending.maybe_done {
             self.truth.mark_repeated(pending.request);
         }
-        // A numbered write stays only once, because its node may be cut off.
+
+        // Cartwheel's own clients retry a write that may have been applied at the same node, which recognizes
+        // it. A numbered write stays only once, because its node may be cut off.
         let stays = self.keys.routing == Some(Routing::Client)
             && is_maybe_done
-            && !matches!(pending.action, Action::Reading { .. })
+            && !pending.action.is_read()
             && pending.attempt_number.unwrap_or(0) == 0;
-        if let Some(number) = pending.attempt_number.as_mut().filter(|_| is_maybe_done) {
-            *number += 1;
-            self.last_write_id.take_if(|id| *id == pending.sent_id);
-        }
-        pending.attempts += 1;
         if !stays {
             pending.node = next_node;
-            pending.route = (first, retries + 1);
+            pending.moves += 1;
         }
+
+        if is_maybe_done && let Some(number) = &mut pending.attempt_number {
+            *number += 1;
+            // A numbered ID must serve only one write, so no later write may reuse it.
+            if self.last_write_id == Some(pending.sent_id) {
+                self.last_write_id = None;
+            }
+        }
+
+        pending.attempts += 1;
         pending.sent_ns = now_ns.saturating_add(backoff_ns);
         self.log.begin_attempt(client, pending.node, pending.sent_ns);
         self.clients[client].backoff_ns = backoff_ns;
         NextStep::Ask(self.ask(client))
     }
+}
+
+/// Returns the visits in `script` of the client with this one-based number, earliest first.
+fn visits_of(client: u32, script: &[VisitSpec]) -> VecDeque<VisitSpec> {
+    let mut visits: Vec<_> = script
+        .iter()
+        .filter(|visit| visit.client == client)
+        .cloned()
+        .collect();
+    visits.sort_by_key(|visit| visit.at);
+    visits.into()
 }

@@ -55,15 +55,13 @@ impl Clients {
         let Action::Writing(write) = &pending.action else {
             return (pending.key, None);
         };
-        let condition = self.condition(client, write);
-        (
-            pending.key,
-            Some(Put {
-                write: write.id,
-                value: write.value.clone(),
-                condition,
-            }),
-        )
+
+        let put = Put {
+            write: write.id,
+            value: write.value.clone(),
+            condition: self.condition(client, write),
+        };
+        (pending.key, Some(put))
     }
 
     pub(super) fn condition(&self, client: usize, write: &PendingWrite) -> PutCondition {
@@ -89,6 +87,7 @@ impl Clients {
         self.transcribe_response(client, now_ns, Outcome::Refused, Some(&present.siblings));
         self.log.end_attempt(client, now_ns, Outcome::Refused);
         self.log.end_write(client);
+
         // Follow the plan without consuming random numbers, so that later visits are the same as in a run
         // without conflicts.
         let stream = self.clients[client].stream.clone();
@@ -96,6 +95,7 @@ impl Clients {
         let action = Action::Writing(self.decide(client, refused.key, present));
         self.clients[client].stream = stream;
         self.scripted = was_scripted;
+
         let node = NodeIndex::from_position(refused.node).number();
         let request = RequestSpec {
             node,
@@ -104,6 +104,7 @@ impl Clients {
             crash: None,
         };
         self.start_request(client, refused.key, refused.began_ns, now_ns, action, request);
+
         let pending = self.clients[client]
             .pending
             .as_mut()

@@ -1,4 +1,8 @@
 //! The ledger's keys, and how each kind of value stores their entries.
+//!
+//! The *ledger* (`run/ledger.rs`) writes numbered entries to a few keys of every kind, and an oracle checks
+//! which entries each key contains. Entry 3, for example, is the byte 3 as a plain value or an element of a
+//! set, a field with that name in a map, and an increment of 4³ in a counter.
 
 use std::sync::Arc;
 
@@ -20,6 +24,7 @@ use crate::scenario::file::Scenario;
 /// A bit set of entries. Each entry has two bits, and the higher one shows that a counter counted it twice.
 pub type Entries = u64;
 
+/// The higher bit of every entry.
 pub const DOUBLED: Entries = 0xAAAA_AAAA_AAAA_AAAA;
 /// The number of entries that fit in an increment.
 pub const ENTRIES_MAX: u8 = 30;
@@ -27,10 +32,58 @@ pub const PREFIX: &str = "ledger-";
 /// At this precision, each entry has a separate HyperLogLog register.
 const PRECISION: u8 = 9;
 
+/// The data type of each key, or `None` for plain values.
+const KINDS: [Option<Kind>; 11] = [
+    None,
+    Some(Kind::Counter),
+    Some(Kind::Set),
+    Some(Kind::Map),
+    None,
+    Some(Kind::Counter),
+    Some(Kind::GSet),
+    Some(Kind::Map),
+    Some(Kind::Hll),
+    Some(Kind::Set),
+    None,
+];
+const TYPED_KEYS: usize = 2;
+const SHARED_KEYS: usize = 3;
+
 /// Returns each key with its data type. The keys are in the workload's buckets, so that property changes
 /// affect them too. If the scenario has a bucket type, the last two keys use it.
 pub fn keys(scenario: &Scenario) -> Vec<(Key, Option<Kind>)> {
-    let drops_siblings = |fault: &Fault| match *fault {
+    let interval = scenario.further.workload.ledger_every;
+    if interval.is_none_or(|interval| interval.is_zero()) {
+        return Vec::new();
+    }
+
+    let keeps_siblings = !scenario.cluster.last_write_wins && !scenario.all_faults().any(drops_siblings);
+    let bucket_type = scenario.all_faults().find_map(|fault| match fault {
+        Fault::SetType { name, .. } => Some(name.as_bytes()),
+        _ => None,
+    });
+
+    let mut keys = Vec::new();
+    for (number, kind) in KINDS.into_iter().enumerate() {
+        let bucket_type = match bucket_type {
+            Some(name) if number + TYPED_KEYS >= KINDS.len() => name,
+            _ => Key::DEFAULT_TYPE,
+        };
+        let bucket = scenario
+            .workload
+            .kind
+            .bucket(number as u32 % scenario.workload.buckets);
+        let name = format!("{PREFIX}{number}");
+        let key = Key::typed(bucket_type, bucket.as_bytes(), name.as_bytes());
+        // A data type needs a bucket that keeps siblings.
+        keys.push((key, if keeps_siblings { kind } else { None }));
+    }
+    keys
+}
+
+/// Returns whether `fault` makes a bucket keep a single value.
+fn drops_siblings(fault: &Fault) -> bool {
+    match *fault {
         Fault::SetBucketProps {
             allow_mult,
             last_write_wins,
@@ -42,51 +95,25 @@ pub fn keys(scenario: &Scenario) -> Vec<(Key, Option<Kind>)> {
             ..
         } => allow_mult == Some(false) || last_write_wins == Some(true),
         _ => false,
-    };
-    let keeps_siblings = !scenario.cluster.last_write_wins && !scenario.all_faults().any(drops_siblings);
-    let [counter, set, map, gset, hll] =
-        [Kind::Counter, Kind::Set, Kind::Map, Kind::GSet, Kind::Hll].map(Some);
-    let kinds = [None, counter, set, map, None, counter, gset, map, hll, set, None];
-    let bucket_type = scenario.all_faults().find_map(|fault| match fault {
-        Fault::SetType { name, .. } => Some(name.as_bytes()),
-        _ => None,
-    });
-    let key = |(number, kind): (u32, Option<Kind>)| {
-        let bucket_type = bucket_type
-            .filter(|_| number as usize + 2 >= kinds.len())
-            .unwrap_or(Key::DEFAULT_TYPE);
-        let bucket = scenario.workload.kind.bucket(number % scenario.workload.buckets);
-        let key = Key::typed(
-            bucket_type,
-            bucket.as_bytes(),
-            format!("{PREFIX}{number}").as_bytes(),
-        );
-        (key, kind.filter(|_| keeps_siblings))
-    };
-    let is_wanted = scenario
-        .further
-        .workload
-        .ledger_every
-        .is_some_and(|every| !every.is_zero());
-    (0..).zip(kinds).filter(|_| is_wanted).map(key).collect()
+    }
 }
 
 /// Returns the data types that several clients write.
 pub fn shared_keys(scenario: &Scenario) -> Vec<(Key, Option<Kind>)> {
-    let count = if scenario.further.workload.ledger_writers > Some(0) {
-        3
-    } else {
-        0
-    };
+    if scenario.further.workload.ledger_writers.unwrap_or(0) == 0 {
+        return Vec::new();
+    }
+
     let data_types = keys(scenario)
         .into_iter()
         .filter(|(_, kind)| kind.is_some())
-        .take(count);
+        .take(SHARED_KEYS);
     data_types
         .map(|(key, kind)| (Key::new(b"shared-ledger", key.key()), kind))
         .collect()
 }
 
+/// Returns the set that contains only entry `number`.
 pub fn entry(number: u8) -> Entries {
     1 << (2 * number)
 }
@@ -94,6 +121,14 @@ pub fn entry(number: u8) -> Entries {
 /// Returns the request that writes entry `number`. Only a plain value supersedes the versions in `context`.
 pub fn write(kind: Option<Kind>, number: u8, context: Context, options: WriteOptions) -> ClientOp {
     let bytes = Bytes::from(vec![number]);
+    let Some(kind) = kind else {
+        return ClientOp::Put {
+            context,
+            value: Value::Data(bytes),
+            options,
+        };
+    };
+
     let add = SetOp {
         adds: vec![bytes.clone()],
         removes: Vec::new(),
@@ -103,21 +138,14 @@ pub fn write(kind: Option<Kind>, number: u8, context: Context, options: WriteOpt
         updates: vec![(bytes.clone(), op)],
     };
     let op = match kind {
-        None => {
-            return ClientOp::Put {
-                context,
-                value: Value::Data(bytes),
-                options,
-            };
-        }
-        Some(Kind::Counter) => Op::Counter(entry(number) as i64),
-        Some(Kind::Set) => Op::Set(add),
-        Some(Kind::GSet) => Op::GSet(add.adds),
-        Some(Kind::Hll) => Op::Hll {
+        Kind::Counter => Op::Counter(entry(number) as i64),
+        Kind::Set => Op::Set(add),
+        Kind::GSet => Op::GSet(add.adds),
+        Kind::Hll => Op::Hll {
             precision: PRECISION,
             adds: add.adds,
         },
-        Some(Kind::Map) => Op::Map(field(match field_kind(number) {
+        Kind::Map => Op::Map(field(match field_kind(number) {
             FieldKind::Set => FieldOp::Set(add),
             FieldKind::Counter => FieldOp::Counter(1),
             FieldKind::Flag => FieldOp::Flag(FlagOp::Enable),
@@ -125,6 +153,7 @@ pub fn write(kind: Option<Kind>, number: u8, context: Context, options: WriteOpt
             FieldKind::Map => FieldOp::Map(field(FieldOp::Set(add))),
         })),
     };
+
     ClientOp::Update {
         op,
         context: None,
@@ -150,6 +179,7 @@ pub fn foreign_export(kind: Option<Kind>, number: u8, now: WallTime) -> Siblings
         written_at: now,
         expiry: Expiry::NEVER,
     };
+
     let update = Update::Coordinate {
         write: Arc::new(write),
         made: None,
@@ -186,6 +216,7 @@ pub fn remove(kind: Option<Kind>, number: u8, context: Option<Context>) -> Clien
             removes: vec![name],
         })
     };
+
     ClientOp::Update {
         op,
         context,
@@ -208,6 +239,7 @@ fn field_kind(number: u8) -> FieldKind {
     kinds[usize::from(number) % kinds.len()]
 }
 
+/// Returns the entries that `state` contains.
 pub fn of(state: &Siblings) -> Entries {
     let Some(value) = MergedValue::of_any(state) else {
         let plain = state.versions().iter().filter_map(|version| {
@@ -219,17 +251,22 @@ pub fn of(state: &Siblings) -> Entries {
         });
         return of_elements(plain);
     };
+
     match value.state() {
         State::Counter(counter) => counter.value() as Entries,
         State::Set(set) => of_elements(set.elements()),
         State::GSet(set) => of_elements(set),
         State::Map(map) => of_fields(map),
         State::Hll(hll) => {
-            let is_added =
-                |number: &u8| hll.registers()[(xxh3_64(&[*number]) >> (64 - PRECISION)) as usize] > 0;
+            let is_added = |number: &u8| hll.registers()[hll_register(*number)] > 0;
             (0..ENTRIES_MAX).filter(is_added).map(entry).sum()
         }
     }
+}
+
+/// Returns the index of the HyperLogLog register that entry `number` sets.
+fn hll_register(number: u8) -> usize {
+    (xxh3_64(&[number]) >> (64 - PRECISION)) as usize
 }
 
 fn of_elements<'a>(elements: impl IntoIterator<Item = &'a Bytes>) -> Entries {

@@ -54,37 +54,29 @@ impl Clients {
         })
     }
 
+    /// Converts `write` to an entry of the history.
     pub(super) fn operation(
         &self,
         client: usize,
         key: usize,
-        PendingWrite {
-            id,
-            value,
-            seen,
-            what,
-            ..
-        }: PendingWrite,
+        write: PendingWrite,
         outcome: Outcome,
         ended_ns: u64,
     ) -> Operation {
-        let client = client as u32 + 1;
-        let key = self.keyspace.name(key).to_owned();
-        let seen = seen.writes;
-        let deletes = value == Value::Tombstone;
         Operation {
-            id,
-            client,
-            key,
-            seen,
-            deletes,
-            what,
+            id: write.id,
+            client: client as u32 + 1,
+            key: self.keyspace.name(key).to_owned(),
+            seen: write.seen.writes,
+            deletes: write.value == Value::Tombstone,
+            what: write.what,
             outcome,
             ended_ns,
             acked_by: Vec::new(),
         }
     }
 
+    /// Discards the obsolete writes. `is_old` returns whether all nodes have finished with a request.
     pub(crate) fn forget(&mut self, obsolete: &Obsolete, is_old: impl Fn(RequestId) -> bool) {
         self.truth.forget(obsolete, is_old);
         let truth = &self.truth;

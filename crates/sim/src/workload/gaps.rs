@@ -11,14 +11,22 @@ use crate::util::lookup::Lookup;
 #[derive(Debug, Default)]
 pub(super) struct Gaps {
     keys: Lookup<usize, KeyService>,
-    /// The key, start time and client of each request in flight.
-    waiting: BTreeSet<(usize, u64, usize)>,
-    of_client: Lookup<usize, (usize, u64)>,
+    waiting: BTreeSet<InFlight>,
+    of_client: Lookup<usize, InFlight>,
     pub longest_ns: Option<u64>,
+}
+
+/// A request in flight. The requests for one key sort together, oldest first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct InFlight {
+    key: usize,
+    sent_ns: u64,
+    client: usize,
 }
 
 #[derive(Debug, Default)]
 struct KeyService {
+    /// When a request for the key last succeeded.
     succeeded_ns: u64,
     /// The period spanned by the requests that have failed since then.
     failed_ns: Option<Range<u64>>,
@@ -28,30 +36,35 @@ impl Gaps {
     /// Registers a request, replacing any earlier one of `client`. After a crash, `sent_ns` is the time of
     /// the client's restart.
     pub fn begin(&mut self, client: usize, key: usize, sent_ns: u64) {
-        if let Some((key, sent_ns)) = self.of_client.insert(client, (key, sent_ns)) {
-            self.waiting.remove(&(key, sent_ns, client));
+        let request = InFlight { key, sent_ns, client };
+        if let Some(earlier) = self.of_client.insert(client, request) {
+            self.waiting.remove(&earlier);
         }
-        self.waiting.insert((key, sent_ns, client));
+        self.waiting.insert(request);
     }
 
+    /// Ends the request of `client`, and measures the gap up to now.
     pub fn end(&mut self, client: usize, now_ns: u64, result: Result<(), ()>) {
-        let Some((key, sent_ns)) = self.of_client.remove(&client) else {
+        let Some(request) = self.of_client.remove(&client) else {
             return;
         };
-        let first_ns = self
-            .waiting
-            .range((key, 0, 0)..)
-            .next()
-            .map_or(sent_ns, |(_, ns, _)| *ns);
-        self.waiting.remove(&(key, sent_ns, client));
-        let service = self.keys.get_or_default(key);
-        let first_ns = first_ns.max(service.succeeded_ns);
-        let earlier = service
-            .failed_ns
-            .take()
-            .filter(|failed| result.is_err() || first_ns <= failed.end);
-        let from_ns = earlier.map_or(first_ns, |failed| failed.start);
+
+        let start_of_key = InFlight {
+            key: request.key,
+            sent_ns: 0,
+            client: 0,
+        };
+        let oldest = *self.waiting.range(start_of_key..).next().unwrap_or(&request);
+        self.waiting.remove(&request);
+
+        let service = self.keys.get_or_default(request.key);
+        let waiting_since_ns = oldest.sent_ns.max(service.succeeded_ns);
+        let from_ns = match service.failed_ns.take() {
+            Some(failed) if result.is_err() || waiting_since_ns <= failed.end => failed.start,
+            _ => waiting_since_ns,
+        };
         self.longest_ns = self.longest_ns.max(Some(now_ns.saturating_sub(from_ns)));
+
         match result {
             Ok(()) => service.succeeded_ns = now_ns,
             Err(()) => service.failed_ns = Some(from_ns..now_ns),

@@ -21,9 +21,16 @@ pub struct Keyspace {
 #[derive(Debug)]
 enum Chooser {
     Uniform,
-    /// The vector maps each rank to its key.
-    Zipfian(Ranks, Vec<u32>),
-    Hotspot(Probability, Probability),
+    Zipfian {
+        ranks: Ranks,
+        /// The key of each rank.
+        order: Vec<u32>,
+    },
+    /// The fraction `keys` of the keys gets the fraction `operations` of the visits.
+    Hotspot {
+        keys: Probability,
+        operations: Probability,
+    },
     Latest(Ranks),
 }
 
@@ -37,14 +44,17 @@ impl Keyspace {
             }
         );
         let existing = if inserts { spec.keys.div_ceil(2) } else { spec.keys } as usize;
+
         let chooser = match spec.popularity() {
             PopularitySpec::Uniform => Chooser::Uniform,
-            PopularitySpec::Zipfian { theta } => {
-                Chooser::Zipfian(Ranks::new(spec.keys, theta), shuffled(spec.keys, streams))
-            }
-            PopularitySpec::Hotspot { keys, operations } => Chooser::Hotspot(keys, operations),
+            PopularitySpec::Zipfian { theta } => Chooser::Zipfian {
+                ranks: Ranks::new(spec.keys, theta),
+                order: shuffled(spec.keys, streams),
+            },
+            PopularitySpec::Hotspot { keys, operations } => Chooser::Hotspot { keys, operations },
             PopularitySpec::Latest { theta } => Chooser::Latest(Ranks::new(spec.keys, theta)),
         };
+
         let name = |number: u32| {
             let key = format!("{}-{number}", spec.kind.noun());
             Key::new(spec.kind.bucket(number % spec.buckets).as_bytes(), key.as_bytes())
@@ -77,7 +87,8 @@ impl Keyspace {
     }
 
     pub fn clear(&mut self) {
-        (self.keys, self.names) = Default::default();
+        self.keys = Vec::new();
+        self.names = Vec::new();
     }
 
     /// Adds a key, and returns its index.
@@ -91,13 +102,14 @@ impl Keyspace {
         self.existing
     }
 
+    /// Picks an existing key according to its popularity.
     pub fn choose(&self, stream: &mut Stream) -> usize {
         let existing = self.existing;
         match &self.chooser {
             Chooser::Uniform => stream.index(existing),
             // Ranks of keys that do not exist yet are mapped to existing keys.
-            Chooser::Zipfian(ranks, order) => order[ranks.draw(existing, stream)] as usize % existing,
-            Chooser::Hotspot(keys, operations) => {
+            Chooser::Zipfian { ranks, order } => order[ranks.draw(existing, stream)] as usize % existing,
+            Chooser::Hotspot { keys, operations } => {
                 let hot = ((keys.value() * existing as f64) as usize).clamp(1, existing);
                 if stream.happens(operations.chance()) || hot == existing {
                     stream.index(hot)

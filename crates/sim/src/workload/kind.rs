@@ -14,6 +14,7 @@ const INCREMENTS_MAX: usize = 256;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Intent {
     pub does: VisitAction,
+    /// The number of consecutive keys to read.
     pub reads: u32,
     /// Whether the visit targets a key that does not exist yet.
     pub inserts: bool,
@@ -29,16 +30,23 @@ impl Intent {
     }
 }
 
+/// Returns `this` with the probability `chance`, or else `otherwise`.
+fn either(
+    stream: &mut Stream,
+    chance: &Probability,
+    this: VisitAction,
+    otherwise: VisitAction,
+) -> VisitAction {
+    if stream.happens(chance.chance()) {
+        this
+    } else {
+        otherwise
+    }
+}
+
 impl KindSpec {
     /// Chooses what a visit does. For carts, part of the choice is made only after the cart has been read.
     pub(super) fn intent(&self, delete: Probability, stream: &mut Stream) -> Intent {
-        let either = |stream: &mut Stream, chance: &Probability, this, otherwise| {
-            if stream.happens(chance.chance()) {
-                this
-            } else {
-                otherwise
-            }
-        };
         Intent::of(match self {
             Self::Cart { blind, .. } => either(stream, blind, VisitAction::AddBlindly, VisitAction::Add),
             Self::DataTypes { read, remove, .. } => {
@@ -62,6 +70,7 @@ impl KindSpec {
             Self::Counters { .. } => (Edit::Assign, format!("adds increment {number}, and starts over")),
             _ => (Edit::Assign, format!("writes value {number}")),
         };
+
         if edit == Edit::Assign {
             items.clear();
         }
@@ -71,6 +80,7 @@ impl KindSpec {
 }
 
 impl Mix {
+    /// Chooses a visit with the percentages of YCSB's core workloads.
     fn intent(self, scan_max: u32, stream: &mut Stream) -> Intent {
         let drawn = stream.below(100);
         match self {

@@ -1,7 +1,7 @@
 //! The log of what clients send and receive, in the form that the checkers read.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 
 use bytes::Bytes;
 use cartwheel_check::{
@@ -27,6 +27,7 @@ pub(crate) struct RequestLog {
     /// The IDs of data type changes, for which the ground truth has none.
     pub(super) changes: BTreeMap<RequestId, WriteId>,
     changes_begun: u64,
+    /// The write that assigned each register value.
     assignments: BTreeMap<Bytes, WriteId>,
 }
 
@@ -37,16 +38,20 @@ impl RequestLog {
         } else {
             Vec::new()
         };
+
         let mut histories = Vec::new();
         for name in (0..keyspace.keys().len()).map(|key| keyspace.name(key)) {
             if fields.is_empty() {
                 histories.push(KeyHistory::new(name, KeyKind::Siblings));
             }
             for (path, kind) in &fields {
-                let history = KeyHistory::new([&[name], &path[..]].concat().join("."), kind.clone());
-                histories.push_mut(history).map = (!path.is_empty()).then(|| name.into());
+                let field_name = [&[name], &path[..]].concat().join(".");
+                let mut history = KeyHistory::new(field_name, kind.clone());
+                history.map = (!path.is_empty()).then(|| name.into());
+                histories.push(history);
             }
         }
+
         Self {
             histories,
             fields,
@@ -65,9 +70,14 @@ impl RequestLog {
         self.fields.is_empty() && self.histories[key].kind == KeyKind::Siblings
     }
 
+    /// Returns the indexes of the histories of `key`.
+    fn histories_of(&self, key: usize) -> Range<usize> {
+        let per_key = self.fields.len().max(1);
+        key * per_key..(key + 1) * per_key
+    }
+
     pub fn is_written(&self, key: usize) -> bool {
-        let width = self.fields.len().max(1);
-        self.histories[key * width..][..width]
+        self.histories[self.histories_of(key)]
             .iter()
             .any(|history| !history.writes.is_empty())
     }
@@ -115,6 +125,7 @@ impl RequestLog {
         self.changes_begun += 1;
         let id = WriteId(self.changes_begun);
         self.changes.insert(request, id);
+
         let value = read.and_then(|(state, _)| MergedValue::of_any(state));
         let mut seen = Vec::new();
         let (path, change) = match effect {
@@ -133,6 +144,7 @@ impl RequestLog {
                 (path, Change::Put)
             }
         };
+
         let field = self
             .fields
             .iter()
@@ -144,35 +156,23 @@ impl RequestLog {
     /// Returns the write that assigned the register's value. ID 0, which no write has, stands for a value
     /// that nobody assigned.
     fn assignment(&self, value: &DataType, path: &Path) -> Option<WriteId> {
-        Some(
-            self.assignments
-                .get(&changes::register_value(value, path)?)
-                .copied()
-                .unwrap_or(WriteId(0)),
-        )
+        let assigned = changes::register_value(value, path)?;
+        Some(self.assignments.get(&assigned).copied().unwrap_or(WriteId(0)))
     }
 
     /// Returns the history index and the pending write of `client`.
     pub fn pending_write(&self, client: usize) -> Option<(usize, &Write)> {
         let (history, id) = *self.pending.get(&client)?;
-        Some((
-            history,
-            self.histories[history]
-                .writes
-                .iter()
-                .rfind(|write| write.id == id)?,
-        ))
+        let writes = &self.histories[history].writes;
+        let write = writes.iter().rfind(|write| write.id == id)?;
+        Some((history, write))
     }
 
     fn attempts(&mut self, client: usize) -> Option<&mut Vec<Attempt>> {
         let (history, id) = *self.pending.get(&client)?;
-        Some(
-            &mut self.histories[history]
-                .writes
-                .iter_mut()
-                .rfind(|write| write.id == id)?
-                .attempts,
-        )
+        let writes = &mut self.histories[history].writes;
+        let write = writes.iter_mut().rfind(|write| write.id == id)?;
+        Some(&mut write.attempts)
     }
 
     /// Logs the start of an attempt at the zero-based `node`. This and the next three methods do nothing
@@ -209,16 +209,18 @@ impl RequestLog {
 
     /// Logs a read. Only plain values are recorded, because a stale value of a data type proves nothing.
     pub fn add_read(&mut self, truth: &Truth, key: usize, node: usize, ended_ns: u64, state: &Siblings) {
-        if self.is_plain(key) && !state.is_empty() {
-            let reads = &mut self.histories[key].reads;
-            let value = versions(truth, state);
-            if reads.last().is_none_or(|last| last.value != value) {
-                reads.push(Read {
-                    node: NodeIndex::from_position(node).number(),
-                    ended_ns,
-                    value,
-                });
-            }
+        if !self.is_plain(key) || state.is_empty() {
+            return;
+        }
+
+        let reads = &mut self.histories[key].reads;
+        let value = versions(truth, state);
+        if reads.last().is_none_or(|last| last.value != value) {
+            reads.push(Read {
+                node: NodeIndex::from_position(node).number(),
+                ended_ns,
+                value,
+            });
         }
     }
 
@@ -231,8 +233,7 @@ impl RequestLog {
         state: &Siblings,
     ) {
         let node = NodeIndex::from_position(node).number();
-        let first = key * self.fields.len().max(1);
-        for (history, value) in (first..).zip(self.readings(truth, key, state)) {
+        for (history, value) in self.histories_of(key).zip(self.readings(truth, key, state)) {
             self.histories[history].final_reads.push(Read {
                 node,
                 ended_ns,
@@ -249,19 +250,20 @@ impl RequestLog {
         ended_ns: u64,
         state: &Siblings,
     ) -> Vec<KeyHistory> {
-        let histories = self.histories[key * self.fields.len().max(1)..]
-            .iter()
-            .zip(self.readings(truth, key, state));
-        let ending_with = |(history, value): (&KeyHistory, Reading)| {
+        let first = self.histories_of(key).start;
+        let readings = self.readings(truth, key, state);
+
+        let mut histories = Vec::new();
+        for (history, value) in self.histories[first..].iter().zip(readings) {
             let mut history = history.clone();
             history.final_reads.push(Read {
                 node: 1,
                 ended_ns,
                 value,
             });
-            history
-        };
-        histories.map(ending_with).collect()
+            histories.push(history);
+        }
+        histories
     }
 
     /// Returns the reading of `state` for each history of its key.
@@ -269,24 +271,26 @@ impl RequestLog {
         if self.is_plain(key) {
             return vec![versions(truth, state)];
         }
+
         let value = MergedValue::of_any(state);
-        let reading = |(path, kind): &(Path, KeyKind)| match (kind, value.iter()) {
-            (KeyKind::Counter, value) => {
-                Reading::Sum(value.map(|value| changes::counter_value(value, path)).sum())
-            }
-            (KeyKind::Set, value) => Reading::Elements(
-                value
-                    .flat_map(|merged| changes::elements(merged, path))
-                    .map(text)
-                    .collect(),
-            ),
-            (_, value) => Reading::Versions(
-                value
-                    .filter_map(|merged| Some((self.assignment(merged, path)?, 0)))
-                    .collect(),
-            ),
-        };
-        self.fields.iter().map(reading).collect()
+        let mut readings = Vec::with_capacity(self.fields.len());
+        for (path, kind) in &self.fields {
+            readings.push(match kind {
+                KeyKind::Counter => {
+                    let sum = value.as_ref().map(|value| changes::counter_value(value, path));
+                    Reading::Sum(sum.unwrap_or(0))
+                }
+                KeyKind::Set => {
+                    let elements = value.iter().flat_map(|value| changes::elements(value, path));
+                    Reading::Elements(elements.map(text).collect())
+                }
+                _ => {
+                    let write = value.iter().filter_map(|value| self.assignment(value, path));
+                    Reading::Versions(write.map(|write| (write, 0)).collect())
+                }
+            });
+        }
+        readings
     }
 
     /// Returns the start time of the oldest attempt that the `Writable` checker needs to examine.
@@ -313,38 +317,32 @@ impl RequestLog {
                 !versions.is_empty()
             });
         }
+
         if !obsolete.changes.is_empty() {
             self.forget_changes(obsolete);
         }
     }
 
     fn forget_changes(&mut self, obsolete: &Obsolete) {
-        let ids: BTreeSet<WriteId> = obsolete
-            .changes
-            .iter()
-            .filter_map(|request| self.changes.remove(request))
-            .collect();
+        let mut forgotten = BTreeSet::new();
+        for request in &obsolete.changes {
+            if let Some(id) = self.changes.remove(request) {
+                forgotten.insert(id);
+            }
+        }
+        self.assignments.retain(|_, id| !forgotten.contains(id));
+
         let sums: BTreeMap<WriteId, i64> = obsolete
             .sums
             .iter()
             .filter_map(|(request, sum)| Some((self.change_of(*request)?, *sum)))
             .collect();
-        self.assignments.retain(|_, id| !ids.contains(id));
+
         let remembered: BTreeSet<WriteId> = self.changes.values().copied().collect();
         for KeyHistory { writes, .. } in &mut self.histories {
             // The checker treats an add as unobserved if it started after the last read of a remove, so that
             // remove must be kept.
-            let mut last_reads: BTreeMap<&str, (u64, WriteId)> = BTreeMap::new();
-            for write in writes.iter().filter(|write| write.outcome() == Outcome::Acked) {
-                let Change::Remove { elements, read_ns } = &write.change else {
-                    continue;
-                };
-                for element in elements {
-                    let last = last_reads.entry(element).or_insert((*read_ns, write.id));
-                    *last = (*read_ns, write.id).max(*last);
-                }
-            }
-            let needed: BTreeSet<WriteId> = last_reads.into_values().map(|(_, id)| id).collect();
+            let needed = latest_removes(writes);
             writes.retain(|write| remembered.contains(&write.id) || needed.contains(&write.id));
             for write in writes {
                 if let Some(sum) = sums.get(&write.id) {
@@ -353,6 +351,21 @@ impl RequestLog {
             }
         }
     }
+}
+
+/// Returns, for each element, the acknowledged remove whose read was the latest.
+fn latest_removes(writes: &[Write]) -> BTreeSet<WriteId> {
+    let mut last_reads: BTreeMap<&str, (u64, WriteId)> = BTreeMap::new();
+    for write in writes.iter().filter(|write| write.outcome() == Outcome::Acked) {
+        let Change::Remove { elements, read_ns } = &write.change else {
+            continue;
+        };
+        for element in elements {
+            let last = last_reads.entry(element).or_insert((*read_ns, write.id));
+            *last = (*read_ns, write.id).max(*last);
+        }
+    }
+    last_reads.into_values().map(|(_, id)| id).collect()
 }
 
 fn versions(truth: &Truth, state: &Siblings) -> Reading {

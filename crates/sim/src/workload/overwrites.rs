@@ -24,11 +24,14 @@ impl Clients {
                 puts.entry(key).or_default().push(put);
             }
         }
+
         puts.into_iter()
             .map(|(key, puts)| (key, self.last_overwrite_ns(&puts, &survivors(key))))
             .collect()
     }
 
+    /// Returns the start time of the last of `puts` that survives, or that was acknowledged and is older than
+    /// a survivor. Returns 0 if there is none.
     fn last_overwrite_ns(&self, puts: &[WriteId], survivors: &WriteSet) -> u64 {
         let newest = survivors.without(&WriteSet::default()).max();
         let has_overwritten = |put: WriteId| {

@@ -26,6 +26,7 @@ impl Clients {
             self.clients[client].unusual.context = ContextSpec::None;
             return plain_visit(client, now_ns, key as u32, VisitAction::Delete);
         }
+
         let intent = self.spec.kind.intent(self.spec.delete, stream);
         if intent.inserts {
             key = self.keyspace.insert();
@@ -81,33 +82,19 @@ impl Clients {
         {
             return listed;
         }
+
         // A scenario may list a delete with only a `read`, whose settings then also apply to its write.
-        let (key, is_listed_as_read) = plan.map_or((0, is_read), |visit| {
-            (
-                visit.cart as usize,
-                is_read || (visit.does.reads_first() && visit.read.is_none()),
-            )
-        });
+        let is_listed_as_read =
+            is_read || plan.is_some_and(|visit| visit.does.reads_first() && visit.read.is_none());
+        let key = plan.map_or(0, |visit| visit.cart as usize);
+
         let bits = self.clients[client].stream.bits();
         let node = NodeIndex::from_position(self.first_node(client, key, bits)).number();
         let state = &mut self.clients[client];
         let strict = state.stream.happens(self.spec.strict.chance());
         let primary = state.stream.happens(self.spec.primary.chance());
-        let crash = state
-            .outages
-            .happens(self.spec.crash.chance())
-            .then(|| CrashSpec {
-                after: Span::from_ns(CRASH_AFTER.sample(&mut state.outages)),
-                lasts: Span::from_ns(self.spec.restart_after.sample(&mut state.outages)),
-                node,
-            });
-        let crash = crash.map(|crash| {
-            let bits = self.clients[client].outages.bits();
-            CrashSpec {
-                node: NodeIndex::from_position(self.first_node(client, key, bits)).number(),
-                ..crash
-            }
-        });
+        let crash = self.draw_crash(client, key);
+
         let state = &mut self.clients[client];
         let mix = &self.spec.requests;
         let timeout = mix
@@ -120,6 +107,7 @@ impl Clients {
             state.unusual.write_timeout = timeout;
             state.unusual.reuse_id = happens(&mut state.stream, mix.reuse_id);
         }
+
         let drawn = RequestSpec {
             node,
             strict,
@@ -127,13 +115,27 @@ impl Clients {
             crash,
         };
         if let Some(plan) = &mut state.plan {
-            *(if is_listed_as_read {
-                &mut plan.read
+            if is_listed_as_read {
+                plan.read = Some(drawn);
             } else {
-                &mut plan.write
-            }) = Some(drawn);
+                plan.write = Some(drawn);
+            }
         }
         drawn
+    }
+
+    /// Decides whether `client` crashes during its next request, and at which node it retries afterwards.
+    fn draw_crash(&mut self, client: usize, key: usize) -> Option<CrashSpec> {
+        let outages = &mut self.clients[client].outages;
+        if !outages.happens(self.spec.crash.chance()) {
+            return None;
+        }
+
+        let after = Span::from_ns(CRASH_AFTER.sample(outages));
+        let lasts = Span::from_ns(self.spec.restart_after.sample(outages));
+        let bits = outages.bits();
+        let node = NodeIndex::from_position(self.first_node(client, key, bits)).number();
+        Some(CrashSpec { after, lasts, node })
     }
 
     /// Returns all visits that the clients have started, in the form in which a scenario lists them.
@@ -176,12 +178,14 @@ impl Clients {
         if self.forgets_visits {
             return;
         }
+
         self.finished_visits.extend(visit);
         if !unusual.is_usual() {
             self.unusual_visits.insert((unusual.at, unusual.client), unusual);
         }
     }
 
+    /// Returns whether the current visit of `client` is a delete without a context.
     pub(super) fn is_blind_delete(&self, client: usize) -> bool {
         self.clients[client].unusual.context == ContextSpec::None
     }
@@ -211,7 +215,8 @@ impl Clients {
         &mut self,
         client: usize,
         key: usize,
-        read: (&Answer, u64),
+        read: &Answer,
+        read_ns: u64,
     ) -> Option<(Answer, u64)> {
         let state = &mut self.clients[client];
         let mix = &self.spec.requests;
@@ -223,35 +228,34 @@ impl Clients {
                 visit.context = ContextSpec::Foreign;
             }
         }
+
         let other = match visit.context {
             ContextSpec::Read | ContextSpec::None => None,
             ContextSpec::Stale => state.earlier_reads.remove(&key),
             // Contexts pass only to keys with higher numbers. If one came back to its own key inside another
             // context, it would legitimately supersede versions that its client never saw.
             ContextSpec::Foreign => {
-                state
-                    .earlier_reads
-                    .extract_if(..key, |_, _| true)
-                    .next()
-                    .map(|(_, (other, at_ns))| {
-                        (
-                            Answer {
-                                siblings: Siblings::default(),
-                                seen: Some(other.context()),
-                                ..other
-                            },
-                            at_ns,
-                        )
-                    })
+                let lowest = state.earlier_reads.extract_if(..key, |_, _| true).next();
+                lowest.map(|(_, (other, at_ns))| (without_versions(other), at_ns))
             }
         };
+
         if self.scripted || mix.stale_context.value() + mix.foreign_context.value() > 0.0 {
             state
                 .earlier_reads
                 .entry(key)
-                .or_insert_with(|| (read.0.clone(), read.1));
+                .or_insert_with(|| (read.clone(), read_ns));
         }
         other
+    }
+}
+
+/// Removes the versions from `answer`, but keeps its context.
+fn without_versions(answer: Answer) -> Answer {
+    Answer {
+        siblings: Siblings::default(),
+        seen: Some(answer.context()),
+        ..answer
     }
 }
 

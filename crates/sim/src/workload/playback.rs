@@ -21,14 +21,17 @@ pub(super) struct Playback {
 }
 
 impl Playback {
+    /// Returns `None` if the workload has no request file.
     pub fn new(keys: &FurtherWorkloadKeys) -> Option<Self> {
         let file = keys.requests.clone();
         let error = match &file {
             Some(_) => None,
-            None => Some(format!(
-                "{} was not read; `ScenarioFile::set_requests` does that",
-                keys.file.as_ref()?
-            )),
+            None => {
+                let name = keys.file.as_ref()?;
+                Some(format!(
+                    "{name} was not read; `ScenarioFile::set_requests` does that"
+                ))
+            }
         };
         Some(Self {
             file,
@@ -41,14 +44,19 @@ impl Playback {
 
     /// Returns the next request with the number of its key.
     pub fn next(&mut self) -> Option<(u32, ListedRequest)> {
-        let file = self.file.as_ref().filter(|_| self.error.is_none())?;
-        let row = self
-            .rows
-            .get_mut()
-            .ok()?
-            .get_or_insert_with(|| file.read())
-            .next()?;
-        row.map_err(|error| self.error = Some(error)).ok()
+        if self.error.is_some() {
+            return None;
+        }
+
+        let file = self.file.as_ref()?;
+        let rows = self.rows.get_mut().ok()?.get_or_insert_with(|| file.read());
+        match rows.next()? {
+            Ok(row) => Some(row),
+            Err(error) => {
+                self.error = Some(error);
+                None
+            }
+        }
     }
 }
 

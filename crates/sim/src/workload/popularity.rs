@@ -18,13 +18,13 @@ pub struct Ranks {
 impl Ranks {
     pub fn new(count: u32, theta: f64) -> Self {
         let mut sum = 0;
-        let cumulative = (1..=count).map(|rank| {
-            sum += ((FIRST_WEIGHT * libm::pow(f64::from(rank), -theta)) as u64).max(1);
-            sum
-        });
-        Self {
-            cumulative: cumulative.collect(),
+        let mut cumulative = Vec::with_capacity(count as usize);
+        for rank in 1..=count {
+            let weight = (FIRST_WEIGHT * libm::pow(f64::from(rank), -theta)) as u64;
+            sum += weight.max(1);
+            cumulative.push(sum);
         }
+        Self { cumulative }
     }
 
     /// Picks one of the first `count` ranks, numbered from 0.

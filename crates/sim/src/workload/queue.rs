@@ -1,7 +1,7 @@
 //! Queueing of visits between their arrival and their start. A visit waits while its client is busy, and is
 //! missed if that takes too long.
 
-use super::client::{Arrival, FinishedRequest, NextStep};
+use super::client::{Arrival, FileRow, FinishedRequest, NextStep};
 use super::clients::Clients;
 use super::plan::plain_visit;
 use crate::report::operations::OperationRow;
@@ -13,11 +13,11 @@ impl Clients {
     /// Returns the next step of `client`, which is now idle.
     pub fn think(&mut self, client: usize, now_ns: u64) -> NextStep {
         let arrival = self.next_arrival(client, now_ns);
-        let step = arrival.map_or(NextStep::Rest, |next| {
-            NextStep::Think(next.at_ns.saturating_sub(now_ns))
-        });
         self.clients[client].arrival = arrival;
-        step
+        match arrival {
+            Some(next) => NextStep::Think(next.at_ns.saturating_sub(now_ns)),
+            None => NextStep::Rest,
+        }
     }
 
     /// Returns the pause before a visit that an application makes itself.
@@ -30,20 +30,22 @@ impl Clients {
         let (at_ns, row) = if self.scripted {
             (state.script.front()?.at.ns(), None)
         } else if let Some(playback) = &mut self.playback {
-            let (key, row) = playback.next()?;
-            playback.played += u64::from(row.at.ns() < self.end_ns);
-            (row.at.ns(), Some((key, row.kind, row.size)))
+            let (key, listed) = playback.next()?;
+            playback.played += u64::from(listed.at.ns() < self.end_ns);
+            let row = FileRow {
+                key,
+                kind: listed.kind,
+                size: listed.size,
+            };
+            (listed.at.ns(), Some(row))
         } else if state.to_load.is_empty() {
-            (
-                state.arrivals.next(
-                    now_ns,
-                    state.arrival_stream.as_deref_mut().unwrap_or(&mut state.stream),
-                )?,
-                None,
-            )
+            let stream = state.arrival_stream.as_deref_mut().unwrap_or(&mut state.stream);
+            (state.arrivals.next(now_ns, stream)?, None)
         } else {
+            // The load phase has no pauses.
             (now_ns, None)
         };
+
         Some(Arrival {
             at_ns,
             is_waiting: at_ns < now_ns.min(self.end_ns),
@@ -78,12 +80,14 @@ impl Clients {
                 (_, KindSpec::DataTypes { .. }) => "update",
                 _ => "put",
             };
+
             if !self.clients[client].is_loading {
                 self.count(Counter::MissedVisits);
                 self.count_visit(false);
-                let missed = FinishedRequest::missed((client, node), cart as usize, kind, (at.ns(), now_ns));
+                let missed = FinishedRequest::missed(client, node, cart as usize, kind, at.ns(), now_ns);
                 on_row(&self.row(now_ns, &missed, None));
             }
+
             self.record_finished_visit(client);
             self.think(client, now_ns);
         }
@@ -92,30 +96,34 @@ impl Clients {
     /// Makes the next visit of `client` its current one. The visit's time is its arrival time.
     pub(super) fn take_visit(&mut self, client: usize, now_ns: u64) -> VisitSpec {
         let arrival = self.clients[client].arrival.take();
-        let (at_ns, row) = arrival.map_or((now_ns, None), |next| (next.at_ns.min(now_ns), next.row));
-        // A seed then produces the same visits regardless of what the cluster does, which allows paired
-        // comparisons of runs.
+        let at_ns = arrival.map_or(now_ns, |next| next.at_ns.min(now_ns));
+        let row = arrival.and_then(|next| next.row);
+
+        // In an open loop, each visit has its own random stream. A seed then produces the same visits
+        // regardless of what the cluster does, which allows paired comparisons of runs.
         if !self.scripted && row.is_none() && self.clients[client].arrival_stream.is_some() {
             self.clients[client].stream = self.streams.of_arrival(client as u32, at_ns);
         }
+
         let visit = if let Some(listed) = self.clients[client].script.pop_front() {
             listed
-        } else if let Some((key, kind, _)) = row {
+        } else if let Some(FileRow { key, kind, .. }) = row {
             let does = match kind {
                 RequestKind::Get => VisitAction::Read,
                 RequestKind::Put => VisitAction::Update,
                 RequestKind::Delete => VisitAction::Delete,
             };
             plain_visit(client, at_ns, key, does)
+        } else if let Some(load) = self.load(client, at_ns) {
+            load
         } else {
-            self.load(client, at_ns)
-                .unwrap_or_else(|| self.draw_visit(client, at_ns))
+            self.draw_visit(client, at_ns)
         };
-        self.clients[client].size = match (row, &self.playback) {
-            (Some((.., size)), _) => size,
-            (None, playback) => playback
-                .as_ref()
-                .and_then(|playback| playback.file.as_ref()?.first_size(visit.cart as usize)),
+
+        let file = self.playback.as_ref().and_then(|playback| playback.file.as_ref());
+        self.clients[client].size = match row {
+            Some(row) => row.size,
+            None => file.and_then(|file| file.first_size(visit.cart as usize)),
         };
         self.begin_visit(client, visit.clone());
         visit

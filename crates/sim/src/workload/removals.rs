@@ -13,6 +13,7 @@ use super::value::Items;
 pub struct Removals {
     /// The removals of each item that have not been both acknowledged and undone.
     open: BTreeMap<u64, Vec<Removal>>,
+    /// The item of each removal that has not been acknowledged.
     items: BTreeMap<WriteId, u64>,
     pub acknowledged: u64,
     /// The number of acknowledged removals for which a get returned the item together with the removal, or
@@ -49,22 +50,27 @@ impl Removals {
         if self.open.is_empty() {
             return;
         }
+
         let known = truth.known_in(shown);
         for item in Items::of(shown).iter() {
             self.update(item, |removal| {
-                removal.is_undone |= truth.is_among(removal.write, &known)
+                removal.is_undone |= truth.is_among(removal.write, &known);
             });
         }
     }
 
-    fn update(&mut self, item: u64, change: impl FnMut(&mut Removal)) {
+    /// Applies `change` to the open removals of `item`, and closes those that are acknowledged and undone.
+    fn update(&mut self, item: u64, mut change: impl FnMut(&mut Removal)) {
         let Some(removals) = self.open.get_mut(&item) else {
             return;
         };
-        removals.iter_mut().for_each(change);
-        self.undone += removals
-            .extract_if(.., |removal| removal.is_acknowledged && removal.is_undone)
-            .count() as u64;
+        for removal in removals.iter_mut() {
+            change(removal);
+        }
+
+        let open_before = removals.len();
+        removals.retain(|removal| !(removal.is_acknowledged && removal.is_undone));
+        self.undone += (open_before - removals.len()) as u64;
     }
 
     pub fn forget(&mut self, truth: &Truth) {

@@ -19,7 +19,7 @@ impl Clients {
         self.ring = Some(ring.clone());
     }
 
-    /// Returns whether the clients are due to fetch the ring.
+    /// Returns whether the clients are due to fetch the ring, and if so schedules the next fetch.
     pub(crate) fn is_ring_due(&mut self, now_ns: u64) -> bool {
         let is_due = self.keys.routing == Some(Routing::Ring) && now_ns >= self.ring_due_ns;
         if is_due {
@@ -30,17 +30,13 @@ impl Clients {
 
     /// Returns the homes of `key` among the founding members, according to the clients' ring.
     fn known_homes(&self, key: usize) -> Vec<usize> {
-        let Some(ring) = self
-            .ring
-            .as_ref()
-            .filter(|_| self.keys.routing == Some(Routing::Ring))
-        else {
+        let (Some(Routing::Ring), Some(ring)) = (self.keys.routing, &self.ring) else {
             return Vec::new();
         };
-        let homes = ring
-            .read_homes(ring.partition(self.keys()[key].token()), self.n)
-            .iter();
-        homes
+
+        let partition = ring.partition(self.keys()[key].token());
+        ring.read_homes(partition, self.n)
+            .iter()
             .map(|home| NodeIndex::from_id(*home).position())
             .filter(|home| *home < self.nodes)
             .collect()
@@ -49,21 +45,22 @@ impl Clients {
     /// Picks the node for a first attempt from the random `bits`. Every routing policy uses exactly one
     /// random number, so that runs that differ only in routing have the same visits.
     pub(super) fn first_node(&self, client: usize, key: usize, bits: u64) -> usize {
-        let pick = |count: usize| ((u128::from(bits) * count as u128) >> 64) as usize;
         let near = self.sites.near_nodes(client);
         let mut homes = self.known_homes(key);
         if homes.iter().any(|home| near.contains(home)) {
             homes.retain(|home| near.contains(home));
         }
+
         let first = match (self.keys.routing, near) {
             (Some(Routing::Sticky), _) => {
                 let own = || self.sites.neighbour(client).unwrap_or(client % self.nodes);
                 self.clients[client].last_node.unwrap_or_else(own)
             }
-            _ if !homes.is_empty() => homes[pick(homes.len())],
-            (_, []) => pick(self.nodes),
-            (_, near) => near[pick(near.len())],
+            _ if !homes.is_empty() => homes[pick(bits, homes.len())],
+            (_, []) => pick(bits, self.nodes),
+            (_, near) => near[pick(bits, near.len())],
         };
+
         let Some(avoided) = &self.keys.avoided_nodes else {
             return first;
         };
@@ -88,6 +85,7 @@ impl Clients {
         let Some(first_ns) = self.keys.backoff.map(Span::ns) else {
             return 0;
         };
+
         let max_ns = self
             .keys
             .backoff_max
@@ -113,4 +111,9 @@ impl Clients {
             .map_or(0, |visit| visit.at.ns());
         Draws::from([client as u64, at_ns, purpose].into_iter().fold(self.seed, mix))
     }
+}
+
+/// Scales 64 random bits to an index below `count`.
+fn pick(bits: u64, count: usize) -> usize {
+    ((u128::from(bits) * count as u128) >> 64) as usize
 }

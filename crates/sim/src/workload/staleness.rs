@@ -24,20 +24,19 @@ impl Clients {
     /// that was deleted.
     pub fn take_row(&mut self, now_ns: u64) -> Option<OperationRow<'_>> {
         let request = self.finished.take()?;
-        let staleness = self.plain_read(&request).map(|returned| {
+        let mut staleness = None;
+        if let Some(returned) = self.plain_read(&request) {
             let shown = self.truth.shown_with_deletes(request.key, returned);
-            self.measure_get(&request, returned, shown, self.keeps_one_value)
-        });
+            staleness = Some(self.measure_get(&request, returned, shown, self.keeps_one_value));
+        }
         Some(self.row(now_ns, &request, staleness))
     }
 
     /// Returns the response of a successful get of a plain value.
     pub(crate) fn plain_read<'a>(&self, request: &'a FinishedRequest) -> Option<&'a Siblings> {
-        let answer = request
-            .answer
-            .as_ref()
-            .filter(|_| request.kind == "get" && self.log.is_plain(request.key));
-        answer.map(|answer| &answer.siblings)
+        let answer = request.answer.as_ref()?;
+        let is_plain_get = request.kind == "get" && self.log.is_plain(request.key);
+        is_plain_get.then_some(&answer.siblings)
     }
 
     /// Measures the staleness of a get that reflects the writes in `shown`. If the key keeps a single value,
@@ -52,30 +51,29 @@ impl Clients {
         let FinishedRequest {
             client, key, sent_ns, ..
         } = *request;
+
         let mut newer_from_ns = 0;
-        // A get that finds nothing counts as returning the reaped tombstone.
-        let reaped = (keeps_one_value && returned.is_empty())
-            .then(|| self.truth.latest_delete_in(key, &shown))
-            .flatten();
-        for write in self
-            .truth
-            .of_siblings(returned)
-            .filter(|_| keeps_one_value)
-            .chain(reaped)
-        {
-            shown.forget_before(self.truth.place(write).unwrap_or(0));
-            newer_from_ns = newer_from_ns.max(self.truth.acknowledged_ns(write).unwrap_or(u64::MAX));
+        if keeps_one_value {
+            // A get that finds nothing counts as returning the reaped tombstone.
+            let reaped = if returned.is_empty() {
+                self.truth.latest_delete_in(key, &shown)
+            } else {
+                None
+            };
+            for write in self.truth.of_siblings(returned).chain(reaped) {
+                shown.forget_before(self.truth.place(write).unwrap_or(0));
+                newer_from_ns = newer_from_ns.max(self.truth.acknowledged_ns(write).unwrap_or(u64::MAX));
+            }
         }
+
         let mut staleness = Staleness::default();
-        for write in self
-            .truth
-            .unseen_writes(key, client, &shown)
-            .filter(|write| write.began_ns >= newer_from_ns)
-        {
+        let unseen = self.truth.unseen_writes(key, client, &shown);
+        for write in unseen.filter(|write| write.began_ns >= newer_from_ns) {
             staleness.own_reads += u64::from(write.is_read);
             let Some(acked_ns) = write.acknowledged_ns.filter(|ns| *ns <= sent_ns) else {
                 continue;
             };
+
             staleness.versions += 1;
             staleness.own_writes += u64::from(write.is_own);
             let behind_us = sent_ns / 1_000 - acked_ns / 1_000;
@@ -84,6 +82,7 @@ impl Clients {
                 staleness.time_us = behind_us;
             }
         }
+
         self.truth.note_reader(client, returned);
         self.sessions.gets += 1;
         self.sessions.read_your_writes += u64::from(staleness.own_writes > 0);
@@ -116,6 +115,7 @@ impl Clients {
             ..
         } = *finished;
         let shown = finished.answer.as_ref().map(|answer| &answer.siblings);
+
         OperationRow {
             client: client as u32 + 1,
             zone: self.sites.zone_of_client(client),

@@ -12,13 +12,18 @@ pub struct Tally {
     /// The number of successful requests for each exact latency. A histogram would round, so its percentiles
     /// would differ from those of the operation rows.
     latencies_us: BTreeMap<u64, u64>,
+    /// The number of requests that succeeded without a retry.
     pub first_attempt: u64,
 }
 
+/// Why an attempt of a request failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AttemptFailure {
+    /// The node responded with an error.
     Error(ClientError),
+    /// The client could not connect.
     Unreachable,
+    /// The connection broke after the request had reached the node.
     Disconnected,
 }
 
@@ -26,15 +31,14 @@ impl AttemptFailure {
     /// Classifies a result. If it is `None`, the connection broke after the request `reached` a node, or else
     /// the client could not connect.
     pub(crate) fn of<T>(result: Option<Result<T, ClientError>>, reached: bool) -> Result<T, Self> {
-        result
-            .ok_or(if reached {
-                Self::Disconnected
-            } else {
-                Self::Unreachable
-            })?
-            .map_err(Self::Error)
+        match result {
+            Some(result) => result.map_err(Self::Error),
+            None if reached => Err(Self::Disconnected),
+            None => Err(Self::Unreachable),
+        }
     }
 
+    /// Returns whether a write may have been applied despite this failure.
     pub fn is_maybe_done(&self) -> bool {
         match self {
             Self::Error(error) => {
@@ -96,25 +100,29 @@ impl Tally {
         total.checked_div(self.latencies_us.values().sum())
     }
 
+    /// Returns the latency of the `rank`-th fastest request, or 0 if there is none.
+    fn latency_us_at(&self, rank: u64) -> u64 {
+        let mut seen = 0;
+        for (us, count) in &self.latencies_us {
+            seen += count;
+            if seen >= rank {
+                return *us;
+            }
+        }
+        0
+    }
+
     pub fn requests(&self) -> Requests {
         let succeeded: u64 = self.latencies_us.values().sum();
-        let quantile = |per_mille: u64| {
-            let rank = (succeeded * per_mille).div_ceil(1_000);
-            let mut seen = 0;
-            let reached = self.latencies_us.iter().find(|(_, count)| {
-                seen += **count;
-                seen >= rank
-            });
-            reached.map_or(0, |(us, _)| *us)
-        };
-        let [p50_us, p95_us, p99_us, p999_us, max_us] = [500, 950, 990, 999, 1_000].map(quantile);
+        let quantile = |per_mille: u64| self.latency_us_at((succeeded * per_mille).div_ceil(1_000));
         let latency = Quantiles {
-            p50_us,
-            p95_us,
-            p99_us,
-            p999_us,
-            max_us,
+            p50_us: quantile(500),
+            p95_us: quantile(950),
+            p99_us: quantile(990),
+            p999_us: quantile(999),
+            max_us: quantile(1_000),
         };
+
         Requests {
             attempted: self.failed.total() + succeeded,
             succeeded,

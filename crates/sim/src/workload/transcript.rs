@@ -36,6 +36,7 @@ pub struct Transcript {
     has_contents: bool,
 }
 
+/// One request with its response.
 #[derive(Clone, Debug)]
 struct Entry {
     /// `None` for a final read.
@@ -66,13 +67,18 @@ enum Operation {
 
 #[derive(Clone, Debug, Default)]
 struct Found {
-    /// The write of each version, and whether it is a delete.
-    versions: Vec<(WriteId, bool)>,
+    versions: Vec<FoundVersion>,
     /// Whether some version comes from a write that the run has forgotten.
     is_incomplete: bool,
     items: Items,
     /// The value of each field of a data type.
     fields: Vec<Reading>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct FoundVersion {
+    write: WriteId,
+    is_delete: bool,
 }
 
 /// A point in the transcript. Several can have the same time, but not the same number.
@@ -138,6 +144,7 @@ impl Clients {
         let Some(mut transcript) = self.transcript.take() else {
             return;
         };
+
         let pending = self.clients[client]
             .pending
             .as_ref()
@@ -145,9 +152,9 @@ impl Clients {
         let operation = match &pending.action {
             Action::Reading { .. } => Some(Operation::Read),
             Action::Writing(write) => {
-                transcript
-                    .deletes
-                    .extend((write.edit == Edit::Delete).then_some(write.id));
+                if write.edit == Edit::Delete {
+                    transcript.deletes.insert(write.id);
+                }
                 Some(Operation::Write {
                     id: write.id,
                     edit: write.edit,
@@ -164,6 +171,7 @@ impl Clients {
                     })
             }
         };
+
         if let Some(operation) = operation {
             let began = transcript.next_moment(now_ns);
             transcript.pending.insert(client, transcript.entries.len());
@@ -180,6 +188,7 @@ impl Clients {
         self.transcript = Some(transcript);
     }
 
+    /// Ends the pending entry of `client`. `state` is what it read, or what its write conflicted with.
     pub(super) fn transcribe_response(
         &mut self,
         client: usize,
@@ -202,6 +211,7 @@ impl Clients {
         let Some(mut transcript) = self.transcript.take() else {
             return;
         };
+
         let entry = Entry {
             client: None,
             request: RequestId(0),
@@ -222,10 +232,15 @@ impl Clients {
                 ..Found::default()
             };
         }
-        let versions = state.versions().iter();
-        let versions: Vec<_> = versions
-            .filter_map(|version| Some((self.truth.of_version(version)?, version.value == Value::Tombstone)))
-            .collect();
+
+        let mut versions = Vec::new();
+        for version in state.versions() {
+            if let Some(write) = self.truth.of_version(version) {
+                let is_delete = version.value == Value::Tombstone;
+                versions.push(FoundVersion { write, is_delete });
+            }
+        }
+
         Found {
             is_incomplete: versions.len() < state.versions().len(),
             versions,

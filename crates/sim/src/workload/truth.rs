@@ -1,5 +1,9 @@
 //! The ground truth: which writes each writer had seen, regardless of what the servers' clocks and versions
 //! say.
+//!
+//! The oracles cannot use the nodes' vector clocks to judge those same clocks. So each write gets a *place*,
+//! its index among the writes of its key, and its causal history as a set of places. If the client of B had
+//! read A, and the client of C had read only B, then the history of C is {A, B, C}.
 
 mod measures;
 
@@ -28,6 +32,7 @@ pub struct Truth {
     is_unknown: bool,
     /// The changes to data types, in order of completion.
     changes: Vec<(Change, Key)>,
+    /// The requests that were retried after an attempt that may have been applied.
     repeated: BTreeSet<RequestId>,
     /// If set, a write counts as having seen all earlier writes except this many of the latest.
     pub(super) horizon: Option<usize>,
@@ -73,6 +78,7 @@ impl Truth {
         }
     }
 
+    /// Returns the write whose ID is in `value`.
     pub fn of_value(&self, value: &Bytes) -> Option<WriteId> {
         if self.is_unknown { None } else { write_id(value) }
     }
@@ -89,26 +95,24 @@ impl Truth {
     pub fn begin(&mut self, key: usize, seen: &BTreeSet<WriteId>, deletes: bool) -> WriteId {
         self.last_id += 1;
         let id = WriteId(self.last_id);
-        let mut known_writes = self.known_to(seen.iter().copied());
         let of_key = self.writes_by_key.entry(key).or_default();
         let place = of_key.first + of_key.ids.len();
         of_key.ids.push_back(id);
-        known_writes.forget_before(
-            of_key
-                .first
-                .max(self.horizon.map_or(0, |horizon| place.saturating_sub(horizon))),
-        );
+        let first_in_horizon = self.horizon.map_or(0, |horizon| place.saturating_sub(horizon));
+        let floor = of_key.first.max(first_in_horizon);
+
+        let mut known_writes = self.known_to(seen.iter().copied());
+        known_writes.forget_before(floor);
         known_writes.insert(place);
-        self.writes.insert(
-            id,
-            WriteRecord {
-                key,
-                place,
-                known_writes,
-                deletes,
-                ..WriteRecord::default()
-            },
-        );
+
+        let record = WriteRecord {
+            key,
+            place,
+            known_writes,
+            deletes,
+            ..WriteRecord::default()
+        };
+        self.writes.insert(id, record);
         id
     }
 
@@ -118,6 +122,7 @@ impl Truth {
         WriteId(self.last_id)
     }
 
+    /// Records the client of `write`. Call this when the write starts, which [`Self::follows`] relies on.
     pub fn set_client(&mut self, write: WriteId, client: usize) {
         if let Some(record) = self.writes.get_mut(&write) {
             record.client = client;
@@ -225,9 +230,11 @@ impl Truth {
 
     /// Marks the changes for which `is_undone` returns `true` as unacknowledged.
     pub(super) fn undo_changes(&mut self, is_undone: impl Fn(RequestId) -> bool) {
-        self.changes
-            .iter_mut()
-            .for_each(|(change, _)| change.is_acked &= !is_undone(change.request));
+        for (change, _) in &mut self.changes {
+            if is_undone(change.request) {
+                change.is_acked = false;
+            }
+        }
     }
 
     pub fn is_delete(&self, write: WriteId) -> bool {
@@ -285,22 +292,26 @@ impl Truth {
         for (key, floor) in &obsolete.floors {
             let of_key = self.writes_by_key.entry(*key).or_default();
             for id in of_key.ids.drain(..floor - of_key.first) {
-                self.writes
-                    .remove(&id)
-                    .and_then(|write| self.by_request.remove(&write.request?));
+                if let Some(write) = self.writes.remove(&id)
+                    && let Some(request) = write.request
+                {
+                    self.by_request.remove(&request);
+                }
             }
+
             of_key.first = *floor;
             of_key.acknowledged.forget_before(*floor);
             of_key.public.forget_before(*floor);
             for id in &of_key.ids {
-                self.writes
-                    .get_mut(id)
-                    .into_iter()
-                    .for_each(|write| write.known_writes.forget_before(*floor));
+                if let Some(write) = self.writes.get_mut(id) {
+                    write.known_writes.forget_before(*floor);
+                }
             }
         }
+
         self.repeated
             .retain(|request| !is_old(*request) || self.by_request.get(request).is_some());
+
         self.changes
             .retain(|(change, _)| !obsolete.changes.contains(&change.request));
         for (change, _) in &mut self.changes {

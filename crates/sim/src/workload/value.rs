@@ -22,20 +22,13 @@ impl Items {
         Self(numbers)
     }
 
+    /// Returns the union of the items in all versions.
     pub fn of(read: &Siblings) -> Self {
         let values = read.versions().iter().filter_map(|version| match &version.value {
             Value::Data(bytes) => Some(bytes),
             Value::Tombstone | Value::DataType(_) => None,
         });
-        let number = |word: &[u8]| u64::from_le_bytes(word.try_into().expect("chunks of eight bytes"));
-        let numbers = values.flat_map(|bytes| {
-            bytes
-                .chunks_exact(8)
-                .skip(1)
-                .map(number)
-                .take_while(|item| *item > 0)
-        });
-        Self::new(numbers.collect())
+        Self::new(values.flat_map(|bytes| decode_items(bytes)).collect())
     }
 
     pub fn len(&self) -> usize {
@@ -65,12 +58,21 @@ impl Items {
     }
 }
 
+/// Returns the numbers between a value's write ID and its padding.
+fn decode_items(value: &[u8]) -> impl Iterator<Item = u64> {
+    let (words, _) = value.as_chunks::<8>();
+    let numbers = words.iter().map(|word| u64::from_le_bytes(*word));
+    numbers.skip(1).take_while(|item| *item > 0)
+}
+
 /// Encodes a value, padded with zeros to at least `size` bytes. No item has the number 0.
 pub(super) fn encode(id: WriteId, items: &Items, size: u32) -> Value {
     let size = (8 * (1 + items.len())).max(size as usize);
     let mut value = BytesMut::with_capacity(size);
     value.put_u64_le(id.0);
-    items.0.iter().for_each(|item| value.put_u64_le(*item));
+    for item in items.iter() {
+        value.put_u64_le(item);
+    }
     value.resize(size, 0);
     Value::Data(value.freeze())
 }

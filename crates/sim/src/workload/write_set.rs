@@ -28,27 +28,30 @@ impl WriteSet {
     pub fn join(&mut self, other: &Self) {
         self.forget_before(other.floor);
         if self.floor != other.floor {
-            return other
-                .words()
-                .for_each(|(word_index, word)| self.add_word(word_index, word));
+            for (word_index, word) in other.words() {
+                self.add_word(word_index, word);
+            }
+            return;
         }
+
+        // With equal floors, the stored words line up.
         if self.rest.len() < other.rest.len() {
             self.rest.resize(other.rest.len(), 0);
         }
-        self.first
-            .iter_mut()
-            .zip(&other.first)
-            .for_each(|(word, more)| *word |= more);
-        self.rest
-            .iter_mut()
-            .zip(&other.rest)
-            .for_each(|(word, more)| *word |= more);
+        for (word, more) in self.first.iter_mut().zip(&other.first) {
+            *word |= more;
+        }
+        for (word, more) in self.rest.iter_mut().zip(&other.rest) {
+            *word |= more;
+        }
     }
 
+    /// Returns whether this is a subset of `other`, apart from the writes that `other` has forgotten.
     pub fn is_within(&self, other: &Self) -> bool {
         self.words_without(other).next().is_none()
     }
 
+    /// Returns the writes that `other` neither contains nor has forgotten, in ascending order.
     pub fn without(&self, other: &Self) -> impl Iterator<Item = usize> {
         self.words_without(other).flat_map(|(word_index, word)| {
             (0..64)
@@ -68,25 +71,21 @@ impl WriteSet {
     }
 
     pub(crate) fn forget_before(&mut self, floor: usize) {
-        if floor > self.floor {
-            let old = std::mem::replace(
-                self,
-                Self {
-                    floor,
-                    ..Self::default()
-                },
-            );
-            old.words()
-                .for_each(|(word_index, word)| self.add_word(word_index, word));
+        if floor <= self.floor {
+            return;
+        }
+
+        let old = std::mem::take(self);
+        self.floor = floor;
+        for (word_index, word) in old.words() {
+            self.add_word(word_index, word);
         }
     }
 
     fn words_without(&self, other: &Self) -> impl Iterator<Item = (usize, u64)> {
         let left = self.words().map(|(word_index, word)| {
-            (
-                word_index,
-                word & !other.word(word_index) & other.remembered(word_index),
-            )
+            let missing = !other.word(word_index) & other.remembered(word_index);
+            (word_index, word & missing)
         });
         left.filter(|(_, word)| *word != 0)
     }
@@ -104,6 +103,7 @@ impl WriteSet {
         }
     }
 
+    /// Returns a stored word. Unlike a `word_index`, `index` counts from the word that contains the floor.
     fn word_mut(&mut self, index: usize) -> &mut u64 {
         let Some(index) = index.checked_sub(Self::FIRST_WORDS) else {
             return &mut self.first[index];
@@ -118,11 +118,10 @@ impl WriteSet {
         let Some(index) = word_index.checked_sub(self.floor / 64) else {
             return 0;
         };
-        self.first
-            .get(index)
-            .or_else(|| self.rest.get(index - Self::FIRST_WORDS))
-            .copied()
-            .unwrap_or(0)
+        match index.checked_sub(Self::FIRST_WORDS) {
+            None => self.first[index],
+            Some(index) => self.rest.get(index).copied().unwrap_or(0),
+        }
     }
 
     fn words(&self) -> impl Iterator<Item = (usize, u64)> {

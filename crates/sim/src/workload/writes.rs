@@ -17,18 +17,20 @@ impl Clients {
     pub(super) fn remember(&mut self, client: usize, key: usize, shown: &Answer) {
         if self.playback.is_some() || matches!(self.spec.kind, KindSpec::Ycsb { .. }) {
             let seen = self.view(shown);
-            self.playback
-                .as_mut()
-                .map_or(&mut self.clients[client].memory, |playback| &mut playback.views)
-                .insert(key, seen);
+            let views = match &mut self.playback {
+                Some(playback) => &mut playback.views,
+                None => &mut self.clients[client].memory,
+            };
+            views.insert(key, seen);
         }
     }
 
+    /// Returns the remembered state of a key, or an empty one.
     pub(super) fn recall(&self, client: usize, key: usize) -> KeyView {
-        let views = self
-            .playback
-            .as_ref()
-            .map_or(&self.clients[client].memory, |playback| &playback.views);
+        let views = match &self.playback {
+            Some(playback) => &playback.views,
+            None => &self.clients[client].memory,
+        };
         views.get(&key).cloned().unwrap_or_default()
     }
 
@@ -54,6 +56,7 @@ impl Clients {
             KindSpec::Cart { .. } => VisitAction::Add,
             _ => planned,
         };
+
         if self.choose_action(client, drawn) == VisitAction::Delete {
             return self.delete(client, key, seen);
         }
@@ -73,16 +76,18 @@ impl Clients {
         }
     }
 
+    /// Returns the size in bytes to which the value of the current visit is padded.
     fn choose_size(&self, client: usize) -> u32 {
-        let drawn = |median: u32| {
-            let sigma = self.keys.value_bytes_sigma.unwrap_or(0.0);
-            let size = self.draws_of_visit(client, 0).log_normal(median.into(), sigma);
-            size.min(VALUE_BYTES_MAX.into()) as u32
+        if let Some(size) = self.clients[client].size {
+            return size;
+        }
+        let Some(median) = self.keys.value_bytes else {
+            return 0;
         };
-        self.clients[client]
-            .size
-            .or_else(|| self.keys.value_bytes.map(drawn))
-            .unwrap_or(0)
+
+        let sigma = self.keys.value_bytes_sigma.unwrap_or(0.0);
+        let size = self.draws_of_visit(client, 0).log_normal(median.into(), sigma);
+        size.min(VALUE_BYTES_MAX.into()) as u32
     }
 
     pub(super) fn write_items(
@@ -94,6 +99,7 @@ impl Clients {
     ) -> PendingWrite {
         let id = self.truth.begin(key, &seen.writes, false);
         self.truth.set_client(id, client);
+
         let (edit, what) = match self.spec.kind {
             KindSpec::Cart { remove, .. } => self.change_cart(client, remove, &mut items, id.0),
             _ => self.spec.kind.change(&mut items, id),
@@ -116,20 +122,19 @@ impl Clients {
         items: &mut Items,
         new: u64,
     ) -> (Edit, String) {
-        let drawn = self.clients[client].stream.happens(remove.chance());
-        let removes = self.choose_action(
-            client,
-            if drawn {
-                VisitAction::Remove
-            } else {
-                VisitAction::Add
-            },
-        ) == VisitAction::Remove;
+        let drawn = if self.clients[client].stream.happens(remove.chance()) {
+            VisitAction::Remove
+        } else {
+            VisitAction::Add
+        };
+        let removes = self.choose_action(client, drawn) == VisitAction::Remove;
+
         if items.len() >= ITEMS_MAX {
             let count = items.len();
             items.clear();
             return (Edit::Clear, format!("checks out {count} items"));
         }
+
         let drawn = self.clients[client].stream.index(items.len().max(1));
         match items.nth(self.choose_item(client, drawn)) {
             Some(item) if removes => {

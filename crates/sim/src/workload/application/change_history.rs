@@ -19,6 +19,7 @@ pub struct ChangeHistory {
     pub history: KeyHistory,
     /// Removes for which, if they were applied, no client knows which adds of their elements they observed.
     unclear_removes: BTreeMap<RequestId, Vec<String>>,
+    /// The elements of those removes that may have been applied. The checkers do not get to see them.
     unclear_elements: BTreeSet<String>,
 }
 
@@ -43,7 +44,8 @@ impl ChangeHistory {
     /// the change carries, and when a client last received it.
     pub fn begin(
         &mut self,
-        (client, request): (usize, RequestId),
+        client: usize,
+        request: RequestId,
         op: &Op,
         read: Option<&(Siblings, u64)>,
         mut new_id: impl FnMut() -> WriteId,
@@ -56,47 +58,57 @@ impl ChangeHistory {
             Op::Set(op) => self.parts_of(request, op, read),
             Op::Map(_) | Op::Hll { .. } | Op::GSet(_) => vec![Change::Put],
         };
-        let entry = |change| Write {
-            id: new_id(),
-            client: client as u32 + 1,
-            change,
-            seen: Vec::new(),
-            attempts: Vec::new(),
-        };
+
         let first = self.history.writes.len();
-        self.history.writes.extend(parts.into_iter().map(entry));
+        for change in parts {
+            self.history.writes.push(Write {
+                id: new_id(),
+                client: client as u32 + 1,
+                change,
+                seen: Vec::new(),
+                attempts: Vec::new(),
+            });
+        }
         first..self.history.writes.len()
     }
 
+    /// Splits an operation on a set into one change for each element.
     fn parts_of(&mut self, request: RequestId, op: &SetOp, read: Option<&(Siblings, u64)>) -> Vec<Change> {
         let mut parts: Vec<Change> = op.adds.iter().map(|element| Change::Add(text(element))).collect();
+
         let value = read.and_then(|(state, _)| MergedValue::of_any(state));
         for element in &op.removes {
+            let read_ns = match read {
+                Some((_, read_ns)) if !op.adds.contains(element) => *read_ns,
+                _ => {
+                    let unclear = self.unclear_removes.entry(request).or_default();
+                    unclear.push(text(element));
+                    continue;
+                }
+            };
+
+            // A remove affects only the adds that its client has observed.
             let is_shown = value
                 .iter()
                 .flat_map(|merged| elements(merged, &Path::new()))
                 .any(|shown| shown == element);
-            match read.filter(|_| !op.adds.contains(element)) {
-                Some(_) if !is_shown => {}
-                Some(&(_, read_ns)) => parts.push(Change::Remove {
+            if is_shown {
+                parts.push(Change::Remove {
                     elements: vec![text(element)],
                     read_ns,
-                }),
-                None => self
-                    .unclear_removes
-                    .entry(request)
-                    .or_default()
-                    .push(text(element)),
+                });
             }
         }
         parts
     }
 
     pub fn note_maybe_applied(&mut self, request: RequestId) {
-        self.unclear_elements
-            .extend(self.unclear_removes.remove(&request).into_iter().flatten());
+        if let Some(elements) = self.unclear_removes.remove(&request) {
+            self.unclear_elements.extend(elements);
+        }
     }
 
+    /// Returns the history. That of a counter or a set gets the final read, and loses the unclear elements.
     pub fn finish(self, final_read: Option<(&Read, &Siblings)>) -> KeyHistory {
         let Self {
             mut history,
@@ -106,6 +118,7 @@ impl ChangeHistory {
         let Some((read, state)) = final_read else {
             return history;
         };
+
         let is_clear = |element: &String| !unclear_elements.contains(element);
         let merged = MergedValue::of_any(state);
         let value = match history.kind {
@@ -120,6 +133,7 @@ impl ChangeHistory {
             ),
             _ => return history,
         };
+
         history.writes.retain(|write| match &write.change {
             Change::Add(element) => is_clear(element),
             Change::Remove { elements, .. } => elements.iter().all(is_clear),

@@ -14,29 +14,29 @@ use crate::workload::client::Edit;
 
 const NIL: &str = "nil";
 
+/// The start or the end of a request.
+struct Event<'a> {
+    moment: Moment,
+    entry: &'a Entry,
+    /// `None` for the start.
+    outcome: Option<Outcome>,
+}
+
 impl Transcript {
     /// Writes the history, and returns the number of lines.
     pub fn write_jepsen(&self, out: &mut dyn Write) -> io::Result<u64> {
-        let unfinished = Moment {
-            number: u64::MAX,
-            ns: self.latest.ns,
-        };
-        let mut events = Vec::new();
-        for entry in &self.entries {
-            events.push((entry.began, entry, None));
-            events.push((
-                entry.end.map_or(unfinished, |(moment, _)| moment),
-                entry,
-                Some(entry.outcome()),
-            ));
-        }
-        events.sort_by_key(|(moment, ..)| *moment);
         // A Jepsen process runs one operation at a time, so a client needs one process per map field. The
         // last ones make the final reads.
         let lanes = (self.clients + 1) * self.names_per_key;
         let mut processes: Vec<usize> = (0..lanes).collect();
+
         let mut index = 0;
-        for (moment, entry, outcome) in events {
+        for event in self.events() {
+            let Event {
+                moment,
+                entry,
+                outcome,
+            } = event;
             for field in self.fields_of(entry) {
                 let process =
                     &mut processes[entry.client.unwrap_or(self.clients) * self.names_per_key + field];
@@ -46,19 +46,21 @@ impl Transcript {
                     (Some(Outcome::Refused), _) | (_, Operation::Read) => "fail",
                     (Some(Outcome::Unknown), _) => "info",
                 };
-                let (f, value) = self.function_and_value(entry, field, outcome.is_some());
+                let (f, value) = self.function_and_value(&event, field);
                 let key = string(&self.names[entry.key * self.names_per_key + field]);
                 let mark = if entry.client.is_none() {
                     ", :final? true"
                 } else {
                     ""
                 };
+                let time = moment.ns;
                 writeln!(
                     out,
-                    "{{:index {index}, :time {}, :type :{kind}, :process {process}, :f :{f}, :value [{key} {value}]{mark}}}",
-                    moment.ns
+                    "{{:index {index}, :time {time}, :type :{kind}, :process {process}, :f :{f}, \
+                     :value [{key} {value}]{mark}}}"
                 )?;
                 index += 1;
+
                 // In Jepsen, an operation with an unknown outcome ends its process.
                 if kind == "info" {
                     *process += lanes;
@@ -68,6 +70,30 @@ impl Transcript {
         Ok(index)
     }
 
+    /// Returns the starts and ends of all requests in order. Unfinished requests end last.
+    fn events(&self) -> Vec<Event<'_>> {
+        let unfinished = Moment {
+            number: u64::MAX,
+            ns: self.latest.ns,
+        };
+
+        let mut events = Vec::new();
+        for entry in &self.entries {
+            events.push(Event {
+                moment: entry.began,
+                entry,
+                outcome: None,
+            });
+            events.push(Event {
+                moment: entry.end.map_or(unfinished, |(moment, _)| moment),
+                entry,
+                outcome: Some(entry.outcome()),
+            });
+        }
+        events.sort_by_key(|event| event.moment);
+        events
+    }
+
     fn fields_of(&self, entry: &Entry) -> Range<usize> {
         match entry.operation {
             Operation::Change { field, .. } => field..field + 1,
@@ -75,24 +101,23 @@ impl Transcript {
         }
     }
 
-    fn function_and_value(&self, entry: &Entry, field: usize, has_ended: bool) -> (&'static str, String) {
-        match &entry.operation {
-            Operation::Read => {
-                let found = entry.found.as_ref().filter(|_| has_ended);
-                (
-                    "read",
-                    found.map_or(NIL.into(), |found| self.read_value(found, field)),
-                )
-            }
+    /// Returns Jepsen's `:f`, and the value of one field of the event's key.
+    fn function_and_value(&self, event: &Event<'_>, field: usize) -> (&'static str, String) {
+        match &event.entry.operation {
+            Operation::Read => match &event.entry.found {
+                Some(found) if event.outcome.is_some() => ("read", self.read_value(found, field)),
+                _ => ("read", NIL.into()),
+            },
             Operation::Write { id, edit, condition } => match (edit, condition) {
                 (Edit::Add, _) => ("add", id.0.to_string()),
                 (Edit::Remove(item), _) => ("remove", item.to_string()),
                 (Edit::Clear | Edit::Delete, _) if self.has_items => ("clear", NIL.into()),
                 (Edit::Assign, _) if self.has_items => ("reset", id.0.to_string()),
-                (_, PutCondition::Replaces(old)) => (
-                    "cas",
-                    format!("[{} {}]", self.value_of(*old), self.value_of(Some(*id))),
-                ),
+                (_, PutCondition::Replaces(old)) => {
+                    let old = self.value_of(*old);
+                    let new = self.value_of(Some(*id));
+                    ("cas", format!("[{old} {new}]"))
+                }
                 (_, PutCondition::Overwrites) => ("write", self.value_of(Some(*id))),
             },
             Operation::Change { id, change, .. } => match change {
@@ -107,9 +132,10 @@ impl Transcript {
     }
 
     fn value_of(&self, write: Option<WriteId>) -> String {
-        write
-            .filter(|write| !self.deletes.contains(write))
-            .map_or(NIL.into(), |write| write.0.to_string())
+        match write {
+            Some(write) if !self.deletes.contains(&write) => write.0.to_string(),
+            _ => NIL.into(),
+        }
     }
 
     fn read_value(&self, found: &Found, field: usize) -> String {
@@ -121,10 +147,11 @@ impl Transcript {
             _ => found
                 .versions
                 .iter()
-                .filter(|(_, is_delete)| !is_delete)
-                .map(|(write, _)| write.0)
+                .filter(|version| !version.is_delete)
+                .map(|version| version.write.0)
                 .collect(),
         };
+
         match writes[..] {
             [] => NIL.into(),
             [write] => write.to_string(),

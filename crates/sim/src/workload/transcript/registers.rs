@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use cartwheel_check::linearizability::{self, Access, Anomaly};
 use cartwheel_check::{Outcome, Ruling, Violation, ViolationKind};
 
-use super::{Entry, Found, Operation, Transcript};
+use super::{Entry, Operation, Transcript};
 use crate::report::{Report, Violations};
 use crate::scenario::file::Scenario;
 use crate::util::words::{and, seconds};
@@ -20,6 +20,7 @@ impl Transcript {
             keys.entry(entry.key).or_default().push(entry);
         }
         keys.retain(|_, entries| entries.iter().any(|entry| entry.outcome() == Outcome::Acked));
+
         let mut violations = Violations::default();
         let mut facts = Vec::new();
         for (key, entries) in &mut keys {
@@ -29,6 +30,7 @@ impl Transcript {
             let Some(violation) = first_violation(entries) else {
                 continue;
             };
+
             let name = &self.names[*key];
             let sentence = format!("The history of {name} is not linearizable: {}", violation.detail);
             violations.add(format!("{sentence}."));
@@ -36,26 +38,19 @@ impl Transcript {
                 facts.push(violation.key(name).found_by(Report::LINEARIZABLE, sentence));
             }
         }
-        (
-            violations.ruling(keys.len() as u64, "no request succeeded"),
-            facts,
-        )
+
+        let ruling = violations.ruling(keys.len() as u64, "no request succeeded");
+        (ruling, facts)
     }
 }
 
 /// Drops the gets that found no value because of a delete or an expiry. Their clients cannot tell which write
 /// they observed.
 fn drop_ambiguous_reads(entries: &mut Vec<&Entry>, may_expire: bool) {
-    let is_delete = |entry: &&&Entry| {
-        matches!(
-            entry.operation,
-            Operation::Write {
-                edit: Edit::Delete,
-                ..
-            }
-        )
-    };
-    let first_delete = entries.iter().find(is_delete).map(|entry| entry.began);
+    let first_delete = entries
+        .iter()
+        .find(|entry| entry.is_delete())
+        .map(|entry| entry.began);
     entries.retain(|entry| {
         let may_follow_delete = first_delete
             .zip(entry.end)
@@ -63,69 +58,32 @@ fn drop_ambiguous_reads(entries: &mut Vec<&Entry>, may_expire: bool) {
         let finds_nothing = entry
             .found
             .as_ref()
-            .is_some_and(|found| found.versions.iter().all(|(_, is_delete)| *is_delete));
-        !finds_nothing || !(may_expire || may_follow_delete)
+            .is_some_and(|found| found.versions.iter().all(|version| version.is_delete));
+        let is_ambiguous = finds_nothing && (may_expire || may_follow_delete);
+        !is_ambiguous
     });
 }
 
+/// Checks the entries of one key, each of which must have an [access](Entry::access).
 fn first_violation(entries: &[&Entry]) -> Option<Violation> {
-    let has_siblings = |entry: &&&Entry| entry.found.as_ref().is_some_and(|found| found.versions.len() > 1);
-    if let Some(entry) = entries.iter().find(has_siblings) {
-        let writes = and(entry
-            .found
-            .iter()
-            .flat_map(|found| &found.versions)
-            .map(|(write, _)| write));
-        let detail = format!(
-            "{} got {writes} as siblings at {}, but a register has one value",
-            entry.who(),
-            entry.ended()
-        );
-        return Some(entry.violation(detail));
-    }
-    let operation = |entry: &&Entry| {
-        let ended = entry
-            .end
-            .filter(|(_, outcome)| *outcome != Outcome::Unknown)
-            .map(|(moment, _)| moment.number);
-        Some(linearizability::Operation::new(
-            entry.access()?,
-            entry.began.number,
-            ended,
-        ))
-    };
-    let history: Vec<_> = entries.iter().filter_map(operation).collect();
-    Some(match linearizability::check(&history).err()? {
-        Anomaly::Stale { stale, newer, proof } => {
-            // Each of the two values must follow the other. Report the one written first as the older, which
-            // is what a reader expects.
-            let is_reversed = |(old, new): &(usize, usize)| {
-                matches!(history[*new].access, Access::Read(_))
-                    && history[*new].access.value() < history[*old].access.value()
-            };
-            let (stale, newer, proof) = match proof.filter(is_reversed) {
-                Some((old, new)) => (new, old, Some((newer, stale))),
-                None => (stale, newer, proof),
-            };
-            let mut reason = proof
-                .map(|(old, new)| proof_of_order(entries[old], entries[new]))
-                .unwrap_or_default();
-            let value = |index: usize| history[index].access.value();
-            if proof.is_some_and(|(old, new)| value(old) != value(stale) || value(new) != value(newer)) {
-                reason +=
-                    ", and unbroken chains of compare-and-sets link these two values with the first two";
-            }
-            let detail = format!(
-                "{} in a request that began at {}, although {} in one that had ended at {}{reason}",
-                entries[stale].describe(),
-                seconds(entries[stale].began.ns),
-                entries[newer].describe(),
-                entries[newer].ended(),
-            );
-            entries[stale]
-                .violation(detail)
-                .write(history[newer].access.value())
+    for entry in entries {
+        if let Some(found) = &entry.found
+            && found.versions.len() > 1
+        {
+            let who = entry.who();
+            let writes = and(found.versions.iter().map(|version| version.write));
+            let ended = entry.ended();
+            let detail = format!("{who} got {writes} as siblings at {ended}, but a register has one value");
+            return Some(entry.violation(detail));
         }
+    }
+
+    let history: Vec<_> = entries
+        .iter()
+        .filter_map(|entry| entry.register_operation())
+        .collect();
+    Some(match linearizability::check(&history).err()? {
+        Anomaly::Stale { stale, newer, proof } => stale_violation(entries, &history, stale, newer, proof),
         Anomaly::ReplacedTwice(first, second) => {
             let both = and([first, second].map(|index| entries[index].describe()));
             entries[second].violation(format!("{both}, each in place of the same value"))
@@ -142,6 +100,43 @@ fn first_violation(entries: &[&Entry]) -> Option<Violation> {
     })
 }
 
+/// Describes an [`Anomaly::Stale`], whose indexes apply to both `entries` and `history`.
+fn stale_violation(
+    entries: &[&Entry],
+    history: &[linearizability::Operation],
+    mut stale: usize,
+    mut newer: usize,
+    mut proof: Option<(usize, usize)>,
+) -> Violation {
+    let value = |index: usize| history[index].access.value();
+
+    // Each of the two values must follow the other. Report the one written first as the older, which is what
+    // a reader expects.
+    if let Some((old, new)) = proof
+        && matches!(history[new].access, Access::Read(_))
+        && value(new) < value(old)
+    {
+        proof = Some((newer, stale));
+        stale = new;
+        newer = old;
+    }
+
+    let mut detail = format!(
+        "{} in a request that began at {}, although {} in one that had ended at {}",
+        entries[stale].describe(),
+        seconds(entries[stale].began.ns),
+        entries[newer].describe(),
+        entries[newer].ended(),
+    );
+    if let Some((old, new)) = proof {
+        detail += &proof_of_order(entries[old], entries[new]);
+        if value(old) != value(stale) || value(new) != value(newer) {
+            detail += ", and unbroken chains of compare-and-sets link these two values with the first two";
+        }
+    }
+    entries[stale].violation(detail).write(value(newer))
+}
+
 fn proof_of_order(old: &Entry, new: &Entry) -> String {
     format!(
         "; the latter value is newer, because {} by {}, and {} in a request that began only at {}",
@@ -153,16 +148,29 @@ fn proof_of_order(old: &Entry, new: &Entry) -> String {
 }
 
 impl Entry {
+    fn is_delete(&self) -> bool {
+        matches!(self.operation, Operation::Write { edit, .. } if edit == Edit::Delete)
+    }
+
+    /// Converts the entry for the checker. A request with an unknown outcome has no end, because it can still
+    /// take effect at any time.
+    fn register_operation(&self) -> Option<linearizability::Operation> {
+        let ended = match self.end {
+            None | Some((_, Outcome::Unknown)) => None,
+            Some((moment, _)) => Some(moment.number),
+        };
+        Some(linearizability::Operation::new(
+            self.access()?,
+            self.began.number,
+            ended,
+        ))
+    }
+
     /// Returns `None` for a request that says nothing about the register.
     fn access(&self) -> Option<Access> {
         match (&self.found, &self.operation) {
-            (
-                Some(Found {
-                    is_incomplete: true, ..
-                }),
-                _,
-            ) => None,
-            (Some(found), _) => Some(Access::Read(found.versions.first().map(|(write, _)| *write))),
+            (Some(found), _) if found.is_incomplete => None,
+            (Some(found), _) => Some(Access::Read(found.versions.first().map(|version| version.write))),
             (None, &Operation::Write { id, condition, .. }) if self.outcome() != Outcome::Refused => {
                 Some(match condition {
                     PutCondition::Overwrites => Access::Write(id),
@@ -196,7 +204,9 @@ impl Entry {
 
     fn violation(&self, detail: String) -> Violation {
         let mut violation = Violation::of(ViolationKind::NotLinearizable).detail(detail);
-        if let Some((client, (ended, _))) = self.client.zip(self.end) {
+        if let Some(client) = self.client
+            && let Some((ended, _)) = self.end
+        {
             violation = violation
                 .client(client as u32 + 1)
                 .request(self.request.0)

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cartwheel_check::WriteId;
 use cartwheel_core::version::Siblings;
 
-use super::{Truth, WriteRecord};
+use super::Truth;
 use crate::workload::WriteSet;
 
 /// A write that a get does not reflect, from the point of view of the get's client.
@@ -13,7 +13,9 @@ pub(crate) struct UnseenWrite {
     pub id: WriteId,
     pub began_ns: u64,
     pub acknowledged_ns: Option<u64>,
+    /// Whether the get's client made the write.
     pub is_own: bool,
+    /// Whether the get's client has read the write before.
     pub is_read: bool,
 }
 
@@ -41,24 +43,18 @@ impl Truth {
         let ids = self.writes_by_key.get(&key).into_iter();
         let ids = ids.flat_map(|of_key| of_key.public.without(shown).filter_map(|place| of_key.at(place)));
         ids.filter_map(move |id| {
-            let WriteRecord {
-                began_ns,
-                acknowledged_ns,
-                client: writer,
-                ref readers,
-                ..
-            } = *self.get(id)?;
-            let is_read = readers.binary_search(&(client as u32)).is_ok();
+            let write = self.get(id)?;
             Some(UnseenWrite {
                 id,
-                began_ns,
-                acknowledged_ns,
-                is_own: writer == client,
-                is_read,
+                began_ns: write.began_ns,
+                acknowledged_ns: write.acknowledged_ns,
+                is_own: write.client == client,
+                is_read: write.readers.binary_search(&(client as u32)).is_ok(),
             })
         })
     }
 
+    /// Records that `client` has read the versions in `state`.
     pub(crate) fn note_reader(&mut self, client: usize, state: &Siblings) {
         for version in state.versions() {
             let Some(write) = self.of_version(version).and_then(|id| self.writes.get_mut(&id)) else {
@@ -66,11 +62,8 @@ impl Truth {
             };
             if let Err(place) = write.readers.binary_search(&(client as u32)) {
                 write.readers.insert(place, client as u32);
-                self.writes_by_key
-                    .entry(write.key)
-                    .or_default()
-                    .public
-                    .insert(write.place);
+                let of_key = self.writes_by_key.entry(write.key).or_default();
+                of_key.public.insert(write.place);
             }
         }
     }
@@ -79,19 +72,20 @@ impl Truth {
     /// everything that the delete had seen.
     pub(crate) fn shown_with_deletes(&self, key: usize, state: &Siblings) -> WriteSet {
         let mut shown = self.known_in(state);
-        let ids = self
-            .writes_by_key
-            .get(&key)
-            .filter(|of_key| !of_key.public.is_within(&shown));
-        let floor = shown.floor();
-        let ids = ids
-            .into_iter()
-            .flat_map(|of_key| of_key.ids.iter().skip(floor.saturating_sub(of_key.first)));
+        let Some(of_key) = self.writes_by_key.get(&key) else {
+            return shown;
+        };
+        // If no write is missing, no delete is needed to explain its absence.
+        if of_key.public.is_within(&shown) {
+            return shown;
+        }
+
+        let ids = of_key.ids.iter().skip(shown.floor().saturating_sub(of_key.first));
         for delete in ids.filter_map(|id| self.get(*id)).filter(|write| write.deletes) {
-            if !self
+            let holds_deleted_write = self
                 .of_siblings(state)
-                .any(|write| self.is_among(write, &delete.known_writes))
-            {
+                .any(|write| self.is_among(write, &delete.known_writes));
+            if !holds_deleted_write {
                 shown.join(&delete.known_writes);
             }
         }
@@ -108,14 +102,17 @@ impl Truth {
         if state.versions().len() < 2 {
             return false;
         }
+
         // A write can only have seen writes with lower IDs.
         let mut seen = WriteSet::default();
         let writes: BTreeSet<WriteId> = self.of_siblings(state).collect();
-        writes.iter().rev().filter_map(|id| self.get(*id)).any(|write| {
-            let is_seen = seen.contains(write.place);
+        for write in writes.iter().rev().filter_map(|id| self.get(*id)) {
+            if seen.contains(write.place) {
+                return true;
+            }
             seen.join(&write.known_writes);
-            is_seen
-        })
+        }
+        false
     }
 
     /// Returns the position of the oldest write of `key` that the run remembers.
