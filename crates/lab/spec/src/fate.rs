@@ -3,6 +3,10 @@
 //! Start at [`History::fates`]. Each rule is one method, stated in bold in its doc comment. A rule returns
 //! [`Fate::Live`] if it has no objection to a write, and the write gets the lowest fate that any rule gives
 //! it.
+//!
+//! For example, one client adds "milk" to a set. Another reads the set and removes "milk", while a third adds
+//! it again. The remove had seen only the first add, so that one is `Gone` and the second is `Live`. If the
+//! remove timed out, the first add is `Either`.
 
 use std::collections::BTreeMap;
 
@@ -27,6 +31,16 @@ impl Fate {
             (false, true) => Self::Either,
             (false, false) => Self::Gone,
         }
+    }
+
+    /// Returns `Live` if it is certain that the write took effect, and `Either` otherwise.
+    pub(crate) fn live_if(is_certain: bool) -> Self {
+        if is_certain { Self::Live } else { Self::Either }
+    }
+
+    /// Returns `Either` if the write may have survived, and `Gone` otherwise.
+    fn gone_unless(may_survive: bool) -> Self {
+        if may_survive { Self::Either } else { Self::Gone }
     }
 }
 
@@ -57,20 +71,23 @@ impl History {
             .ids()
             .map(|id| self.is_superseded_change(id, &retries))
             .collect();
+
         let mut removers: BTreeMap<&[String], Vec<Remover<'_>>> = BTreeMap::new();
         for (id, write) in self.writes.iter().enumerate() {
-            let parts = write.changes().filter(|(_, change)| can_remove(change)).map(Some);
-            for part in parts.chain((!write.is_change()).then_some(None)) {
+            for part in removing_parts(write) {
                 let remover = self.remover(id, part, now, &superseded, &withdrawable);
                 removers.entry(path_of(part)).or_default().push(remover);
             }
         }
+
         move |id, part| {
             let own = [
                 by_expiry[id],
-                Fate::of(self.writes[id].is_certain, true),
+                Fate::live_if(self.writes[id].is_certain),
                 self.fate_by_time(id),
             ];
+
+            // A part can only be removed at its own path, or at one that encloses it.
             let path = path_of(part);
             let enclosing = (0..=path.len())
                 .filter_map(|length| removers.get(&path[..length]))
@@ -88,18 +105,21 @@ impl History {
     ///
     /// - Increments and grow-only elements cannot be told apart once merged, so they can survive along with
     ///   that change.
-    /// - A data type that expires forgets its removes. A [withdrawn](Self::withdrawable) attempt counts as expired.
+    /// - A data type that expires forgets its removes. A [withdrawn](Self::withdrawable) attempt counts as
+    ///   expired.
     fn fate_by_remover(&self, id: Id, part: Part<'_>, remover: &Remover<'_>, is_withdrawable: bool) -> Fate {
         if !has_seen(remover.write, remover.part, id) || !removes(remover.part, part) {
             return Fate::Live;
         }
+
         let can_be_carried = part.is_some_and(|(_, change)| {
             remover.may_be_forgotten
                 || is_withdrawable
                 || matches!(change, Change::Count(_) | Change::Grow(_))
         });
-        let carries_write = |&other: &Id| other == id || self.writes[other].base.contains(id);
+        let carries_write = |&other: &Id| self.includes(other, id);
         let may_survive = can_be_carried && remover.concurrent_changes.iter().any(carries_write);
+
         // A remove that reaches a node before the write it removes is stored in the value, and is lost if
         // that value is deleted.
         let is_cancelled = !remover.write.base.contains(id)
@@ -107,7 +127,7 @@ impl History {
                 .deletes
                 .iter()
                 .any(|&delete| !self.writes[delete].seen.contains(id));
-        Fate::of(false, may_survive || is_cancelled || !remover.is_certain)
+        Fate::gone_unless(may_survive || is_cancelled || !remover.is_certain)
     }
 
     fn remover<'a>(
@@ -119,28 +139,46 @@ impl History {
         withdrawable: &Seen,
     ) -> Remover<'a> {
         let write = &self.writes[id];
-        let is_concurrent = |&other: &Id| {
-            let is_before = has_seen(write, part, other) && write.base.contains(other);
-            let is_after = other == id || self.writes[other].base.contains(id);
-            !is_before && !is_after && !superseded[other] && self.writes[other].is_change()
-        };
-        // A delete is still remembered after later changes expire, but not after a plain value that replaced
-        // it expires.
-        let forgets = |other: &Write| {
-            other.has_expired(*now.end()) && (write.is_change() || other.action == Action::Put)
-        };
-        let concurrent_changes = self.ids().filter(is_concurrent).collect();
-        let deletes_write =
-            |&other: &Id| !self.writes[other].is_change() && self.writes[other].seen.contains(id);
-        let deletes = self.ids().filter(deletes_write).collect();
+        let concurrent_changes = self
+            .ids()
+            .filter(|&other| self.is_concurrent_change(id, part, other) && !superseded[other])
+            .collect();
+        let deletes = self
+            .ids()
+            .filter(|&other| !self.writes[other].is_change() && self.writes[other].seen.contains(id))
+            .collect();
+
         Remover {
             write,
             part,
             is_certain: write.is_certain && !withdrawable.contains(id),
             concurrent_changes,
             deletes,
-            may_be_forgotten: self.writes.iter().any(forgets),
+            may_be_forgotten: self.may_forget_removal(write, now),
         }
+    }
+
+    /// Returns whether `other` is a change that neither precedes nor follows `part` of write `id`.
+    fn is_concurrent_change(&self, id: Id, part: Part<'_>, other: Id) -> bool {
+        let write = &self.writes[id];
+        let is_before = has_seen(write, part, other) && write.base.contains(other);
+        let is_after = self.includes(other, id);
+        !is_before && !is_after && self.writes[other].is_change()
+    }
+
+    /// Returns whether an expiry may have erased the record of what `write` removed.
+    ///
+    /// A delete is still remembered after later changes expire, but not after a plain value that replaced it
+    /// expires.
+    fn may_forget_removal(&self, write: &Write, now: &Times) -> bool {
+        self.writes
+            .iter()
+            .any(|other| other.has_expired(*now.end()) && (write.is_change() || other.action == Action::Put))
+    }
+
+    /// Returns whether `later` is write `id` itself, or was applied on top of it.
+    fn includes(&self, later: Id, id: Id) -> bool {
+        later == id || self.writes[later].base.contains(id)
     }
 
     /// **A single-value bucket returns the latest write.**
@@ -148,11 +186,10 @@ impl History {
         if !self.has_one_value {
             return Fate::Live;
         }
-        self.fate_among(
-            id,
-            self.ids()
-                .map(|other| (other, Fate::of(self.writes[other].is_certain, true))),
-        )
+        let rivals = self
+            .ids()
+            .map(|other| (other, Fate::live_if(self.writes[other].is_certain)));
+        self.fate_among(id, rivals)
     }
 
     /// Returns the fate of write `id` if only the latest among it and its `rivals` is returned.
@@ -177,6 +214,8 @@ impl History {
         if self.writes.iter().all(|write| write.expires.is_none()) {
             return fates;
         }
+
+        // A change counts as expired until one of the steps below renews it.
         for (fate, write) in fates.iter_mut().zip(&self.writes) {
             *fate = if write.is_change() {
                 Fate::Gone
@@ -184,13 +223,17 @@ impl History {
                 fate_at(write, now)
             };
         }
+
+        // The last changes live until their own expiry.
         self.renew(&self.ids().collect(), now, Fate::Live, &mut fates);
         // A change that may not have taken effect may not have ended the earlier ones either.
         let certain = self.ids().filter(|&id| self.writes[id].is_certain).collect();
         self.renew(&certain, now, Fate::Either, &mut fates);
+
+        // From the newest to the oldest, each change passes its fate on to those that it was applied to.
         for id in self.ids().rev().filter(|&id| self.writes[id].is_change()) {
             let write = &self.writes[id];
-            let fate = fates[id].min(Fate::of(write.is_certain && !withdrawable.contains(id), true));
+            let fate = fates[id].min(Fate::live_if(write.is_certain && !withdrawable.contains(id)));
             self.renew(&write.base, &write.times, fate, &mut fates);
         }
         fates
@@ -203,7 +246,7 @@ impl History {
             .iter()
             .any(|&id| fate_at(&self.writes[id], times) != Fate::Gone);
         for id in last {
-            let own = fate_at(&self.writes[id], times).max(Fate::of(false, is_one_alive));
+            let own = fate_at(&self.writes[id], times).max(Fate::gone_unless(is_one_alive));
             fates[id] = fates[id].max(own.min(fate));
         }
     }
@@ -231,53 +274,51 @@ impl History {
         if let [only] = attempts {
             return fate_of(*only);
         }
-        let retries_of = |id: Id| {
-            let is_later = move |retry: &&Id| self.writes[**retry].attempt > self.writes[id].attempt;
-            attempts
-                .iter()
-                .filter(is_later)
-                .filter(|&&retry| self.writes[retry].action == Action::Put)
-        };
-        let is_safe = |id: Id| fate_of(id) == Fate::Live;
-        let may_be_shown = |id: Id| match retries_of(id).next() {
-            None => fate_of(id) != Fate::Gone && !self.is_superseded_change(id, attempts),
-            Some(_) => {
-                !retries_of(id).any(|&retry| self.is_retry_remembered(retry, &self.writes_not_before(retry)))
-            }
-        };
-        Fate::of(
-            attempts.iter().copied().all(is_safe),
-            attempts.iter().copied().any(may_be_shown),
-        )
+
+        let must = attempts.iter().all(|&id| fate_of(id) == Fate::Live);
+        let may = attempts
+            .iter()
+            .any(|&id| self.may_return_attempt(id, attempts, &fate_of));
+        Fate::of(must, may)
     }
 
-    /// **An attempt of a change may be withdrawn** if some write has its numbered retry and everything that the
-    /// attempt was applied to. It then renews and removes nothing, and wins against no other assignment. The same goes for a retry
+    /// Returns whether a read may return `id`, which is one of a request's `attempts`.
+    fn may_return_attempt(&self, id: Id, attempts: &[Id], fate_of: impl Fn(Id) -> Fate) -> bool {
+        let mut later_puts = attempts
+            .iter()
+            .filter(|&&retry| {
+                let retry = &self.writes[retry];
+                retry.attempt > self.writes[id].attempt && retry.action == Action::Put
+            })
+            .peekable();
+
+        if later_puts.peek().is_some() {
+            !later_puts.any(|&retry| self.is_retry_remembered(retry, &self.writes_not_before(retry)))
+        } else {
+            fate_of(id) != Fate::Gone && !self.is_superseded_change(id, attempts)
+        }
+    }
+
+    /// **An attempt of a change may be withdrawn** if some write has its numbered retry and everything that
+    /// the attempt was applied to.
+    ///
+    /// It then renews and removes nothing, and wins against no other assignment. The same goes for a retry
     /// that finds an earlier attempt, because it only needs to record its number.
     pub(crate) fn withdrawable(&self) -> Seen {
         let mut found = Seen::with_capacity(self.writes.len());
-        let is_change = |id: &Id| self.writes[*id].is_change();
-        let has = |holder: Id, id: Id| holder == id || self.writes[holder].base.contains(id);
-        for retry in self
-            .ids()
-            .filter(is_change)
-            .filter(|&id| self.writes[id].attempt > 0)
-        {
+        for retry in self.ids() {
             let Write { name, attempt, .. } = self.writes[retry];
+            if attempt == 0 || !self.writes[retry].is_change() {
+                continue;
+            }
+
             for (id, earlier) in self.writes.iter().enumerate() {
                 if earlier.name != name || earlier.attempt >= attempt {
                     continue;
                 }
-                let mut content: Seen = earlier.base.ones().filter(is_change).collect();
-                for delete in earlier.base.ones().filter(|id| !is_change(id)) {
-                    content.difference_with(&self.writes[delete].seen);
-                }
-                let withdraws = |holder| {
-                    has(holder, retry) && !has(holder, id) && content.ones().all(|base| has(holder, base))
-                };
-                if self.ids().any(withdraws) {
+                if self.may_be_withdrawn(id, retry) {
                     found.insert(id);
-                } else if has(retry, id) && earlier.attempt + 1 < attempt {
+                } else if self.includes(retry, id) && earlier.attempt + 1 < attempt {
                     found.insert(retry);
                 }
             }
@@ -285,24 +326,53 @@ impl History {
         found
     }
 
-    /// **A numbered retry of a change supersedes an attempt that was applied to the same value**, unless another
-    /// change has built on that attempt.
+    /// Returns whether some write includes `retry` and the content that attempt `id` was applied to, but not
+    /// that attempt.
+    fn may_be_withdrawn(&self, id: Id, retry: Id) -> bool {
+        let content = self.undeleted_changes(&self.writes[id].base);
+        self.ids().any(|holder| {
+            self.includes(holder, retry)
+                && !self.includes(holder, id)
+                && content.ones().all(|change| self.includes(holder, change))
+        })
+    }
+
+    /// Returns the changes in `writes` that no put or delete in `writes` had seen.
+    fn undeleted_changes(&self, writes: &Seen) -> Seen {
+        let mut changes: Seen = writes.ones().filter(|&id| self.writes[id].is_change()).collect();
+        for delete in writes.ones().filter(|&id| !self.writes[id].is_change()) {
+            changes.difference_with(&self.writes[delete].seen);
+        }
+        changes
+    }
+
+    /// **A numbered retry of a change supersedes an attempt that was applied to the same value**, unless
+    /// another change has built on that attempt.
     fn is_superseded_change(&self, id: Id, retries: &[Id]) -> bool {
-        let write = &self.writes[id];
-        let supersedes = |&retry: &Id| {
-            let later = &self.writes[retry];
-            later.name == write.name
-                && later.attempt > write.attempt
-                && later.is_certain
-                && later.base.ones().eq(write.base.ones())
-                && self.is_retry_remembered(retry, &self.writes_not_before(retry))
-        };
-        write.is_change()
-            && retries.iter().any(supersedes)
-            && !self
-                .writes
+        self.writes[id].is_change()
+            && retries
                 .iter()
-                .any(|other| other.is_change() && other.base.contains(id))
+                .any(|&retry| self.is_retry_on_same_value(retry, id))
+            && !self.is_built_on(id)
+    }
+
+    /// Returns whether `retry` is a later attempt of write `id` that certainly took effect on the same value,
+    /// and is still remembered.
+    fn is_retry_on_same_value(&self, retry: Id, id: Id) -> bool {
+        let write = &self.writes[id];
+        let later = &self.writes[retry];
+        later.name == write.name
+            && later.attempt > write.attempt
+            && later.is_certain
+            && later.base.ones().eq(write.base.ones())
+            && self.is_retry_remembered(retry, &self.writes_not_before(retry))
+    }
+
+    /// Returns whether some change was applied on top of write `id`.
+    fn is_built_on(&self, id: Id) -> bool {
+        self.writes
+            .iter()
+            .any(|other| other.is_change() && other.base.contains(id))
     }
 
     /// **A counter recognises a retry, within limits.**
@@ -316,18 +386,22 @@ impl History {
     /// Returns whether the coordinator of `one` may forget the request ID before it learns of `other`.
     fn may_count_twice(&self, one: Id, other: Id) -> bool {
         let between = self.writes_between(one, other);
+
         // Nodes remember a request ID for longer once they have a numbered attempt. A node with only the
         // first attempt does not know to do so.
-        let has_number = |id: Id| {
-            [one, other]
-                .iter()
-                .any(|&write| self.writes[write].attempt > 0 && self.writes[id].base.contains(write))
-        };
         let is_kept_longer =
             self.is_retry_remembered(one, &between) || self.is_retry_remembered(other, &between);
-        let displaces =
-            |&&id: &&Id| self.writes[id].base.contains(one) && !(is_kept_longer && has_number(id));
-        between.iter().filter(displaces).count() >= self.names_remembered
+        let displacing = between.iter().filter(|&&id| {
+            self.writes[id].base.contains(one) && !(is_kept_longer && self.follows_numbered(id, [one, other]))
+        });
+        displacing.count() >= self.names_remembered
+    }
+
+    /// Returns whether write `id` was applied on top of one of `attempts` that is numbered.
+    fn follows_numbered(&self, id: Id, attempts: [Id; 2]) -> bool {
+        attempts
+            .iter()
+            .any(|&write| self.writes[write].attempt > 0 && self.writes[id].base.contains(write))
     }
 
     /// Returns whether `retry` is numbered and cannot have been evicted by the numbered retries in `between`.
@@ -354,9 +428,15 @@ impl History {
 }
 
 /// Returns the minimum, or `Live` if there are no fates. Stops at the first `Gone`.
-fn lowest(mut fates: impl Iterator<Item = Fate>) -> Fate {
-    let unless_gone = |lowest: Fate, fate| (fate != Fate::Gone).then(|| lowest.min(fate));
-    fates.try_fold(Fate::Live, unless_gone).unwrap_or(Fate::Gone)
+fn lowest(fates: impl Iterator<Item = Fate>) -> Fate {
+    let mut lowest = Fate::Live;
+    for fate in fates {
+        if fate == Fate::Gone {
+            return Fate::Gone;
+        }
+        lowest = lowest.min(fate);
+    }
+    lowest
 }
 
 /// Returns the fate of `write` at `times`, considering only its own expiry.
@@ -371,20 +451,31 @@ fn path_of(part: Part<'_>) -> &[String] {
     part.map_or(&[], |(path, _)| path)
 }
 
+/// Returns the parts of `write` that can remove others. A put or delete is one such part.
+fn removing_parts(write: &Write) -> impl Iterator<Item = Part<'_>> {
+    let changes = write.changes().filter(|(_, change)| can_remove(change)).map(Some);
+    let whole: Option<Part<'_>> = if write.is_change() { None } else { Some(None) };
+    changes.chain(whole)
+}
+
 fn can_remove(change: &Change) -> bool {
     !matches!(change, Change::Add(_) | Change::Grow(_) | Change::Count(_))
 }
 
-/// An assignment has also seen the value that it was applied to.
+/// Returns whether `part` of `write` had seen `other`. An assignment has also seen the value that it was
+/// applied to.
 fn has_seen(write: &Write, part: Part<'_>, other: Id) -> bool {
-    write.seen.contains(other) || matches!(part, Some((_, Change::Assign(_)))) && write.base.contains(other)
+    let is_assignment = matches!(part, Some((_, Change::Assign(_))));
+    write.seen.contains(other) || (is_assignment && write.base.contains(other))
 }
 
 /// Returns whether `remover` removes `part`, provided that its client had seen it.
 fn removes(remover: Part<'_>, part: Part<'_>) -> bool {
+    // A put or delete removes everything, and no change removes a plain value.
     let Some((path, removal)) = remover else {
         return true;
     };
+
     let Some((written, change)) = part else {
         return false;
     };

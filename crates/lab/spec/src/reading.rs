@@ -81,15 +81,16 @@ impl History {
     pub fn check(&self, reading: &Reading, now: &Times) -> Vec<Mismatch> {
         let fates = &self.fates(now);
         let withdrawable = self.withdrawable();
+
         let puts = self.requests(self.ids().filter(|&id| self.writes[id].action == Action::Put));
         let values = puts.into_iter().map(|(name, attempts)| {
-            (
-                name.to_string(),
-                (self.fate_of_request(&attempts, |id| fates(id, None)), attempts),
-            )
+            let fate = self.fate_of_request(&attempts, |id| fates(id, None));
+            (name.to_string(), (fate, attempts))
         });
         let shown_values = reading.values.iter().map(Name::to_string).collect();
         let mut mismatches = check_elements(&Path::new(), &shown_values, values.collect());
+
+        // Also check the parts that were read but never written.
         let mut by_path = self.changes_by_path();
         for path in reading.parts.keys() {
             by_path.entry(path).or_default();
@@ -103,11 +104,8 @@ impl History {
             };
             let shown = reading.parts.get(path).cloned().unwrap_or_default();
             let assignments = field.assignments(&withdrawable);
-            mismatches.extend(check_elements(
-                path,
-                &shown.elements,
-                field.elements(&assignments),
-            ));
+            let elements = field.elements(&assignments);
+            mismatches.extend(check_elements(path, &shown.elements, elements));
             mismatches.extend(field.check_sum(shown.sum));
             mismatches.extend(check_register_has_value(path, &shown.elements, &assignments));
         }
@@ -118,14 +116,14 @@ impl History {
     pub fn fates_of_elements(&self, now: &Times) -> BTreeMap<String, Fate> {
         let path = &Path::new();
         let changes = self.changes_by_path().remove(path).unwrap_or_default();
-        let elements = Field {
+        let field = Field {
             history: self,
             path,
             changes,
             fates: &self.fates(now),
-        }
-        .elements(&[]);
-        elements
+        };
+        field
+            .elements(&[])
             .into_iter()
             .map(|(element, (fate, _))| (element, fate))
             .collect()
@@ -134,16 +132,18 @@ impl History {
     fn changes_by_path(&self) -> BTreeMap<&Path, Vec<(Id, &Change)>> {
         let mut by_path: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (id, write) in self.writes.iter().enumerate() {
-            write
-                .changes()
-                .for_each(|(path, change)| by_path.entry(path).or_default().push((id, change)));
+            for (path, change) in write.changes() {
+                by_path.entry(path).or_default().push((id, change));
+            }
         }
         by_path
     }
 
     fn requests(&self, writes: impl Iterator<Item = Id>) -> Requests {
         let mut requests = Requests::new();
-        writes.for_each(|id| requests.entry(self.writes[id].name).or_default().push(id));
+        for id in writes {
+            requests.entry(self.writes[id].name).or_default().push(id);
+        }
         requests
     }
 }
@@ -155,19 +155,19 @@ impl Field<'_> {
 
     /// Returns the assignments that may remain, each with its fate as a rival of the others.
     fn assignments(&self, withdrawable: &Seen) -> Vec<(Id, Fate)> {
-        let all = self
-            .changes
-            .iter()
-            .filter(|(_, change)| matches!(change, Change::Assign(_)));
-        all.map(|&(id, change)| {
-            (
-                id,
-                self.fate(id, change)
-                    .min(Fate::of(!withdrawable.contains(id), true)),
-            )
-        })
-        .filter(|(_, fate)| *fate != Fate::Gone)
-        .collect()
+        let mut assignments = Vec::new();
+        for &(id, change) in &self.changes {
+            if !matches!(change, Change::Assign(_)) {
+                continue;
+            }
+            let fate = self
+                .fate(id, change)
+                .min(Fate::live_if(!withdrawable.contains(id)));
+            if fate != Fate::Gone {
+                assignments.push((id, fate));
+            }
+        }
+        assignments
     }
 
     /// **An element is visible as long as any request that added it is. A register returns the latest of its
@@ -176,9 +176,11 @@ impl Field<'_> {
         let mut added = BTreeMap::new();
         for &(id, change) in &self.changes {
             if let Change::Add(text) | Change::Grow(text) | Change::Assign(text) = change {
-                added.entry(text).or_insert((change, Vec::new())).1.push(id);
+                let (_, writes) = added.entry(text).or_insert((change, Vec::new()));
+                writes.push(id);
             }
         }
+
         let mut elements = Elements::new();
         for (text, (change, writes)) in added {
             let fate_of = |id| {
@@ -187,8 +189,9 @@ impl Field<'_> {
             };
             let mut fate = Fate::Gone;
             for attempts in self.history.requests(writes.iter().copied()).values().rev() {
-                if fate != Fate::Live {
-                    fate = fate.max(self.history.fate_of_request(attempts, fate_of));
+                fate = fate.max(self.history.fate_of_request(attempts, fate_of));
+                if fate == Fate::Live {
+                    break;
                 }
             }
             elements.insert(text.clone(), (fate, writes));
@@ -201,9 +204,11 @@ impl Field<'_> {
         let mut increments = BTreeMap::new();
         for &(id, change) in &self.changes {
             if let Change::Count(amount) = change {
-                increments.entry(id).or_insert((change, 0)).1 += i128::from(*amount);
+                let (_, total) = increments.entry(id).or_insert((change, 0));
+                *total += i128::from(*amount);
             }
         }
+
         let requests = self.history.requests(increments.keys().copied());
         let mut required = 0;
         let mut optional = Vec::new();
@@ -214,11 +219,13 @@ impl Field<'_> {
                 Fate::Either => optional.push(amount),
                 Fate::Gone => continue,
             }
-            let recounts = attempts[1..]
-                .iter()
-                .filter(|&&retry| self.history.may_count_again(retry));
-            optional.extend(recounts.map(|_| amount));
+            for &retry in &attempts[1..] {
+                if self.history.may_count_again(retry) {
+                    optional.push(amount);
+                }
+            }
         }
+
         if is_subset_sum(shown - required, &optional) {
             return None;
         }
@@ -242,7 +249,9 @@ fn check_elements(path: &Path, shown: &BTreeSet<String>, mut added: Elements) ->
     for element in shown {
         added.entry(element.clone()).or_insert((Fate::Gone, Vec::new()));
     }
-    let check = |(element, (fate, writes)): (String, (Fate, Vec<Id>))| {
+
+    let mut mismatches = Vec::new();
+    for (element, (fate, writes)) in added {
         let (wrong, text) = match (fate, shown.contains(&element)) {
             _ if writes.is_empty() => (
                 Wrong::Extra,
@@ -250,19 +259,20 @@ fn check_elements(path: &Path, shown: &BTreeSet<String>, mut added: Elements) ->
             ),
             (Fate::Live, false) => (Wrong::Lost, format!("lacks {element:?}")),
             (Fate::Gone, true) => (Wrong::Extra, format!("shows {element:?}, which must be gone")),
-            _ => return None,
+            _ => continue,
         };
-        Some(Mismatch {
+        mismatches.push(Mismatch {
             wrong,
             writes,
             path: path.clone(),
             text,
-        })
-    };
-    added.into_iter().filter_map(check).collect()
+        });
+    }
+    mismatches
 }
 
-/// Any one of several near-simultaneous assignments may lose, but they cannot all lose.
+/// Checks that an assigned register is not empty. Any one of several near-simultaneous assignments may lose,
+/// but they cannot all lose.
 fn check_register_has_value(
     path: &Path,
     shown: &BTreeSet<String>,
@@ -270,15 +280,20 @@ fn check_register_has_value(
 ) -> Option<Mismatch> {
     let live = assignments.iter().filter(|(_, fate)| *fate == Fate::Live);
     let writes: Vec<Id> = live.map(|(id, _)| *id).collect();
-    let text = "shows none of the assigned values".into();
-    (shown.is_empty() && !writes.is_empty()).then(|| Mismatch {
+    if !shown.is_empty() || writes.is_empty() {
+        return None;
+    }
+
+    Some(Mismatch {
         wrong: Wrong::Lost,
         writes,
         path: path.clone(),
-        text,
+        text: "shows none of the assigned values".into(),
     })
 }
 
+/// Returns whether some of `amounts` add up to `sum`. Beyond [`OPTIONAL_AMOUNTS_MAX`], checks only the
+/// bounds.
 fn is_subset_sum(sum: i128, amounts: &[i128]) -> bool {
     let least: i128 = amounts.iter().filter(|amount| **amount < 0).sum();
     let greatest: i128 = amounts.iter().filter(|amount| **amount > 0).sum();

@@ -13,7 +13,7 @@ fn write(history: &mut History, action: Action, after: &[Id], adapt: impl FnOnce
 
 fn change(history: &mut History, change: Change, after: &[Id], expires: Option<u64>) -> Id {
     write(history, Action::Change(Vec::new(), change), after, |write| {
-        write.expires = expires
+        write.expires = expires;
     })
 }
 
