@@ -22,6 +22,8 @@ use crate::places::Places;
 const RESPONSE_TIME: Duration = Duration::from_millis(100);
 /// How late Tokio's timers can fire, which is longer than a request takes.
 const TIMER_ERROR: Duration = Duration::from_millis(2);
+/// The most unexpected responses that a report lists.
+const UNEXPECTED_MAX: usize = 20;
 
 #[derive(Clone)]
 pub struct ClientTasks {
@@ -68,8 +70,6 @@ impl State {
     }
 }
 
-const UNEXPECTED_MAX: usize = 20;
-
 impl ClientTasks {
     /// Creates the clients, and starts the run's clock.
     pub fn new(
@@ -80,11 +80,11 @@ impl ClientTasks {
         on_operation: OnOperation,
     ) -> Self {
         let mut clients = Clients::for_scenario(scenario, Streams::new(seed));
-        clients.learn_ring(
-            &scenario
-                .first_ring()
-                .expect("a checked scenario has a first ring"),
-        );
+        let ring = scenario
+            .first_ring()
+            .expect("a checked scenario has a first ring");
+        clients.learn_ring(&ring);
+
         let state = State {
             clients,
             tags: BTreeMap::new(),
@@ -113,10 +113,13 @@ impl ClientTasks {
 
     pub fn start(&self) -> JoinSet<()> {
         let clients = &mut self.state().clients;
+        let mut tasks = JoinSet::new();
         // Clients take the first rows of a request file in client order.
-        (0..clients.clients())
-            .map(|client| self.clone().run_client(client, clients.think(client, 0)))
-            .collect()
+        for client in 0..clients.clients() {
+            let first = clients.think(client, 0);
+            tasks.spawn(self.clone().run_client(client, first));
+        }
+        tasks
     }
 
     pub fn now_ns(&self) -> u64 {
@@ -130,6 +133,8 @@ impl ClientTasks {
         if left() > TIMER_ERROR {
             sleep(left().saturating_sub(TIMER_ERROR)).await;
         }
+
+        // Tokio's timers are too coarse for the rest.
         if !left().is_zero() {
             _ = spawn_blocking(move || std::thread::sleep(left())).await;
         }
@@ -150,10 +155,9 @@ impl ClientTasks {
                 NextStep::Think(pause_ns) => {
                     let due_ns = now_ns.saturating_add(pause_ns);
                     if due_ns >= self.end_ns && !self.state().clients.has_late_visit(client, due_ns) {
-                        return self
-                            .state()
-                            .clients
-                            .end_visits(client, now_ns, &mut |row| (self.on_operation)(row));
+                        let mut on_operation = &*self.on_operation;
+                        self.state().clients.end_visits(client, now_ns, &mut on_operation);
+                        return;
                     }
                     self.sleep_until(due_ns).await;
                     self.state().clients.begin(client, due_ns)
@@ -169,6 +173,7 @@ impl ClientTasks {
             return None;
         };
         let error = outcome.error.clone()?;
+
         let resolve = |quorum: Quorum| {
             quorum
                 .resolve(Quorum::Majority, self.cluster.n)
@@ -176,15 +181,17 @@ impl ClientTasks {
         };
         let w = resolve(self.cluster.w.0);
         let pw = options.pw.map_or(0, resolve);
+        // A strict write counts only homes.
+        let pw = if options.sloppy { pw } else { pw.max(w) };
+
         let limit = match outcome.result {
-            Some(Err(ClientError::SiblingsTooLarge { .. })) => {
-                self.cluster.siblings_bytes_max.and(Some(Exemption::SizeLimit))
+            Some(Err(ClientError::SiblingsTooLarge { .. })) if self.cluster.siblings_bytes_max.is_some() => {
+                Some(Exemption::SizeLimit)
             }
             Some(Err(ClientError::Overloaded { .. })) => Some(Exemption::Overloaded),
             _ => None,
         };
         let timeout_ns = ask.timeout.unwrap_or(self.cluster.request_timeout).ns();
-        let pw = if options.sloppy { pw } else { pw.max(w) };
         let members = (1..=self.nodes.len() as u32).collect();
         Some(Failure {
             error,
@@ -202,6 +209,7 @@ impl ClientTasks {
         if let ClientOp::Put { .. } = ask.op {
             self.state().written.insert(ask.key.clone());
         }
+
         let sent_ns = self.now_ns();
         let time_limit = ask.timeout.unwrap_or(self.cluster.request_timeout).duration() + RESPONSE_TIME;
         let exchange = http::send(self.nodes[ask.node], &ask, time_limit);
@@ -211,8 +219,9 @@ impl ClientTasks {
                 None => std::future::pending().await,
             }
         };
+
         tokio::select! {
-            outcome = self.places.carry((client, ask.node), time_limit, exchange) => {
+            outcome = self.places.carry(client, ask.node, time_limit, exchange) => {
                 self.on_outcome(client, &ask, sent_ns, outcome.unwrap_or_else(Outcome::timed_out))
             }
             () = crash => {
@@ -244,6 +253,7 @@ impl ClientTasks {
             state.unexpected.push(format!("{}: {unexpected}", ask.key));
         }
         state.record_versions(outcome.versions);
+
         let next = state
             .clients
             .on_response(client, now_ns, outcome.result, outcome.may_have_arrived);

@@ -14,7 +14,12 @@ use crate::http;
 const READ_INTERVAL: Duration = Duration::from_millis(300);
 const READ_TIMEOUT: Duration = Duration::from_millis(500);
 
-type BootId = (String, String, u64);
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct BootId {
+    node: String,
+    store: String,
+    number: u64,
+}
 
 /// The counters by boot and name. These are lower bounds, because events between the last poll and a kill are
 /// missed.
@@ -40,11 +45,16 @@ impl CounterCollector {
         let Ok(serde_json::Value::Object(counters)) = serde_json::to_value(status.counters) else {
             return;
         };
+
         let counts = counters
             .into_iter()
             .map(|(name, count)| (name, count.as_u64().unwrap_or(0)))
             .collect();
-        let boot = (status.about.node, status.about.store, status.about.boot);
+        let boot = BootId {
+            node: status.about.node,
+            store: status.about.store,
+            number: status.about.boot,
+        };
         self.0
             .lock()
             .unwrap_or_else(PoisonError::into_inner)

@@ -16,6 +16,10 @@ use tokio_tun::Tun;
 use crate::link_faults::{Link, LinkFault, LinkFaults};
 use crate::network::{DETOUR_HARDWARE, NET, hardware};
 
+/// The size of the two MAC addresses that start an Ethernet frame.
+const ADDRESSES_BYTES: usize = 12;
+const ETHERTYPE_IPV4: [u8; 2] = [0x08, 0x00];
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct PacketDelay {
     delay: Duration,
@@ -23,7 +27,7 @@ struct PacketDelay {
     can_be_overtaken: bool,
 }
 
-/// Returns `None` if the packet is lost. `random` returns numbers between 0 and 1.
+/// Returns the delay of a packet, or `None` if it is lost. `random` returns numbers between 0 and 1.
 fn packet_delay(faults: &[LinkFault], mut random: impl FnMut() -> f64) -> Option<PacketDelay> {
     let mut packet_delay = PacketDelay {
         delay: Duration::ZERO,
@@ -35,7 +39,8 @@ fn packet_delay(faults: &[LinkFault], mut random: impl FnMut() -> f64) -> Option
             LinkFault::Slow(by) => packet_delay.delay += by,
             LinkFault::Late { percent, by } => {
                 if random() * 100.0 < f64::from(percent) {
-                    packet_delay.delay += by.mul_f64(-random().max(f64::MIN_POSITIVE).ln());
+                    let exponential = -random().max(f64::MIN_POSITIVE).ln();
+                    packet_delay.delay += by.mul_f64(exponential);
                     packet_delay.can_be_overtaken = true;
                 }
             }
@@ -51,11 +56,15 @@ fn packet_delay(faults: &[LinkFault], mut random: impl FnMut() -> f64) -> Option
 
 /// Returns the sender and the receiver of a frame, if it contains an IPv4 packet between two nodes.
 fn link_of(frame: &[u8], net: [u8; 3]) -> Option<Link> {
-    let (ethernet, ip) = frame.split_at_checked(14)?;
-    let [from, to] = [ip.get(12..16)?, ip.get(16..20)?];
-    let is_ours = ethernet[12..] == [0x08, 0x00] && from[..3] == net && to[..3] == net;
+    let ip = frame.get(ADDRESSES_BYTES..)?.strip_prefix(&ETHERTYPE_IPV4)?;
+    let source = ip.get(12..16)?;
+    let destination = ip.get(16..20)?;
+    if !source.starts_with(&net) || !destination.starts_with(&net) {
+        return None;
+    }
+
     let node = |address: &[u8]| u32::from(address[3]).checked_sub(1);
-    is_ours.then_some((node(from)?, node(to)?))
+    Some((node(source)?, node(destination)?))
 }
 
 pub struct Detour {
@@ -70,34 +79,24 @@ const DELAYED_FRAMES_MAX: usize = 100_000;
 
 impl Detour {
     pub async fn forward_frames(mut self) -> io::Result<()> {
-        let mut delayed: BTreeMap<(Instant, u64), Vec<u8>> = BTreeMap::new();
-        let mut in_order: BTreeMap<Link, Instant> = BTreeMap::new();
+        let mut delayed = DelayedFrames::default();
         let mut frame = [0; FRAME_BYTES_MAX];
-        let mut number = 0;
         loop {
-            let next = delayed.first_key_value().map(|((at, _), _)| *at);
+            let next = delayed.frames.first_key_value().map(|((at, _), _)| *at);
             tokio::select! {
                 // Send the frames that are due before receiving new ones.
                 biased;
                 () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => {
-                    if let Some((_, frame)) = delayed.pop_first() {
+                    if let Some((_, frame)) = delayed.frames.pop_first() {
                         self.tap.send_all(&frame).await?;
                     }
                 }
                 length = self.tap.recv(&mut frame) => {
                     let frame = &frame[..length?];
-                    let Some(link) = link_of(frame, NET) else { continue };
-                    let faults = self.faults.of(link);
-                    let Some(PacketDelay { delay, can_be_overtaken }) = packet_delay(&faults, || self.random.unit()) else { continue };
-                    let mut at = Instant::now() + delay;
-                    if !can_be_overtaken {
-                        let last = in_order.entry(link).or_insert(at);
-                        at = at.max(*last);
-                        *last = at;
-                    }
-                    if delayed.len() < DELAYED_FRAMES_MAX {
-                        number += 1;
-                        delayed.insert((at, number), readdress(frame, link.1));
+                    if let Some(link) = link_of(frame, NET)
+                        && let Some(delay) = packet_delay(&self.faults.of(link), || self.random.unit())
+                    {
+                        delayed.push(frame, link, delay);
                     }
                 }
             }
@@ -105,10 +104,37 @@ impl Detour {
     }
 }
 
+#[derive(Default)]
+struct DelayedFrames {
+    /// The frames by due time and sequence number.
+    frames: BTreeMap<(Instant, u64), Vec<u8>>,
+    sequence: u64,
+    /// For each link, the due time of the last frame that must stay in order.
+    last_in_order: BTreeMap<Link, Instant>,
+}
+
+impl DelayedFrames {
+    fn push(&mut self, frame: &[u8], link: Link, delay: PacketDelay) {
+        let mut at = Instant::now() + delay.delay;
+        if !delay.can_be_overtaken {
+            let last = self.last_in_order.entry(link).or_insert(at);
+            at = at.max(*last);
+            *last = at;
+        }
+
+        if self.frames.len() < DELAYED_FRAMES_MAX {
+            let (_, receiver) = link;
+            self.sequence += 1;
+            self.frames
+                .insert((at, self.sequence), readdress(frame, receiver));
+        }
+    }
+}
+
 /// Addresses a frame to its real receiver. The source address becomes [`DETOUR_HARDWARE`], so that the bridge
 /// does not learn the sender's address on this device.
 fn readdress(frame: &[u8], to: u32) -> Vec<u8> {
-    [&hardware(to), &DETOUR_HARDWARE, &frame[12..]].concat()
+    [&hardware(to), &DETOUR_HARDWARE, &frame[ADDRESSES_BYTES..]].concat()
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::clients::ClientTasks;
 use crate::operator::Operator;
-use crate::report::Report;
+use crate::report::{Ending, Report};
 use crate::runner::Runner;
 use crate::test_cluster::TestCluster;
 use crate::{PlayError, http, outages};
@@ -25,23 +25,58 @@ const UNCHANGED_CHECKS: u32 = 4;
 
 impl Runner<'_> {
     pub async fn finish(mut self) -> Result<Report, PlayError> {
-        let Self {
-            scenario,
-            counters,
-            progress,
-            test_cluster,
-            client_tasks,
-            operator,
-            ..
-        } = &mut self;
-        let duration = client_tasks.elapsed();
+        let duration = self.client_tasks.elapsed();
         let started_at = Instant::now();
-        let timeout = scenario.settle.duration().max(SETTLE_MIN);
+        let unsettled = self.wait_until_settled(started_at).await?;
+        let end = if unsettled.is_none() {
+            "settled"
+        } else {
+            "did not settle"
+        };
+        (self.progress)(&format!("{end} in {:.1} s", started_at.elapsed().as_secs_f64()));
+
+        // Read the counters first, so that they exclude siblings found by the final reads.
+        for node in self.test_cluster.nodes.iter().filter(|node| node.is_running()) {
+            self.counters.read(node.http).await;
+        }
+        let copies = match &unsettled {
+            None => Some(read_written_keys(&self.test_cluster, &self.client_tasks).await?),
+            Some(_) => None,
+        };
+
+        let mut state = self.client_tasks.state();
+        let mut observations = Observations::default();
+        observations.keys = state.clients.take_key_histories();
+        outages::drop_unproven_overloads(&mut observations.keys);
+        observations.outages = self.outages.outages(self.scenario, &state.successes);
+        observations.delays = outages::delays(self.scenario);
+        let judgement = judge_guarantees(&observations);
+
+        let may_return = |write| state.was_retried_and_applied_twice(write);
+        let explanations = Explanations {
+            cause: &|_| None,
+            may_return: &may_return,
+        };
+        let verdict = check_copies(state.clients.history(), copies.as_ref(), &explanations);
+
+        let ending = Ending {
+            duration,
+            settle_time: started_at.elapsed(),
+            unsettled,
+            judgement,
+            verdict,
+        };
+        Ok(Report::new(&self, &state, ending))
+    }
+
+    /// Waits for the cluster to settle. If it does not in time, returns the reason.
+    async fn wait_until_settled(&mut self, started_at: Instant) -> Result<Option<String>, PlayError> {
+        let timeout = self.scenario.settle.duration().max(SETTLE_MIN);
         let mut unchanged_checks = 0;
         let mut last_repairs = Repairs::new();
-        let unsettled = loop {
-            operator.run_next(test_cluster).await;
-            let why = match check_settled(test_cluster, operator).await {
+        loop {
+            self.operator.run_next(&self.test_cluster).await;
+            let why = match check_settled(&self.test_cluster, &self.operator).await {
                 Ok(repairs) if repairs == last_repairs => {
                     unchanged_checks += 1;
                     format!("nothing has changed in {unchanged_checks} checks")
@@ -56,53 +91,21 @@ impl Runner<'_> {
                     why
                 }
             };
+
             if unchanged_checks >= UNCHANGED_CHECKS {
-                break None;
+                return Ok(None);
             }
             if started_at.elapsed() > timeout {
-                break Some(why);
+                return Ok(Some(why));
             }
-            for node in &mut test_cluster.nodes {
+
+            for node in &mut self.test_cluster.nodes {
                 if let Some(status) = node.take_exit_status() {
                     return Err(node.failure(format!("exited with {status} after all faults were healed")));
                 }
             }
             sleep(CHECK_INTERVAL).await;
-        };
-        let end = if unsettled.is_none() {
-            "settled"
-        } else {
-            "did not settle"
-        };
-        progress(&format!("{end} in {:.1} s", started_at.elapsed().as_secs_f64()));
-        // Read the counters first, so that they exclude siblings found by the final reads.
-        for node in test_cluster.nodes.iter().filter(|node| node.is_running()) {
-            counters.read(node.http).await;
         }
-        let copies = match &unsettled {
-            None => Some(read_written_keys(test_cluster, client_tasks).await?),
-            Some(_) => None,
-        };
-        let mut state = self.client_tasks.state();
-        let mut observations = Observations::default();
-        observations.keys = state.clients.take_key_histories();
-        outages::drop_unproven_overloads(&mut observations.keys);
-        observations.outages = self.outages.outages(self.scenario, &state.successes);
-        observations.delays = outages::delays(self.scenario);
-        let judgement = judge_guarantees(&observations);
-        let may_return = |write| state.was_retried_and_applied_twice(write);
-        let explanations = Explanations {
-            cause: &|_| None,
-            may_return: &may_return,
-        };
-        let verdict = check_copies(state.clients.history(), copies.as_ref(), &explanations);
-        Ok(Report::new(
-            &self,
-            [duration, started_at.elapsed()],
-            &state,
-            unsettled,
-            (judgement, verdict),
-        ))
     }
 }
 
@@ -117,6 +120,7 @@ fn check_copies(history: &History, copies: Option<&Copies>, explanations: &Expla
     }
 }
 
+/// The number of keys that each node has repaired.
 type Repairs = BTreeMap<String, u64>;
 
 /// Returns each node's count of repaired keys if the nodes report no remaining work and all homes store the
@@ -128,19 +132,19 @@ async fn check_settled(test_cluster: &TestCluster, operator: &Operator) -> Resul
     let Some((_, cluster)) = test_cluster.report().await else {
         return Err("no node is serving".to_owned());
     };
+
     let mut repairs = Repairs::new();
     let mut roots_by_partition: BTreeMap<u32, BTreeMap<String, Option<String>>> = BTreeMap::new();
-    let is_member = |name: &String| {
-        let member = cluster.members.iter().find(|member| member.name == *name);
-        member.is_some_and(|member| member.status == "member")
-    };
     for node in test_cluster.nodes.iter().filter(|node| node.is_running()) {
         let failed = |error: std::io::Error| format!("{}: {error}", node.name);
         let status: Status = http::get_json(node.http, "/cartwheel/status")
             .await
             .map_err(failed)?;
-        is_idle(&status, is_member(&node.name)).map_err(|what| format!("{}: {what}", node.name))?;
+        if let Some(what) = remaining_work(&status, &node.name, &cluster) {
+            return Err(format!("{}: {what}", node.name));
+        }
         repairs.insert(node.name.clone(), status.keys_repaired);
+
         let partitions: Vec<PartitionReport> = http::get_json(node.http, "/cartwheel/partitions")
             .await
             .map_err(failed)?;
@@ -149,12 +153,17 @@ async fn check_settled(test_cluster: &TestCluster, operator: &Operator) -> Resul
             roots.insert(node.name.clone(), partition.root);
         }
     }
+
     check_homes(&cluster, &roots_by_partition)?;
     Ok(repairs)
 }
 
-fn is_idle(status: &Status, is_member: bool) -> Result<(), &'static str> {
+/// Describes what the node `name` has yet to do, or returns `None` if it is idle.
+fn remaining_work(status: &Status, name: &str, cluster: &ClusterReport) -> Option<&'static str> {
+    let member = cluster.members.iter().find(|member| member.name == name);
+    let is_member = member.is_some_and(|member| member.status == "member");
     let keys: u64 = status.hints.iter().map(|hint| hint.keys).sum();
+
     let conditions = [
         ("is not serving", status.serves || !is_member),
         ("membership or ring is still changing", status.membership_idle),
@@ -165,10 +174,8 @@ fn is_idle(status: &Status, is_member: bool) -> Result<(), &'static str> {
         ("suspects others", status.suspected.is_empty()),
         ("considers others down", status.down.is_empty()),
     ];
-    conditions
-        .into_iter()
-        .find(|(_, holds)| !holds)
-        .map_or(Ok(()), |(what, _)| Err(what))
+    let (what, _) = conditions.into_iter().find(|(_, holds)| !holds)?;
+    Some(what)
 }
 
 /// Checks that all homes of each partition store the same data, and that no other node stores any of it.
@@ -176,16 +183,17 @@ fn check_homes(
     cluster: &ClusterReport,
     roots_by_partition: &BTreeMap<u32, BTreeMap<String, Option<String>>>,
 ) -> Result<(), String> {
-    for (partition, roots_by_partition) in roots_by_partition {
+    for (partition, roots_by_node) in roots_by_partition {
         let homes = cluster.ring.homes.get(*partition as usize);
         let homes =
             homes.ok_or_else(|| format!("{} does not report the homes of partitions", cluster.node))?;
-        if let Some((node, _)) = roots_by_partition.iter().find(|(node, _)| !homes.contains(node)) {
+        if let Some(node) = roots_by_node.keys().find(|node| !homes.contains(node)) {
             return Err(format!(
                 "{node} holds data of partition {partition}, whose homes are {homes:?}"
             ));
         }
-        let roots: Vec<_> = homes.iter().map(|home| roots_by_partition.get(home)).collect();
+
+        let roots: Vec<_> = homes.iter().map(|home| roots_by_node.get(home)).collect();
         if roots.contains(&Some(&None)) {
             return Err(format!(
                 "a home of partition {partition} is building its Merkle tree"
@@ -209,6 +217,7 @@ async fn read_written_keys(
         return Ok(Copies::new());
     };
     let node = &test_cluster.nodes[number];
+
     let mut copies = Copies::new();
     let keys = client_tasks.state().written_keys();
     for (index, key) in keys {
@@ -221,13 +230,12 @@ async fn read_written_keys(
             .state()
             .clients
             .add_final_read(index, number, client_tasks.now_ns(), &answer);
-        copies.insert(
-            key.to_string(),
-            vec![Copy {
-                node: node.name.clone(),
-                versions,
-            }],
-        );
+
+        let copy = Copy {
+            node: node.name.clone(),
+            versions,
+        };
+        copies.insert(key.to_string(), vec![copy]);
     }
     Ok(copies)
 }

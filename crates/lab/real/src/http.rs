@@ -43,21 +43,37 @@ pub struct Outcome {
 }
 
 impl Outcome {
-    /// The client timed out, but the node may still apply the request.
+    /// Returns the outcome of a request whose client timed out. The node may still apply it.
     pub fn timed_out() -> Self {
         Self {
             result: Some(Err(errors::UNKNOWN)),
-            ..Self::without_result(true)
+            ..Self::unanswered()
         }
     }
 
-    fn without_result(may_have_arrived: bool) -> Self {
+    /// Returns the outcome of a request that never left the client.
+    fn not_sent() -> Self {
+        Self {
+            may_have_arrived: false,
+            ..Self::unanswered()
+        }
+    }
+
+    /// Returns the outcome of a request that may have arrived, but has no usable response.
+    fn unanswered() -> Self {
         Self {
             result: None,
-            may_have_arrived,
+            may_have_arrived: true,
             versions: Vec::new(),
             unexpected: None,
             error: None,
+        }
+    }
+
+    fn answered(result: Result<Answer, ClientError>) -> Self {
+        Self {
+            result: Some(result),
+            ..Self::unanswered()
         }
     }
 }
@@ -66,21 +82,22 @@ impl Outcome {
 /// arrived.
 pub async fn send(node: SocketAddr, ask: &OutgoingRequest, time_limit: Duration) -> Outcome {
     let Ok(Ok(stream)) = timeout(CONNECT_TIMEOUT, TcpStream::connect(node)).await else {
-        return Outcome::without_result(false);
+        return Outcome::not_sent();
     };
     let request = match request(node, ask) {
         Ok(request) => request,
         Err(error) => {
             return Outcome {
                 unexpected: Some(error.to_string()),
-                ..Outcome::without_result(false)
+                ..Outcome::not_sent()
             };
         }
     };
+
     let exchange = async { Connection::new(stream).await?.send(request, BODY_BYTES_MAX).await };
     match timeout(time_limit, exchange).await {
         Ok(Ok(response)) => parse_response(ask, &response),
-        Ok(Err(_)) => Outcome::without_result(true),
+        Ok(Err(_)) => Outcome::unanswered(),
         Err(_) => Outcome {
             error: Some(format!("no response within {time_limit:?}")),
             ..Outcome::timed_out()
@@ -112,6 +129,7 @@ pub async fn read_all(node: SocketAddr, key: &Key) -> io::Result<(Answer, Vec<(W
         crash_after: None,
         timeout: None,
     };
+
     match send(node, &ask, RESPONSE_TIMEOUT).await {
         Outcome {
             result: Some(Ok(answer)),
@@ -129,8 +147,12 @@ pub async fn read_all(node: SocketAddr, key: &Key) -> io::Result<(Answer, Vec<(W
 fn request(node: SocketAddr, ask: &OutgoingRequest) -> http::Result<Request<Bytes>> {
     let text = |bytes| percent_encode(bytes, NON_ALPHANUMERIC);
     let path = format!("/buckets/{}/keys/{}", text(ask.key.bucket()), text(ask.key.key()));
-    let timeout_ms = ask.timeout.map(|timeout| timeout.ns().div_ceil(1_000_000).max(1));
-    let mut query: Vec<String> = timeout_ms.map(|ms| format!("timeout={ms}")).into_iter().collect();
+    let mut query = Vec::new();
+    if let Some(timeout) = ask.timeout {
+        let ms = timeout.ns().div_ceil(1_000_000).max(1);
+        query.push(format!("timeout={ms}"));
+    }
+
     let (method, context, body) = match &ask.op {
         ClientOp::Get(options) => {
             query.extend(quorum("r", Some(options.r)));
@@ -164,6 +186,7 @@ fn request(node: SocketAddr, ask: &OutgoingRequest) -> http::Result<Request<Byte
             }
         }
     };
+
     let mut request = Request::builder()
         .method(method)
         .uri(format!("{path}?{}", query.join("&")))
@@ -191,46 +214,43 @@ fn quorum(name: &str, quorum: Option<Quorum>) -> Option<String> {
 }
 
 fn parse_response(ask: &OutgoingRequest, response: &Response<Bytes>) -> Outcome {
-    let done = |result| Outcome {
-        result: Some(result),
-        ..Outcome::without_result(true)
-    };
-    let text = || {
-        format!(
-            "{}: {}",
-            response.status(),
-            String::from_utf8_lossy(response.body()).trim_end()
-        )
-    };
-    let failed = || Outcome {
-        error: Some(text()),
-        ..done(Err(errors::parse(&ask.key, response)))
-    };
     let is_get = matches!(ask.op, ClientOp::Get(_));
     match response.status().as_u16() {
         status @ (200 | 300 | 404) if is_get || status != 404 => match parse_versions(response) {
             Ok((answer, versions)) => Outcome {
                 versions,
-                ..done(Ok(answer))
+                ..Outcome::answered(Ok(answer))
             },
             Err(unexpected) => Outcome {
                 unexpected: Some(unexpected),
-                ..Outcome::without_result(true)
+                ..Outcome::unanswered()
             },
         },
-        204 if !is_get => done(Ok(Answer {
+        204 if !is_get => Outcome::answered(Ok(Answer {
             siblings: Siblings::default(),
             seen: None,
             dot: None,
             by: Vec::new(),
         })),
         // 409 means that the key has too many siblings.
-        503 | 500 | 409 => failed(),
+        503 | 500 | 409 => parse_failure(ask, response),
         _ => Outcome {
-            unexpected: Some(text()),
-            ..failed()
+            unexpected: Some(describe(response)),
+            ..parse_failure(ask, response)
         },
     }
+}
+
+fn parse_failure(ask: &OutgoingRequest, response: &Response<Bytes>) -> Outcome {
+    Outcome {
+        error: Some(describe(response)),
+        ..Outcome::answered(Err(errors::parse(&ask.key, response)))
+    }
+}
+
+fn describe(response: &Response<Bytes>) -> String {
+    let body = String::from_utf8_lossy(response.body());
+    format!("{}: {}", response.status(), body.trim_end())
 }
 
 /// Converts a response that contains versions. HTTP responses do not include dots, so they are synthesized:
@@ -246,6 +266,7 @@ fn parse_versions(response: &Response<Bytes>) -> Result<(Answer, Vec<(WriteId, S
         if !is_deleted && let Some(write) = write_id(&version.value) {
             tags.push((write, tag(&version.headers)));
         }
+
         let mut hasher = DefaultHasher::new();
         (tag(&version.headers), &version.value).hash(&mut hasher);
         let (boot, sequence) = if is_deleted {
@@ -272,20 +293,18 @@ fn parse_versions(response: &Response<Bytes>) -> Result<(Answer, Vec<(WriteId, S
             expiry: Expiry::NEVER,
         });
     }
+
     let seen = match response.headers().get(VCLOCK) {
         Some(vclock) => context(vclock.as_bytes())?,
         None => Context::EMPTY,
     };
-    let siblings = Siblings::from_versions(siblings);
-    Ok((
-        Answer {
-            siblings,
-            seen: Some(seen),
-            dot: None,
-            by: Vec::new(),
-        },
-        tags,
-    ))
+    let answer = Answer {
+        siblings: Siblings::from_versions(siblings),
+        seen: Some(seen),
+        dot: None,
+        by: Vec::new(),
+    };
+    Ok((answer, tags))
 }
 
 fn tag(headers: &HeaderMap) -> String {

@@ -100,6 +100,7 @@ pub fn play(
     check(scenario)?;
     let faults = runner::faults(scenario, seed);
     let nodes = scenario.cluster.nodes + scenario.cluster.spares;
+
     // Create the network before the runtime, so that the runtime's threads inherit this thread's network
     // namespace.
     let mut network = network::Network::create(options.network, nodes)?;
@@ -108,12 +109,14 @@ pub fn play(
         .enable_all()
         .build()
         .map_err(PlayError::machine("starting threads"))?;
+
     let report = runtime.block_on(async {
         // A signal drops everything in this block, which also kills the nodes.
         let mut terminate =
             signal(SignalKind::terminate()).map_err(PlayError::machine("installing a signal handler"))?;
         network.open_detour(Streams::new(seed).stream(Component::Luck))?;
         let places = places::Places::create(scenario, &mut network)?;
+
         let result = async {
             let test_cluster = test_cluster::TestCluster::start(scenario, seed, options, network).await?;
             let addresses = test_cluster.nodes.iter().map(|node| node.http).collect();

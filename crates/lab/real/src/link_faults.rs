@@ -1,3 +1,5 @@
+//! The current faults of each link, shared by the network, its detour and the clients.
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -21,9 +23,9 @@ pub struct LinkFaults(Arc<Mutex<BTreeMap<Link, Vec<LinkFault>>>>);
 impl LinkFaults {
     pub fn add(&self, links: &[Link], fault: LinkFault) {
         let mut faults = self.lock();
-        links
-            .iter()
-            .for_each(|link| faults.entry(*link).or_default().push(fault));
+        for link in links {
+            faults.entry(*link).or_default().push(fault);
+        }
     }
 
     pub fn remove(&self, links: &[Link], fault: LinkFault) {
@@ -41,7 +43,7 @@ impl LinkFaults {
         }
     }
 
-    /// Returns the links that had faults.
+    /// Removes all faults, and returns the links that had any.
     pub fn clear(&self) -> Vec<Link> {
         std::mem::take(&mut *self.lock()).into_keys().collect()
     }

@@ -45,6 +45,7 @@ impl NetworkKind {
         if ip(None, &format!("netns add {name}\n")).is_err() {
             return Self::Loopback;
         }
+
         // Try each kind of device, because the kernel may not support all of them.
         let parts = "link add br0 type bridge\nlink add v0 type veth peer name v1\nlink set v0 master br0\n";
         let result = ip(Some(&name), parts);
@@ -132,9 +133,11 @@ impl Network {
         let Some(tap) = taps.into_iter().next() else {
             return Ok(());
         };
+
         let name = tap.name();
         let up = format!("link set {name} master br0\nlink set {name} up\n");
         ip(Some(&namespace("hub")), &up).map_err(PlayError::machine("opening a TAP device"))?;
+
         let detour = crate::detour::Detour {
             tap,
             faults: self.faults.clone(),
@@ -165,19 +168,29 @@ impl Network {
 
     /// Changes the faults of `links`, and updates their senders' neighbour tables where necessary.
     fn change(&mut self, links: &[Link], change: impl FnOnce(&LinkFaults)) -> io::Result<()> {
-        let target = |faults: &LinkFaults, link: Link| match faults.of(link) {
-            none if none.is_empty() => hardware(link.1),
-            some if some.contains(&LinkFault::Cut) => UNUSED_HARDWARE,
-            _ => DETOUR_HARDWARE,
-        };
-        let before: Vec<[u8; 6]> = links.iter().map(|link| target(&self.faults, *link)).collect();
+        let before: Vec<[u8; 6]> = links.iter().map(|link| self.next_hop(*link)).collect();
         change(&self.faults);
-        let changed = links
-            .iter()
-            .zip(before)
-            .filter(|(link, before)| target(&self.faults, **link) != *before);
-        let changed: Vec<Link> = changed.map(|(link, _)| *link).collect();
-        set_neighbours(&changed, |link| target(&self.faults, link))
+
+        let mut changed = Vec::new();
+        for (&link, before) in links.iter().zip(before) {
+            if self.next_hop(link) != before {
+                changed.push(link);
+            }
+        }
+        set_neighbours(&changed, |link| self.next_hop(link))
+    }
+
+    /// Returns the MAC address that the sender of `link` must use for its receiver.
+    fn next_hop(&self, link: Link) -> [u8; 6] {
+        let (_, receiver) = link;
+        let faults = self.faults.of(link);
+        if faults.is_empty() {
+            hardware(receiver)
+        } else if faults.contains(&LinkFault::Cut) {
+            UNUSED_HARDWARE
+        } else {
+            DETOUR_HARDWARE
+        }
     }
 
     /// Creates a namespace with a bridge, and one namespace per node with a veth pair to the bridge. Then
@@ -193,12 +206,14 @@ impl Network {
             );
         }
         ip(None, &all)?;
+
         let mut bridge = "link set lo up\nlink add br0 type bridge\nlink set br0 up\n".to_owned();
         bridge += &format!("addr add {}/24 dev br0\n", ip_address(254));
         for node in 0..self.nodes {
             bridge += &format!("link set v{node} master br0 up\n");
         }
         ip(Some(&hub), &bridge)?;
+
         for (node, name) in nodes() {
             let mut end = format!(
                 "link set lo up\nlink set eth0 address {}\naddr add {}/24 dev eth0\nlink set eth0 up\n",
@@ -216,7 +231,9 @@ impl Network {
 
 impl Drop for Network {
     fn drop(&mut self) {
-        self.detour.take().inspect(AbortHandle::abort);
+        if let Some(detour) = self.detour.take() {
+            detour.abort();
+        }
         if self.kind == NetworkKind::Namespaces {
             for name in (0..self.nodes).map(node_namespace).chain([namespace("hub")]) {
                 // Fails harmlessly if the namespace was never created.
@@ -243,14 +260,15 @@ fn enter(_: &str) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
+/// Deletes the namespaces of runs whose process no longer exists.
 fn delete_stale_namespaces() {
     let Ok(entries) = std::fs::read_dir("/run/netns") else {
         return;
     };
-    for name in entries
-        .flatten()
-        .filter_map(|entry| entry.file_name().into_string().ok())
-    {
+    for entry in entries.flatten() {
+        let Ok(name) = entry.file_name().into_string() else {
+            continue;
+        };
         let pid = name
             .strip_prefix("cw-")
             .and_then(|rest| rest.split('-').next()?.parse::<u32>().ok());
@@ -278,6 +296,7 @@ fn ip_address(last: u8) -> Ipv4Addr {
     Ipv4Addr::new(a, b, c, last)
 }
 
+/// Returns a node's MAC address.
 pub fn hardware(node: u32) -> [u8; 6] {
     [0x02, 0x77, 0, 0, 0, node as u8 + 1]
 }
@@ -286,6 +305,7 @@ fn format_hardware(hardware: [u8; 6]) -> String {
     hardware.map(|byte| format!("{byte:02x}")).join(":")
 }
 
+/// Returns the `ip` command that maps a node's IP address to a MAC address.
 fn neighbour(node: u32, hardware: [u8; 6]) -> String {
     format!(
         "neigh replace {} lladdr {} dev eth0 nud permanent\n",
@@ -305,6 +325,7 @@ fn set_neighbours(links: &[Link], hardware: impl Fn(Link) -> [u8; 6]) -> io::Res
     Ok(())
 }
 
+/// Runs `commands` as one batch of `ip`, optionally inside a namespace.
 fn ip(namespace: Option<&str>, commands: &str) -> io::Result<()> {
     let mut ip = Command::new("ip");
     if let Some(namespace) = namespace {
@@ -314,6 +335,7 @@ fn ip(namespace: Option<&str>, commands: &str) -> io::Result<()> {
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
         .stderr(Stdio::piped());
+
     let mut process = ip.spawn()?;
     if let Some(mut stdin) = process.stdin.take() {
         stdin.write_all(commands.as_bytes())?;
@@ -322,6 +344,7 @@ fn ip(namespace: Option<&str>, commands: &str) -> io::Result<()> {
     if output.status.success() {
         return Ok(());
     }
+
     let why = String::from_utf8_lossy(&output.stderr);
     Err(io::Error::other(format!(
         "ip: {}",
@@ -334,13 +357,13 @@ fn free_ports(nodes: u32) -> Result<u16, PlayError> {
     let count = 2 * nodes as u16;
     // Concurrent runs should start searching at different ports.
     let start = (std::process::id() % 97) as u16 * 40;
-    let is_free = |first: &u16| {
-        (*first..first + count).all(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok())
-    };
-    let first = (PORTS.start + start..PORTS.end - count)
-        .step_by(usize::from(count))
-        .find(is_free);
-    first.ok_or_else(|| PlayError::Machine {
+    for first in (PORTS.start + start..PORTS.end - count).step_by(usize::from(count)) {
+        if (first..first + count).all(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()) {
+            return Ok(first);
+        }
+    }
+
+    Err(PlayError::Machine {
         what: format!("looking for {count} free ports in {PORTS:?}"),
         source: io::ErrorKind::AddrInUse.into(),
     })

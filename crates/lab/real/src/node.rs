@@ -50,6 +50,9 @@ pub struct Node {
 }
 
 impl Node {
+    /// The data directory, relative to the node's own.
+    pub const DATA: &'static str = "disk/data";
+
     pub fn new(
         dir: PathBuf,
         config: &ConfigFile,
@@ -60,6 +63,7 @@ impl Node {
         let failed = |what: &str| PlayError::machine(format!("{}: {what}", dir.display()));
         fs::create_dir_all(dir.join("disk")).map_err(failed("creating the directory"))?;
         settings::write(config, &dir.join("node.toml")).map_err(failed("writing node.toml"))?;
+
         let mut node = Self {
             name: config.node.clone(),
             http: config.http,
@@ -72,6 +76,7 @@ impl Node {
             process_group,
             child: None,
         };
+
         if machine.small_disk {
             let mounted = std::process::Command::new("mount")
                 .args(["-t", "tmpfs", "-o", &format!("size={DISK_BYTES}"), "tmpfs"])
@@ -89,8 +94,6 @@ impl Node {
         Ok(node)
     }
 
-    pub const DATA: &'static str = "disk/data";
-
     fn data(&self) -> PathBuf {
         self.dir.join(Self::DATA)
     }
@@ -105,6 +108,7 @@ impl Node {
             .create(true)
             .open(self.log())
             .map_err(failed)?;
+
         let mut command = match &self.namespace {
             Some(namespace) => {
                 let mut command = Command::new("ip");
@@ -125,6 +129,7 @@ impl Node {
                 .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
                 .env("DONT_FAKE_MONOTONIC", "1");
         }
+
         let out = log.try_clone().map_err(failed)?;
         command
             .stdin(Stdio::null())
@@ -147,6 +152,7 @@ impl Node {
         Some(status)
     }
 
+    /// Kills the process. Returns whether it was running.
     pub async fn kill(&mut self) -> bool {
         let Some(mut child) = self.child.take() else {
             return false;
@@ -159,6 +165,7 @@ impl Node {
 
     /// Stops the process with SIGTERM, or kills it if that takes too long. Returns whether it was running.
     pub async fn stop(&mut self) -> bool {
+        // A paused process would not handle SIGTERM.
         self.signal(Signal::CONT);
         self.signal(Signal::TERM);
         let Some(child) = &mut self.child else {
@@ -171,6 +178,7 @@ impl Node {
         true
     }
 
+    /// Pauses the process. Returns whether there is one.
     pub fn pause(&mut self) -> bool {
         self.is_paused = self.child.is_some();
         self.signal(Signal::STOP);
@@ -183,18 +191,16 @@ impl Node {
     }
 
     fn signal(&self, signal: Signal) {
-        let id = self
-            .child
-            .as_ref()
-            .and_then(Child::id)
-            .and_then(|id| i32::try_from(id).ok());
-        if let Some(pid) = id.and_then(Pid::from_raw) {
+        if let Some(id) = self.child.as_ref().and_then(Child::id)
+            && let Ok(id) = i32::try_from(id)
+            && let Some(pid) = Pid::from_raw(id)
+        {
             // Fails harmlessly if the process has just exited.
             _ = kill_process(pid, signal);
         }
     }
 
-    /// The node must not be running.
+    /// Deletes the data directory. The node must not be running.
     pub fn delete_data(&self) -> io::Result<()> {
         match fs::remove_dir_all(self.data()) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -202,7 +208,7 @@ impl Node {
         }
     }
 
-    /// The node must not be using its data.
+    /// Copies the data directory, which the node must not be using.
     pub fn back_up(&self) -> io::Result<()> {
         let backup = self.dir.join("backup");
         if backup.exists() {
@@ -211,7 +217,7 @@ impl Node {
         copy(&self.data(), &backup)
     }
 
-    /// Returns `false` if there is no backup.
+    /// Replaces the data with the backup. Returns `false` if there is none.
     pub fn restore_backup(&self) -> io::Result<bool> {
         let backup = self.dir.join("backup");
         if !backup.exists() {
@@ -222,6 +228,7 @@ impl Node {
         Ok(true)
     }
 
+    /// Fills the disk with ever smaller writes, until not even one byte fits.
     pub fn fill_disk(&self) -> io::Result<()> {
         let mut filler = File::options().append(true).create(true).open(self.filler())?;
         let mut chunk = vec![b'x'; 1 << 20];
@@ -254,6 +261,7 @@ impl Node {
         let sign = if ms < 0 { '-' } else { '+' };
         let s = ms.unsigned_abs() / 1_000;
         let ms = ms.unsigned_abs() % 1_000;
+
         // Replace the file atomically, because the node reads it whenever it reads the clock.
         let new_file = self.dir.join("clock.new");
         fs::write(&new_file, format!("{sign}{s}.{ms:03}\n"))?;

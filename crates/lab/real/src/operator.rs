@@ -23,6 +23,7 @@ pub enum Change {
 }
 
 impl Change {
+    /// Returns the arguments of `cartwheel cluster` that stage this change.
     fn words(&self) -> Vec<&str> {
         match self {
             Self::Join { node, weight, zone } if zone.is_empty() => vec!["join", node, "--weight", weight],
@@ -50,6 +51,7 @@ pub struct Operator {
 }
 
 impl Operator {
+    /// Tries to stage and commit the first pending change. Only a removal does not wait for a settled ring.
     pub async fn run_next(&mut self, test_cluster: &TestCluster) {
         let Some(change) = self.pending.first() else {
             return;
@@ -60,13 +62,17 @@ impl Operator {
         if report.ring.phase != "settled" && !matches!(change, Change::Remove(_)) {
             return;
         }
+
         let url = format!("http://{}", test_cluster.nodes[number].http);
         let mut result = cartwheel(test_cluster, &change.words(), &url).await;
         if result.is_ok() {
             result = cartwheel(test_cluster, &["commit"], &url).await;
         }
+
         match result {
-            Ok(()) => drop(self.pending.remove(0)),
+            Ok(()) => {
+                self.pending.remove(0);
+            }
             Err(why) => {
                 self.last_error = why;
                 // Discard the staged change that cannot be committed, so that it does not block the next
@@ -84,6 +90,7 @@ async fn cartwheel(test_cluster: &TestCluster, words: &[&str], url: &str) -> Res
         .args(words)
         .args(["--node", url])
         .stdin(Stdio::null());
+
     let Output { status, stderr, .. } = command.output().await.map_err(|error| error.to_string())?;
     if status.success() {
         Ok(())

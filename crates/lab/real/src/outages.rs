@@ -26,13 +26,6 @@ impl OutageLog {
     pub fn on_fault(&mut self, fault: &Fault, injection: &RangeInclusive<u64>, end_ns: u64) {
         let began_ns = *injection.start();
         let injected_ns = *injection.end();
-        let mut add = |node, period, is_total| {
-            self.outages.push(Outage {
-                part: Part::Node(node),
-                period,
-                is_total,
-            })
-        };
         match *fault {
             Fault::Crash { node, .. }
             | Fault::Kill { node, .. }
@@ -42,22 +35,23 @@ impl OutageLog {
             | Fault::Pause { node, .. }
             | Fault::Suspend { node, .. }
             | Fault::DiskFull { node, .. } => {
-                add(node, began_ns..=injected_ns, false);
-                add(
-                    node,
-                    injected_ns..=end_ns.max(injected_ns),
-                    !matches!(fault, Fault::DiskFull { .. }),
-                );
-                self.returns.push((node, end_ns.max(injected_ns)));
+                let part = Part::Node(node);
+                let end_ns = end_ns.max(injected_ns);
+                self.add_partial(part, began_ns..=injected_ns);
+                self.outages.push(Outage {
+                    part,
+                    period: injected_ns..=end_ns,
+                    is_total: !matches!(fault, Fault::DiskFull { .. }),
+                });
+                self.returns.push((node, end_ns));
             }
             // The moment at which such a node joins or leaves is not observable from outside.
             Fault::Join { node, .. } | Fault::Leave { node, .. } | Fault::Remove { node, .. } => {
-                add(node, began_ns..=u64::MAX, false);
+                self.add_partial(Part::Node(node), began_ns..=u64::MAX);
             }
             Fault::Replace { node, with, .. } => {
-                [node, with]
-                    .into_iter()
-                    .for_each(|member| add(member, began_ns..=u64::MAX, false));
+                self.add_partial(Part::Node(node), began_ns..=u64::MAX);
+                self.add_partial(Part::Node(with), began_ns..=u64::MAX);
             }
             _ => {}
         }
@@ -66,11 +60,7 @@ impl OutageLog {
     /// Records a link fault. Links are changed one at a time, so each may still work during `injection`.
     pub fn on_link_fault(&mut self, links: &[Link], fault: LinkFault, injection: &RangeInclusive<u64>) {
         for part in links.iter().map(part_of) {
-            self.outages.push(Outage {
-                part,
-                period: injection.clone(),
-                is_total: false,
-            });
+            self.add_partial(part, injection.clone());
             self.outages.push(Outage {
                 part,
                 period: *injection.end()..=u64::MAX,
@@ -81,32 +71,33 @@ impl OutageLog {
 
     /// Records that each link recovered at some point during `removal`.
     pub fn on_link_fault_end(&mut self, links: &[Link], fault: LinkFault, removal: &RangeInclusive<u64>) {
+        let is_total = fault == LinkFault::Cut;
         for part in links.iter().map(part_of) {
-            let is_ongoing = |outage: &&mut Outage| {
-                (outage.part, outage.is_total, *outage.period.end())
-                    == (part, fault == LinkFault::Cut, u64::MAX)
+            let is_same = |outage: &&mut Outage| {
+                outage.part == part && outage.is_total == is_total && is_ongoing(outage)
             };
-            if let Some(outage) = self.outages.iter_mut().rfind(is_ongoing) {
+            if let Some(outage) = self.outages.iter_mut().rfind(is_same) {
                 outage.period = *outage.period.start()..=*removal.start();
             }
-            self.outages.push(Outage {
-                part,
-                period: removal.clone(),
-                is_total: false,
-            });
+            self.add_partial(part, removal.clone());
         }
     }
 
     /// Records that all links recovered at some point during `removal`.
     pub fn on_healed_network(&mut self, removal: &RangeInclusive<u64>) {
-        let is_ongoing =
-            |outage: &&mut Outage| matches!(outage.part, Part::Link(..)) && *outage.period.end() == u64::MAX;
-        for outage in self.outages.iter_mut().filter(is_ongoing) {
-            outage.period = *outage.period.start()..=*removal.start();
+        for outage in &mut self.outages {
+            if matches!(outage.part, Part::Link(..)) && is_ongoing(outage) {
+                outage.period = *outage.period.start()..=*removal.start();
+            }
         }
+        self.add_partial(Part::Network, removal.clone());
+    }
+
+    /// Records a period during which `part` may or may not have worked.
+    fn add_partial(&mut self, part: Part, period: RangeInclusive<u64>) {
         self.outages.push(Outage {
-            part: Part::Network,
-            period: removal.clone(),
+            part,
+            period,
             is_total: false,
         });
     }
@@ -114,38 +105,39 @@ impl OutageLog {
     /// Returns all outages, given the node and time of each successful request. A node counts as recovered
     /// from its first success.
     pub fn outages(&self, scenario: &Scenario, successes: &[(u32, u64)]) -> Vec<Outage> {
-        let starting = self.returns.iter().map(|&(node, end_ns)| {
+        let mut outages = self.outages.clone();
+        for &(node, end_ns) in &self.returns {
             let later = successes
                 .iter()
                 .filter(|(served_by, ns)| *served_by == node && *ns > end_ns)
                 .map(|(_, ns)| *ns);
-            Outage {
+            outages.push(Outage {
                 part: Part::Node(node),
                 period: end_ns..=later.min().unwrap_or(u64::MAX),
                 is_total: false,
-            }
-        });
-        let spares = (1..=scenario.cluster.spares)
-            .map(|spare| Part::Node(scenario.cluster.nodes + spare))
-            .map(|part| {
-                let used_ns = self
-                    .outages
-                    .iter()
-                    .filter(|outage| outage.part == part)
-                    .map(|outage| *outage.period.start());
-                Outage {
-                    part,
-                    period: 0..=used_ns.min().unwrap_or(u64::MAX),
-                    is_total: true,
-                }
             });
-        self.outages
-            .iter()
-            .cloned()
-            .chain(starting)
-            .chain(spares)
-            .collect()
+        }
+
+        // A spare is down until the first fault that involves it, such as its join.
+        for spare in 1..=scenario.cluster.spares {
+            let part = Part::Node(scenario.cluster.nodes + spare);
+            let used_ns = self
+                .outages
+                .iter()
+                .filter(|outage| outage.part == part)
+                .map(|outage| *outage.period.start());
+            outages.push(Outage {
+                part,
+                period: 0..=used_ns.min().unwrap_or(u64::MAX),
+                is_total: true,
+            });
+        }
+        outages
     }
+}
+
+fn is_ongoing(outage: &Outage) -> bool {
+    *outage.period.end() == u64::MAX
 }
 
 fn part_of((from, to): &Link) -> Part {
@@ -164,11 +156,9 @@ pub fn drop_unproven_overloads(keys: &mut [KeyHistory]) {
         .map(|attempt| (attempt.began_ns, attempt.ended_ns))
         .filter(|(_, ns)| *ns < u64::MAX)
         .collect();
-    for attempt in keys
-        .iter_mut()
-        .flat_map(|key| &mut key.writes)
-        .flat_map(|write| &mut write.attempts)
-    {
+
+    let writes = keys.iter_mut().flat_map(|key| &mut key.writes);
+    for attempt in writes.flat_map(|write| &mut write.attempts) {
         let Some(failure) = &mut attempt.failure else {
             continue;
         };
@@ -178,9 +168,9 @@ pub fn drop_unproven_overloads(keys: &mut [KeyHistory]) {
             until_ns >= from_ns + timeout_ns / 40
                 && at_ns.clamp(from_ns, until_ns).abs_diff(at_ns) <= timeout_ns
         };
-        failure
-            .limit
-            .take_if(|limit| *limit == Exemption::Overloaded && !waits.iter().any(proves));
+        if failure.limit == Some(Exemption::Overloaded) && !waits.iter().any(proves) {
+            failure.limit = None;
+        }
     }
 }
 

@@ -32,6 +32,7 @@ pub fn check(scenario: &Scenario) -> Result<(), PlayError> {
         let what = "only the simulator can delay messages by their kind; leave it out".to_owned();
         return Err(PlayError::Unplayable { key, what });
     }
+
     let routes = scenario
         .zone
         .iter()
@@ -69,6 +70,7 @@ impl Places {
             if distance.is_zero() {
                 continue;
             }
+
             if !network.can_detour() {
                 let what = "packets between zones can be delayed only as root, with `ip` and TAP \
                     devices, and without --loopback";
@@ -81,6 +83,7 @@ impl Places {
                 .add_fault(&[(from, to)], LinkFault::Slow(distance))
                 .map_err(PlayError::machine("delaying links"))?;
         }
+
         Ok(Self {
             sites,
             faults: network.faults.clone(),
@@ -91,37 +94,39 @@ impl Places {
     /// if the request or the response is lost.
     pub async fn carry<T>(
         &self,
-        (client, node): (usize, usize),
+        client: usize,
+        node: usize,
         time_limit: Duration,
         exchange: impl Future<Output = T>,
     ) -> Option<T> {
-        let Some(neighbour) = self
-            .sites
-            .zone_of_client(client)
-            .map(|_| self.sites.neighbour(client))
-        else {
+        if self.sites.zone_of_client(client).is_none() {
             return Some(exchange.await);
-        };
-        let is_cut = |from: Option<usize>, to: Option<usize>| {
-            from.zip(to)
-                .is_some_and(|(from, to)| self.faults.of((from as u32, to as u32)).contains(&LinkFault::Cut))
-        };
-        let travel = async |distance: Duration| {
-            if !distance.is_zero() {
-                sleep(distance).await;
-            }
-        };
+        }
+
+        // A client shares the links of its neighbour.
+        let neighbour = self.sites.neighbour(client);
         let [there, back] = self.sites.round_trip(client, node).map(fixed);
         let end = Instant::now() + time_limit;
-        if !is_cut(neighbour, Some(node)) {
+        if !neighbour.is_some_and(|neighbour| self.is_cut(neighbour, node)) {
             travel(there).await;
             let response = exchange.await;
-            if !is_cut(Some(node), neighbour) {
+            if !neighbour.is_some_and(|neighbour| self.is_cut(node, neighbour)) {
                 travel(back).await;
                 return Some(response);
             }
         }
+
         sleep_until(end).await;
         None
+    }
+
+    fn is_cut(&self, from: usize, to: usize) -> bool {
+        self.faults.of((from as u32, to as u32)).contains(&LinkFault::Cut)
+    }
+}
+
+async fn travel(distance: Duration) {
+    if !distance.is_zero() {
+        sleep(distance).await;
     }
 }

@@ -1,3 +1,5 @@
+//! The result of a run on real nodes, as data and as text.
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
@@ -41,6 +43,32 @@ impl FaultLog {
             .or_insert(SkippedFaults { times: 0, why })
             .times += 1;
     }
+
+    /// Describes the faults that found no target, or were due after the end of the run.
+    fn missed_faults(&self, scenario: &Scenario) -> Vec<String> {
+        let mut sentences = Vec::new();
+        for (name, times) in &self.missed {
+            sentences.push(format!("{times} {name} found no running node or no link"));
+        }
+        for fault in &scenario.fault {
+            let name = fault.name();
+            let at = fault.at();
+            if at >= scenario.duration {
+                sentences.push(format!("the {name} at {at} was due after the end of the run"));
+            }
+        }
+        sentences
+    }
+}
+
+/// How a run ended, and what the checkers found.
+pub(crate) struct Ending {
+    pub duration: Duration,
+    pub settle_time: Duration,
+    /// Why the cluster did not settle, if it did not.
+    pub unsettled: Option<String>,
+    pub judgement: Judgement,
+    pub verdict: Verdict,
 }
 
 #[derive(Debug, Serialize)]
@@ -69,9 +97,13 @@ pub struct Report {
     /// The clients' counters, and the nodes' counters summed across restarts. The latter can be too low,
     /// because a killed node loses what it counted since the last poll.
     pub counters: BTreeMap<String, u64>,
+    /// A line for each unexpected exit of a node.
     pub ended: Vec<String>,
+    /// Why the cluster did not settle, if it did not.
     pub unsettled: Option<String>,
+    /// Responses that no node should have sent.
     pub odd: Vec<String>,
+    /// The expected events that did not happen often enough.
     pub unmet: Vec<String>,
     /// Why the clients could not replay their whole request file.
     pub file_error: Option<String>,
@@ -115,57 +147,42 @@ impl From<Measurements> for ClientFigures {
 }
 
 impl Report {
-    pub(crate) fn new(
-        runner: &Runner<'_>,
-        [duration, settle_time]: [Duration; 2],
-        clients: &State,
-        unsettled: Option<String>,
-        (judgement, verdict): (Judgement, Verdict),
-    ) -> Self {
+    pub(crate) fn new(runner: &Runner<'_>, state: &State, ending: Ending) -> Self {
         let Runner {
             scenario, fault_log, ..
         } = runner;
-        let odd = clients.unexpected.clone();
-        let clients = &clients.clients;
+        let clients = &state.clients;
+
         let mut counters = runner.counters.counters();
         let mut ignored = runner.test_cluster.ignored.clone();
         let unmet = find_unmet(scenario, fault_log, &counters, &mut ignored);
-        counters.extend(
-            clients
-                .counts()
-                .iter()
-                .map(|(counter, count)| (counter.name(), *count)),
-        );
+        for (counter, count) in clients.counts().iter() {
+            counters.insert(counter.name(), *count);
+        }
+
         let missed_visits = clients.counts().get(&Counter::MissedVisits).unwrap_or(&0);
         let (gets, puts) = clients.requests();
         let attempted = (gets.attempted + puts.attempted + missed_visits) as f64;
         let availability = (gets.succeeded + puts.succeeded) as f64 / attempted;
-        let ms = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
-        let missed = fault_log
-            .missed
-            .iter()
-            .map(|(name, times)| format!("{times} {name} found no running node or no link"));
-        let late = scenario
-            .fault
-            .iter()
-            .filter(|fault| fault.at() >= scenario.duration);
-        let late = late.map(|fault| {
-            format!(
-                "the {} at {} was due after the end of the run",
-                fault.name(),
-                fault.at()
-            )
-        });
         let availability_min = scenario.expect.availability_min.value();
+
+        let linearizable = match clients.transcript() {
+            Some(transcript) if scenario.checks_linearizability() => {
+                Some(transcript.judge_linearizability(scenario).0)
+            }
+            _ => None,
+        };
+
+        let ms = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
         Self {
-            judgement,
+            judgement: ending.judgement,
             build: cartwheel_sim::BUILD,
-            missed_faults: missed.chain(late).collect(),
+            missed_faults: fault_log.missed_faults(scenario),
             scenario: scenario.name.clone(),
             seed: runner.seed,
             nodes: scenario.cluster.nodes,
-            lasted_ms: ms(duration),
-            rested_ms: ms(settle_time),
+            lasted_ms: ms(ending.duration),
+            rested_ms: ms(ending.settle_time),
             faults: fault_log.faults.clone(),
             left_out: fault_log.left_out.clone(),
             ignored,
@@ -174,17 +191,14 @@ impl Report {
             clients: clients.measurements().into(),
             counters,
             ended: fault_log.unexpected_exits.clone(),
-            unsettled,
-            odd,
+            unsettled: ending.unsettled,
+            odd: state.unexpected.clone(),
             unmet,
             file_error: clients.file_error().map(str::to_owned),
-            verdict,
+            verdict: ending.verdict,
             availability,
             is_available: availability_min <= 0.0 || availability >= availability_min,
-            linearizable: clients
-                .transcript()
-                .filter(|_| scenario.checks_linearizability())
-                .map(|transcript| transcript.judge_linearizability(scenario).0),
+            linearizable,
             nonlinearizable_keys_max: scenario.further.expect.nonlinearizable_keys_max.unwrap_or(0),
             transcript: clients.transcript().cloned(),
         }
@@ -220,11 +234,10 @@ impl Report {
             (None, 1) => format!("1 of {writes} was lost"),
             (None, lost) => format!("{lost} of {writes} were lost"),
         }];
-        parts.extend(
-            self.judgement
-                .broken()
-                .map(|(guarantee, _)| format!("the guarantee {guarantee} was broken")),
-        );
+        for (guarantee, _) in self.judgement.broken() {
+            parts.push(format!("the guarantee {guarantee} was broken"));
+        }
+
         let problems = [
             (
                 verdict.lost.is_empty() && !verdict.is_green(),
@@ -237,31 +250,28 @@ impl Report {
             (!self.is_available, "availability was too low"),
             (!self.is_linearizable_enough(), "the history is not linearizable"),
         ];
-        parts.extend(
-            problems
-                .iter()
-                .filter(|(is_found, _)| *is_found)
-                .map(|(_, text)| (*text).to_owned()),
-        );
+        for (is_found, text) in problems {
+            if is_found {
+                parts.push(text.to_owned());
+            }
+        }
         parts.join(", ")
     }
 
     fn write_clients(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (
-            name,
-            Requests {
-                attempted,
-                succeeded,
-                failed,
-                ..
-            },
-        ) in [("gets", &self.gets), ("puts", &self.puts)]
-        {
+        for (name, requests) in [("gets", &self.gets), ("puts", &self.puts)] {
+            let Requests {
+                attempted, succeeded, ..
+            } = requests;
             write!(f, "{name:13} {succeeded} of {attempted} succeeded")?;
-            let mut failures = failed.by_reason().into_iter().filter(|(_, count)| *count > 0);
-            failures.try_for_each(|(reason, count)| write!(f, ", {count} {reason}"))?;
+            for (reason, count) in requests.failed.by_reason() {
+                if count > 0 {
+                    write!(f, ", {count} {reason}")?;
+                }
+            }
             writeln!(f)?;
         }
+
         let count = |counter: Counter| self.counters.get(&counter.name()).unwrap_or(&0);
         let clients = &self.clients;
         let missed = count(Counter::MissedVisits);
@@ -281,10 +291,10 @@ impl Report {
                  before them"
             )?;
         }
+
         writeln!(f, "availability  {}", percent(self.availability))?;
-        if let Some((writes, reads)) = clients
-            .read_your_writes_violations
-            .zip(clients.monotonic_reads_violations)
+        if let Some(writes) = clients.read_your_writes_violations
+            && let Some(reads) = clients.monotonic_reads_violations
         {
             let stale = count(Counter::StaleReads);
             writeln!(
@@ -296,15 +306,16 @@ impl Report {
         Ok(())
     }
 
-    fn findings(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn write_findings(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         const SHOWN_MAX: usize = 5;
-        let verdict = &self.verdict;
-        let lost: Vec<String> = verdict.lost.iter().map(|lost| lost.why.clone()).collect();
         for (guarantee, ruling) in self.judgement.broken() {
             for example in ruling.examples().iter().take(SHOWN_MAX) {
                 writeln!(f, "{:13} {example}", guarantee.to_string())?;
             }
         }
+
+        let verdict = &self.verdict;
+        let lost: Vec<String> = verdict.lost.iter().map(|lost| lost.why.clone()).collect();
         for (name, found) in [
             ("not injected", &self.missed_faults),
             ("lost", &lost),
@@ -320,20 +331,16 @@ impl Report {
                 writeln!(f, "{name:13} {what}")?;
             }
             if found.len() > SHOWN_MAX {
-                writeln!(
-                    f,
-                    "              ... and {} more (--json lists all)",
-                    found.len() - SHOWN_MAX
-                )?;
+                let more = found.len() - SHOWN_MAX;
+                writeln!(f, "              ... and {more} more (--json lists all)")?;
             }
         }
+
         if let Some(ruling) = &self.linearizable {
             writeln!(f, "Linearizable  {ruling}")?;
-            ruling
-                .examples()
-                .iter()
-                .take(SHOWN_MAX)
-                .try_for_each(|example| writeln!(f, "              {example}"))?;
+            for example in ruling.examples().iter().take(SHOWN_MAX) {
+                writeln!(f, "              {example}")?;
+            }
         }
         if let Some(unsettled) = &self.unsettled {
             writeln!(f, "unsettled     {unsettled}; the final state was not read")?;
@@ -357,22 +364,25 @@ fn find_unmet(
             .iter()
             .find(|(counted, _)| *counted == name)
             .map(|(_, fault)| *fault);
-        // Do not expect a fault that was skipped. The report already lists it.
         let count = match fault {
-            Some(fault) if fault_log.left_out.contains_key(fault) => None,
+            // Do not expect a fault that was skipped. The report already lists it.
+            Some(fault) if fault_log.left_out.contains_key(fault) => continue,
             Some(fault) => fault_log.faults.get(fault).or(Some(&0)),
             None => counters.get(&name),
         };
-        if fault.is_none() && count.is_none() {
+
+        let Some(count) = count else {
             ignored.insert(format!("expect.happened.{name}"), UNCHECKED);
-        }
-        if let Some(count) = count.filter(|count| *count < wanted) {
+            continue;
+        };
+        if count < wanted {
             unmet.push(format!("{name} {count}, wanted at least {wanted}"));
         }
     }
     unmet
 }
 
+/// The counters that count faults, each with the name of its fault.
 const FAULTS: [(&str, &str); 22] = [
     ("power_cuts", "power_cut"),
     ("crashes", "crash"),
@@ -404,18 +414,15 @@ fn seconds(ms: u64) -> String {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(
-            f,
-            "verdict       {}: {}",
-            if self.is_green() { "green" } else { "red" },
-            self.headline()
-        )?;
+        let verdict = if self.is_green() { "green" } else { "red" };
+        writeln!(f, "verdict       {verdict}: {}", self.headline())?;
         writeln!(
             f,
             "scenario      {}, seed {}, on {} real nodes",
             self.scenario, self.seed, self.nodes
         )?;
         write!(f, "{}", self.judgement)?;
+
         let duration = seconds(self.lasted_ms);
         let settle_time = seconds(self.rested_ms);
         let end = if self.unsettled.is_none() {
@@ -425,6 +432,7 @@ impl fmt::Display for Report {
         };
         writeln!(f, "lasted        {duration}, then {end} in {settle_time}")?;
         self.write_clients(f)?;
+
         let counted = |name: &str, times: &u64| format!("{times} {}", name.replace('_', " "));
         let faults: Vec<_> = self
             .faults
@@ -440,9 +448,10 @@ impl fmt::Display for Report {
         for (name, SkippedFaults { times, why }) in &self.left_out {
             writeln!(f, "left out      {}: {why}", counted(name, times))?;
         }
-        self.ignored
-            .iter()
-            .try_for_each(|(key, why)| writeln!(f, "ignored       {key}: {why}"))?;
+        for (key, why) in &self.ignored {
+            writeln!(f, "ignored       {key}: {why}")?;
+        }
+
         let counters = self.counters.iter().filter(|(_, count)| **count > 0);
         let counters: Vec<_> = counters.map(|(name, count)| counted(name, count)).collect();
         writeln!(f, "counters      {}", counters.join(", "))?;
@@ -453,7 +462,7 @@ impl fmt::Display for Report {
                 "shown again   {explained} old versions, which their clients had sent twice"
             )?;
         }
-        self.findings(f)?;
+        self.write_findings(f)?;
         write!(f, "build         {}", self.build)
     }
 }

@@ -90,12 +90,14 @@ impl<'a> Runner<'a> {
             .counters
             .start(self.test_cluster.nodes.iter().map(|node| node.http));
         let running_clients = self.client_tasks.start();
+
         for fault in faults {
-            self.schedule_at(fault.at().ns(), Action::InjectFault(Box::new(fault)));
+            self.schedule_fault(fault.at().ns(), fault);
         }
         self.schedule_at(0, Action::CheckNodes);
         self.schedule_at(0, Action::RunOperator);
         self.apply_packet_loss()?;
+
         let duration_ns = self.scenario.duration.ns();
         while let Some(((at, _), action)) = self.schedule.pop_first()
             && at < duration_ns
@@ -105,6 +107,7 @@ impl<'a> Runner<'a> {
             self.run_action(action).await?;
         }
         self.client_tasks.sleep_until(duration_ns).await;
+
         (self.progress)("healing faults and stopping clients");
         self.end_all_faults().await?;
         // Propagates client panics. Otherwise a run without any writes would pass.
@@ -116,6 +119,10 @@ impl<'a> Runner<'a> {
     fn schedule_at(&mut self, ns: u64, action: Action) {
         self.actions_scheduled += 1;
         self.schedule.insert((ns, self.actions_scheduled), action);
+    }
+
+    fn schedule_fault(&mut self, ns: u64, fault: Fault) {
+        self.schedule_at(ns, Action::InjectFault(Box::new(fault)));
     }
 
     fn schedule_after(&mut self, span: Span, action: Action) {
@@ -132,15 +139,7 @@ impl<'a> Runner<'a> {
             Action::Start { node, .. } if cluster.is_in_use[node] => cluster.start_node(node)?,
             Action::Start { .. } => {}
             Action::Resume { node, .. } => cluster.nodes[node].resume(),
-            Action::EndLinkFault(links, link_fault) => {
-                let began_ns = self.client_tasks.now_ns();
-                cluster
-                    .network
-                    .remove_fault(&links, link_fault)
-                    .map_err(PlayError::machine("restoring links"))?;
-                self.outages
-                    .on_link_fault_end(&links, link_fault, &(began_ns..=self.client_tasks.now_ns()));
-            }
+            Action::EndLinkFault(links, link_fault) => self.remove_link_fault(&links, link_fault)?,
             Action::FreeDisk { node } => cluster.nodes[node].free_disk(),
             Action::CheckNodes => {
                 self.restart_stopped_nodes()?;
@@ -163,6 +162,7 @@ impl<'a> Runner<'a> {
             let Some(exit_status) = node.take_exit_status() else {
                 continue;
             };
+
             let message = format!(
                 "{} exited with {exit_status}: {}",
                 node.name,
@@ -176,16 +176,15 @@ impl<'a> Runner<'a> {
     }
 
     fn log(&self, what: &str) {
-        (self.progress)(&format!(
-            "{:>8.3} s  {what}",
-            self.client_tasks.elapsed().as_secs_f64()
-        ));
+        let seconds = self.client_tasks.elapsed().as_secs_f64();
+        (self.progress)(&format!("{seconds:>8.3} s  {what}"));
     }
 
     async fn inject(&mut self, fault: &Fault) -> Result<(), PlayError> {
         let name = fault.name();
         let began_ns = self.client_tasks.now_ns();
         let result = self.try_to_inject(fault).await?;
+
         // A restore without a snapshot is skipped, but has still stopped its node.
         if matches!(result, InjectionResult::Injected) || matches!(fault, Fault::RestoreDisk { .. }) {
             let end_ns = match *fault {
@@ -198,6 +197,7 @@ impl<'a> Runner<'a> {
             self.outages
                 .on_fault(fault, &(began_ns..=self.client_tasks.now_ns()), end_ns);
         }
+
         match result {
             InjectionResult::Injected => {
                 self.fault_log.record_injected(name);
@@ -213,22 +213,13 @@ impl<'a> Runner<'a> {
         let network = &self.test_cluster.network;
         let can_cut = network.can_cut();
         let can_detour = network.can_detour();
+
         Ok(match fault {
             Fault::Crash { lasts, node, .. } | Fault::Kill { lasts, node, .. } => {
                 self.crash(*node, *lasts).await
             }
-            Fault::Restart { lasts, node, .. } => {
-                self.read_last_counters(*node).await;
-                let was_up = self.node(*node).stop().await;
-                self.schedule_start(*node, *lasts, was_up)
-            }
-            Fault::WipeDisk { lasts, node, .. } => {
-                let result = self.crash(*node, *lasts).await;
-                self.node(*node)
-                    .delete_data()
-                    .map_err(PlayError::machine("wiping a disk"))?;
-                result
-            }
+            Fault::Restart { lasts, node, .. } => self.restart(*node, *lasts).await,
+            Fault::WipeDisk { lasts, node, .. } => self.wipe_disk(*node, *lasts).await?,
             Fault::RestoreDisk { lasts, node, .. } => self.restore_disk(*node, *lasts).await?,
             Fault::CrashLoop {
                 lasts, node, every, ..
@@ -289,29 +280,42 @@ impl<'a> Runner<'a> {
         })
     }
 
+    async fn restart(&mut self, node: u32, lasts: Span) -> InjectionResult {
+        self.read_last_counters(node).await;
+        let was_up = self.node(node).stop().await;
+        self.schedule_start(node, lasts, was_up)
+    }
+
+    async fn wipe_disk(&mut self, node: u32, lasts: Span) -> Result<InjectionResult, PlayError> {
+        let result = self.crash(node, lasts).await;
+        self.node(node)
+            .delete_data()
+            .map_err(PlayError::machine("wiping a disk"))?;
+        Ok(result)
+    }
+
     async fn restore_disk(&mut self, node: u32, lasts: Span) -> Result<InjectionResult, PlayError> {
         let result = self.crash(node, lasts).await;
         let node = self.node(node);
-        if node
+        let is_restored = node
             .restore_backup()
-            .map_err(PlayError::machine("restoring a disk"))?
-        {
+            .map_err(PlayError::machine("restoring a disk"))?;
+        if is_restored {
             return Ok(result);
         }
+
         // Make a copy now, so that the next fault of this kind has one to restore.
         node.back_up().map_err(PlayError::machine("copying a disk"))?;
         Ok(InjectionResult::Skipped("there was no copy of the disk yet"))
     }
 
+    /// Schedules a fault for each node that is in use, at intervals of `every`.
     fn inject_in_turn(&mut self, every: Span, fault: impl Fn(u32) -> Fault) -> InjectionResult {
         let members = (1..)
             .zip(self.test_cluster.is_in_use.clone())
             .filter(|(_, is_in_use)| *is_in_use);
         for (turn, (node, _)) in (0_u64..).zip(members) {
-            self.schedule_at(
-                self.now_ns + turn * every.ns(),
-                Action::InjectFault(Box::new(fault(node))),
-            );
+            self.schedule_fault(self.now_ns + turn * every.ns(), fault(node));
         }
         InjectionResult::Injected
     }
@@ -322,21 +326,23 @@ impl<'a> Runner<'a> {
         if !node.pause() {
             return InjectionResult::NoTarget;
         }
+
         node.back_at_ns = node.back_at_ns.max(self.now_ns) + lasts.ns();
         let end_ns = node.back_at_ns;
-        let starts = node.starts;
-        self.schedule_at(
-            end_ns,
-            Action::Resume {
-                node: index(number),
-                starts,
-            },
-        );
+        let resume = Action::Resume {
+            node: index(number),
+            starts: node.starts,
+        };
+        self.schedule_at(end_ns, resume);
         InjectionResult::Injected
     }
 
     fn node(&mut self, number: u32) -> &mut Node {
         &mut self.test_cluster.nodes[index(number)]
+    }
+
+    fn name(&self, number: u32) -> String {
+        self.test_cluster.nodes[index(number)].name.clone()
     }
 
     async fn read_last_counters(&self, number: u32) {
@@ -361,15 +367,13 @@ impl<'a> Runner<'a> {
         if !was_up && (!is_in_use || end_ns <= node.back_at_ns) {
             return InjectionResult::NoTarget;
         }
+
         node.back_at_ns = end_ns;
-        let starts = node.starts;
-        self.schedule_at(
-            end_ns,
-            Action::Start {
-                node: index(number),
-                starts,
-            },
-        );
+        let start = Action::Start {
+            node: index(number),
+            starts: node.starts,
+        };
+        self.schedule_at(end_ns, start);
         InjectionResult::Injected
     }
 
@@ -377,10 +381,7 @@ impl<'a> Runner<'a> {
     fn repeat_fault(&mut self, lasts: Span, every: Span, fault: impl Fn(Span) -> Fault) -> InjectionResult {
         for time in 0..lasts.ns().div_ceil(every.ns().max(1)) {
             let fault = fault(Span::from_ns(every.ns() / 2));
-            self.schedule_at(
-                self.now_ns + time * every.ns(),
-                Action::InjectFault(Box::new(fault)),
-            );
+            self.schedule_fault(self.now_ns + time * every.ns(), fault);
         }
         InjectionResult::Injected
     }
@@ -394,6 +395,7 @@ impl<'a> Runner<'a> {
             self.fault_log.record_skipped("loss", NO_DETOUR);
             return Ok(());
         }
+
         self.add_link_fault(&self.links(|_, _| true), LinkFault::Lossy { per_million })?;
         self.fault_log.record_injected("loss");
         Ok(())
@@ -410,29 +412,39 @@ impl<'a> Runner<'a> {
         Ok(())
     }
 
+    fn remove_link_fault(&mut self, links: &[Link], link_fault: LinkFault) -> Result<(), PlayError> {
+        let began_ns = self.client_tasks.now_ns();
+        self.test_cluster
+            .network
+            .remove_fault(links, link_fault)
+            .map_err(PlayError::machine("restoring links"))?;
+        self.outages
+            .on_link_fault_end(links, link_fault, &(began_ns..=self.client_tasks.now_ns()));
+        Ok(())
+    }
+
     fn inject_link_fault(&mut self, fault: &Fault) -> Result<InjectionResult, PlayError> {
-        let (links, link_fault, lasts) = match fault {
-            Fault::Partition { lasts, side, .. } => (
-                self.links(|from, to| side.contains(&from) != side.contains(&to)),
-                LinkFault::Cut,
-                lasts,
-            ),
-            Fault::PartialPartition { lasts, pairs, .. } => {
-                let is_cut = |a, b| pairs.contains(&[a, b]) || pairs.contains(&[b, a]);
-                (self.links(is_cut), LinkFault::Cut, lasts)
+        match fault {
+            Fault::Partition { lasts, side, .. } => {
+                let links = self.links(|from, to| side.contains(&from) != side.contains(&to));
+                self.disrupt(links, LinkFault::Cut, *lasts)
             }
-            Fault::OneWay { lasts, from, to, .. } => (
-                self.links(|a, b| from.contains(&a) && to.contains(&b)),
-                LinkFault::Cut,
-                lasts,
-            ),
+            Fault::PartialPartition { lasts, pairs, .. } => {
+                let links = self.links(|a, b| pairs.contains(&[a, b]) || pairs.contains(&[b, a]));
+                self.disrupt(links, LinkFault::Cut, *lasts)
+            }
+            Fault::OneWay { lasts, from, to, .. } => {
+                let links = self.links(|a, b| from.contains(&a) && to.contains(&b));
+                self.disrupt(links, LinkFault::Cut, *lasts)
+            }
             Fault::SlowNode {
                 lasts, node, factor, ..
             } => {
                 // Real links have almost no latency, so scale the scenario's latency instead.
                 let one_way = mean(&self.scenario.network.latency, Streams::new(self.seed));
                 let slow = LinkFault::Slow(one_way.saturating_mul(*factor - 1));
-                (self.links(|from, to| from == *node || to == *node), slow, lasts)
+                let links = self.links(|from, to| from == *node || to == *node);
+                self.disrupt(links, slow, *lasts)
             }
             Fault::LateLink {
                 lasts,
@@ -446,19 +458,25 @@ impl<'a> Runner<'a> {
                     percent: *percent,
                     by: by.duration(),
                 };
-                (
-                    self.links(|a, b| from.contains(&a) && to.contains(&b)),
-                    late,
-                    lasts,
-                )
+                let links = self.links(|a, b| from.contains(&a) && to.contains(&b));
+                self.disrupt(links, late, *lasts)
             }
-            _ => return Ok(InjectionResult::NoTarget),
-        };
+            _ => Ok(InjectionResult::NoTarget),
+        }
+    }
+
+    /// Adds a fault to `links`, and schedules its end.
+    fn disrupt(
+        &mut self,
+        links: Vec<Link>,
+        link_fault: LinkFault,
+        lasts: Span,
+    ) -> Result<InjectionResult, PlayError> {
         if links.is_empty() {
             return Ok(InjectionResult::NoTarget);
         }
         self.add_link_fault(&links, link_fault)?;
-        self.schedule_after(*lasts, Action::EndLinkFault(links, link_fault));
+        self.schedule_after(lasts, Action::EndLinkFault(links, link_fault));
         Ok(InjectionResult::Injected)
     }
 
@@ -472,24 +490,17 @@ impl<'a> Runner<'a> {
     }
 
     async fn change_members(&mut self, fault: &Fault) -> Result<InjectionResult, PlayError> {
-        let names: Vec<String> = self
-            .test_cluster
-            .nodes
-            .iter()
-            .map(|node| node.name.clone())
-            .collect();
-        let name = |node: &u32| names[index(*node)].clone();
         let change = match fault {
             Fault::Join { node, .. } => {
                 self.start_spare(*node)?;
-                let share = self.scenario.shares().swap_remove(*node as usize - 1);
+                let share = self.scenario.shares().swap_remove(index(*node));
                 Change::Join {
-                    node: name(node),
+                    node: self.name(*node),
                     weight: share.weight.to_string(),
                     zone: share.zone,
                 }
             }
-            Fault::Leave { node, .. } => Change::Leave(name(node)),
+            Fault::Leave { node, .. } => Change::Leave(self.name(*node)),
             Fault::Replace { node, with, .. } => {
                 self.start_spare(*with)?;
                 let dead = !self.node(*node).is_running();
@@ -497,17 +508,18 @@ impl<'a> Runner<'a> {
                     self.kill_permanently(*node).await;
                 }
                 Change::Replace {
-                    node: name(node),
-                    with: name(with),
+                    node: self.name(*node),
+                    with: self.name(*with),
                     dead,
                 }
             }
             Fault::Remove { node, .. } => {
                 self.kill_permanently(*node).await;
-                Change::Remove(name(node))
+                Change::Remove(self.name(*node))
             }
             _ => return Ok(InjectionResult::NoTarget),
         };
+
         self.operator.pending.push(change);
         Ok(InjectionResult::Injected)
     }
@@ -531,6 +543,7 @@ impl<'a> Runner<'a> {
             .map_err(PlayError::machine("restoring links"))?;
         self.outages
             .on_healed_network(&(began_ns..=self.client_tasks.now_ns()));
+
         for number in 0..cluster.nodes.len() {
             cluster.nodes[number].free_disk();
             cluster.nodes[number].resume();

@@ -34,7 +34,9 @@ const NEWER_SETTINGS: [(&str, AddSettings); 2] = [
 pub fn of(scenario: &Scenario, addresses: impl Fn(u32) -> Addresses) -> Vec<ConfigFile> {
     let mut files = of_all_releases(scenario, addresses);
     for (_, add) in NEWER_SETTINGS {
-        files.iter_mut().for_each(|file| add(scenario, file));
+        for file in &mut files {
+            add(scenario, file);
+        }
     }
     files
 }
@@ -51,7 +53,9 @@ pub fn for_binaries(
         let mut trial = files[0].clone();
         add(scenario, &mut trial);
         if is_accepted(&trial, options).map_err(PlayError::machine("checking the settings of the nodes"))? {
-            files.iter_mut().for_each(|file| add(scenario, file));
+            for file in &mut files {
+                add(scenario, file);
+            }
         } else {
             ignored.insert(name.to_owned(), "the nodes' binary does not support this setting");
         }
@@ -73,15 +77,18 @@ pub fn write(config: &ConfigFile, path: &Path) -> io::Result<()> {
     } = config.clone();
     let table = |config: &ConfigFile| toml::Table::try_from(config).map_err(io::Error::other);
     let defaults = table(&ConfigFile::new(cluster, node, http, peer, members))?;
+
     let mut settings = table(config)?;
     settings.retain(|name, value| ALWAYS.contains(&name) || defaults.get(name) != Some(value));
     fs::write(path, settings.to_string())
 }
 
+/// Returns whether all of the run's binaries accept `config`.
 fn is_accepted(config: &ConfigFile, options: &Options) -> io::Result<bool> {
     let path = options.dir.join("trial.toml");
     fs::create_dir_all(&options.dir)?;
     write(config, &path)?;
+
     // A binary that cannot run at all is reported later, with the name of its node.
     let is_accepted = options.before.iter().chain([&options.binary]).all(|binary| {
         Command::new(binary)
@@ -90,7 +97,8 @@ fn is_accepted(config: &ConfigFile, options: &Options) -> io::Result<bool> {
             .output()
             .is_ok_and(|output| output.status.success())
     });
-    fs::remove_file(path).map(|()| is_accepted)
+    fs::remove_file(path)?;
+    Ok(is_accepted)
 }
 
 pub fn can_members_change(scenario: &Scenario) -> bool {
@@ -105,15 +113,11 @@ pub fn can_members_change(scenario: &Scenario) -> bool {
 fn names(scenario: &Scenario) -> Vec<String> {
     let can_change = can_members_change(scenario);
     let numbers = 1..=scenario.cluster.nodes + scenario.cluster.spares;
-    numbers
-        .map(|number| {
-            if can_change {
-                ordered_name(number)
-            } else {
-                format!("n{number}")
-            }
-        })
-        .collect()
+    if can_change {
+        numbers.map(ordered_name).collect()
+    } else {
+        numbers.map(|number| format!("n{number}")).collect()
+    }
 }
 
 /// Returns a name whose ID falls in the range reserved for `number`.
@@ -130,31 +134,33 @@ fn ms(span: Span) -> u64 {
     span.ns().div_ceil(1_000_000)
 }
 
+/// Returns the configuration of each node, without the [`NEWER_SETTINGS`].
 fn of_all_releases(scenario: &Scenario, addresses: impl Fn(u32) -> Addresses) -> Vec<ConfigFile> {
     let names = names(scenario);
-    let member = |(index, Share { weight, zone }): (u32, Share)| Member {
-        weight: Some(weight),
-        zone: Some(zone).filter(|zone| !zone.is_empty()),
-        ..Member::new(names[index as usize].clone(), addresses(index).1)
-    };
-    let founders: Vec<Member> = (0..scenario.cluster.nodes)
-        .zip(scenario.shares())
-        .map(member)
-        .collect();
-    let file = |(index, name): (u32, &String)| {
+    let mut founders = Vec::new();
+    for (index, Share { weight, zone }) in (0..scenario.cluster.nodes).zip(scenario.shares()) {
+        let (_, peer) = addresses(index);
+        founders.push(Member {
+            weight: Some(weight),
+            zone: Some(zone).filter(|zone| !zone.is_empty()),
+            ..Member::new(names[index as usize].clone(), peer)
+        });
+    }
+
+    let mut files = Vec::new();
+    for (index, name) in (0..).zip(names) {
         let (http, peer) = addresses(index);
-        with_cluster(
-            scenario,
-            ConfigFile::new("real".to_owned(), name.clone(), http, peer, founders.clone()),
-        )
-    };
-    (0..).zip(&names).map(file).collect()
+        let file = ConfigFile::new("real".to_owned(), name, http, peer, founders.clone());
+        files.push(with_cluster(scenario, file));
+    }
+    files
 }
 
 fn with_cluster(scenario: &Scenario, file: ConfigFile) -> ConfigFile {
     let cluster = &scenario.cluster;
     let further = &scenario.further.cluster;
     let is_hedged = cluster.read_policy == ReadPolicySpec::Hedged;
+
     ConfigFile {
         data: Node::DATA.into(),
         partitions: cluster.partitions,

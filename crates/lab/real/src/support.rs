@@ -17,86 +17,102 @@ pub const UNCHECKED: &str = "only the simulator checks it";
 /// The keys that had no effect, each with the reason.
 pub type Ignored = BTreeMap<String, &'static str>;
 
-/// Partly supported sections: the section, its supported keys, and the reason why all others are ignored. A
-/// new key is reported as ignored until it is listed here.
-const PLAYED: [(&str, &str, &str); 5] = [
-    (
-        "cluster",
-        "defaults nodes spares partitions n old_ring zones weights homes r w read_policy hedge_after \
-         request_timeout replica_timeout fallbacks_fill_reads founding_wait storage_wait_max \
-         suspect_after hint_interval hint_bytes_max siblings_bytes_max past_entries_max \
-         anti_entropy_interval swim_interval gossip_interval reap_after tombstone_retention replication \
-         background_latency_target background_window background_rate_min background_rate_max \
-         background_pause_factor",
-        "only the simulator has this setting",
-    ),
-    (
-        "network",
-        "loss between_zones",
-        "the nodes use the machine's network",
-    ),
-    ("disk", "", "the nodes use the machine's disk"),
-    ("clock", "offset_max", "the nodes use the machine's clock"),
-    (
-        "expect",
-        "availability_min happened nonlinearizable_keys_max",
-        UNCHECKED,
-    ),
+/// A partly supported section of a scenario.
+struct Section {
+    name: &'static str,
+    /// The supported keys, separated by spaces.
+    keys: &'static str,
+    /// The reason why all other keys are ignored.
+    why: &'static str,
+}
+
+/// The partly supported sections. A new key is reported as ignored until it is listed here.
+const PLAYED: [Section; 5] = [
+    Section {
+        name: "cluster",
+        keys: "defaults nodes spares partitions n old_ring zones weights homes r w read_policy hedge_after \
+               request_timeout replica_timeout fallbacks_fill_reads founding_wait storage_wait_max \
+               suspect_after hint_interval hint_bytes_max siblings_bytes_max past_entries_max \
+               anti_entropy_interval swim_interval gossip_interval reap_after tombstone_retention \
+               replication background_latency_target background_window background_rate_min \
+               background_rate_max background_pause_factor",
+        why: "only the simulator has this setting",
+    },
+    Section {
+        name: "network",
+        keys: "loss between_zones",
+        why: "the nodes use the machine's network",
+    },
+    Section {
+        name: "disk",
+        keys: "",
+        why: "the nodes use the machine's disk",
+    },
+    Section {
+        name: "clock",
+        keys: "offset_max",
+        why: "the nodes use the machine's clock",
+    },
+    Section {
+        name: "expect",
+        keys: "availability_min happened nonlinearizable_keys_max",
+        why: UNCHECKED,
+    },
 ];
 
 /// Returns an error if the scenario cannot run on real nodes.
 pub fn check(scenario: &Scenario) -> Result<(), PlayError> {
-    let unplayable = |key, what: String| Err(PlayError::Unplayable { key, what });
     let nodes = scenario.cluster.nodes + scenario.cluster.spares;
     if nodes > NODES_MAX {
         let what = format!("{nodes} with spares; allowed on real nodes: at most {NODES_MAX}");
-        return unplayable("cluster.nodes", what);
+        return unplayable("cluster.nodes", &what);
     }
-    let has_data_types = matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
-    let refusals = [
-        (
-            scenario.has_leader(),
+
+    if scenario.has_leader() {
+        return unplayable(
             "cluster.replication",
             "only the simulator supports leader-based replication",
-        ),
-        (
-            scenario.expiry.is_some(),
-            "expiry",
-            "real runs do not support expiry; leave it out",
-        ),
-        (
-            scenario.listing.is_some(),
-            "listing",
-            "real runs do not support listings; leave it out",
-        ),
-        (
-            has_data_types,
+        );
+    }
+    if scenario.expiry.is_some() {
+        return unplayable("expiry", "real runs do not support expiry; leave it out");
+    }
+    if scenario.listing.is_some() {
+        return unplayable("listing", "real runs do not support listings; leave it out");
+    }
+    if matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) {
+        return unplayable(
             "workload.data_types",
             "real runs do not support data types; choose another workload",
-        ),
-        (
-            scenario.cluster.last_write_wins,
+        );
+    }
+    if scenario.cluster.last_write_wins {
+        return unplayable(
             "cluster.last_write_wins",
             "true; only the simulator can set it for all buckets; leave it out",
-        ),
-        (
-            scenario.custom_read_policy.is_some(),
-            "custom_read_policy",
-            "only the simulator can run a custom policy",
-        ),
-        (
-            matches!(scenario.cluster.read_policy, ReadPolicySpec::Own(_)),
+        );
+    }
+    if scenario.custom_read_policy.is_some() {
+        return unplayable("custom_read_policy", "only the simulator can run a custom policy");
+    }
+    if matches!(scenario.cluster.read_policy, ReadPolicySpec::Own(_)) {
+        return unplayable(
             "cluster.read_policy",
             "only the simulator can run a custom policy",
-        ),
-    ];
-    if let Some((_, key, what)) = refusals.into_iter().find(|(applies, ..)| *applies) {
-        return unplayable(key, what.to_owned());
+        );
     }
+
     if let Err(why) = Settings::new(settings::of(scenario, any_addresses).swap_remove(0)) {
-        return unplayable("cluster", format!("real nodes reject these settings: {why}"));
+        return unplayable("cluster", &format!("real nodes reject these settings: {why}"));
     }
     places::check(scenario)
+}
+
+fn unplayable(key: &'static str, what: &str) -> Result<(), PlayError> {
+    Err(PlayError::Unplayable {
+        key,
+        what: what.to_owned(),
+    })
 }
 
 /// Returns placeholder addresses for a configuration that is only validated.
@@ -110,48 +126,41 @@ pub fn any_addresses(node: u32) -> (SocketAddr, SocketAddr) {
 pub fn ignored_keys(scenario: &Scenario) -> Ignored {
     let file: toml::Table = scenario.to_file().parse().expect("a scenario is written as TOML");
     let mut ignored = Ignored::new();
-    for (section, played, why) in PLAYED {
-        let keys = file
-            .get(section)
-            .and_then(toml::Value::as_table)
-            .into_iter()
-            .flat_map(toml::Table::keys);
-        let others = keys.filter(|key| !played.split(' ').any(|name| name == *key));
-        ignored.extend(others.map(|key| (format!("{section}.{key}"), why)));
+    for Section { name, keys, why } in PLAYED {
+        let Some(toml::Value::Table(table)) = file.get(name) else {
+            continue;
+        };
+        for key in table.keys() {
+            if !keys.split(' ').any(|supported| supported == key) {
+                ignored.insert(format!("{name}.{key}"), why);
+            }
+        }
     }
+
+    let mut ignore = |key: &str, why| ignored.insert(key.to_owned(), why);
+    if !scenario.rest.is_zero() {
+        ignore("rest", UNCHECKED);
+    }
+    if !scenario.app_visit.is_empty() {
+        ignore("app_visit", "only the simulator runs applications");
+    }
+    if !scenario.clock.offset_max.is_zero() && !Machine::can_set_clocks() {
+        ignore("clock.offset_max", "libfaketime is not installed");
+    }
+
     let workload = &scenario.further.workload;
-    let lacks_clocks = !scenario.clock.offset_max.is_zero() && !Machine::can_set_clocks();
-    let has_old_ring = workload.routing == Some(Routing::Ring) && settings::can_members_change(scenario);
-    let others = [
-        (
-            has_old_ring,
-            "workload.routing",
-            "the clients know only the first ring",
-        ),
-        (!scenario.rest.is_zero(), "rest", UNCHECKED),
-        (
-            !scenario.app_visit.is_empty(),
-            "app_visit",
-            "only the simulator runs applications",
-        ),
-        (lacks_clocks, "clock.offset_max", "libfaketime is not installed"),
-        (
-            workload.conditional_every > Some(0),
+    if workload.routing == Some(Routing::Ring) && settings::can_members_change(scenario) {
+        ignore("workload.routing", "the clients know only the first ring");
+    }
+    if workload.conditional_every.is_some_and(|every| every > 0) {
+        ignore(
             "workload.conditional_every",
             "the clients do not send conditional requests",
-        ),
-        (
-            workload.ledger_every.is_some_and(|every| !every.is_zero()),
-            "workload.ledger_every",
-            "only the simulator has the ledger",
-        ),
-    ];
-    ignored.extend(
-        others
-            .into_iter()
-            .filter(|(is_set, ..)| *is_set)
-            .map(|(_, key, why)| (key.to_owned(), why)),
-    );
+        );
+    }
+    if workload.ledger_every.is_some_and(|every| !every.is_zero()) {
+        ignore("workload.ledger_every", "only the simulator has the ledger");
+    }
     ignored
 }
 

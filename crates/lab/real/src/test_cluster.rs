@@ -1,8 +1,10 @@
+//! The nodes of a run, and the network between them.
+
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use cartwheel_node::{ClusterReport, Report};
-use cartwheel_sim::internal::{Fault, NemesisSpec, Scenario};
+use cartwheel_sim::internal::{Fault, Scenario};
 use cartwheel_sim::streams::{Component, Streams};
 use tokio::time::sleep;
 
@@ -27,6 +29,7 @@ pub struct TestCluster {
 }
 
 impl TestCluster {
+    /// Sets up all nodes, starts those that are not spares, and waits until they serve requests.
     pub async fn start(
         scenario: &Scenario,
         seed: u64,
@@ -41,28 +44,21 @@ impl TestCluster {
                 source,
             });
         }
+
         let process_group = ProcessGroup::new().map_err(PlayError::machine("starting sh"))?;
-        let founders = scenario.cluster.nodes;
-        let spares = scenario.cluster.spares;
         let mut ignored = support::ignored_keys(scenario);
         let addresses = |number| network.addresses(number);
+        let configs = settings::for_binaries(scenario, addresses, options, &mut ignored)?;
         let mut nodes = Vec::new();
-        for (number, config) in (0..).zip(settings::for_binaries(
-            scenario,
-            addresses,
-            options,
-            &mut ignored,
-        )?) {
+        for (number, config) in (0..).zip(configs) {
             let dir = dir.join(format!("n{}", number + 1));
             let machine = machine(scenario, seed, number + 1);
-            nodes.push(Node::new(
-                dir,
-                &config,
-                network.namespace(number),
-                machine,
-                process_group.id(),
-            )?);
+            let namespace = network.namespace(number);
+            nodes.push(Node::new(dir, &config, namespace, machine, process_group.id())?);
         }
+
+        let founders = scenario.cluster.nodes;
+        let spares = scenario.cluster.spares;
         let is_in_use = (0..founders + spares).map(|node| node < founders).collect();
         let binary = options.binary.clone();
         let mut test_cluster = Self {
@@ -73,6 +69,7 @@ impl TestCluster {
             ignored,
             _process_group: process_group,
         };
+
         let first_binary = options.before.as_ref().unwrap_or(&options.binary);
         for node in test_cluster.nodes.iter_mut().take(founders as usize) {
             node.start(first_binary)?;
@@ -128,24 +125,28 @@ impl TestCluster {
 
 /// Returns the machine features that the 1-based node `number` needs for the scenario's faults.
 fn machine(scenario: &Scenario, seed: u64, number: u32) -> Machine {
-    let nemesis_uses = |weight: fn(&NemesisSpec) -> u32| {
-        scenario
-            .nemesis
-            .as_ref()
-            .is_some_and(|nemesis| weight(nemesis) > 0)
-    };
+    let has_clock = Machine::can_set_clocks() && has_wrong_clocks(scenario);
+    Machine {
+        small_disk: may_fill_disk(scenario, number),
+        clock_ms: has_clock.then(|| clock_offset_ms(scenario, seed, number)),
+    }
+}
+
+fn may_fill_disk(scenario: &Scenario, number: u32) -> bool {
     let fills = |fault: &Fault| matches!(fault, Fault::DiskFull { node, .. } if *node == number);
+    scenario.nemesis.is_some_and(|nemesis| nemesis.disk_full > 0) || scenario.fault.iter().any(fills)
+}
+
+fn has_wrong_clocks(scenario: &Scenario) -> bool {
     let jumps = |fault: &Fault| matches!(fault, Fault::ClockJump { .. });
-    let small_disk = nemesis_uses(|nemesis| nemesis.disk_full) || scenario.fault.iter().any(fills);
-    let offset_max = scenario.clock.offset_max;
-    let has_clock = Machine::can_set_clocks()
-        && (!offset_max.is_zero()
-            || nemesis_uses(|nemesis| nemesis.clock_jump)
-            || scenario.fault.iter().any(jumps));
-    let clock_ms = has_clock.then(|| {
-        let mut draws = Streams::new(seed).stream(Component::Clock { node: number - 1 });
-        let offset_max_us = offset_max.ns() / 1_000;
-        (draws.between(0, 2 * offset_max_us).cast_signed() - offset_max_us.cast_signed()) / 1_000
-    });
-    Machine { small_disk, clock_ms }
+    !scenario.clock.offset_max.is_zero()
+        || scenario.nemesis.is_some_and(|nemesis| nemesis.clock_jump > 0)
+        || scenario.fault.iter().any(jumps)
+}
+
+/// Draws the initial offset of a node's clock, up to `offset_max` in either direction.
+fn clock_offset_ms(scenario: &Scenario, seed: u64, number: u32) -> i64 {
+    let mut draws = Streams::new(seed).stream(Component::Clock { node: number - 1 });
+    let offset_max_us = scenario.clock.offset_max.ns() / 1_000;
+    (draws.between(0, 2 * offset_max_us).cast_signed() - offset_max_us.cast_signed()) / 1_000
 }
