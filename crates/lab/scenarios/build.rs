@@ -4,8 +4,12 @@
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
-/// The folder, name and path of a scenario.
-type ScenarioFile = (String, String, PathBuf);
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ScenarioFile {
+    folder: String,
+    name: String,
+    path: PathBuf,
+}
 
 /// Generates an expression listing all scenarios, for `src/lib.rs` to include.
 fn main() -> io::Result<()> {
@@ -23,10 +27,10 @@ fn main() -> io::Result<()> {
     find(&directory, "", &mut files)?;
     files.sort();
     // The folders in `tests` are also found through their former paths.
-    files.dedup_by(|one, other| one.0 == other.0 && one.1 == other.1);
+    files.dedup_by(|one, other| one.folder == other.folder && one.name == other.name);
 
     let mut code = String::from("&[\n");
-    for (folder, name, path) in files {
+    for ScenarioFile { folder, name, path } in files {
         code += &format!(
             "BuiltInScenario {{ folder: {folder:?}, name: {name:?}, text: include_str!({path:?}) }},\n"
         );
@@ -49,7 +53,8 @@ fn find(directory: &Path, folder: &str, files: &mut Vec<ScenarioFile>) -> io::Re
         if path.is_dir() {
             find(&path, &name, files)?;
         } else if path.extension().is_some_and(|extension| extension == "toml") {
-            files.push((folder.to_owned(), name, path));
+            let folder = folder.to_owned();
+            files.push(ScenarioFile { folder, name, path });
         }
     }
     Ok(())

@@ -77,6 +77,7 @@ impl Request {
         if !takes_requests(original) {
             return Err(Error::NoSuchRequest);
         }
+
         let Self { node, key, .. } = self;
         let at = self.at(original);
         let client = original.workload.clients + 1;
@@ -97,6 +98,7 @@ impl Request {
             read,
             write: None,
         });
+
         let name = if does == VisitAction::Read { "get" } else { "put" };
         Ok(format!("c{client} sends a {name} to n{node} at {}", seconds(at)))
     }
@@ -113,6 +115,7 @@ pub fn controls(scenario: &Scenario) -> Value {
     let count = |quorum: QuorumSpec| quorum.0.resolve(Quorum::Majority, cluster.n).ok();
     let clients = takes_requests(scenario).then(|| Clients::for_scenario(scenario, Streams::new(0)));
     let keys = Vec::from_iter(clients.iter().flat_map(Clients::keys).map(ToString::to_string));
+
     let quorums = json!({ "n": cluster.n, "r": count(cluster.r), "w": count(cluster.w) });
     json!({ "nodes": cluster.nodes, "keys": keys, "quorums": quorums })
 }
@@ -124,121 +127,131 @@ pub struct Changed {
     pub descriptions: Vec<String>,
 }
 
+/// Applies `changes` to a copy of `original`, and checks that the result is a valid scenario.
 pub fn apply(original: &Scenario, changes: &[Change]) -> Result<Changed, Error> {
-    let duration = duration_with(original, changes);
-    let mut scenario = original.clone();
-    scenario.duration = duration;
-    let mut faults: Vec<Option<Fault>> = original.fault.iter().cloned().map(Some).collect();
-    let time = |us: u64| {
-        let at = Span::from_ns(us.saturating_mul(1_000));
-        if at < duration {
-            Ok(at)
-        } else {
-            Err(Error::TooLate {
-                at: seconds(at),
-                end: duration,
-            })
-        }
+    let mut editor = Editor {
+        original,
+        scenario: original.clone(),
+        faults: original.fault.iter().cloned().map(Some).collect(),
     };
-    let span = |ms: u32| Span::from_ns(u64::from(ms) * 1_000_000);
-    let added = |fault: Fault, lasts_ms| {
-        let end = if span(lasts_ms).ns() > duration.ns() - fault.at().ns() {
-            format!("until all faults end at {}", seconds(duration))
-        } else {
-            format!("for {}", span(lasts_ms))
-        };
-        let description = format!("{} at {} {end}", fault_name(&fault), seconds(fault.at()));
-        (Some(fault), description)
-    };
+    editor.scenario.duration = duration_with(original, changes);
+
     let mut descriptions = Vec::new();
     for change in changes {
-        let mut take = |index: usize| {
-            faults
-                .get_mut(index)
-                .and_then(Option::take)
-                .ok_or(Error::NoSuchFault)
-        };
-        let (new, description) = match *change {
-            Change::Remove { fault } => {
-                let fault = take(fault)?;
-                (
-                    None,
-                    format!("without “{}” at {}", fault_name(&fault), seconds(fault.at())),
-                )
-            }
-            Change::Move { fault, at_us } => {
-                let fault = take(fault)?;
-                let at = time(at_us)?;
-                let description = format!(
-                    "“{}” at {} instead of {}",
-                    fault_name(&fault),
-                    seconds(at),
-                    seconds(fault.at())
-                );
-                (Some(fault.struck_at(at)), description)
-            }
-            Change::Crash {
-                node,
-                at_us,
-                lasts_ms,
-            } => added(
-                Fault::Crash {
-                    at: time(at_us)?,
-                    lasts: span(lasts_ms),
-                    node,
-                },
-                lasts_ms,
-            ),
-            Change::Pause {
-                node,
-                at_us,
-                lasts_ms,
-            } => added(
-                Fault::Pause {
-                    at: time(at_us)?,
-                    lasts: span(lasts_ms),
-                    node,
-                },
-                lasts_ms,
-            ),
-            Change::Cut {
-                node,
-                at_us,
-                lasts_ms,
-            } => added(
-                Fault::Partition {
-                    at: time(at_us)?,
-                    lasts: span(lasts_ms),
-                    side: vec![node],
-                },
-                lasts_ms,
-            ),
-            Change::CutLink {
-                nodes,
-                at_us,
-                lasts_ms,
-            } => added(
-                Fault::PartialPartition {
-                    at: time(at_us)?,
-                    lasts: span(lasts_ms),
-                    pairs: vec![nodes],
-                },
-                lasts_ms,
-            ),
-            Change::Get(request) => (None, request.add(VisitAction::Read, original, &mut scenario)?),
-            Change::Put(request) => (None, request.add(VisitAction::Add, original, &mut scenario)?),
-            Change::Quorums { n, r, w } => (None, set_quorums(&mut scenario, n, r, w)),
-        };
-        faults.push(new);
+        let (fault, description) = editor.apply(*change)?;
+        editor.faults.push(fault);
         descriptions.push(description);
     }
-    scenario.fault = faults.into_iter().flatten().collect();
+
+    let mut scenario = editor.scenario;
+    scenario.fault = editor.faults.into_iter().flatten().collect();
     scenario.museum = None;
     Scenario::parse("what-if.toml", &scenario.to_file()).map_err(Error::InvalidChange)?;
     Ok(Changed {
         scenario,
         descriptions,
     })
+}
+
+/// A scenario that is being changed.
+struct Editor<'a> {
+    original: &'a Scenario,
+    scenario: Scenario,
+    /// The faults so far. A removed one leaves `None`, so that the others keep their indices.
+    faults: Vec<Option<Fault>>,
+}
+
+impl Editor<'_> {
+    /// Applies a change. Returns the fault to add for it, if any, and its description.
+    fn apply(&mut self, change: Change) -> Result<(Option<Fault>, String), Error> {
+        match change {
+            Change::Remove { fault } => {
+                let fault = self.take_fault(fault)?;
+                let description = format!("without “{}” at {}", fault_name(&fault), seconds(fault.at()));
+                Ok((None, description))
+            }
+            Change::Move { fault, at_us } => {
+                let fault = self.take_fault(fault)?;
+                let at = self.start_time(at_us)?;
+                let name = fault_name(&fault);
+                let description = format!("“{name}” at {} instead of {}", seconds(at), seconds(fault.at()));
+                Ok((Some(fault.struck_at(at)), description))
+            }
+            Change::Crash {
+                node,
+                at_us,
+                lasts_ms,
+            } => self.new_fault(at_us, lasts_ms, |at, lasts| Fault::Crash { at, lasts, node }),
+            Change::Pause {
+                node,
+                at_us,
+                lasts_ms,
+            } => self.new_fault(at_us, lasts_ms, |at, lasts| Fault::Pause { at, lasts, node }),
+            Change::Cut {
+                node,
+                at_us,
+                lasts_ms,
+            } => self.new_fault(at_us, lasts_ms, |at, lasts| Fault::Partition {
+                at,
+                lasts,
+                side: vec![node],
+            }),
+            Change::CutLink {
+                nodes,
+                at_us,
+                lasts_ms,
+            } => self.new_fault(at_us, lasts_ms, |at, lasts| Fault::PartialPartition {
+                at,
+                lasts,
+                pairs: vec![nodes],
+            }),
+            Change::Get(request) => {
+                let description = request.add(VisitAction::Read, self.original, &mut self.scenario)?;
+                Ok((None, description))
+            }
+            Change::Put(request) => {
+                let description = request.add(VisitAction::Add, self.original, &mut self.scenario)?;
+                Ok((None, description))
+            }
+            Change::Quorums { n, r, w } => Ok((None, set_quorums(&mut self.scenario, n, r, w))),
+        }
+    }
+
+    fn take_fault(&mut self, index: usize) -> Result<Fault, Error> {
+        let slot = self.faults.get_mut(index).ok_or(Error::NoSuchFault)?;
+        slot.take().ok_or(Error::NoSuchFault)
+    }
+
+    /// Converts the start of a fault, which must lie within the scenario's duration.
+    fn start_time(&self, at_us: u64) -> Result<Span, Error> {
+        let at = Span::from_ns(at_us.saturating_mul(1_000));
+        let end = self.scenario.duration;
+        if at >= end {
+            return Err(Error::TooLate { at: seconds(at), end });
+        }
+        Ok(at)
+    }
+
+    /// Builds a fault from its start and duration, and describes it.
+    fn new_fault(
+        &self,
+        at_us: u64,
+        lasts_ms: u32,
+        build: impl FnOnce(Span, Span) -> Fault,
+    ) -> Result<(Option<Fault>, String), Error> {
+        let at = self.start_time(at_us)?;
+        let lasts = Span::from_ms(lasts_ms.into());
+        let fault = build(at, lasts);
+
+        let duration = self.scenario.duration;
+        let end = if lasts.ns() > duration.ns() - at.ns() {
+            format!("until all faults end at {}", seconds(duration))
+        } else {
+            format!("for {lasts}")
+        };
+        let description = format!("{} at {} {end}", fault_name(&fault), seconds(at));
+        Ok((Some(fault), description))
+    }
 }
 
 /// Returns a duration that includes the reader's requests, which often come after the run has played.

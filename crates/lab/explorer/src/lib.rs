@@ -13,6 +13,7 @@ use cartwheel_sim::internal::{Counter, Observers, Scenario, fault_name, saved_ru
 use cartwheel_sim::report::page::{Badge, Page, PageHead, events_json};
 use cartwheel_sim::report::percent;
 use cartwheel_sim::scenario::{Probability, Span};
+use cartwheel_sim::trace::Recording;
 use cartwheel_sim::{Report, ScenarioError};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -85,12 +86,11 @@ impl Explorer {
         let (_, recording) = scenario.run_recorded(report.seed);
         let fault = |fault| json!({ "name": fault_name(fault), "at": fault.at().ns() / 1_000 });
         let faults = Value::from_iter(self.listed().fault.iter().map(fault));
+
         use_page(&Page {
             window: &format!("{}, seed {}", report.scenario, report.seed),
             head: &PageHead::of_run(scenario, report),
-            cause: Cause::of_recording(report, &recording)
-                .filter(|_| !scenario.has_leader())
-                .as_ref(),
+            cause: recorded_cause(scenario, report, &recording).as_ref(),
             explorer: Some(json!({
                 "faults": faults,
                 "outcome": outcome(report, &[]),
@@ -115,12 +115,12 @@ impl Explorer {
                 threads,
                 may_continue: &|| true,
             };
-            return Ok(json!(
-                self.cause
-                    .get_or_init(|| self.scenario.explain(&self.report, &effort))
-            )
-            .to_string());
+            let cause = self
+                .cause
+                .get_or_init(|| self.scenario.explain(&self.report, &effort));
+            return Ok(json!(cause).to_string());
         }
+
         let Changed {
             scenario,
             descriptions,
@@ -133,16 +133,14 @@ impl Explorer {
             }
             "events" => {
                 let (report, recording) = scenario.run_recorded(seed);
-                let cause =
-                    json!(Cause::of_recording(&report, &recording).filter(|_| !scenario.has_leader()));
-                Ok(format!(
-                    r#"{{"cause":{cause},"events":{}}}"#,
-                    events_json(&recording)
-                ))
+                let cause = json!(recorded_cause(&scenario, &report, &recording));
+                let events = events_json(&recording);
+                Ok(format!(r#"{{"cause":{cause},"events":{events}}}"#))
             }
-            "seed" => Ok(self
-                .fails(&scenario.run(seed.wrapping_add(question.seed)))
-                .to_string()),
+            "seed" => {
+                let report = scenario.run(seed.wrapping_add(question.seed));
+                Ok(self.fails(&report).to_string())
+            }
             _ => Err(Error::NoSuchRequest),
         }
     }
@@ -216,6 +214,14 @@ fn run(scenario: &Scenario, seed: u64, on_progress: OnProgress<'_>) -> Report {
     scenario.run_observed(seed, observers)
 }
 
+/// Returns the cause of a failure as far as the recording shows it, or `None` for a leader-based run.
+fn recorded_cause(scenario: &Scenario, report: &Report, recording: &Recording) -> Option<Cause> {
+    if scenario.has_leader() {
+        return None;
+    }
+    Cause::of_recording(report, recording)
+}
+
 fn check_size(report: &Report) -> Result<(), Error> {
     if report.events <= EVENTS_MAX {
         Ok(())
@@ -237,31 +243,25 @@ fn outcome(report: &Report, lines: &[String]) -> Value {
         .iter()
         .filter(|(_, ruling)| ruling.violations() > 0);
     let broken: Vec<String> = guarantees.chain(oracles.map(|(name, _)| name.clone())).collect();
+    let broken = if broken.is_empty() {
+        "none".into()
+    } else {
+        broken.join(" ")
+    };
+
+    let lost = format!("{} of {}", report.lost_writes, report.acked_writes);
+    let availability = percent(report.availability).replace(' ', "\u{a0}");
+    let put_p99_ms = report.puts.latency.p99_us as f64 / 1e3;
     let rows = [
-        (
-            "writes lost",
-            format!("{} of {}", report.lost_writes, report.acked_writes),
-        ),
-        (
-            "broken",
-            if broken.is_empty() {
-                "none".into()
-            } else {
-                broken.join(" ")
-            },
-        ),
+        ("writes lost", lost),
+        ("broken", broken),
         ("stale reads", report.count_of(Counter::StaleReads).to_string()),
-        (
-            "availability",
-            percent(report.availability).replace(' ', "\u{a0}"),
-        ),
-        (
-            "put, p99",
-            format!("{:.1} ms", report.puts.latency.p99_us as f64 / 1e3),
-        ),
+        ("availability", availability),
+        ("put, p99", format!("{put_p99_ms:.1} ms")),
         ("hints", report.count_of(Counter::HintsStored).to_string()),
         ("digest", report.trace_digest[..8].into()),
     ];
+
     json!({
         "verdict": report.verdict,
         "summary": report.summary(),

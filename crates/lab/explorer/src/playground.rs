@@ -60,6 +60,7 @@ impl Setup {
                 bytes: self.text.len(),
             });
         }
+
         let scenario = Scenario::parse("scenario", &self.text)?;
         if scenario.further.workload.file.is_some() {
             return Err(SetupError::NeedsFile);
@@ -67,6 +68,7 @@ impl Setup {
         if !scenario.app_visit.is_empty() {
             return Err(SetupError::NeedsApplication);
         }
+
         let seed = match self.seed.trim() {
             "" => scenario.seed.unwrap_or(1),
             seed => seed.parse().map_err(|_| SetupError::Seed)?,
@@ -127,6 +129,7 @@ impl Playground {
             setup,
             question,
         } = serde_json::from_slice(request)?;
+
         Ok(match name.as_str() {
             "page" => json!(empty_page()).to_string(),
             "catalog" => catalog(),
@@ -134,8 +137,8 @@ impl Playground {
             "swarm" => json!(swarm::file(question.seed).run(question.seed).trace_digest).to_string(),
             "check" => {
                 let (scenario, seed) = setup.parse()?;
-                json!({ "seed": seed.to_string(), "seconds": scenario.duration.ns() as f64 / 1e9 })
-                    .to_string()
+                let seconds = scenario.duration.ns() as f64 / 1e9;
+                json!({ "seed": seed.to_string(), "seconds": seconds }).to_string()
             }
             "digest" => json!(self.explorer(setup, on_progress)?.report().trace_digest).to_string(),
             "open" => self.explorer(setup, on_progress)?.with_page(|page| {
@@ -158,6 +161,7 @@ impl Playground {
         })
     }
 
+    /// Returns the explorer for `setup`, and runs the scenario unless it is the current one.
     fn explorer(&mut self, setup: Setup, on_progress: OnProgress<'_>) -> Result<&Explorer, RequestError> {
         let current = match self.current.take().filter(|(known, _)| *known == setup) {
             Some(current) => current,
@@ -167,7 +171,8 @@ impl Playground {
                 (setup, Explorer::new(scenario, report)?)
             }
         };
-        Ok(&self.current.insert(current).1)
+        let (_, explorer) = self.current.insert(current);
+        Ok(explorer)
     }
 }
 
@@ -192,7 +197,14 @@ fn catalog() -> String {
             .iter()
             .map(|scenario| scenario.name),
     );
-    json!({ "scenarios": Vec::from_iter(scenarios), "menu": menu, "flaws": Vec::from_iter(flaws), "build": cartwheel_sim::BUILD }).to_string()
+
+    let catalog = json!({
+        "scenarios": Vec::from_iter(scenarios),
+        "menu": menu,
+        "flaws": Vec::from_iter(flaws),
+        "build": cartwheel_sim::BUILD,
+    });
+    catalog.to_string()
 }
 
 /// Returns a copy of `playground` that replays `setup`, and expects `digest`. Returns `None` if `playground`
@@ -200,11 +212,13 @@ fn catalog() -> String {
 pub fn pin(playground: &str, setup: &Setup, digest: &str) -> Option<String> {
     let (before, rest) = playground.split_once(DATA_START)?;
     let (data, after) = rest.split_once("</script>")?;
+    if !data.starts_with(r#"{"playground":"#) {
+        return None;
+    }
+
     let pinned = json!({ "setup": setup, "digests": [digest], "view": "" });
-    data.starts_with(r#"{"playground":"#).then(|| {
-        let data = page::embeddable(&json!({ "playground": { "pinned": pinned } }));
-        format!("{before}{DATA_START}{data}</script>{after}")
-    })
+    let data = page::embeddable(&json!({ "playground": { "pinned": pinned } }));
+    Some(format!("{before}{DATA_START}{data}</script>{after}"))
 }
 
 #[cfg(test)]

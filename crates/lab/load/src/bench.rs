@@ -39,6 +39,7 @@ pub(crate) struct Bench<'a> {
     pids: Vec<i32>,
 }
 
+/// The results of one phase: the load, or a burst of operations.
 #[derive(Clone, Debug)]
 pub(crate) struct Burst {
     pub tally: Tally,
@@ -81,6 +82,7 @@ impl<'a> Bench<'a> {
             timeout: plan.timeout,
         };
         node_check::check_nodes(target, &codec, watch)?;
+
         let values = Values::new(&plan.sizes, &mut SmallRng::seed_from_u64(plan.seed));
         let pids = if plan.pids.is_empty() {
             servers::listening_at(&target.addresses)
@@ -98,23 +100,10 @@ impl<'a> Bench<'a> {
             values,
             pids,
         };
+
         let count = match plan.load_time_max {
             None => plan.records,
-            Some(duration) => {
-                let clients = plan.clients as u64;
-                let schedule = Schedule::new(Loop::Closed, clients, Duration::ZERO, duration, plan.records);
-                let work = Work::Load {
-                    may_exist: plan.bucket.is_some(),
-                };
-                let loaded = bench.run_phase("load", &work, &schedule, watch)?;
-                if loaded.tally.succeeded() == 0 {
-                    return Err(Error::NothingLoaded {
-                        errors: loaded.tally.errors,
-                    });
-                }
-                bench.loaded = Some(loaded);
-                bench.records.count()
-            }
+            Some(duration) => bench.load(duration, watch)?,
         };
         if count < plan.records {
             let note = format!(
@@ -123,9 +112,28 @@ impl<'a> Bench<'a> {
             );
             watch(Event::Note(note));
         }
+
         bench.records = bench.records.with_loaded(count);
         bench.initial_records = count;
         Ok(bench)
+    }
+
+    /// Writes records for at most `duration`, and returns how many there are.
+    fn load(&mut self, duration: Duration, watch: EventHandler<'_>) -> Result<u64, Error> {
+        let clients = self.plan.clients as u64;
+        let schedule = Schedule::new(Loop::Closed, clients, Duration::ZERO, duration, self.plan.records);
+        let work = Work::Load {
+            may_exist: self.plan.bucket.is_some(),
+        };
+
+        let loaded = self.run_phase("load", &work, &schedule, watch)?;
+        if loaded.tally.succeeded() == 0 {
+            return Err(Error::NothingLoaded {
+                errors: loaded.tally.errors,
+            });
+        }
+        self.loaded = Some(loaded);
+        Ok(self.records.count())
     }
 
     /// Runs one burst, with the plan's duration and number of operations divided by `parts`.
@@ -161,38 +169,41 @@ impl<'a> Bench<'a> {
         let planned = schedule.end - schedule.warmup;
         let slice = (planned / SLICES_MAX).max(SLICE_MIN);
         let slices = planned.div_duration_f64(slice).ceil() as usize;
+
         let (tallies, used) = std::thread::scope(|scope| {
             // Each thread owns a sender, so the channel closes when all have finished.
             let (running, all_finished) = mpsc::channel::<()>();
-            let start_worker = |thread: usize| {
+            let mut threads = Vec::new();
+            for thread in 0..self.plan.threads {
                 let running = running.clone();
                 let context = &context;
                 let tally = Tally::new(slice, slices);
                 let clients = (thread..self.plan.clients).step_by(self.plan.threads);
                 let generator = self.request_generator(work, thread);
-                scope.spawn(move || {
+                threads.push(scope.spawn(move || {
                     let _running = running;
                     Worker::new(context, generator, &self.target.addresses, clients, tally)?.run()
-                })
-            };
-            let threads: Vec<_> = (0..self.plan.threads).map(start_worker).collect();
+                }));
+            }
             drop(running);
+
             let used = self.watch_progress(name, &context, &all_finished, watch);
             let tallies = threads
                 .into_iter()
                 .map(|thread| thread.join().expect("no worker panics"));
             (tallies.collect::<Result<Vec<_>, _>>(), used)
         });
+
         let mut tally = Tally::new(slice, slices);
-        tallies
-            .map_err(Error::Machine)?
-            .iter()
-            .for_each(|thread_tally| tally.add(thread_tally));
+        for thread_tally in &tallies.map_err(Error::Machine)? {
+            tally.add(thread_tally);
+        }
         let never_sent = schedule.unsent();
         tally.failed += never_sent;
         if never_sent > 0 {
             tally.count_error(NEVER_SENT, never_sent);
         }
+
         // A burst that reached the operation limit ended with its last operation.
         let reached_maximum = tally.succeeded() + tally.failed >= schedule.operations_max;
         let took = if reached_maximum {
@@ -232,6 +243,7 @@ impl<'a> Bench<'a> {
             if used.is_none() && now >= warmup {
                 used = Some(CpuUsage::now(&self.pids));
             }
+
             let next_report = reported + PROGRESS_INTERVAL;
             let next = if used.is_none() {
                 warmup.min(next_report)
@@ -241,10 +253,12 @@ impl<'a> Bench<'a> {
             if all_finished.recv_timeout(next.saturating_sub(now)) == Err(RecvTimeoutError::Disconnected) {
                 return used.unwrap_or_else(|| CpuUsage::now(&self.pids));
             }
+
             let now = context.began.elapsed();
             if now < next_report {
                 continue;
             }
+
             let count = context.succeeded.load(Ordering::Relaxed);
             let per_second = (count - reported_count) as f64 / (now - reported).as_secs_f64();
             let failed = context.failed.load(Ordering::Relaxed);

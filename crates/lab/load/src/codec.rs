@@ -1,3 +1,5 @@
+//! The generator's requests and responses, and their encoding in Riak's two protocols.
+
 mod http;
 mod pb;
 

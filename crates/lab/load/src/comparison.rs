@@ -1,3 +1,5 @@
+//! A comparison of two clusters, A and B, that were measured in alternating bursts.
+
 use std::fmt;
 
 use serde::Serialize;
@@ -39,30 +41,33 @@ impl Comparison {
     /// Returns the comparison and each cluster's totals. Both clusters must have the same, nonzero number of
     /// bursts.
     pub(crate) fn new(benches: &[Bench<'_>; 2], bursts: &[Vec<Burst>; 2]) -> (Self, [Burst; 2]) {
-        let total = [0, 1].map(|cluster: usize| {
-            let mut bursts = bursts[cluster].iter();
-            let mut total = bursts.next().expect("there is a round").clone();
-            bursts.for_each(|burst| total.append(burst));
-            total
-        });
-        let [a, b] = [0, 1].map(|cluster: usize| Report::new(&benches[cluster], &total[cluster]));
+        let [a_bursts, b_bursts] = bursts;
         let ratios = MEASURES.iter().filter_map(|(of, measure)| {
-            let rounds = bursts[0]
+            let rounds = a_bursts
                 .iter()
-                .zip(&bursts[1])
+                .zip(b_bursts)
                 .map(|(a, b)| Some(measure(a)? / measure(b)?));
             Ratio::new(of, rounds.collect::<Option<_>>()?)
         });
-        (
-            Self {
-                a,
-                b,
-                rounds: bursts[0].len(),
-                ratios: ratios.collect(),
-            },
-            total,
-        )
+
+        let totals = [total(a_bursts), total(b_bursts)];
+        let comparison = Self {
+            a: Report::new(&benches[0], &totals[0]),
+            b: Report::new(&benches[1], &totals[1]),
+            rounds: a_bursts.len(),
+            ratios: ratios.collect(),
+        };
+        (comparison, totals)
     }
+}
+
+fn total(bursts: &[Burst]) -> Burst {
+    let (first, rest) = bursts.split_first().expect("there is a round");
+    let mut total = first.clone();
+    for burst in rest {
+        total.append(burst);
+    }
+    total
 }
 
 impl Ratio {
@@ -71,6 +76,7 @@ impl Ratio {
         if rounds.iter().any(|ratio| !ratio.is_finite()) {
             return None;
         }
+
         rounds.sort_by(f64::total_cmp);
         // If the number of rounds is odd, these two are the same round.
         let median = f64::midpoint(rounds[(rounds.len() - 1) / 2], rounds[rounds.len() / 2]);
@@ -86,19 +92,19 @@ impl Ratio {
 impl fmt::Display for Comparison {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "A\n{}\n\nB\n{}\n", self.a, self.b)?;
-        write!(
-            f,
-            "A / B             median    lowest   highest   of {}",
-            counted(self.rounds as u64, "round")
-        )?;
-        self.ratios.iter().try_for_each(
-            |Ratio {
-                 of,
-                 median,
-                 lowest,
-                 highest,
-             }| { write!(f, "\n{of:13} {median:>10.3} {lowest:>9.3} {highest:>9.3}") },
-        )
+
+        let rounds = counted(self.rounds as u64, "round");
+        write!(f, "A / B             median    lowest   highest   of {rounds}")?;
+        for ratio in &self.ratios {
+            let Ratio {
+                of,
+                median,
+                lowest,
+                highest,
+            } = ratio;
+            write!(f, "\n{of:13} {median:>10.3} {lowest:>9.3} {highest:>9.3}")?;
+        }
+        Ok(())
     }
 }
 

@@ -1,3 +1,5 @@
+//! A client's non-blocking connection to a node.
+
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
@@ -58,6 +60,7 @@ impl Connection {
         if self.is_open || self.stream.peer_addr().is_err() {
             return Ok(false);
         }
+
         self.stream.set_nodelay(true)?;
         self.is_open = true;
         Ok(true)
@@ -100,13 +103,16 @@ impl Connection {
         let response = self
             .session
             .receive(oldest, &mut self.incoming, &mut self.outgoing)?;
-        Ok(response.and_then(|response| Some((self.unanswered.pop_front()?, response))))
+        let Some(response) = response else { return Ok(None) };
+        Ok(self.unanswered.pop_front().map(|sent| (sent, response)))
     }
 
+    /// Returns when the oldest unanswered request was sent.
     pub fn waiting_since(&self) -> Option<Duration> {
         self.unanswered.front().map(|sent| sent.at)
     }
 
+    /// Closes the connection, and returns its unanswered requests.
     pub fn close(mut self, registry: &Registry) -> VecDeque<SentRequest> {
         // The connection is dropped in any case, so an error does not matter.
         _ = registry.deregister(&mut self.stream);

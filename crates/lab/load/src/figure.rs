@@ -8,56 +8,69 @@ use crate::tally::{Slice, Tally};
 const POINTS: u32 = 20;
 /// A percentile is plotted only if at least this many operations were slower.
 const SLOWER_MIN: f64 = 2.0;
+const FAILURE_COLOUR: usize = 5;
 
 /// Plots the tallies, each paired with the name of its cluster.
 pub(crate) fn draw(tallies: &[(&str, &Tally)]) -> Figure {
-    let panel = |title: &str, x_label: &str, (x, y), of: fn(&Tally) -> Vec<(f64, f64)>| {
-        let series = tallies
-            .iter()
-            .enumerate()
-            .map(|(index, (name, tally))| Series::new(name, index, Style::Line, of(tally)));
-        Panel {
-            title: title.into(),
-            x_label: x_label.into(),
-            x,
-            y,
-            series: series.collect(),
-        }
+    let latency = Panel {
+        title: "latency in ms".into(),
+        x_label: "percentile".into(),
+        x: Scale::Nines,
+        y: Scale::Logarithmic,
+        series: lines(tallies, percentiles),
     };
-    let latency = panel(
-        "latency in ms",
-        "percentile",
-        (Scale::Nines, Scale::Logarithmic),
-        percentiles,
-    );
-    let mut rate = panel(
-        "operations per second",
-        "seconds",
-        (Scale::Linear, Scale::Linear),
-        |tally| over_time(tally, |slice| Some(per_second(tally, slice))),
-    );
-    let failures = tallies.iter().flat_map(|(_, tally)| {
-        over_time(tally, |slice| {
-            (slice.failed > 0).then(|| per_second(tally, slice))
-        })
-    });
-    let failures: Vec<_> = failures.filter(|(_, rate)| !rate.is_nan()).collect();
-    rate.series
-        .extend((!failures.is_empty()).then(|| Series::new("some failed", 5, Style::Rings, failures)));
-    let p99 = panel(
-        "p99 latency in ms",
-        "seconds",
-        (Scale::Linear, Scale::Logarithmic),
-        |tally| {
-            over_time(tally, |slice| {
-                (!slice.latencies.is_empty()).then(|| slice.latencies.value_at_quantile(0.99) as f64 / 1e6)
-            })
-        },
-    );
+    let p99 = Panel {
+        title: "p99 latency in ms".into(),
+        x_label: "seconds".into(),
+        x: Scale::Linear,
+        y: Scale::Logarithmic,
+        series: lines(tallies, |tally| over_time(tally, p99_ms)),
+    };
+
+    let mut rate = Panel {
+        title: "operations per second".into(),
+        x_label: "seconds".into(),
+        x: Scale::Linear,
+        y: Scale::Linear,
+        series: lines(tallies, |tally| {
+            over_time(tally, |slice| Some(per_second(tally, slice)))
+        }),
+    };
+    let failures = Vec::from_iter(tallies.iter().flat_map(|(_, tally)| failures(tally)));
+    if !failures.is_empty() {
+        let rings = Series::new("some failed", FAILURE_COLOUR, Style::Rings, failures);
+        rate.series.push(rings);
+    }
+
     Figure {
         title: "cartwheel bench".into(),
         panels: vec![latency, rate, p99],
     }
+}
+
+/// Returns a line for each cluster.
+fn lines(tallies: &[(&str, &Tally)], points: fn(&Tally) -> Vec<(f64, f64)>) -> Vec<Series> {
+    tallies
+        .iter()
+        .enumerate()
+        .map(|(index, (name, tally))| Series::new(name, index, Style::Line, points(tally)))
+        .collect()
+}
+
+/// Returns the points of the throughput line at which some operations failed.
+fn failures(tally: &Tally) -> Vec<(f64, f64)> {
+    let mut points = over_time(tally, |slice| {
+        (slice.failed > 0).then(|| per_second(tally, slice))
+    });
+    points.retain(|(_, rate)| !rate.is_nan());
+    points
+}
+
+fn p99_ms(slice: &Slice) -> Option<f64> {
+    if slice.latencies.is_empty() {
+        return None;
+    }
+    Some(slice.latencies.value_at_quantile(0.99) as f64 / 1e6)
 }
 
 /// Returns latencies by percentile, up to the highest percentile for which there are enough operations.
@@ -67,20 +80,17 @@ fn percentiles(tally: &Tally) -> Vec<(f64, f64)> {
     let points = nines.take_while(|nines| all.len() as f64 * 10_f64.powf(-nines) >= SLOWER_MIN);
     points
         .map(|nines| {
-            (
-                nines,
-                all.value_at_quantile(1.0 - 10_f64.powf(-nines)) as f64 / 1e6,
-            )
+            let quantile = 1.0 - 10_f64.powf(-nines);
+            (nines, all.value_at_quantile(quantile) as f64 / 1e6)
         })
         .collect()
 }
 
+/// Returns a point at the middle of each slice, which is NaN where `of` returns `None`.
 fn over_time(tally: &Tally, of: impl Fn(&Slice) -> Option<f64>) -> Vec<(f64, f64)> {
     let point = |(index, slice)| {
-        (
-            (index as f64 + 0.5) * tally.slice.as_secs_f64(),
-            of(slice).unwrap_or(f64::NAN),
-        )
+        let seconds = (index as f64 + 0.5) * tally.slice.as_secs_f64();
+        (seconds, of(slice).unwrap_or(f64::NAN))
     };
     tally.slices.iter().enumerate().map(point).collect()
 }

@@ -28,18 +28,14 @@ impl FromStr for Popularity {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (name, exponent) = text
-            .split_once(':')
-            .map_or((text, None), |(name, exponent)| (name, Some(exponent)));
-        let given = exponent
-            .map(|digits| {
-                digits
-                    .parse()
-                    .ok()
-                    .filter(|value: &f64| (0.0..=100.0).contains(value))
-            })
-            .map(|parsed| parsed.ok_or_else(|| format!("{text:?}: the exponent must be from 0 to 100")))
-            .transpose()?;
+        let (name, given) = match text.split_once(':') {
+            Some((name, digits)) => match digits.parse::<f64>() {
+                Ok(exponent) if (0.0..=100.0).contains(&exponent) => (name, Some(exponent)),
+                _ => return Err(format!("{text:?}: the exponent must be from 0 to 100")),
+            },
+            None => (text, None),
+        };
+
         let exponent = given.unwrap_or(EXPONENT);
         match name {
             "zipfian" => Ok(Self::Zipfian(exponent)),

@@ -67,6 +67,7 @@ pub fn compare(
     // siblings.
     let [a, b] = targets.map(|target| Bench::prepare(target, plan, run_id()?, watch));
     let benches = [a?, b?];
+
     let mut bursts = [Vec::new(), Vec::new()];
     for round in 0..rounds {
         // Alternate the order, because a round's first burst can affect its second.
@@ -76,6 +77,7 @@ pub fn compare(
             bursts[which].push(benches[which].burst(&name, rounds, watch)?);
         }
     }
+
     let (comparison, [a, b]) = Comparison::new(&benches, &bursts);
     Ok((comparison, figure::draw(&[("A", &a.tally), ("B", &b.tally)])))
 }

@@ -15,14 +15,19 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Pings all nodes, and fails only if none responds.
 pub(crate) fn check_nodes(target: &Target, codec: &Codec, watch: EventHandler<'_>) -> Result<(), Error> {
-    let failure = |address: &SocketAddr| Some(format!("{address}: {}", ping(*address, codec).err()?));
-    let failures: Vec<_> = target.addresses.iter().filter_map(failure).collect();
+    let mut failures = Vec::new();
+    for address in &target.addresses {
+        if let Err(error) = ping(*address, codec) {
+            failures.push(format!("{address}: {error}"));
+        }
+    }
+
     if failures.len() == target.addresses.len() {
         return Err(Error::NoNodeAnswers(failures));
     }
-    failures
-        .into_iter()
-        .for_each(|why| watch(Event::Note(format!("no response from {why}"))));
+    for why in failures {
+        watch(Event::Note(format!("no response from {why}")));
+    }
     Ok(())
 }
 
@@ -33,6 +38,7 @@ fn ping(address: SocketAddr, codec: &Codec) -> Result<(), Box<dyn std::error::Er
     let mut incoming = BytesMut::new();
     let mut session = codec.open_session(address);
     session.send(&Request::Ping, &mut outgoing);
+
     let mut buffer = [0; 4_096];
     loop {
         match session.receive(Some(&Request::Ping), &mut incoming, &mut outgoing)? {
@@ -41,10 +47,12 @@ fn ping(address: SocketAddr, codec: &Codec) -> Result<(), Box<dyn std::error::Er
             None => {}
         }
         stream.write_all(&outgoing.split())?;
-        let left = TIMEOUT
-            .checked_sub(began.elapsed())
-            .filter(|left| !left.is_zero());
-        stream.set_read_timeout(Some(left.ok_or("timed out")?))?;
+
+        let left = TIMEOUT.saturating_sub(began.elapsed());
+        if left.is_zero() {
+            return Err("timed out".into());
+        }
+        stream.set_read_timeout(Some(left))?;
         match stream.read(&mut buffer)? {
             0 => return Err("the node closed the connection".into()),
             bytes => incoming.extend_from_slice(&buffer[..bytes]),

@@ -55,6 +55,7 @@ impl<'a> RequestGenerator<'a> {
         matches!(self.work, Work::Load { .. })
     }
 
+    /// Chooses the next operation, and returns it with its first request.
     pub fn begin_operation(&mut self, due: Duration) -> (Operation, Request) {
         let kind = match &self.work {
             Work::Load { .. } => Kind::Insert,
@@ -64,6 +65,7 @@ impl<'a> RequestGenerator<'a> {
             Kind::Insert => self.records.insert(),
             _ => self.chooser.choose(self.records.count(), &mut self.rng),
         };
+
         let key = self.records.key(record);
         let request = match kind {
             Kind::Insert if matches!(self.work, Work::Load { may_exist: true }) => Request::Head { key },
@@ -93,6 +95,7 @@ impl<'a> RequestGenerator<'a> {
         {
             self.records.remember_context(record, context);
         }
+
         match (request, response) {
             (Request::Head { .. }, Response::Missing) => Some(self.put(record, self.records.context(record))),
             (Request::Get { .. }, Response::Done { context, .. }) if operation.kind == Kind::Modify => {
@@ -105,7 +108,7 @@ impl<'a> RequestGenerator<'a> {
         }
     }
 
-    /// Call this when an operation has completed or failed.
+    /// Records that an operation has completed or failed.
     pub fn finish(&self, operation: &Operation) {
         if operation.kind == Kind::Insert {
             self.records.finish_insert(operation.record);

@@ -5,6 +5,7 @@ use crate::schedule::Loop;
 use crate::values::Sizes;
 use crate::workload::Workload;
 
+/// The settings of a run.
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub workload: Workload,
@@ -12,6 +13,7 @@ pub struct Plan {
     pub sizes: Sizes,
     /// The number of records at the start of the run, at least 1.
     pub records: u64,
+    /// `None` selects a new bucket.
     pub bucket: Option<String>,
     /// `None` selects the default bucket type.
     pub bucket_type: Option<String>,

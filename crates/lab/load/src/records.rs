@@ -48,11 +48,13 @@ impl Records {
         self.available.load(Ordering::Relaxed)
     }
 
+    /// Reserves the number of a new record.
     pub fn insert(&self) -> u64 {
         self.next.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Must be called even if the insert failed, or later records never become available.
+    /// Records the end of an insert. Must be called even if it failed, or later records never become
+    /// available.
     pub fn finish_insert(&self, record: u64) {
         let mut available_ahead = lock(&self.available_ahead);
         available_ahead.insert(record);
@@ -64,11 +66,8 @@ impl Records {
     /// Returns the record's key. Keys are hashes, so consecutive records are not adjacent in key order.
     pub fn key(&self, record: u64) -> Bytes {
         let run = if record < self.loaded { 0 } else { self.run };
-        format!(
-            "{KEYS_BEGIN}{:016x}",
-            xxh3_64_with_seed(&record.to_be_bytes(), run)
-        )
-        .into()
+        let hash = xxh3_64_with_seed(&record.to_be_bytes(), run);
+        format!("{KEYS_BEGIN}{hash:016x}").into()
     }
 
     pub fn keeps_contexts(&self) -> bool {

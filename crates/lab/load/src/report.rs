@@ -84,11 +84,13 @@ impl Report {
         let Bench { plan, codec, .. } = bench;
         let tally = &burst.tally;
         let operations = tally.succeeded();
+
         let loaded = bench.loaded.as_ref();
         let mut errors = tally.errors.clone();
         for (why, times) in loaded.iter().flat_map(|load| &load.tally.errors) {
             *errors.entry(why.clone()).or_default() += times;
         }
+
         let per_operation = |cpu: Duration| cpu.as_secs_f64() * 1e6 / operations.max(1) as f64;
         let servers = burst.cpu.servers.iter().flatten();
         let kinds = tally.kinds.iter().map(|(&kind, latencies)| KindReport {
@@ -96,6 +98,7 @@ impl Report {
             operations: latencies.len(),
             latency: Latency::new(latencies),
         });
+
         Self {
             target: bench.target.to_string(),
             bucket: match &codec.bucket_type {
@@ -182,6 +185,7 @@ impl fmt::Display for Report {
             "workload      {}; {records}, {keys}, of {value_bytes} bytes",
             self.workload
         )?;
+
         let pace = self.rate.map_or("closed loop".to_owned(), |rate| {
             format!("open loop at {rate} operations/s")
         });
@@ -189,25 +193,16 @@ impl fmt::Display for Report {
             f,
             "clients       {clients}, each with up to {pipeline} in flight; {pace}"
         )?;
+
         if let Some(load) = &self.load {
-            writeln!(
-                f,
-                "load          {} in {:.1} s",
-                counted(load.records, "record"),
-                load.seconds
-            )?;
+            let records = counted(load.records, "record");
+            writeln!(f, "load          {records} in {:.1} s", load.seconds)?;
         }
-        let Self {
-            operations,
-            seconds,
-            operations_per_second,
-            ..
-        } = self;
-        let operations = counted(*operations, "operation");
-        writeln!(
-            f,
-            "run           {operations} in {seconds:.1} s, {operations_per_second:.0}/s\n"
-        )?;
+        let operations = counted(self.operations, "operation");
+        let seconds = self.seconds;
+        let rate = self.operations_per_second;
+        writeln!(f, "run           {operations} in {seconds:.1} s, {rate:.0}/s\n")?;
+
         self.write_latencies(f)?;
         self.write_cpu(f)?;
         self.write_problems(f)
@@ -221,6 +216,7 @@ impl Report {
             "{:13} {:>10} {:>9} {:>9} {:>9} {:>9} {:>9} {:>9} {:>9}",
             "latency in ms", "operations", "mean", "p50", "p90", "p99", "p99.9", "p99.99", "max"
         )?;
+
         let kinds = self
             .kinds
             .iter()
@@ -266,34 +262,24 @@ impl Report {
     fn write_problems(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(busy) = self.generator_busy.filter(|busy| *busy > BUSY_MAX) {
             let advice = "add --threads, or use a separate machine";
-            write!(
-                f,
-                "\ngenerator     busy for {:.0} % of the time: {advice}",
-                busy * 100.0
-            )?;
+            let percent = busy * 100.0;
+            write!(f, "\ngenerator     busy for {percent:.0} % of the time: {advice}")?;
         }
         if self.missing > 0 {
-            write!(
-                f,
-                "\nmissing       {} found nothing",
-                counted(self.missing, "read")
-            )?;
+            let reads = counted(self.missing, "read");
+            write!(f, "\nmissing       {reads} found nothing")?;
         }
         if self.siblings > 0 {
-            write!(
-                f,
-                "\nsiblings      {} had more than one version",
-                counted(self.siblings, "response")
-            )?;
+            let responses = counted(self.siblings, "response");
+            write!(f, "\nsiblings      {responses} had more than one version")?;
         }
-        write!(
-            f,
-            "\nfailed        {} ({:.3} %)",
-            counted(self.failed, "operation"),
-            self.failed_share() * 100.0
-        )?;
-        self.errors
-            .iter()
-            .try_for_each(|(why, times)| write!(f, "\n{times:>13} {why}"))
+
+        let operations = counted(self.failed, "operation");
+        let percent = self.failed_share() * 100.0;
+        write!(f, "\nfailed        {operations} ({percent:.3} %)")?;
+        for (why, times) in &self.errors {
+            write!(f, "\n{times:>13} {why}")?;
+        }
+        Ok(())
     }
 }

@@ -2,15 +2,16 @@
 //!
 //! In an open loop, each request has a fixed due time regardless of earlier responses, and its latency counts
 //! from that time. This avoids coordinated omission: if a cluster stalls for a second, the results include
-//! the wait of every request due in that second. cluster does not answer for a second, the result includes
-//! the waiting time of all requests that were due in this second.
+//! the wait of every request due in that second.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Loop {
+    /// A client sends its next request as soon as it can.
     Closed,
+    /// Requests are due at a fixed `rate` per second, across all clients.
     Open { rate: f64 },
 }
 
@@ -64,7 +65,10 @@ impl Schedule {
     pub fn take(&self, due: Duration, now: Duration) -> Option<Duration> {
         match self.pace {
             Loop::Closed if now < self.warmup => Some(now),
-            Loop::Closed => (self.sent.fetch_add(1, Ordering::Relaxed) < self.operations_max).then_some(now),
+            Loop::Closed => {
+                let sent_before = self.sent.fetch_add(1, Ordering::Relaxed);
+                (sent_before < self.operations_max).then_some(now)
+            }
             Loop::Open { .. } => {
                 self.sent.fetch_add(1, Ordering::Relaxed);
                 Some(due)

@@ -84,19 +84,24 @@ mod system {
 
     pub fn listening_at(addresses: &[SocketAddr]) -> Vec<i32> {
         let sockets = tcp().into_iter().chain(tcp6()).flatten().filter(|socket| {
-            let matches = |address: &SocketAddr| {
-                let wanted = address.ip().to_canonical();
-                let own = socket.local_address.ip().to_canonical();
-                address.port() == socket.local_address.port() && (wanted == own || own.is_unspecified())
-            };
-            socket.state == TcpState::Listen && addresses.iter().any(matches)
+            socket.state == TcpState::Listen
+                && addresses
+                    .iter()
+                    .any(|address| accepts(socket.local_address, *address))
         });
         let inodes: BTreeSet<u64> = sockets.map(|socket| socket.inode).collect();
+
         let processes = all_processes().into_iter().flatten().flatten();
         processes
             .filter(|process| has_socket(process, &inodes))
             .map(|process| process.pid())
             .collect()
+    }
+
+    /// Returns whether a socket that is `bound` to one address accepts connections to `wanted`.
+    fn accepts(bound: SocketAddr, wanted: SocketAddr) -> bool {
+        let ip = bound.ip().to_canonical();
+        bound.port() == wanted.port() && (ip == wanted.ip().to_canonical() || ip.is_unspecified())
     }
 
     fn has_socket(process: &Process, inodes: &BTreeSet<u64>) -> bool {

@@ -1,3 +1,5 @@
+//! Latencies and failures, in total and for each slice of time.
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -13,6 +15,9 @@ const OTHER_ERRORS: &str = "other errors";
 pub(crate) const NEVER_SENT: &str = "due, but never sent";
 /// Longer latencies are clamped to this.
 const LATENCY_MAX: Duration = Duration::from_secs(600);
+/// The significant digits of the latencies of a whole run, and of one slice.
+const TOTAL_DIGITS: u8 = 3;
+const SLICE_DIGITS: u8 = 2;
 
 /// A histogram of latencies in nanoseconds. Its precision is the number of digits given to [`new_latencies`].
 pub(crate) type Latencies = Histogram<u64>;
@@ -41,6 +46,7 @@ pub(crate) struct Tally {
     pub missing: u64,
     pub siblings: u64,
     pub slices: Vec<Slice>,
+    /// The duration of each slice.
     pub slice: Duration,
     /// Operations that end after the last slice are counted in that slice.
     slices_max: usize,
@@ -61,7 +67,7 @@ impl Tally {
         let ns = took.as_nanos() as u64;
         self.kinds
             .entry(kind)
-            .or_insert_with(|| new_latencies(3))
+            .or_insert_with(|| new_latencies(TOTAL_DIGITS))
             .saturating_record(ns);
         self.slice_at(at).latencies.saturating_record(ns);
         self.last = self.last.max(at);
@@ -75,18 +81,16 @@ impl Tally {
     }
 
     pub fn count_error(&mut self, why: &str, times: u64) {
-        let is_known = self.errors.contains_key(why) || self.errors.len() < ERRORS_MAX;
-        *self
-            .errors
-            .entry(if is_known { why } else { OTHER_ERRORS }.to_owned())
-            .or_default() += times;
+        let has_room = self.errors.contains_key(why) || self.errors.len() < ERRORS_MAX;
+        let message = if has_room { why } else { OTHER_ERRORS };
+        *self.errors.entry(message.to_owned()).or_default() += times;
     }
 
     fn slice_at(&mut self, at: Duration) -> &mut Slice {
         let index = ((at.as_nanos() / self.slice.as_nanos()) as usize).min(self.slices_max.saturating_sub(1));
         if self.slices.len() <= index {
             self.slices.resize_with(index + 1, || Slice {
-                latencies: new_latencies(2),
+                latencies: new_latencies(SLICE_DIGITS),
                 failed: 0,
             });
         }
@@ -104,6 +108,7 @@ impl Tally {
         self.last = self.last.max(other.last);
     }
 
+    /// Adds the results of a later period.
     pub fn append(&mut self, later: &Self) {
         self.add_counts(later);
         self.slices.extend(later.slices.iter().cloned());
@@ -112,25 +117,26 @@ impl Tally {
 
     fn add_counts(&mut self, other: &Self) {
         for (kind, latencies) in &other.kinds {
-            add_latencies(
-                self.kinds.entry(*kind).or_insert_with(|| self::new_latencies(3)),
-                latencies,
-            );
+            let own = self
+                .kinds
+                .entry(*kind)
+                .or_insert_with(|| new_latencies(TOTAL_DIGITS));
+            add_latencies(own, latencies);
         }
+
         self.failed += other.failed;
         self.missing += other.missing;
         self.siblings += other.siblings;
-        other
-            .errors
-            .iter()
-            .for_each(|(why, times)| self.count_error(why, *times));
+        for (why, times) in &other.errors {
+            self.count_error(why, *times);
+        }
     }
 
     pub fn all_latencies(&self) -> Latencies {
-        let mut all = new_latencies(3);
-        self.kinds
-            .values()
-            .for_each(|latencies| add_latencies(&mut all, latencies));
+        let mut all = new_latencies(TOTAL_DIGITS);
+        for latencies in self.kinds.values() {
+            add_latencies(&mut all, latencies);
+        }
         all
     }
 

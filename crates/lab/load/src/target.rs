@@ -48,6 +48,7 @@ impl FromStr for Target {
             Some(("http", _)) | None => ("http://", Protocol::Http),
             _ => return Err(format!("{text:?} must start with pb:// or http://")),
         };
+
         let nodes: Vec<_> = text
             .split(',')
             .map(|node| node.trim().trim_start_matches(scheme).trim_end_matches('/'))
@@ -57,13 +58,8 @@ impl FromStr for Target {
                 "{text:?} mixes protocols; use the same one for all nodes"
             ));
         }
-        let address = |node: &str| {
-            let mut resolved = node
-                .to_socket_addrs()
-                .map_err(|error| format!("{node:?} is not HOST:PORT: {error}"))?;
-            resolved.next().ok_or_else(|| format!("{node:?} has no address"))
-        };
-        let addresses = nodes.iter().copied().map(address).collect::<Result<_, _>>()?;
+
+        let addresses = nodes.into_iter().map(resolve).collect::<Result<_, _>>()?;
         Ok(Self {
             protocol,
             addresses,
@@ -74,6 +70,13 @@ impl FromStr for Target {
             },
         })
     }
+}
+
+fn resolve(node: &str) -> Result<SocketAddr, String> {
+    let mut resolved = node
+        .to_socket_addrs()
+        .map_err(|error| format!("{node:?} is not HOST:PORT: {error}"))?;
+    resolved.next().ok_or_else(|| format!("{node:?} has no address"))
 }
 
 impl fmt::Display for Target {

@@ -26,25 +26,19 @@ impl FromStr for Sizes {
     /// Parses a fixed size (`1024`), a uniform range (`100..=2000`), or a weighted list: with
     /// `100:9,100000:1`, nine out of ten values have 100 bytes.
     fn from_str(text: &str) -> Result<Self, String> {
-        let bad = |part: &str| {
-            format!(
-                "{part:?} is not a size; use at most {BYTES_MAX} bytes, such as 1024, 100..=2000 or \
-                 100:9,100000:1"
-            )
-        };
-        let bytes = |part: &str| part.trim().parse().ok().filter(|size| *size <= BYTES_MAX);
         let mut ranges = Vec::new();
         let mut weights = Vec::new();
         for part in text.split(',') {
-            let (size, weight) = part.split_once(':').unwrap_or((part, "1"));
-            let (from, to) = size.split_once("..=").unwrap_or((size, size));
-            let range = bytes(from)
-                .zip(bytes(to))
-                .filter(|(from, to)| from <= to)
-                .ok_or_else(|| bad(part))?;
-            ranges.push(range.0..=range.1);
-            weights.push(weight.trim().parse::<f64>().map_err(|_| bad(part))?);
+            let Some((range, weight)) = parse_part(part) else {
+                return Err(format!(
+                    "{part:?} is not a size; use at most {BYTES_MAX} bytes, such as 1024, 100..=2000 or \
+                     100:9,100000:1"
+                ));
+            };
+            ranges.push(range);
+            weights.push(weight);
         }
+
         let weights = WeightedIndex::new(weights).map_err(|error| format!("sizes {text:?}: {error}"))?;
         Ok(Self {
             text: text.to_owned(),
@@ -52,6 +46,17 @@ impl FromStr for Sizes {
             weights,
         })
     }
+}
+
+/// Parses a size or a range of sizes, and its optional weight.
+fn parse_part(part: &str) -> Option<(RangeInclusive<usize>, f64)> {
+    let (size, weight) = part.split_once(':').unwrap_or((part, "1"));
+    let (from, to) = size.split_once("..=").unwrap_or((size, size));
+
+    let from: usize = from.trim().parse().ok()?;
+    let to: usize = to.trim().parse().ok()?;
+    let weight = weight.trim().parse().ok()?;
+    (from <= to && to <= BYTES_MAX).then_some((from..=to, weight))
 }
 
 impl fmt::Display for Sizes {

@@ -1,3 +1,5 @@
+//! Notes and progress reports for the caller of a run.
+
 pub type EventHandler<'a> = &'a dyn Fn(Event);
 
 #[derive(Clone, Debug, PartialEq)]

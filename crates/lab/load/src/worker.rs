@@ -11,9 +11,9 @@ use std::time::{Duration, Instant};
 use mio::{Events, Poll, Token};
 
 use crate::alarm::Alarm;
-use crate::codec::{Codec, Response};
+use crate::codec::{Codec, Request, Response};
 use crate::connection::{Connection, SentRequest};
-use crate::operation::RequestGenerator;
+use crate::operation::{Operation, RequestGenerator};
 use crate::schedule::Schedule;
 use crate::tally::Tally;
 
@@ -24,6 +24,7 @@ const GRACE_PERIOD: Duration = Duration::from_millis(500);
 const EVENTS_MAX: usize = 1_024;
 const BUFFER_BYTES: usize = 64 << 10;
 
+/// What all threads share.
 pub(crate) struct WorkerContext<'a> {
     pub schedule: &'a Schedule,
     pub codec: &'a Codec,
@@ -43,11 +44,19 @@ impl WorkerContext<'_> {
 struct Client {
     /// Unique across all threads.
     id: usize,
+    /// The number of requests planned so far.
     planned: u64,
     /// The index of the client's node. Advances to the next node if this one is unreachable.
     node: usize,
     connection: Option<Connection>,
     reconnect_at: Duration,
+}
+
+impl Client {
+    /// Returns when the oldest unanswered request was sent.
+    fn waiting_since(&self) -> Option<Duration> {
+        self.connection.as_ref()?.waiting_since()
+    }
 }
 
 pub(crate) struct Worker<'a> {
@@ -79,6 +88,7 @@ impl<'a> Worker<'a> {
             ..Client::default()
         };
         let clients: Vec<_> = clients.map(client).collect();
+
         let poll = Poll::new()?;
         let alarm = Alarm::new(poll.registry(), Token(clients.len()))?;
         let planned = BinaryHeap::new();
@@ -106,10 +116,12 @@ impl<'a> Worker<'a> {
                 self.check_connections(now);
                 next_check = now + CHECK_INTERVAL;
             }
+
             self.send_due();
-            if self.is_done() {
+            if self.try_finish() {
                 return Ok(self.tally);
             }
+
             let wake_up = self
                 .planned
                 .peek()
@@ -119,31 +131,32 @@ impl<'a> Worker<'a> {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 polled => polled?,
             }
+
             for event in &events {
-                if event.token().0 < self.clients.len() {
-                    self.on_socket_event(event.token().0);
+                // The token after those of the clients is the alarm's.
+                let Token(client) = event.token();
+                if client < self.clients.len() {
+                    self.on_socket_event(client);
                 }
             }
         }
     }
 
-    fn is_done(&mut self) -> bool {
+    /// Returns whether the run is over. Past its last deadline, fails the requests that are still unanswered.
+    fn try_finish(&mut self) -> bool {
         let now = self.context.now();
         let WorkerContext { schedule, codec, .. } = self.context;
         if now >= schedule.end + codec.timeout + GRACE_PERIOD {
-            (0..self.clients.len())
-                .for_each(|client| self.fail_connection(client, "no answer before the end"));
+            for client in 0..self.clients.len() {
+                self.fail_connection(client, "no answer before the end");
+            }
             return true;
         }
-        let is_waiting = |client: &Client| {
-            client
-                .connection
-                .as_ref()
-                .is_some_and(|connection| connection.waiting_since().is_some())
-        };
-        schedule.is_over(now) && !self.clients.iter().any(is_waiting)
+
+        schedule.is_over(now) && self.clients.iter().all(|client| client.waiting_since().is_none())
     }
 
+    /// Connects the clients that have no connection, and closes connections whose responses are overdue.
     fn check_connections(&mut self, now: Duration) {
         let timeout = self.context.codec.timeout + GRACE_PERIOD;
         for index in 0..self.clients.len() {
@@ -156,11 +169,7 @@ impl<'a> Worker<'a> {
                         Err(error) => self.cannot_connect(index, &error),
                     }
                 }
-                Some(connection)
-                    if connection
-                        .waiting_since()
-                        .is_some_and(|since| now > since + timeout) =>
-                {
+                Some(_) if client.waiting_since().is_some_and(|since| now > since + timeout) => {
                     self.fail_connection(index, "no answer in time");
                 }
                 _ => {}
@@ -171,35 +180,34 @@ impl<'a> Worker<'a> {
     /// Sends all due requests, batching consecutive ones on the same connection.
     fn send_due(&mut self) {
         let mut last = None;
-        while let Some((client, due, now)) = self.take_due() {
-            if let Some(other) = last.replace(client).filter(|other| *other != client) {
-                self.flush(other);
+        loop {
+            let now = self.context.now();
+            let Some((client, due)) = self.take_due(now) else {
+                break;
+            };
+            if let Some(previous) = last
+                && previous != client
+            {
+                self.flush(previous);
             }
+            last = Some(client);
+
             let (operation, request) = self.generator.begin_operation(due);
-            self.send(
-                client,
-                SentRequest {
-                    operation,
-                    request,
-                    at: now,
-                },
-            );
+            self.send(client, operation, request, now);
         }
         if let Some(client) = last {
             self.flush(client);
         }
     }
 
-    /// Returns the client that must send a request now, the time from which the latency is measured, and the
-    /// current time.
-    fn take_due(&mut self) -> Option<(usize, Duration, Duration)> {
-        let now = self.context.now();
+    /// Returns a client that must send a request now, and the time from which its latency is measured.
+    fn take_due(&mut self, now: Duration) -> Option<(usize, Duration)> {
         let Reverse((due, client)) = *self.planned.peek().filter(|Reverse((due, _))| *due <= now)?;
         self.planned.pop();
-        Some((client, self.context.schedule.take(due, now)?, now))
+        Some((client, self.context.schedule.take(due, now)?))
     }
 
-    /// Call this when the client may send another request.
+    /// Plans the next request of a client that has a free pipeline slot.
     fn plan_request(&mut self, client: usize, now: Duration) {
         let Client { id, planned, .. } = &mut self.clients[client];
         if let Some(due) = self.context.schedule.due(*id as u64, *planned, now) {
@@ -208,18 +216,20 @@ impl<'a> Worker<'a> {
         }
     }
 
-    fn send(&mut self, client: usize, sent: SentRequest) {
+    fn send(&mut self, client: usize, operation: Operation, request: Request, at: Duration) {
         if let Some(connection) = &mut self.clients[client].connection {
-            connection.push_request(sent);
+            connection.push_request(SentRequest {
+                operation,
+                request,
+                at,
+            });
         }
     }
 
     fn flush(&mut self, client: usize) {
-        let flushed = self.clients[client]
-            .connection
-            .as_mut()
-            .map_or(Ok(()), Connection::flush);
-        if let Err(error) = flushed {
+        if let Some(connection) = &mut self.clients[client].connection
+            && let Err(error) = connection.flush()
+        {
             self.fail_connection(client, &format!("connection lost: {error}"));
         }
     }
@@ -230,14 +240,25 @@ impl<'a> Worker<'a> {
         };
         let is_new = match connection.finish_connect() {
             Ok(is_new) => is_new,
-            Err(error) if connection.waiting_since().is_none() => return self.cannot_connect(client, &error),
-            Err(error) => return self.fail_connection(client, &format!("connection lost: {error}")),
+            Err(error) if connection.waiting_since().is_none() => {
+                self.cannot_connect(client, &error);
+                return;
+            }
+            Err(error) => {
+                self.fail_connection(client, &format!("connection lost: {error}"));
+                return;
+            }
         };
+
         let received = connection.receive(&mut self.buffer);
         let now = self.context.now();
         if is_new {
-            (0..self.context.pipeline).for_each(|_| self.plan_request(client, now));
+            for _ in 0..self.context.pipeline {
+                self.plan_request(client, now);
+            }
         }
+
+        // Responses that arrived before the connection broke still count.
         loop {
             let Some(connection) = &mut self.clients[client].connection else {
                 return;
@@ -245,9 +266,13 @@ impl<'a> Worker<'a> {
             match connection.next_response() {
                 Ok(Some((sent, response))) => self.on_response(client, sent, &response, now),
                 Ok(None) => break,
-                Err(error) => return self.fail_connection(client, &error),
+                Err(error) => {
+                    self.fail_connection(client, &error);
+                    return;
+                }
             }
         }
+
         match received {
             Ok(false) => self.flush(client),
             Ok(true) => self.fail_connection(client, "connection lost: closed by the node"),
@@ -261,24 +286,23 @@ impl<'a> Worker<'a> {
             operation, request, ..
         } = sent;
         if let Some(request) = self.generator.next_request(&operation, &request, response) {
-            return self.send(
-                client,
-                SentRequest {
-                    operation,
-                    request,
-                    at: now,
-                },
-            );
+            self.send(client, operation, request, now);
+            return;
         }
+
         self.plan_request(client, now);
         match response {
-            Response::Refused(why) => return self.record_failure(why, now),
+            Response::Refused(why) => {
+                self.record_failure(why, now);
+                return;
+            }
             Response::Missing if !self.generator.is_loading() => self.tally.missing += 1,
             Response::Done {
                 has_siblings: true, ..
             } => self.tally.siblings += 1,
             _ => {}
         }
+
         self.context.succeeded.fetch_add(1, Ordering::Relaxed);
         if self.context.schedule.is_measured(operation.due) {
             self.tally
@@ -316,10 +340,11 @@ impl<'a> Worker<'a> {
         let before = self.planned.len();
         self.planned.retain(|Reverse((_, planned))| *planned != client);
         self.clients[client].planned -= (before - self.planned.len()) as u64;
+
         self.clients[client].reconnect_at = self.context.now() + RECONNECT_DELAY;
-        let connection = self.clients[client].connection.take();
-        connection
-            .map(|connection| connection.close(self.poll.registry()))
-            .unwrap_or_default()
+        match self.clients[client].connection.take() {
+            Some(connection) => connection.close(self.poll.registry()),
+            None => VecDeque::new(),
+        }
     }
 }

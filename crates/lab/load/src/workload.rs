@@ -26,7 +26,13 @@ impl Kind {
     pub const ALL: [Self; 5] = [Self::Read, Self::Update, Self::Insert, Self::Scan, Self::Modify];
 
     pub fn name(self) -> &'static str {
-        ["read", "update", "insert", "scan", "modify"][self as usize]
+        match self {
+            Self::Read => "read",
+            Self::Update => "update",
+            Self::Insert => "insert",
+            Self::Scan => "scan",
+            Self::Modify => "modify",
+        }
     }
 }
 
@@ -73,18 +79,16 @@ impl FromStr for Workload {
         } else {
             Popularity::ZIPFIAN
         };
+
         let mut shares = [0.0; Kind::ALL.len()];
         for part in ycsb_mix(&name).unwrap_or(&name).split(',') {
             let (kind, share) = part.split_once('=').unwrap_or((part, "1"));
-            let kind = Kind::ALL
-                .into_iter()
-                .find(|candidate| candidate.name() == kind.trim())
-                .ok_or_else(|| {
-                    let kinds = Kind::ALL.map(Kind::name).join(", ");
-                    format!(
-                        "unknown workload {part:?}: use a to f, or a mix of {kinds} such as read=90,update=10"
-                    )
-                })?;
+            let Some(kind) = Kind::ALL.into_iter().find(|known| known.name() == kind.trim()) else {
+                let kinds = Kind::ALL.map(Kind::name).join(", ");
+                return Err(format!(
+                    "unknown workload {part:?}: use a to f, or a mix of {kinds} such as read=90,update=10"
+                ));
+            };
             let share: f64 = share
                 .trim()
                 .parse()
@@ -94,6 +98,7 @@ impl FromStr for Workload {
             }
             shares[kind as usize] = share;
         }
+
         let weights = WeightedIndex::new(shares).map_err(|error| format!("shares {text:?}: {error}"))?;
         Ok(Self {
             shares,

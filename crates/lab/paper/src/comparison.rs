@@ -49,6 +49,7 @@ pub struct Row {
     pub published: Option<f64>,
     pub ours: f64,
     pub source: Source,
+    /// The same quantity, obtained by an independent method.
     pub check: Option<f64>,
     pub check_source: Option<Source>,
     /// Our number minus the published one, or minus the check if none is published.
@@ -80,12 +81,12 @@ impl Serialize for Comparison {
         let mut fields = to.serialize_map(None)?;
         fields.serialize_entry("name", self.name)?;
         fields.serialize_entry("source", &self.source)?;
-        self.results
-            .iter()
-            .try_for_each(|(name, value)| fields.serialize_entry(name, value))?;
-        self.sections
-            .iter()
-            .try_for_each(|section| fields.serialize_entry(section.key, &section.rows))?;
+        for (name, value) in &self.results {
+            fields.serialize_entry(name, value)?;
+        }
+        for section in &self.sections {
+            fields.serialize_entry(section.key, &section.rows)?;
+        }
         fields.serialize_entry("notes", &self.notes)?;
         fields.end()
     }
@@ -102,7 +103,7 @@ impl Source {
 }
 
 impl Row {
-    /// `parameters` must be an object.
+    /// Creates a row with only our own number. `parameters` must be a JSON object.
     pub(crate) fn new(what: String, parameters: Value, ours: f64, decimals: usize) -> Self {
         let Value::Object(parameters) = parameters else {
             unreachable!("the parameters are a JSON object")
@@ -117,7 +118,7 @@ impl Row {
     }
 
     pub(crate) fn checked_by(self, source: Source, check: f64) -> Self {
-        let difference = self.published.or(Some(check)).map(|other| self.ours - other);
+        let difference = Some(self.ours - self.published.unwrap_or(check));
         Self {
             check: Some(check),
             check_source: Some(source),
@@ -150,20 +151,18 @@ impl Row {
             .difference
             .map(|difference| (low - ROUNDING..=high + ROUNDING).contains(&difference));
         Self {
-            tolerance: is_within.map(|_| [low, high]),
+            tolerance: is_within.is_some().then_some([low, high]),
             is_within,
             ..self
         }
     }
 
     /// Attaches `why` if the number is outside its tolerance and the reason `applies`.
-    pub(crate) fn explained(self, applies: bool, why: &'static str) -> Self {
-        Self {
-            why: self
-                .why
-                .or((applies && self.is_within == Some(false)).then_some(why)),
-            ..self
+    pub(crate) fn explained(mut self, applies: bool, why: &'static str) -> Self {
+        if applies && self.is_within == Some(false) && self.why.is_none() {
+            self.why = Some(why);
         }
+        self
     }
 }
 

@@ -11,7 +11,7 @@ use cartwheel_plot::{Figure, Panel, Scale, Series, Style};
 use cartwheel_sim::streams::Draws;
 use serde_json::json;
 
-use crate::{Comparison, Lab, Row, Section, Source};
+use crate::{Comparison, Lab, Row, Section, Source, check_limit};
 
 /// The limit on the total number of tokens, and on the number of partitions.
 const TOKENS_MAX: u32 = 1_000_000;
@@ -24,6 +24,25 @@ const PUBLISHED: [[f64; 10]; 3] = [
     [0.86, 0.87, 0.90, 0.92, 0.94, 0.96, 0.97, 0.98, 0.98, 0.99],
 ];
 const TOLERANCE: f64 = 0.015;
+
+/// A partitioning strategy, with its number in the paper.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Strategy {
+    /// T random tokens per node, which also delimit the partitions.
+    RandomTokens = 1,
+    /// T random tokens per node, and Q partitions of equal size.
+    EqualPartitions = 2,
+    /// Partitions of equal size, and the same number of them for each node.
+    EqualShares = 3,
+}
+
+impl Strategy {
+    const ALL: [Self; 3] = [Self::RandomTokens, Self::EqualPartitions, Self::EqualShares];
+
+    fn number(self) -> usize {
+        self as usize
+    }
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Parameters {
@@ -46,62 +65,41 @@ impl Parameters {
     };
 
     fn check(self) -> Result<(), String> {
-        let limits = [
-            ("--nodes", self.nodes, NODES_MAX),
-            ("-n", self.n.into(), self.nodes.min(32)),
-            (
-                "--tokens",
-                self.tokens.unwrap_or(1_024),
-                TOKENS_MAX / self.nodes.max(1),
-            ),
-            ("--partitions", self.partitions, TOKENS_MAX),
-        ];
-        let wrong = limits
-            .into_iter()
-            .find(|(_, value, max)| !(1..=*max).contains(value));
-        wrong.map_or(Ok(()), |(name, value, max)| {
-            Err(format!("{name}: {value}; allowed: 1 to {max}"))
-        })
+        let tokens = self.tokens.unwrap_or(1_024);
+        check_limit("--nodes", self.nodes, NODES_MAX)?;
+        check_limit("-n", self.n.into(), self.nodes.min(32))?;
+        check_limit("--tokens", tokens, TOKENS_MAX / self.nodes)?;
+        check_limit("--partitions", self.partitions, TOKENS_MAX)
     }
 
-    fn published(self, strategy: usize, tokens: u32) -> Option<f64> {
+    /// Returns the efficiency in the paper's figure, if it has a point for these parameters.
+    fn published(self, strategy: Strategy, tokens: u32) -> Option<f64> {
         let is_of_paper = (self.nodes, self.n) == (Self::PAPER.nodes, Self::PAPER.n)
-            && (strategy != 2 || self.partitions == Self::PAPER.partitions);
-        let column = (1..=10)
-            .position(|power| tokens == 1 << power)
-            .filter(|_| is_of_paper)?;
-        Some(PUBLISHED[strategy - 1][column])
+            && (strategy != Strategy::EqualPartitions || self.partitions == Self::PAPER.partitions);
+        if !is_of_paper {
+            return None;
+        }
+
+        let column = (1..=10).position(|power| tokens == 1 << power)?;
+        Some(PUBLISHED[strategy.number() - 1][column])
     }
 }
 
 pub fn compare(parameters: Parameters, lab: Lab<'_>) -> Result<Comparison, String> {
     parameters.check()?;
-    let sizes = parameters.tokens.map_or_else(
-        || (1..=10).map(|power| 1 << power).collect(),
-        |tokens| vec![tokens],
-    );
-    let rows = lab.in_parallel("fig8", 3 * sizes.len(), |part| {
-        let strategy = part / sizes.len() + 1;
-        let tokens = sizes[part % sizes.len()];
-        let mut draws = lab.draws(&[strategy, tokens as usize]);
-        let efficiency = mean_efficiency(parameters, strategy, tokens, &mut draws);
-        let fields = json!({ "strategy": strategy, "tokens": tokens, "efficiency": efficiency });
-        let row = Row::new(
-            format!("strategy {strategy}, T = {tokens}"),
-            fields,
-            efficiency,
-            3,
-        );
-        Row {
-            source: Source::MonteCarlo,
-            ..row
-        }
-        .published(parameters.published(strategy, tokens))
-        .within(TOLERANCE)
+    let sizes = match parameters.tokens {
+        Some(tokens) => vec![tokens],
+        None => (1..=10).map(|power| 1 << power).collect(),
+    };
+
+    let rows = lab.in_parallel("fig8", Strategy::ALL.len() * sizes.len(), |part| {
+        let strategy = Strategy::ALL[part / sizes.len()];
+        measure(parameters, strategy, sizes[part % sizes.len()], lab)
     });
     let claims = lab.in_parallel("fig8: Cartwheel's ring", sizes.len(), |size| {
         claim(parameters, sizes[size])
     });
+
     Ok(Comparison {
         name: "fig8",
         source: "DeCandia et al., \"Dynamo\", SOSP 2007, figure 8".into(),
@@ -128,61 +126,93 @@ pub fn compare(parameters: Parameters, lab: Lab<'_>) -> Result<Comparison, Strin
     })
 }
 
+/// Measures one point of the figure.
+fn measure(parameters: Parameters, strategy: Strategy, tokens: u32, lab: Lab<'_>) -> Row {
+    let number = strategy.number();
+    let mut draws = lab.draws(&[number, tokens as usize]);
+    let efficiency = mean_efficiency(parameters, strategy, tokens, &mut draws);
+
+    let fields = json!({ "strategy": number, "tokens": tokens, "efficiency": efficiency });
+    let mut row = Row::new(format!("strategy {number}, T = {tokens}"), fields, efficiency, 3);
+    row.source = Source::MonteCarlo;
+    row.published(parameters.published(strategy, tokens))
+        .within(TOLERANCE)
+}
+
 /// Averages over enough random rings for a standard error below 0.002.
-fn mean_efficiency(parameters: Parameters, strategy: usize, tokens: u32, draws: &mut Draws) -> f64 {
+fn mean_efficiency(parameters: Parameters, strategy: Strategy, tokens: u32, draws: &mut Draws) -> f64 {
     let Parameters {
         nodes, n, partitions, ..
     } = parameters;
-    let work = (nodes * tokens + if strategy == 2 { partitions } else { 0 }) * u32::from(n);
-    let rings = (30_000_000 / work).clamp(30, 20_000);
-    let efficiency = |_| {
+    let mut points = nodes * tokens;
+    if strategy == Strategy::EqualPartitions {
+        points += partitions;
+    }
+    let work_per_ring = points * u32::from(n);
+    let rings = (30_000_000 / work_per_ring).clamp(30, 20_000);
+
+    let mut sum = 0.0;
+    for _ in 0..rings {
         // With random tokens, the order of owners is a random permutation, independent of the token
         // positions.
         let mut owners: Vec<usize> = (0..(nodes * tokens) as usize)
             .map(|token| token % nodes as usize)
             .collect();
-        (1..owners.len())
-            .rev()
-            .for_each(|last| owners.swap(last, draws.index(last + 1)));
+        for last in (1..owners.len()).rev() {
+            owners.swap(last, draws.index(last + 1));
+        }
+
         let shares = shares(strategy, owners.len(), partitions, draws);
         let highest = loads(&owners, &shares, nodes as usize, n.into())
             .into_iter()
             .fold(0.0, f64::max);
-        f64::from(n) / f64::from(nodes) / highest
-    };
-    (0..rings).map(efficiency).sum::<f64>() / f64::from(rings)
+        sum += f64::from(n) / f64::from(nodes) / highest;
+    }
+    sum / f64::from(rings)
 }
 
 /// Returns for each token, clockwise, the share of the key space whose first home is the owner of this token.
-fn shares(strategy: usize, tokens: usize, partitions: u32, draws: &mut Draws) -> Vec<f64> {
-    if strategy == 3 {
+fn shares(strategy: Strategy, tokens: usize, partitions: u32, draws: &mut Draws) -> Vec<f64> {
+    if strategy == Strategy::EqualShares {
         return vec![1.0 / tokens as f64; tokens];
     }
+
     // The gaps between random points on a circle are exponential variates, normalized by their sum.
     let gaps: Vec<f64> = (0..tokens).map(|_| -libm::log(draws.unit())).collect();
     let circle = gaps.iter().sum::<f64>();
     let partitions = f64::from(partitions);
-    if strategy == 1 {
+    if strategy == Strategy::RandomTokens {
         return gaps.iter().map(|gap| gap / circle).collect();
     }
+
     // A partition goes to the first token after its end.
     let mut position = draws.unit();
-    let ends_in = |gap: &f64| {
+    let mut shares = Vec::with_capacity(tokens);
+    for gap in gaps {
         let before = position.floor();
         position += gap / circle * partitions;
-        (position.floor() - before) / partitions
-    };
-    gaps.iter().map(ends_in).collect()
+        shares.push((position.floor() - before) / partitions);
+    }
+    shares
 }
 
 /// Returns each node's load. A share goes to the first `n` distinct owners clockwise from its token.
 fn loads(owners: &[usize], shares: &[f64], nodes: usize, n: usize) -> Vec<f64> {
     let mut loads = vec![0.0; nodes];
-    let mut counted_for = vec![usize::MAX; nodes];
+    // For each node, the last token whose share it got.
+    let mut counted_for = vec![None; nodes];
     for (token, share) in shares.iter().enumerate().filter(|(_, share)| **share > 0.0) {
-        let clockwise = owners[token..].iter().chain(&owners[..token]);
-        let homes = clockwise.filter(|owner| std::mem::replace(&mut counted_for[**owner], token) != token);
-        homes.take(n).for_each(|home| loads[*home] += share);
+        let mut homes = 0;
+        for &owner in owners[token..].iter().chain(&owners[..token]) {
+            if homes == n {
+                break;
+            }
+            if counted_for[owner] != Some(token) {
+                counted_for[owner] = Some(token);
+                loads[owner] += share;
+                homes += 1;
+            }
+        }
     }
     loads
 }
@@ -195,12 +225,14 @@ fn claim(Parameters { nodes, n, .. }: Parameters, tokens: u32) -> Row {
         .clamp(Ring::PARTITIONS_MIN, Ring::PARTITIONS_MAX);
     let members: Vec<NodeId> = (1..=u64::from(nodes)).map(NodeId).collect();
     let ring = Ring::new(&members, partitions, n).expect("the parameters were checked");
+
     let mut loads: BTreeMap<NodeId, u32> = BTreeMap::new();
     for partition in (0..partitions).map(cartwheel_core::ring::Partition) {
-        ring.read_homes(partition, n)
-            .iter()
-            .for_each(|home| *loads.entry(*home).or_default() += 1);
+        for home in ring.read_homes(partition, n).iter() {
+            *loads.entry(*home).or_default() += 1;
+        }
     }
+
     let mean = f64::from(partitions) * f64::from(n) / f64::from(nodes);
     let efficiency = mean / f64::from(loads.into_values().max().unwrap_or(1));
     let fields = json!({ "partitions": partitions, "efficiency": efficiency });
@@ -212,20 +244,27 @@ fn figure(parameters: Parameters, sizes: &[u32], rows: &[Row], claims: &[Row]) -
     let sizes = || sizes.iter().map(|tokens| f64::from(tokens * parameters.nodes));
     let ours = |rows: &[Row]| Vec::from_iter(sizes().zip(rows.iter().map(|row| 100.0 * row.ours)));
     let mut series = Vec::new();
-    for (strategy, rows) in rows.chunks(claims.len()).enumerate() {
-        let name = format!("strategy {}", strategy + 1);
-        series.push(Series::new(&name, strategy, Style::Line, ours(rows)));
+    for (colour, (strategy, rows)) in Strategy::ALL
+        .into_iter()
+        .zip(rows.chunks(claims.len()))
+        .enumerate()
+    {
+        let name = format!("strategy {}", strategy.number());
+        series.push(Series::new(&name, colour, Style::Line, ours(rows)));
+
         let published = sizes()
             .zip(rows)
             .filter_map(|(size, row)| Some((size, 100.0 * row.published?)));
-        let name = if strategy == 2 && rows[0].published.is_some() {
+        // The published points of all strategies share one entry in the legend.
+        let name = if strategy == Strategy::EqualShares && rows[0].published.is_some() {
             "published"
         } else {
             ""
         };
-        series.push(Series::new(name, strategy, Style::Rings, published));
+        series.push(Series::new(name, colour, Style::Rings, published));
     }
     series.push(Series::new("Cartwheel", 3, Style::Line, ours(claims)));
+
     let title = "efficiency: mean load of a node (% of the highest load)".into();
     let x_label = "tokens of all nodes".into();
     let panels = vec![Panel {

@@ -10,7 +10,7 @@ use cartwheel_sim::scenario::{RequestSpec, Span, VisitAction};
 use serde_json::json;
 
 use crate::scripts::{request, run, scenario, visit};
-use crate::{Comparison, Lab, Row, Section, Source};
+use crate::{Comparison, Lab, Row, Section, Source, check_limit};
 
 const NODES: u32 = 5;
 const ADDS: u32 = 2_000;
@@ -22,14 +22,38 @@ const SEEDS: usize = 8;
 const ADD_MS: u64 = 10;
 const HEALED_MS: u64 = 60_000;
 
+/// The numbers of adds by their outcome, in one run or as the mean of several.
+#[derive(Clone, Copy)]
+struct Counts {
+    acked: f64,
+    /// Adds that were acknowledged, but did not survive.
+    lost: f64,
+    /// Adds that survived without an acknowledgement.
+    found: f64,
+}
+
+impl Counts {
+    fn mean(runs: &[Self]) -> Self {
+        let mean = |of: fn(&Self) -> f64| runs.iter().map(of).sum::<f64>() / runs.len() as f64;
+        Self {
+            acked: mean(|run| run.acked),
+            lost: mean(|run| run.lost),
+            found: mean(|run| run.found),
+        }
+    }
+
+    fn loss_rate(self) -> f64 {
+        self.lost / self.acked
+    }
+}
+
 struct Run {
     name: &'static str,
     settings: &'static str,
     is_partitioned: bool,
     has_lock: bool,
     is_primary: bool,
-    /// The published counts: acknowledged adds, acknowledged but lost adds, and unacknowledged survivors.
-    published: [u32; 3],
+    published: Counts,
     /// The range of loss rates that counts as reproducing the result.
     accepted: RangeInclusive<f64>,
     /// Applies only if one side's adds failed or, with a lock, if only one side's adds were lost.
@@ -43,7 +67,11 @@ const HEALTHY: Run = Run {
     is_partitioned: false,
     has_lock: false,
     is_primary: false,
-    published: [2_000, 1_434, 0],
+    published: Counts {
+        acked: 2_000.0,
+        lost: 1_434.0,
+        found: 0.0,
+    },
     accepted: 0.69..=0.80,
     why_fewer_are_lost: "",
 };
@@ -57,7 +85,11 @@ const RUNS: [Run; 4] = [
     Run {
         name: "partition, lock",
         has_lock: true,
-        published: [1_985, 1_815, 6],
+        published: Counts {
+            acked: 1_985.0,
+            lost: 1_815.0,
+            found: 6.0,
+        },
         why_fewer_are_lost: "Both sides add, and the later value wins. So one side's adds are lost, two \
             or three fifths of all. Riak lost more than the partition explains",
         ..PARTITIONED
@@ -65,7 +97,11 @@ const RUNS: [Run; 4] = [
     Run {
         name: "partition, PR, PW",
         is_primary: true,
-        published: [1_971, 1_807, 6],
+        published: Counts {
+            acked: 1_971.0,
+            lost: 1_807.0,
+            found: 6.0,
+        },
         why_fewer_are_lost: "Riak acknowledged the adds of both sides. Here only the side with a \
             majority of the primary replicas can add, and its adds are lost only to races",
         ..PARTITIONED
@@ -73,7 +109,11 @@ const RUNS: [Run; 4] = [
     Run {
         name: "siblings",
         settings: "r = 1\nw = 1",
-        published: [1_948, 0, 52],
+        published: Counts {
+            acked: 1_948.0,
+            lost: 0.0,
+            found: 52.0,
+        },
         accepted: 0.0..=0.0,
         ..PARTITIONED
     },
@@ -82,53 +122,36 @@ const RUNS: [Run; 4] = [
 /// Runs the comparison. `clients` defaults to the published number.
 pub fn compare(clients: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String> {
     let clients = clients.unwrap_or(PUBLISHED_CLIENTS);
-    if !(1..=CLIENTS_MAX).contains(&clients) {
-        return Err(format!("--clients: {clients}; allowed: 1 to {CLIENTS_MAX}"));
-    }
+    check_limit("--clients", clients, CLIENTS_MAX)?;
     let counts = lab.in_parallel("jepsen-riak", RUNS.len() * SEEDS, |part| {
         count(&RUNS[part / SEEDS].scenario(clients), lab.draws(&[part]).bits())
     });
+
     let mut losses = Vec::new();
     let mut others = Vec::new();
     for (number, (run, counts)) in (1..).zip(RUNS.iter().zip(counts.chunks(SEEDS))) {
-        let [acked, lost, found] = [0, 1, 2]
-            .map(|column| counts.iter().map(|count| count[column] as f64).sum::<f64>() / SEEDS as f64);
-        let published = (clients == PUBLISHED_CLIENTS).then(|| run.published.map(f64::from));
-        let row = |what: &str, ours, decimals| {
-            Row::new(
-                format!("{}: {what}", run.name),
-                json!({ "run": number, "quantity": what }),
-                ours,
-                decimals,
-            )
+        let ours = Counts::mean(counts);
+        let published = (clients == PUBLISHED_CLIENTS).then_some(run.published);
+        let row = |what: &str, decimals, of: fn(Counts) -> f64| {
+            let fields = json!({ "run": number, "quantity": what });
+            Row::new(format!("{}: {what}", run.name), fields, of(ours), decimals).published(published.map(of))
         };
-        let mut loss = row("lost", lost / acked, 3).published(published.map(|[acked, lost, _]| lost / acked));
+
+        let mut loss = row("lost", 3, Counts::loss_rate);
         if run.settings == LWW && !run.has_lock {
-            // During the partition, only the clients on one side can read.
-            let racing = if run.is_partitioned {
-                (0..clients).filter(|client| client % NODES >= 2).count() as u32
-            } else {
-                clients
-            };
-            loss = loss.checked_by(Source::ClosedForm, lost_in_race(racing));
+            loss = loss.checked_by(Source::ClosedForm, lost_in_race(run.racing_clients(clients)));
         }
         if published.is_some() {
-            let is_one_side_refused = acked < 0.7 * f64::from(ADDS);
-            let is_explained = if run.has_lock {
-                (0.35..=0.6).contains(&(lost / acked))
-            } else {
-                is_one_side_refused
-            };
             loss = loss
                 .between(run.accepted.clone())
-                .explained(is_explained, run.why_fewer_are_lost);
+                .explained(run.explains(ours), run.why_fewer_are_lost);
         }
         losses.push(loss);
-        others.push(row("acknowledged", acked, 0).published(published.map(|counts| counts[0])));
-        others.push(
-            row("survived without acknowledgement", found, 1).published(published.map(|counts| counts[2])),
-        );
+
+        others.push(row("acknowledged", 0, |counts| counts.acked));
+        others.push(row("survived without acknowledgement", 1, |counts| counts.found));
     }
+
     Ok(Comparison {
         name: "jepsen-riak",
         source: "Kingsbury, \"Call me maybe: Riak\", 2013".into(),
@@ -168,6 +191,26 @@ fn lost_in_race(clients: u32) -> f64 {
 }
 
 impl Run {
+    /// Returns how many clients race. During the partition, only those on one side can read.
+    fn racing_clients(&self, clients: u32) -> u32 {
+        if self.is_partitioned {
+            (0..clients).filter(|client| client % NODES >= 2).count() as u32
+        } else {
+            clients
+        }
+    }
+
+    /// Returns whether `why_fewer_are_lost` applies to these results.
+    fn explains(&self, counts: Counts) -> bool {
+        let is_one_side_lost = (0.35..=0.6).contains(&counts.loss_rate());
+        let is_one_side_refused = counts.acked < 0.7 * f64::from(ADDS);
+        if self.has_lock {
+            is_one_side_lost
+        } else {
+            is_one_side_refused
+        }
+    }
+
     fn scenario(&self, clients: u32) -> Scenario {
         let tables = format!(
             "[cluster]\nnodes = {NODES}\npartitions = 32\nrequest_timeout = '5s'\n{}\n\
@@ -178,19 +221,20 @@ impl Run {
             self.settings
         );
         let mut scenario = scenario("jepsen-riak", Span::from_ms(2 * HEALED_MS), &tables);
+
         let gap_ms = if self.has_lock { 2 * ADD_MS } else { 0 };
         for add in 0..ADDS {
             let request = RequestSpec {
                 primary: self.is_primary,
                 ..request(add % clients % NODES + 1)
             };
-            scenario.visit.push(visit(
-                100 + u64::from(add) * gap_ms,
-                add % clients + 1,
-                VisitAction::Add,
-                request,
-            ));
+            let at_ms = 100 + u64::from(add) * gap_ms;
+            let client = add % clients + 1;
+            scenario
+                .visit
+                .push(visit(at_ms, client, VisitAction::Add, request));
         }
+
         let last = RequestSpec {
             primary: true,
             ..request(1)
@@ -198,7 +242,9 @@ impl Run {
         scenario
             .visit
             .push(visit(2 * HEALED_MS - 1_000, 1, VisitAction::Read, last));
+
         if self.is_partitioned {
+            // The partition starts after about 4 % of the adds.
             let at_ms = 100 + u64::from(ADDS) * gap_ms.max(ADD_MS.div_ceil(clients.into())) / 25;
             let at = Span::from_ms(at_ms);
             let lasts = Span::from_ms(HEALED_MS);
@@ -212,9 +258,9 @@ impl Run {
     }
 }
 
-/// Counts acknowledged adds, acknowledged but lost adds, and unacknowledged survivors. An add survives if the
-/// last read returns it or a write that descends from it.
-fn count(scenario: &Scenario, seed: u64) -> [usize; 3] {
+/// Runs the scenario and counts its adds. An add survives if the last read returns it or a write that
+/// descends from it.
+fn count(scenario: &Scenario, seed: u64) -> Counts {
     let mut last_reads = BTreeMap::new();
     let mut parents = BTreeMap::new();
     let mut acked = BTreeSet::new();
@@ -226,19 +272,23 @@ fn count(scenario: &Scenario, seed: u64) -> [usize; 3] {
         }
         Some(write) => {
             parents.insert(write, last_reads.remove(&row.client).unwrap_or_default());
-            acked.extend((row.outcome == "ok").then_some(write));
+            if row.outcome == "ok" {
+                acked.insert(write);
+            }
         }
     });
+
     let mut survivors = BTreeSet::new();
     while let Some(write) = last.pop() {
         survivors.insert(write);
         last.extend(parents.remove(&write).unwrap_or_default());
     }
-    [
-        acked.len(),
-        acked.difference(&survivors).count(),
-        survivors.difference(&acked).count(),
-    ]
+
+    Counts {
+        acked: acked.len() as f64,
+        lost: acked.difference(&survivors).count() as f64,
+        found: survivors.difference(&acked).count() as f64,
+    }
 }
 
 fn figure(losses: &[Row]) -> Figure {
@@ -257,6 +307,7 @@ fn figure(losses: &[Row]) -> Figure {
             numbered().filter_map(|(x, row)| Some((x, 100.0 * row.published?))),
         ),
     ];
+
     let x = Scale::Names(RUNS.iter().map(|run| run.name.to_owned()).collect());
     let title = "lost adds (% of acknowledged adds)".into();
     let x_label = "run".into();
@@ -280,12 +331,12 @@ mod tests {
     #[test]
     #[ignore = "second tier: slow"]
     fn last_write_wins_loses_most_adds_and_siblings_lose_none() {
-        let [acked, lost, _] = count(&RUNS[0].scenario(5), 1);
+        let Counts { acked, lost, .. } = count(&RUNS[0].scenario(5), 1);
         assert!(
-            acked == 2_000 && HEALTHY.accepted.contains(&(lost as f64 / 2_000.0)),
+            acked == 2_000.0 && HEALTHY.accepted.contains(&(lost / 2_000.0)),
             "{lost} of {acked}"
         );
-        let [acked, lost, _] = count(&RUNS[3].scenario(5), 1);
-        assert!(acked > 1_000 && lost == 0, "{lost} of {acked}");
+        let Counts { acked, lost, .. } = count(&RUNS[3].scenario(5), 1);
+        assert!(acked > 1_000.0 && lost == 0.0, "{lost} of {acked}");
     }
 }

@@ -49,6 +49,14 @@ impl Lab<'_> {
     }
 }
 
+/// Checks that the `value` of a command-line option is from 1 to `max`.
+fn check_limit(option: &str, value: u32, max: u32) -> Result<(), String> {
+    if !(1..=max).contains(&value) {
+        return Err(format!("{option}: {value}; allowed: 1 to {max}"));
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 const TEST_LAB: Lab<'static> = Lab {
     seed: 1,

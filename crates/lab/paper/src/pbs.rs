@@ -11,7 +11,7 @@ use serde_json::{Map, json};
 
 pub use self::published::compare_all;
 use self::trials::Trials;
-use crate::{Comparison, Lab, Row, Section, Source};
+use crate::{Comparison, Lab, Row, Section, Source, check_limit};
 
 const SOURCE: &str = "Bailis et al., \"Probabilistically Bounded Staleness\", VLDB 2012";
 
@@ -46,6 +46,7 @@ pub struct Model {
 }
 
 impl Latencies {
+    /// Returns the latencies of the paper's WARS model: write, acknowledgement, read and response.
     fn wars(self) -> [Latency; 4] {
         let exponential = |rate: f64| Latency::Exponential {
             min: Span::default(),
@@ -79,13 +80,10 @@ impl Latencies {
 impl Model {
     fn check(self, trials: usize) -> Result<(), String> {
         // The put coordinator is an additional home.
-        let limits = [("-n", self.n, 31), ("-r", self.r, self.n), ("-w", self.w, self.n)];
-        if let Some((name, value, max)) = limits
-            .into_iter()
-            .find(|(_, value, max)| !(1..=*max).contains(value))
-        {
-            return Err(format!("{name}: {value}; allowed: 1 to {max}"));
-        }
+        check_limit("-n", self.n.into(), 31)?;
+        check_limit("-r", self.r.into(), self.n.into())?;
+        check_limit("-w", self.w.into(), self.n.into())?;
+
         if let Latencies::Exponential { write, others } = self.latencies {
             for (name, rate) in [("--w-exp", write), ("--ars-exp", others)] {
                 if !(1e-4..=1e3).contains(&rate) {
@@ -95,6 +93,7 @@ impl Model {
                 }
             }
         }
+
         if (1_000..=TRIALS_MAX).contains(&trials) {
             Ok(())
         } else {
@@ -148,6 +147,7 @@ impl Experiment {
         })
     }
 
+    /// Plots the share of consistent reads, over three orders of magnitude of time.
     fn curve(trials: &Trials, name: &str, colour: usize, style: Style) -> Series {
         let end_ms = trials.visible_ms(0.9999).max(0.1);
         let times = (0..=60).map(|step| end_ms * libm::pow(10.0, f64::from(step - 60) / 20.0));
@@ -168,6 +168,8 @@ pub fn compare(model: Model, times_ms: &[f64], trials: usize, lab: Lab<'_>) -> R
         return Err(format!("--at: {ms:?}; allowed: 0 to 1000000000 milliseconds"));
     }
     let experiment = Experiment::run(model, trials, "pbs", lab);
+
+    // The sampling error falls with the square root of the number of trials.
     let scale = (TRIALS as f64 / trials as f64).sqrt();
     let mut rows: Vec<Row> = times_ms
         .iter()
@@ -179,24 +181,20 @@ pub fn compare(model: Model, times_ms: &[f64], trials: usize, lab: Lab<'_>) -> R
         .map(|(ms, row)| (ms.to_string(), row.ours.into()))
         .collect();
     let mut results = Map::from_iter([("p_consistent".to_owned(), consistent.into())]);
+
+    let visible = experiment.row("t, true quantile", 2, |trials| trials.visible_ms(0.999));
+    let read = experiment.row("read p99.9", 2, Trials::read_p999_ms);
+    let write = experiment.row("write p99.9", 2, Trials::write_p999_ms);
     for (name, row) in [
-        (
-            "t999_ms",
-            experiment.row("t, true quantile", 2, |trials| trials.visible_ms(0.999)),
-        ),
+        ("t999_ms", visible),
         ("t999_first_crossing_ms", experiment.first_crossing()),
-        (
-            "read_p999_ms",
-            experiment.row("read p99.9", 2, Trials::read_p999_ms),
-        ),
-        (
-            "write_p999_ms",
-            experiment.row("write p99.9", 2, Trials::write_p999_ms),
-        ),
+        ("read_p999_ms", read),
+        ("write_p999_ms", write),
     ] {
         results.insert(name.to_owned(), row.ours.into());
         rows.push(row);
     }
+
     let series = vec![
         Experiment::curve(&experiment.core, "core", 0, Style::Line),
         Experiment::curve(&experiment.check, "Monte Carlo", 1, Style::Dashed),
@@ -220,15 +218,13 @@ fn figure(title: String, series: Vec<Series>) -> Figure {
     let panel = Panel {
         title: "reads that return the write (%)".into(),
         x_label,
+        x: Scale::Logarithmic,
         series,
         ..Panel::default()
     };
     Figure {
         title,
-        panels: vec![Panel {
-            x: Scale::Logarithmic,
-            ..panel
-        }],
+        panels: vec![panel],
     }
 }
 

@@ -8,7 +8,7 @@ use cartwheel_sim::scenario::{Span, VisitAction};
 use serde_json::json;
 
 use crate::scripts::{request, run, scenario, visit};
-use crate::{Comparison, Lab, Row, Section, Source};
+use crate::{Comparison, Lab, Row, Section, Source, check_limit};
 
 const PUBLISHED_WRITES: u32 = 101;
 const WRITES_MAX: u32 = 1_000;
@@ -21,35 +21,66 @@ const RUNS: [(&str, VisitAction); 2] = [
     ("both clients read", VisitAction::Update),
 ];
 
+/// How the nodes tell versions apart.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Clocks {
+    VersionVectors,
+    Dots,
+}
+
+impl Clocks {
+    const ALL: [Self; 2] = [Self::VersionVectors, Self::Dots];
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::VersionVectors => "version vectors",
+            Self::Dots => "dots",
+        }
+    }
+
+    fn published_siblings(self) -> u32 {
+        match self {
+            Self::VersionVectors => PUBLISHED_WRITES,
+            Self::Dots => 2,
+        }
+    }
+
+    /// Returns the number of siblings that `writes` must leave, if the second client's action is `second`.
+    fn expected_siblings(self, writes: u32, second: VisitAction) -> u32 {
+        let is_last_blind = second == VisitAction::AddBlindly && writes.is_multiple_of(2);
+        match self {
+            Self::VersionVectors => writes,
+            // A write without a context replaces nothing, so a third sibling stays until the first client
+            // writes again.
+            Self::Dots if is_last_blind && writes > 2 => 3,
+            Self::Dots => writes.min(2),
+        }
+    }
+}
+
 /// Runs the comparison. `writes` defaults to the published number.
 pub fn compare(writes: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String> {
     let writes = writes.unwrap_or(PUBLISHED_WRITES);
-    if !(1..=WRITES_MAX).contains(&writes) {
-        return Err(format!("--writes: {writes}; allowed: 1 to {WRITES_MAX}"));
-    }
+    check_limit("--writes", writes, WRITES_MAX)?;
+
     let runs = lab.in_parallel("siblings", 2 * RUNS.len(), |part| {
         let (name, second) = RUNS[part / 2];
-        let has_dots = part % 2 == 1;
-        let counts = siblings_after_each_write(writes, second, has_dots, lab.seed);
-        let (clocks, published, formula) = if !has_dots {
-            ("version vectors", PUBLISHED_WRITES, writes)
-        } else if second == VisitAction::AddBlindly && writes.is_multiple_of(2) && writes > 2 {
-            // A write without a context replaces nothing, so a third sibling stays until the first client
-            // writes again.
-            ("dots", 2, 3)
-        } else {
-            ("dots", 2, writes.min(2))
-        };
+        let clocks = Clocks::ALL[part % 2];
+        let counts = siblings_after_each_write(writes, second, clocks, lab.seed);
+
         let ours = counts.last().copied().unwrap_or(0);
-        let fields = json!({ "scenario": part / 2 + 1, "clocks": clocks, "siblings": ours });
-        let row = Row::new(format!("{name}, {clocks}"), fields, ours.into(), 0)
-            .checked_by(Source::ClosedForm, formula.into())
-            .published((writes == PUBLISHED_WRITES).then_some(published.into()))
+        let expected = clocks.expected_siblings(writes, second);
+        let fields = json!({ "scenario": part / 2 + 1, "clocks": clocks.name(), "siblings": ours });
+        let row = Row::new(format!("{name}, {}", clocks.name()), fields, ours.into(), 0)
+            .checked_by(Source::ClosedForm, expected.into())
+            .published((writes == PUBLISHED_WRITES).then_some(clocks.published_siblings().into()))
             .within(0.0);
+
         let style = if part < 2 { Style::Line } else { Style::Dashed };
         let points = (1..).map(f64::from).zip(counts.into_iter().map(f64::from));
         (Series::new(&row.what, part, style, points), row)
     });
+
     let (series, rows) = runs.into_iter().unzip();
     let title = "siblings of the key".into();
     let x_label = "writes so far".into();
@@ -79,14 +110,15 @@ pub fn compare(writes: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String> 
     })
 }
 
-fn siblings_after_each_write(writes: u32, second: VisitAction, has_dots: bool, seed: u64) -> Vec<u32> {
+fn siblings_after_each_write(writes: u32, second: VisitAction, clocks: Clocks, seed: u64) -> Vec<u32> {
     let tables = "[cluster]\nnodes = 3\n[workload.ycsb]\nmix = 'a'\nclients = 2\nkeys = 1\nrate = 1";
     let duration = Span::from_ms(2 * STEP_MS * u64::from(writes + 1));
-    let flaw = (!has_dots).then_some(Flaw::VectorsWithoutDots);
+    let flaw = (clocks == Clocks::VersionVectors).then_some(Flaw::VectorsWithoutDots);
     let mut scenario = Scenario {
         flaw,
         ..scenario("siblings", duration, tables)
     };
+
     for write in 0..writes {
         let at_ms = 2 * STEP_MS * u64::from(write) + STEP_MS;
         let client = write % 2 + 1;
@@ -97,9 +129,14 @@ fn siblings_after_each_write(writes: u32, second: VisitAction, has_dots: bool, s
             .visit
             .push(visit(at_ms + STEP_MS, client, VisitAction::Read, request(1)));
     }
+
     let mut counts = Vec::new();
     run(&scenario, seed, |row| {
-        counts.extend(row.versions.filter(|_| row.kind == "get"))
+        if row.kind == "get"
+            && let Some(versions) = row.versions
+        {
+            counts.push(versions);
+        }
     });
     counts
 }

@@ -93,13 +93,19 @@ pub fn load_all(directory: &Path) -> Result<Vec<Scenario>, String> {
         }
         entries => entries.map_err(error_message)?,
     };
-    let files = entries.map(|entry| entry.map(|entry| entry.path()).map_err(error_message));
-    let mut files = files.collect::<Result<Vec<_>, _>>()?;
-    files.retain(|file| file.extension().is_some_and(|extension| extension == "toml"));
+
+    let mut files = Vec::new();
+    for entry in entries {
+        let path = entry.map_err(error_message)?.path();
+        if path.extension().is_some_and(|extension| extension == "toml") {
+            files.push(path);
+        }
+    }
     files.sort();
     files.iter().map(|file| load(file)).collect()
 }
 
+/// Loads the built-in scenarios in the folder `name`.
 pub fn load_folder(name: &Path) -> Result<Vec<Scenario>, String> {
     let scenarios = BUILT_IN
         .iter()
@@ -123,6 +129,7 @@ pub fn list() -> Result<Vec<[String; 3]>, String> {
     BUILT_IN.iter().map(row).collect()
 }
 
+/// Returns the file of the built-in scenario `name`.
 pub fn text(name: &str) -> Result<&'static str, String> {
     let name = Path::new(name);
     let found = find(name).map(|scenario| scenario.text);
@@ -158,10 +165,10 @@ fn find(name: &Path) -> Option<&'static BuiltInScenario> {
 fn suggestion(path: &Path) -> String {
     let name = path.file_stem().unwrap_or_default().to_string_lossy();
     let similarity = |scenario: &BuiltInScenario| strsim::jaro_winkler(&name, scenario.name);
-    match BUILT_IN
+    let nearest = BUILT_IN
         .iter()
-        .max_by(|a, b| similarity(a).total_cmp(&similarity(b)))
-    {
+        .max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
+    match nearest {
         Some(nearest) if similarity(nearest) >= SIMILARITY_MIN => {
             format!("there is a built-in scenario {}", nearest.name)
         }

@@ -1,3 +1,5 @@
+//! Requests and responses in Riak's HTTP API.
+
 use std::fmt::Write;
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -24,11 +26,14 @@ fn write_head(codec: &Codec, request: &Request, out: &mut BytesMut) -> std::fmt:
         _ => "GET",
     };
     write!(out, "{method} ")?;
-    let timeout = codec.timeout_ms();
-    if let Some(bucket_type) = codec.bucket_type.as_ref().filter(|_| *request != Request::Ping) {
+    if let Some(bucket_type) = &codec.bucket_type
+        && *request != Request::Ping
+    {
         write!(out, "/types/{bucket_type}")?;
     }
+
     let bucket = &codec.bucket;
+    let timeout = codec.timeout_ms();
     match request {
         Request::Ping => write!(out, "/ping")?,
         Request::Get { key } | Request::Head { key } => {
@@ -54,6 +59,7 @@ fn write_head(codec: &Codec, request: &Request, out: &mut BytesMut) -> std::fmt:
             )?;
         }
     }
+
     write!(out, " HTTP/1.1\r\nHost: {}\r\n", codec.host)?;
     if let Request::Put { value, context, .. } = request {
         write!(
@@ -68,6 +74,7 @@ fn write_head(codec: &Codec, request: &Request, out: &mut BytesMut) -> std::fmt:
     write!(out, "\r\n")
 }
 
+/// Takes the response to `request` from `incoming`. Returns `None` if it is not complete yet.
 pub fn decode(request: &Request, incoming: &mut BytesMut) -> Result<Option<Response>, String> {
     let mut fields = [httparse::EMPTY_HEADER; FIELDS_MAX];
     let mut head = httparse::Response::new(&mut fields);
@@ -77,6 +84,7 @@ pub fn decode(request: &Request, incoming: &mut BytesMut) -> Result<Option<Respo
     let httparse::Status::Complete(head_bytes) = parsed else {
         return Ok(None);
     };
+
     let field = |name: &str| {
         head.headers
             .iter()
@@ -91,18 +99,12 @@ pub fn decode(request: &Request, incoming: &mut BytesMut) -> Result<Option<Respo
         chunks_end(rest)?
     } else {
         let length = field("content-length").ok_or("response has no Content-Length")?;
-        let length = std::str::from_utf8(length)
-            .ok()
-            .and_then(|text| text.parse().ok());
-        Some(
-            length
-                .filter(|bytes| *bytes <= RESPONSE_BYTES_MAX)
-                .ok_or("response has an invalid Content-Length")?,
-        )
+        Some(parse_length(length).ok_or("response has an invalid Content-Length")?)
     };
     let Some(body) = body_bytes.and_then(|bytes| rest.get(..bytes)) else {
         return Ok(None);
     };
+
     let context = field("x-riak-vclock").map(Bytes::copy_from_slice);
     let response = match status {
         200 | 204 | 300 => Response::Done {
@@ -114,6 +116,11 @@ pub fn decode(request: &Request, incoming: &mut BytesMut) -> Result<Option<Respo
     };
     incoming.advance(head_bytes + body.len());
     Ok(Some(response))
+}
+
+fn parse_length(value: &[u8]) -> Option<usize> {
+    let bytes = std::str::from_utf8(value).ok()?.parse().ok()?;
+    (bytes <= RESPONSE_BYTES_MAX).then_some(bytes)
 }
 
 /// Returns the size of all chunks in bytes, or `None` if they are not complete yet.
@@ -128,6 +135,7 @@ fn chunks_end(body: &[u8]) -> Result<Option<usize>, String> {
             .ok()
             .filter(|size| *size <= RESPONSE_BYTES_MAX);
         let size = size.ok_or("chunk is too long")?;
+
         offset += head + size + b"\r\n".len();
         if offset > body.len() {
             return Ok(None);

@@ -1,3 +1,5 @@
+//! Requests and responses in Riak's Protocol Buffers API.
+
 use bytes::{Bytes, BytesMut};
 use cartwheel_riak::pb::code;
 use cartwheel_riak::pb::frame::{self, Frame};
@@ -16,21 +18,20 @@ pub fn encode(codec: &Codec, request: &Request, out: &mut BytesMut) {
         .as_ref()
         .map(|name| Bytes::copy_from_slice(name.as_bytes()));
     let timeout = Some(codec.timeout_ms());
+
     match request.clone() {
         Request::Ping => frame::put_bare(out, code::PING_REQ),
         Request::Get { key } | Request::Head { key } => {
             let head = matches!(request, Request::Head { .. }).then_some(true);
-            frame::put(
-                out,
-                &RpbGetReq {
-                    bucket,
-                    key,
-                    bucket_type,
-                    timeout,
-                    head,
-                    ..Default::default()
-                },
-            );
+            let get = RpbGetReq {
+                bucket,
+                key,
+                bucket_type,
+                timeout,
+                head,
+                ..Default::default()
+            };
+            frame::put(out, &get);
         }
         Request::Put {
             key,
@@ -72,11 +73,13 @@ pub fn encode(codec: &Codec, request: &Request, out: &mut BytesMut) {
     }
 }
 
+/// Takes the response to `request` from `incoming`. Returns `None` if it is not complete yet.
 pub fn decode(request: &Request, incoming: &mut BytesMut) -> Result<Option<Response>, String> {
     let taken = frame::take(incoming, RESPONSE_BYTES_MAX).map_err(|error| error.to_string())?;
     let Some(Frame { code, body }) = taken else {
         return Ok(None);
     };
+
     let unreadable = |error: prost::DecodeError| format!("malformed response: {error}");
     let response = match (request, code) {
         (_, code::ERROR_RESP) => {

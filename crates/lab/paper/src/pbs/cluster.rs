@@ -65,6 +65,7 @@ impl Cluster {
             completions: VecDeque::new(),
             outbox: Outbox::new(),
         };
+
         let no_delays = vec![Delays::default(); model.n.into()];
         for (index, node) in founders.iter().enumerate() {
             let config = config(*node, &founders, &ring);
@@ -77,15 +78,20 @@ impl Cluster {
             ));
             cluster.process_outputs(index, &no_delays);
         }
+
+        // Give the nodes ten seconds to start.
         for _ in 0..100 {
             cluster.now_ns += 100_000_000;
-            (0..founders.len()).for_each(|node| cluster.schedule(0, node, Input::Timeout));
+            for node in 0..founders.len() {
+                cluster.schedule(0, node, Input::Timeout);
+            }
             while cluster.next_answer(&no_delays).is_some() {}
         }
         assert!(
             cluster.nodes.iter().all(|node| node.status().serves()),
             "the nodes have started"
         );
+
         // Write the key once, because a get that finds nothing would also ask the writer.
         cluster.trial(&no_delays);
         cluster
@@ -97,22 +103,18 @@ impl Cluster {
         let Model { n, r, w, .. } = self.model;
         let writer = usize::from(n);
         let reader = usize::from(n) + 1;
+
         let began_ns = self.now_ns;
         let options = WriteOptions {
             w: Quorum::Count(w + 1),
             ..WriteOptions::default()
         };
-        let context = self.context.clone();
-        let value = Value::Data(Bytes::from_static(b"value"));
-        self.request(
-            0,
-            writer,
-            ClientOp::Put {
-                context,
-                value,
-                options,
-            },
-        );
+        let put = ClientOp::Put {
+            context: self.context.clone(),
+            value: Value::Data(Bytes::from_static(b"value")),
+            options,
+        };
+        self.request(0, writer, put);
         let (_, written) = self.next_answer(delays).expect("the put completes");
         let acknowledged_ns = self.now_ns;
         let write_ns = self.now_ns - began_ns;
@@ -134,6 +136,7 @@ impl Cluster {
             };
             self.request(*after_ns, reader, ClientOp::Get(options));
         }
+
         let mut outcome = Outcome {
             write_ns,
             read_ns: 0,
@@ -142,12 +145,8 @@ impl Cluster {
         while let Some((call, read)) = self.next_answer(delays) {
             let after_ns = times[(call.0 - first_get) as usize];
             outcome.read_ns = self.now_ns - acknowledged_ns - after_ns;
-            if read
-                .siblings
-                .versions()
-                .iter()
-                .any(|version| Some(version.dot) == written.dot)
-            {
+            let versions = read.siblings.versions();
+            if versions.iter().any(|version| Some(version.dot) == written.dot) {
                 outcome.visible_ns = outcome.visible_ns.min(after_ns);
             }
         }
@@ -168,20 +167,14 @@ impl Cluster {
 
     fn request(&mut self, after_ns: u64, node: usize, op: ClientOp) {
         self.calls += 1;
-        let call = CallId(self.calls);
-        let request = RequestId(self.calls.into());
-        let key = self.key.clone();
-        self.schedule(
-            after_ns,
-            node,
-            Input::Client(ClientRequest {
-                call,
-                request,
-                key,
-                op,
-                timeout: None,
-            }),
-        );
+        let request = ClientRequest {
+            call: CallId(self.calls),
+            request: RequestId(self.calls.into()),
+            key: self.key.clone(),
+            op,
+            timeout: None,
+        };
+        self.schedule(after_ns, node, Input::Client(request));
     }
 
     fn schedule(&mut self, after_ns: u64, node: usize, input: Input) {
@@ -205,6 +198,7 @@ impl Cluster {
         None
     }
 
+    /// Handles a node's outputs until it has no more. Returns its reply to a client, if there is one.
     fn process_outputs(&mut self, node: usize, delays: &[Delays]) -> Option<(CallId, Answer)> {
         let mut outbox = std::mem::take(&mut self.outbox);
         let mut answer = None;
@@ -217,16 +211,14 @@ impl Cluster {
                     Output::Send { to, message } => {
                         let from = NodeId(node as u64 + 1);
                         let to = to.0 as usize - 1;
-                        self.schedule(
-                            delay(delays, node, to, &message),
-                            to,
-                            Input::Peer { from, message },
-                        );
+                        let after_ns = delay(delays, node, to, &message);
+                        self.schedule(after_ns, to, Input::Peer { from, message });
                     }
                     Output::Storage(request) => self.execute(node, request),
                     _ => {}
                 }
             }
+
             let Some(completion) = self.completions.pop_front() else {
                 break;
             };
@@ -237,7 +229,7 @@ impl Cluster {
         answer
     }
 
-    /// Ignores the storage requests of background work, which therefore never continues.
+    /// Executes a storage request. Those of background work are ignored, so that work never continues.
     fn execute(&mut self, node: usize, StorageRequest { ticket, op }: StorageRequest) {
         let record = &mut self.records[node];
         match op {
@@ -274,6 +266,7 @@ fn delay(delays: &[Delays], from: usize, to: usize, message: &Message) -> u64 {
     let Message::Replica(message) = message else {
         return 0;
     };
+    // The replicas have lower indices than the coordinators.
     let Some(delays) = delays.get(from.min(to)) else {
         return 0;
     };

@@ -7,6 +7,10 @@ use super::trials::Trials;
 use super::{Experiment, Latencies, Model, NOTES, SOURCE, figure};
 use crate::{Comparison, Lab, Row, Section};
 
+/// The number of trials behind each of the paper's probabilities.
+const PUBLISHED_TRIALS: f64 = 50_000.0;
+const PROBABILITY_TOLERANCE: f64 = 0.0015;
+
 /// R and W for each row of table 4.
 const QUORUMS: [(u8, u8); 6] = [(1, 1), (1, 2), (2, 1), (2, 2), (3, 1), (1, 3)];
 
@@ -100,72 +104,75 @@ fn printed(text: &str) -> (f64, f64) {
     )
 }
 
+/// A model for which the paper has numbers.
+struct Case {
+    model: Model,
+    /// Its set of latencies and its row in [`TABLE_4`], if it has one.
+    table: Option<(PublishedLatencies, [&'static str; 3])>,
+}
+
+fn cases() -> Vec<Case> {
+    let model = |latencies, r, w| Model {
+        n: 3,
+        r,
+        w,
+        latencies,
+    };
+    let mut cases = Vec::new();
+    for (set, rows) in TABLE_4 {
+        for ((r, w), row) in QUORUMS.into_iter().zip(rows) {
+            cases.push(Case {
+                model: model(Latencies::Published(set), r, w),
+                table: Some((set, row)),
+            });
+        }
+    }
+
+    // The earlier probabilities belong to models that are also in the table.
+    for &(latencies, _) in &PROBABILITIES[TABLE_4.len()..] {
+        cases.push(Case {
+            model: model(latencies, 1, 1),
+            table: None,
+        });
+    }
+    cases
+}
+
+/// Runs every model for which the paper has numbers, and compares the results.
 pub fn compare_all(trials: usize, lab: Lab<'_>) -> Result<Comparison, String> {
     let mut latencies = Vec::new();
     let mut visibility = Vec::new();
     let mut probabilities = Vec::new();
     let mut curves = Vec::new();
-    let table = TABLE_4.iter().flat_map(|(set, rows)| {
-        QUORUMS
-            .into_iter()
-            .zip(rows)
-            .map(|(quorum, row)| (*set, quorum, row))
-    });
-    let mut models: Vec<_> = table
-        .map(|(set, quorum, row)| (Latencies::Published(set), quorum, Some((set, row))))
-        .collect();
-    models.extend(
-        PROBABILITIES[TABLE_4.len()..]
-            .iter()
-            .map(|(latencies, _)| (*latencies, (1, 1), None)),
-    );
-    for (index, &(of, (r, w), table)) in models.iter().enumerate() {
-        let model = Model {
-            n: 3,
-            r,
-            w,
-            latencies: of,
-        };
+    let cases = cases();
+    for (index, &Case { model, table }) in cases.iter().enumerate() {
         model.check(trials)?;
-        let step = format!("pbs {} of {}: {}", index + 1, models.len(), model.name());
-        let experiment = Experiment::run(
-            model,
-            trials,
-            &step,
-            Lab {
-                seed: lab.draws(&[index]).bits(),
-                ..lab
-            },
-        );
+        let step = format!("pbs {} of {}: {}", index + 1, cases.len(), model.name());
+        let seed = lab.draws(&[index]).bits();
+        let experiment = Experiment::run(model, trials, &step, Lab { seed, ..lab });
+
         if let Some((set, [read, write, visible])) = table {
-            let [of_read, of_write, of_time] = tolerances(set, r, w);
+            let [read_tolerance, write_tolerance, time_tolerance] = tolerances(set, model.r, model.w);
             let [read_error, write_error, time_error] = experiment.core.p999_errors_ms();
-            latencies.push(latency(
-                experiment.row("read", 2, Trials::read_p999_ms),
-                read,
-                of_read,
-                read_error,
-            ));
-            latencies.push(latency(
-                experiment.row("write", 2, Trials::write_p999_ms),
-                write,
-                of_write,
-                write_error,
-            ));
-            visibility.extend(experiment.visibility(printed(visible).0, of_time, time_error));
+            let read_row = experiment.row("read", 2, Trials::read_p999_ms);
+            let write_row = experiment.row("write", 2, Trials::write_p999_ms);
+            latencies.push(latency(read_row, read, read_tolerance, read_error));
+            latencies.push(latency(write_row, write, write_tolerance, write_error));
+
+            let (visible, _) = printed(visible);
+            visibility.extend(experiment.visibility(visible, time_tolerance, time_error));
         }
-        if (r, w) == (1, 1) {
-            let points = PROBABILITIES
-                .iter()
-                .filter(|(other, _)| *other == of)
-                .flat_map(|(_, points)| *points);
-            probabilities
-                .extend(points.map(|(ms, published)| probability(experiment.consistency(*ms), published)));
-            curves.extend(
-                table.map(|_| Experiment::curve(&experiment.core, &of.name(), curves.len(), Style::Line)),
-            );
+
+        if (model.r, model.w) == (1, 1) {
+            probabilities.extend(experiment.probabilities());
+            if table.is_some() {
+                let name = model.latencies.name();
+                let curve = Experiment::curve(&experiment.core, &name, curves.len(), Style::Line);
+                curves.push(curve);
+            }
         }
     }
+
     for rows in [&mut latencies, &mut visibility, &mut probabilities] {
         let why = "the tolerance assumes a million trials, and this run has fewer";
         *rows = rows
@@ -173,6 +180,7 @@ pub fn compare_all(trials: usize, lab: Lab<'_>) -> Result<Comparison, String> {
             .map(|row| row.explained(trials < super::TRIALS, why))
             .collect();
     }
+
     let rounding =
         "The tolerances are fixed fractions for a million trials, plus half of the last printed digit.";
     Ok(Comparison {
@@ -204,12 +212,10 @@ pub fn compare_all(trials: usize, lab: Lab<'_>) -> Result<Comparison, String> {
 fn latency(row: Row, published: &str, tolerance: f64, error: f64) -> Row {
     let (published, rounding) = printed(published);
     let difference = (row.ours - published).abs() - rounding;
-    by_chance(
-        row.published(Some(published))
-            .within(published * tolerance + rounding),
-        difference,
-        error,
-    )
+    let row = row
+        .published(Some(published))
+        .within(published * tolerance + rounding);
+    by_chance(row, difference, error)
 }
 
 /// Attributes a difference to sampling error if it is small enough. Both numbers are estimates, so their
@@ -222,27 +228,39 @@ fn by_chance(row: Row, difference: f64, error: f64) -> Row {
 fn probability(row: Row, published: &str) -> Row {
     let (published, rounding) = printed(published);
     let difference = row.ours - published;
-    let error = (published * (1.0 - published) / 50_000.0).sqrt();
+    let error = (published * (1.0 - published) / PUBLISHED_TRIALS).sqrt();
     row.published(Some(published))
-        .within(0.0015 + rounding)
+        .within(PROBABILITY_TOLERANCE + rounding)
         .explained(
             difference.abs() <= 3.0 * error,
             "the difference is within three standard errors of the paper's 50,000 trials",
         )
         .explained(
-            (0.0..2.0 * rounding + 0.0015).contains(&difference),
+            (0.0..2.0 * rounding + PROBABILITY_TOLERANCE).contains(&difference),
             "the published number matches ours if truncated instead of rounded",
         )
 }
 
 impl Experiment {
-    /// The published time must lie in the 99% interval of the authors' estimator. The true quantile was not
-    /// published.
+    /// Returns a row for each probability that was published for the model's latencies.
+    fn probabilities(&self) -> Vec<Row> {
+        PROBABILITIES
+            .iter()
+            .filter(|(latencies, _)| *latencies == self.model.latencies)
+            .flat_map(|(_, points)| *points)
+            .map(|(ms, published)| probability(self.consistency(*ms), published))
+            .collect()
+    }
+
+    /// Returns the rows for the authors' estimator and for the true quantile.
+    ///
+    /// The published time must lie in the 99% interval of the estimator. The true quantile was not published.
     fn visibility(&self, published: f64, tolerance: f64, error: f64) -> [Row; 2] {
         let [low, high] =
             [0.005, 0.995].map(|share| self.core.first_crossing_ms(self.model.latencies.grid_ms(), share));
         let estimated = self.first_crossing().published(Some(published));
         let median = estimated.ours;
+
         let exact = self.row("t, true quantile", 2, |trials| trials.visible_ms(0.999));
         let check = exact.check.unwrap_or(0.0);
         let difference = exact.ours - check;

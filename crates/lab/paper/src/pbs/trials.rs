@@ -56,14 +56,17 @@ impl Network {
     /// Samples the delays for one trial. In a WAN, the writer and the reader are each at the site of a random
     /// replica.
     fn sample(&mut self, draws: &mut Draws) -> &[Delays] {
-        let sites = [(); 2].map(|()| draws.index(self.delays.len()));
-        let distance = self
-            .between_sites
-            .as_ref()
-            .map_or(0, |distance| distance.sample(draws));
+        let writer_site = draws.index(self.delays.len());
+        let reader_site = draws.index(self.delays.len());
+        let distance = match &self.between_sites {
+            Some(latency) => latency.sample(draws),
+            None => 0,
+        };
+
         for (replica, delays) in self.delays.iter_mut().enumerate() {
             let [write, ack, read, response] = self.wars.each_ref().map(|latency| latency.sample(draws));
-            let [from_writer, from_reader] = sites.map(|site| if site == replica { 0 } else { distance });
+            let from_writer = if replica == writer_site { 0 } else { distance };
+            let from_reader = if replica == reader_site { 0 } else { distance };
             *delays = Delays {
                 write: write + from_writer,
                 ack: ack + from_writer,
@@ -77,11 +80,14 @@ impl Network {
 
 /// Applies the WARS model of section 4.1.
 fn by_formula(Model { r, w, .. }: Model, delays: &mut [Delays]) -> Outcome {
+    // A write takes as long as its Wth fastest round trip, and a read as long as its Rth fastest.
     let (_, last, _) = delays.select_nth_unstable_by_key(usize::from(w) - 1, |delay| delay.write + delay.ack);
     let write_ns = last.write + last.ack;
     let (_, last, _) =
         delays.select_nth_unstable_by_key(usize::from(r) - 1, |delay| delay.read + delay.response);
     let read_ns = last.read + last.response;
+
+    // The first R replicas are now those that the read waits for. One of them must have the write.
     let visible_ns = delays[..r.into()]
         .iter()
         .map(|delay| delay.write.saturating_sub(write_ns + delay.read))
@@ -99,9 +105,11 @@ impl Trials {
             let mut network = Network::new(model);
             let mut cluster = Cluster::new(model);
             let mut draws = lab.draws(&[0, part]);
-            (0..count)
-                .map(|_| cluster.trial(network.sample(&mut draws)))
-                .collect()
+            let mut outcomes = Vec::with_capacity(count);
+            for _ in 0..count {
+                outcomes.push(cluster.trial(network.sample(&mut draws)));
+            }
+            outcomes
         })
     }
 
@@ -109,14 +117,16 @@ impl Trials {
         Self::collect(count, step, lab, |part, count| {
             let mut network = Network::new(model);
             let mut draws = lab.draws(&[1, part]);
-            let trial = |_| {
+            let mut outcomes = Vec::with_capacity(count);
+            for _ in 0..count {
                 network.sample(&mut draws);
-                by_formula(model, &mut network.delays)
-            };
-            (0..count).map(trial).collect()
+                outcomes.push(by_formula(model, &mut network.delays));
+            }
+            outcomes
         })
     }
 
+    /// Runs `count` trials in parallel parts. `run` gets the index of a part and its number of trials.
     fn collect(
         count: usize,
         step: &str,
@@ -125,6 +135,7 @@ impl Trials {
     ) -> Self {
         let run_part = |part| run(part, TRIALS_PER_PART.min(count - part * TRIALS_PER_PART));
         let parts = lab.in_parallel(step, count.div_ceil(TRIALS_PER_PART), run_part);
+
         let sorted = |of: fn(&Outcome) -> u64| {
             let mut all: Vec<u64> = parts.iter().flatten().map(of).collect();
             all.sort_unstable();
@@ -168,23 +179,29 @@ impl Trials {
     /// and take the first time at which at most 50 are stale, which is itself a random variable.
     pub fn first_crossing_ms(&self, grid_ms: f64, share: f64) -> f64 {
         let mut not_yet = 1.0;
-        let has_crossed = |ms: &f64| {
-            let stale = 50_000.0 * (1.0 - self.consistent_after(*ms));
+        let mut step = 0;
+        loop {
+            let ms = f64::from(step) * grid_ms;
+            let stale = 50_000.0 * (1.0 - self.consistent_after(ms));
             // The number of stale trials has a Poisson distribution.
-            let mut term = libm::exp(-stale);
-            let mut at_most_50 = 0.0;
-            for count in 1..=51 {
-                at_most_50 += term;
-                term *= stale / f64::from(count);
+            not_yet *= 1.0 - poisson_at_most(50, stale);
+            if 1.0 - not_yet >= share {
+                return ms;
             }
-            not_yet *= 1.0 - at_most_50;
-            1.0 - not_yet >= share
-        };
-        (0..)
-            .map(|step| f64::from(step) * grid_ms)
-            .find(has_crossed)
-            .unwrap_or(f64::NAN)
+            step += 1;
+        }
     }
+}
+
+/// Returns the probability that a Poisson variable with this `mean` is at most `max`.
+fn poisson_at_most(max: u32, mean: f64) -> f64 {
+    let mut term = libm::exp(-mean);
+    let mut sum = 0.0;
+    for count in 0..=max {
+        sum += term;
+        term *= mean / f64::from(count + 1);
+    }
+    sum
 }
 
 fn quantile_ms(sorted_ns: &[u64], share: f64) -> f64 {
