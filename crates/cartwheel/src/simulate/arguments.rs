@@ -3,7 +3,7 @@
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
 
-use anyhow::{Result, anyhow};
+use anyhow::{Result, bail};
 use cartwheel_core::flaw::Flaw;
 use cartwheel_sim::internal::fuzz::{Shard, parse_seeds, parse_shard};
 use cartwheel_sim::internal::{Scenario, swarm};
@@ -23,25 +23,34 @@ pub struct SwarmArgs {
 
 impl SwarmArgs {
     pub fn scenario(&self, seed: u64) -> Scenario {
-        match self {
-            Self { data_types: true, .. } => swarm::data_types(seed),
-            Self {
-                large_data_types: true,
-                ..
-            } => swarm::large_data_types(seed),
-            _ => swarm::scenario(seed),
+        if self.data_types {
+            swarm::data_types(seed)
+        } else if self.large_data_types {
+            swarm::large_data_types(seed)
+        } else {
+            swarm::scenario(seed)
         }
     }
 
-    /// Returns the name of the swarm, and the `cartwheel sim` arguments that select it.
-    pub fn name_and_command(&self) -> (&'static str, &'static str) {
-        match self {
-            Self { data_types: true, .. } => ("the swarm of data types", "swarm --data-types"),
-            Self {
-                large_data_types: true,
-                ..
-            } => ("the swarm of large data types", "swarm --large-data-types"),
-            _ => ("the swarm", "swarm"),
+    /// Returns the name of the swarm in reports.
+    pub fn name(&self) -> &'static str {
+        if self.data_types {
+            "the swarm of data types"
+        } else if self.large_data_types {
+            "the swarm of large data types"
+        } else {
+            "the swarm"
+        }
+    }
+
+    /// Returns the `cartwheel sim` arguments that select the swarm.
+    pub fn subcommand(&self) -> &'static str {
+        if self.data_types {
+            "swarm --data-types"
+        } else if self.large_data_types {
+            "swarm --large-data-types"
+        } else {
+            "swarm"
         }
     }
 }
@@ -64,19 +73,20 @@ pub fn flaw_option(flaw: Option<PlantedBug>) -> String {
 /// Rejects a leader-based scenario. `what` is the command or option that requires Cartwheel's own core.
 pub fn refuse_leader(scenario: &Scenario, what: &str) -> Result<()> {
     if scenario.has_leader() {
-        Err(anyhow!(
+        bail!(
             "{}: cluster.replication: leader; {what} requires leaderless",
             scenario.name
-        ))
-    } else {
-        Ok(())
+        );
     }
+    Ok(())
 }
 
 /// Returns the requested number of threads, defaulting to the number of cores.
 pub fn threads(requested: Option<u16>) -> usize {
-    let cores = || std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-    requested.map_or_else(cores, usize::from)
+    match requested {
+        Some(threads) => usize::from(threads),
+        None => std::thread::available_parallelism().map_or(1, std::num::NonZero::get),
+    }
 }
 
 pub fn shard(text: &str) -> Result<Shard, String> {

@@ -42,6 +42,7 @@ pub fn check(path: &Path, force: bool) -> Result<()> {
     if path.is_dir() {
         return Err(cannot_write(path, &io::ErrorKind::IsADirectory.into()));
     }
+
     let directory = directory(path);
     ensure!(
         directory.is_dir(),
@@ -54,7 +55,9 @@ pub fn check(path: &Path, force: bool) -> Result<()> {
 
 pub fn write(frame: &Frame, path: &Path, force: bool) -> Result<()> {
     let mut file = TableFile::create(path, &frame.columns, &frame.metadata)?;
-    frame.rows.iter().try_for_each(|row| file.push(row.clone()))?;
+    for row in &frame.rows {
+        file.push(row.clone())?;
+    }
     file.finish(force)
 }
 
@@ -76,23 +79,27 @@ impl TableFile {
     pub fn create(path: &Path, columns: &[Column], metadata: &Metadata) -> Result<Self> {
         check(path, true)?;
         let format = Format::of(path)?;
-        let create = || {
-            let file = temporary_for(&resolve_links(path), Readers::Anyone)?;
-            let out = file.as_file().try_clone()?;
-            let writer = match format {
-                Format::Parquet => {
-                    Writer::Parquet(Box::new(parquet_file::Writer::new(out, columns, metadata)?))
-                }
-                Format::Csv => Writer::Csv(Box::new(csv_file::Writer::new(out, columns)?)),
-            };
-            Ok(Self {
-                path: path.to_owned(),
-                file,
-                writer,
-                rows: 0,
-            })
+        Self::open_temporary(path, format, columns, metadata).map_err(|error| cannot_write(path, &error))
+    }
+
+    fn open_temporary(
+        path: &Path,
+        format: Format,
+        columns: &[Column],
+        metadata: &Metadata,
+    ) -> io::Result<Self> {
+        let file = temporary_for(&resolve_links(path), Readers::Anyone)?;
+        let out = file.as_file().try_clone()?;
+        let writer = match format {
+            Format::Parquet => Writer::Parquet(Box::new(parquet_file::Writer::new(out, columns, metadata)?)),
+            Format::Csv => Writer::Csv(Box::new(csv_file::Writer::new(out, columns)?)),
         };
-        create().map_err(|error| cannot_write(path, &error))
+        Ok(Self {
+            path: path.to_owned(),
+            file,
+            writer,
+            rows: 0,
+        })
     }
 
     pub fn push(&mut self, row: Vec<Cell>) -> Result<()> {
@@ -115,12 +122,14 @@ impl TableFile {
         written
             .and_then(|()| file.as_file().sync_all())
             .map_err(|error| cannot_write(&path, &error))?;
+
         let target = resolve_links(&path);
-        match if force {
+        let persisted = if force {
             file.persist(target)
         } else {
             file.persist_noclobber(target)
-        } {
+        };
+        match persisted {
             Ok(_) => Ok(()),
             Err(failed) if failed.error.kind() == io::ErrorKind::AlreadyExists => Err(already_exists(&path)),
             Err(failed) => Err(cannot_write(&path, &failed.error)),

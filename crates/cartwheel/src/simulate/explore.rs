@@ -6,9 +6,9 @@ mod server;
 
 use std::path::PathBuf;
 
-use anyhow::bail;
+use anyhow::{Result, bail};
 use cartwheel_explorer::Explorer;
-use cartwheel_sim::internal::Observers;
+use cartwheel_sim::internal::{Observers, Scenario};
 use cartwheel_sim::report::page::Badge;
 use cartwheel_sim::scenario::PlantedBug;
 
@@ -55,28 +55,34 @@ pub fn run(args: Args) -> CommandResult {
     protect_scenario(file, &args.export)?;
     let scenario = args.settings.load(file)?.with_bug(args.flaw);
     let seed = args.seed.or(scenario.seed).unwrap_or(1);
-    let open = || {
-        let report = with_progress(&scenario, |now_ns| {
-            let mut observers = Observers::default();
-            observers.now_ns = Some(now_ns);
-            scenario.run_observed(seed, observers)
-        });
-        let explorer = Explorer::new(scenario.clone(), report)?;
-        let Badge { label, headline, .. } = Badge::of_run(explorer.report());
-        print_line(&format!("verdict       {label}: {headline}"));
-        Ok::<_, cartwheel_explorer::Error>(explorer)
-    };
+
     if let Some(path) = &args.export {
         let export = Export::prepare(file, &args.settings, seed, args.flaw)?;
-        return export.write(path, open()?.report());
+        return export.write(path, simulate(&scenario, seed)?.report());
     }
+
     refuse_leader(&scenario, "`cartwheel explore`")?;
     if args.save.exists() && !args.save.is_dir() {
         bail!("--save {}: not a directory", args.save.display());
     }
     let listener = server::bind(args.port)?;
-    let explorer = open()?;
+
+    let explorer = simulate(&scenario, seed)?;
     let mut page = Vec::new();
     explorer.with_page(|content| content.write(&mut page))?;
     server::serve(listener, explorer, page.into(), args.save)
+}
+
+/// Runs the scenario, prints its verdict, and returns an explorer for the run.
+fn simulate(scenario: &Scenario, seed: u64) -> Result<Explorer> {
+    let report = with_progress(scenario, |now_ns| {
+        let mut observers = Observers::default();
+        observers.now_ns = Some(now_ns);
+        scenario.run_observed(seed, observers)
+    });
+    let explorer = Explorer::new(scenario.clone(), report)?;
+
+    let Badge { label, headline, .. } = Badge::of_run(explorer.report());
+    print_line(&format!("verdict       {label}: {headline}"));
+    Ok(explorer)
 }

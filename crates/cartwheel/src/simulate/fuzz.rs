@@ -31,6 +31,10 @@ use crate::common::build::warn_if_slow;
 use crate::common::files;
 use crate::common::output::{CommandResult, print_line, print_progress, shell_path, success_if};
 
+const SEEDS_DEFAULT: u64 = 100;
+/// The number of seeds in a campaign that only `--budget` ends.
+const SEEDS_ENDLESS: u64 = 1 << 40;
+
 #[derive(clap::Args)]
 #[command(
     mut_group("any_scenario", |group| group.conflicts_with("swarm")),
@@ -119,31 +123,17 @@ pub fn run(args: &Args) -> CommandResult {
     if !args.program.command.is_empty() {
         return program::run(args);
     }
+
     let scenario = args.settings.load_any(args.scenario.path())?;
-    for (option, is_given) in [
-        ("--flaw", args.flaw.is_some()),
-        ("--corpus", args.corpus.is_some()),
-    ] {
-        scenario
-            .iter()
-            .filter(|_| is_given)
-            .try_for_each(|scenario| refuse_leader(scenario, option))?;
-    }
-    args.scenario
-        .path()
-        .iter()
-        .try_for_each(|path| files::protect_scenario(path, &args.junit))?;
-    // Check the path now, rather than reporting a typo after hours of work.
-    args.junit.as_deref().map_or(Ok(()), files::prepare)?;
-    let mut corpus = args
-        .corpus
-        .as_deref()
-        .map(load_corpus)
-        .transpose()
-        .map_err(Error::msg)?;
+    args.check(scenario.as_ref())?;
+    let mut corpus = match &args.corpus {
+        Some(dir) => Some(load_corpus(dir).map_err(Error::msg)?),
+        None => None,
+    };
     for mistake in corpus.iter().flat_map(Corpus::skipped) {
         print_progress(&format!("skipped       a damaged corpus file: {mistake}"));
     }
+
     watch::catch_signals()?;
     warn_if_slow();
     let began = Instant::now();
@@ -152,15 +142,23 @@ pub fn run(args: &Args) -> CommandResult {
         print_progress(&row("seeds", format!("fresh, from {first}")));
     }
     let mut campaign = search::search(args, scenario.as_ref(), corpus.as_mut(), &watch);
-    if let (Some(scenario), Some(report), None) = (&scenario, campaign.failures.first_mut(), &corpus) {
+    if corpus.is_none()
+        && let Some(scenario) = &scenario
+        && let Some(report) = campaign.failures.first_mut()
+    {
         args.scenario_of_seed(Some(scenario), report.seed)
             .diagnose_settle(report);
     }
+
     let mut findings = Findings::new(args, &campaign, began.elapsed(), watch.unfinished());
-    if args.prints_data() && findings.stopped_by == Some(StopReason::Signal) {
-        findings.stop_note().iter().for_each(print_progress);
+    if args.prints_data()
+        && findings.stopped_by == Some(StopReason::Signal)
+        && let Some(note) = findings.stop_note()
+    {
+        print_progress(&note);
     }
     let written = triage_and_write(args, scenario.as_ref(), corpus.as_ref(), &mut findings);
+
     if args.json {
         print_line(&findings.to_json());
     } else if args.digests {
@@ -173,7 +171,10 @@ pub fn run(args: &Args) -> CommandResult {
     }
     args.annotate(&github::annotations(&findings));
     written?;
-    if let Some(reason) = findings.nothing_checked().filter(|_| args.prints_data()) {
+
+    if args.prints_data()
+        && let Some(reason) = findings.nothing_checked()
+    {
         print_progress(&reason);
     }
     Ok(success_if(
@@ -182,11 +183,33 @@ pub fn run(args: &Args) -> CommandResult {
 }
 
 impl Args {
+    /// Checks that the options suit the scenario, and that the report can be written.
+    fn check(&self, scenario: Option<&Scenario>) -> Result<()> {
+        if let Some(scenario) = scenario {
+            if self.flaw.is_some() {
+                refuse_leader(scenario, "--flaw")?;
+            }
+            if self.corpus.is_some() {
+                refuse_leader(scenario, "--corpus")?;
+            }
+        }
+
+        if let Some(path) = self.scenario.path() {
+            files::protect_scenario(path, &self.junit)?;
+        }
+        // Check the path now, rather than reporting a typo after hours of work.
+        if let Some(path) = &self.junit {
+            files::prepare(path)?;
+        }
+        Ok(())
+    }
+
     fn seeds(&self) -> Range<u64> {
         match self.seeds {
-            None => 0..100,
+            None => 0..SEEDS_DEFAULT,
             Some(Seeds::Range(ref range)) => range.clone(),
-            Some(Seeds::Fresh(first)) => first..first + if self.is_endless() { 1 << 40 } else { 100 },
+            Some(Seeds::Fresh(first)) if self.is_endless() => first..first + SEEDS_ENDLESS,
+            Some(Seeds::Fresh(first)) => first..first + SEEDS_DEFAULT,
         }
     }
 
@@ -195,7 +218,8 @@ impl Args {
         matches!(self.seeds, Some(Seeds::Fresh(_))) && self.budget.is_some()
     }
 
-    /// Returns the arguments that select the scenario of a file, which has the changed settings unless it is the user's.
+    /// Returns the arguments that select the scenario at `path`. Only the user's own file needs `--set`,
+    /// because the files that a campaign writes already contain those settings.
     fn select(&self, path: &Path) -> String {
         if Some(path) == self.scenario.path() {
             self.settings.with_path(path)
@@ -205,17 +229,21 @@ impl Args {
     }
 
     fn annotate(&self, annotations: &[String]) {
-        if self.github || std::env::var_os("GITHUB_ACTIONS").is_some() {
+        if !self.github && std::env::var_os("GITHUB_ACTIONS").is_none() {
+            return;
+        }
+
+        for annotation in annotations {
             // GitHub reads both streams, whereas programs that parse the results read only standard output.
-            let print: fn(&String) = if self.prints_data() {
-                print_progress
+            if self.prints_data() {
+                print_progress(annotation);
             } else {
-                print_line
-            };
-            annotations.iter().for_each(print);
+                print_line(annotation);
+            }
         }
     }
 
+    /// Returns whether standard output is reserved for machine-readable results.
     fn prints_data(&self) -> bool {
         self.json || self.digests
     }
@@ -235,7 +263,7 @@ impl Args {
     fn replay_command(&self, mutant: Option<&Path>, seed: u64) -> String {
         let run = match mutant.or(self.scenario.path()) {
             Some(path) => format!("run {}", self.select(path)),
-            None => self.swarm.name_and_command().1.to_owned(),
+            None => self.swarm.subcommand().to_owned(),
         };
         format!("cartwheel sim {run} --seed {seed}{}", flaw_option(self.flaw))
     }
@@ -250,20 +278,21 @@ fn triage_and_write(
     corpus: Option<&Corpus>,
     findings: &mut Findings<'_>,
 ) -> Result<()> {
-    let write_junit = |findings: &Findings<'_>| {
-        args.junit
-            .as_deref()
-            .map_or(Ok(()), |path| junit::write(path, findings))
+    let saved_corpus = match (corpus, &args.corpus) {
+        (Some(corpus), Some(dir)) => Some(save_corpus(corpus, dir)),
+        _ => None,
     };
-    let saved_corpus = corpus
-        .zip(args.corpus.as_deref())
-        .map(|(corpus, dir)| save_corpus(corpus, dir));
     let mut written = write_mutants(args, findings.campaign);
+
     // A CI system may kill this process during triage, so the report is also written beforehand. A pipe gets
     // only the final report.
-    if !findings.failures.is_empty() && args.junit.as_deref().is_some_and(files::is_replaceable) {
-        written = written.and(write_junit(findings));
+    if !findings.failures.is_empty()
+        && let Some(path) = &args.junit
+        && files::is_replaceable(path)
+    {
+        written = written.and(junit::write(path, findings));
     }
+
     let mut triage = Triage::new(args, scenario, findings.campaign);
     findings.set_groups(triage.group());
     if !args.prints_data() {
@@ -280,11 +309,17 @@ fn triage_and_write(
             summary::print_group(findings, index);
         }
     }
+
     if !args.prints_data() {
         summary::print_totals(args, findings);
-        print_rows(saved_corpus.iter().flatten().cloned());
+        if let Some(Ok(row)) = &saved_corpus {
+            print_rows([row.clone()]);
+        }
     }
-    saved_corpus.transpose().and(written).and(write_junit(findings))
+    if let Some(path) = &args.junit {
+        written = written.and(junit::write(path, findings));
+    }
+    saved_corpus.transpose().and(written)
 }
 
 fn write_mutants(args: &Args, campaign: &Campaign) -> Result<()> {
@@ -319,8 +354,11 @@ fn save_corpus(corpus: &Corpus, dir: &Path) -> Result<String> {
     while watch::signal().is_none()
         && let Some((path, result)) = checks.next()
     {
-        result.unwrap_or_else(|why| rerun::warn(&path, &why));
+        if let Err(why) = result {
+            rerun::warn(&path, &why);
+        }
     }
+
     let kept = plural(corpus.kept().len() as u64, "scenario", "scenarios");
     let states = corpus
         .marks()

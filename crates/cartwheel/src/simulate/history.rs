@@ -17,7 +17,8 @@ pub fn check(path: &Path) -> Result<()> {
 pub fn write(path: &Path, transcript: &Transcript) -> Result<()> {
     let mut lines = 0;
     write_file(path, |out| {
-        transcript.write_jepsen(out).map(|written| lines = written)
+        lines = transcript.write_jepsen(out)?;
+        Ok(())
     })?;
     print_progress(&format!("history       {lines} events in {}", path.display()));
     Ok(())

@@ -27,14 +27,17 @@ pub fn run(args: &Args) -> CommandResult {
     if let Some(name) = &args.show {
         return print_success(&scenario::text(name).map_err(Error::msg)?.trim_end());
     }
+
     let mut entries = scenario::list().map_err(Error::msg)?;
-    if !args.all && !args.json && args.filter.is_none() && std::io::stdout().is_terminal() {
+    let is_short = !args.all && !args.json && args.filter.is_none() && std::io::stdout().is_terminal();
+    if is_short {
         print_line(&short_list(&entries, rows::columns()));
         return print_success(&format!(
             "\n--all lists all {}, a word searches them, and --show NAME prints one.",
             entries.len()
         ));
     }
+
     let filter = args.filter.as_deref().unwrap_or_default().to_lowercase();
     entries.retain(|entry| entry.iter().any(|text| text.to_lowercase().contains(&filter)));
     if args.json {
@@ -46,8 +49,11 @@ pub fn run(args: &Args) -> CommandResult {
     if entries.is_empty() {
         return print_success(&format!("no built-in scenario mentions {filter:?}"));
     }
+
     let mut table = Table::new(["scenario", "folder", "about"]);
-    entries.into_iter().for_each(|row| table.push(row.into()));
+    for entry in entries {
+        table.push(entry.into());
+    }
     print_success(&table)
 }
 
@@ -60,9 +66,10 @@ fn short_list(entries: &[[String; 3]], columns: usize) -> Table {
         .max()
         .unwrap_or(0);
     let room = columns.saturating_sub(name_width + 2).max(10);
+
     let mut table = Table::new(["scenario", "about"]);
     for scenario in scenarios {
-        let Some([name, _, about]) = entries.iter().find(|entry| entry[0] == scenario.name) else {
+        let Some([name, _, about]) = entries.iter().find(|[name, ..]| *name == scenario.name) else {
             continue;
         };
         let is_long = about.chars().count() > room;

@@ -64,29 +64,34 @@ pub fn run(args: &Args) -> CommandResult {
         Some(directory) => scenario::load_all(directory)?,
         None => scenario::load_folder(Path::new("museum")).map_err(Error::msg)?,
     };
-    let wanted = |scenario: &&Scenario| {
-        let flaw = scenario.museum.as_ref().map(|museum| &museum.flaw);
-        args.flaw.is_none_or(|only| flaw == Some(&only.to_string()))
-    };
+    let wanted = Vec::from_iter(scenarios.iter().filter(|scenario| is_wanted(args, scenario)));
     warn_if_slow();
+
     // Run all scenarios first, because they take seconds whereas the swarm can take minutes.
-    let timed_show = |scenario: &Scenario| {
+    let mut results = Vec::new();
+    for scenario in &wanted {
         let began = Instant::now();
-        Some((scenario.show_planted_bug()?, began.elapsed()))
-    };
-    let results: Vec<TimedResult> = scenarios.iter().filter(wanted).filter_map(timed_show).collect();
+        if let Some(result) = scenario.show_planted_bug() {
+            results.push((result, began.elapsed()));
+        }
+    }
     if results.is_empty() {
         bail!("no scenario demonstrates that planted bug");
     }
-    if let Some((path, scenario)) = args.plot.as_ref().zip(scenarios.iter().find(wanted)) {
-        let [without, with] =
-            [None, args.flaw].map(|bug| scenario.clone().with_bug(bug).run(scenario.seed.unwrap_or(1)));
+
+    if let Some(path) = &args.plot
+        && let Some(&scenario) = wanted.first()
+    {
+        let seed = scenario.seed.unwrap_or(1);
+        let without = scenario.clone().with_bug(None).run(seed);
+        let with = scenario.clone().with_bug(args.flaw).run(seed);
         timeline::write(
             path,
             scenario,
             &[("without the bug", &without), ("with the bug", &with)],
         )?;
     }
+
     let widths = widths(&results);
     if !args.json {
         print_row(widths, &HEADER.map(str::to_owned));
@@ -99,6 +104,7 @@ pub fn run(args: &Args) -> CommandResult {
         }
         rows.push(row);
     }
+
     if args.json {
         print_line(&to_json(&rows));
     } else {
@@ -107,8 +113,15 @@ pub fn run(args: &Args) -> CommandResult {
     Ok(success_if(rows.iter().all(|row| row.is_as_expected)))
 }
 
+/// Returns whether `--flaw` is absent, or names the bug that `scenario` demonstrates.
+fn is_wanted(args: &Args, scenario: &Scenario) -> bool {
+    let flaw = scenario.museum.as_ref().map(|museum| &museum.flaw);
+    args.flaw.is_none_or(|only| flaw == Some(&only.to_string()))
+}
+
 type TimedResult = (PlantedBugResult, Duration);
 
+/// Searches the swarm for the bug, unless `--no-fuzz` is set, and returns the bug's row.
 fn row(args: &Args, (result, took): TimedResult) -> Row {
     let began = Instant::now();
     let found = if args.no_fuzz { None } else { search(args, &result) };
@@ -143,9 +156,9 @@ fn search(args: &Args, result: &PlantedBugResult) -> Option<SearchResult> {
             result.flaw, args.seeds_max
         ));
     }
-    let found = find_bug(result.flaw.parse().ok()?, args.seeds_max, threads(None), || {
-        bar.inc(1)
-    });
+
+    let flaw = result.flaw.parse().ok()?;
+    let found = find_bug(flaw, args.seeds_max, threads(None), || bar.inc(1));
     bar.finish_and_clear();
     found
 }
@@ -163,16 +176,14 @@ const HEADER: [&str; 7] = [
 /// Returns the column widths. Each row is printed as soon as its swarm search ends, so only the widths of
 /// names can be computed in advance.
 fn widths(results: &[TimedResult]) -> [usize; 7] {
-    let width = |column: usize, cell: fn(&PlantedBugResult) -> usize| {
-        results
-            .iter()
-            .map(|(result, _)| cell(result))
-            .fold(HEADER[column].len(), usize::max)
-    };
-    let flaw = width(0, |result| result.flaw.len());
-    let oracle = width(1, |result| join(&result.oracles, ", ").len());
-    let red_with = width(3, |result| join(&result.red_with, " ").len());
-    [flaw, oracle, 13, red_with, 10, 10, 6]
+    let mut widths = HEADER.map(str::len);
+    let [flaw, oracle, _, red_with, ..] = &mut widths;
+    for (result, _) in results {
+        *flaw = result.flaw.len().max(*flaw);
+        *oracle = join(&result.oracles, ", ").len().max(*oracle);
+        *red_with = join(&result.red_with, " ").len().max(*red_with);
+    }
+    widths
 }
 
 /// Prints one row. The last three columns are numeric and right-aligned.
@@ -192,15 +203,8 @@ fn print_row(widths: [usize; 7], cells: &[String; 7]) {
 }
 
 fn cells(args: &Args, row: &Row) -> [String; 7] {
-    let or_none = |value: Option<String>| {
-        value.unwrap_or_else(|| {
-            if args.no_fuzz {
-                "-".into()
-            } else {
-                "not found".into()
-            }
-        })
-    };
+    let missing = if args.no_fuzz { "-" } else { "not found" };
+    let or_none = |value: Option<String>| value.unwrap_or_else(|| missing.into());
     [
         row.flaw.clone(),
         row.oracle.clone(),

@@ -1,8 +1,7 @@
 //! `cartwheel paper` compares published results with the simulator's.
 
-use std::collections::BTreeSet;
 use std::fmt::Write;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
@@ -115,18 +114,11 @@ fn latency_sets() -> impl TypedValueParser<Value = PublishedLatencies> {
 }
 
 pub fn run(args: &Args) -> CommandResult {
-    let is_all = matches!(args.paper, Paper::All);
-    let plot_file = |path: &Path, name: &str| {
-        if is_all {
-            path.join(format!("{name}.svg"))
-        } else {
-            path.to_owned()
-        }
-    };
-    args.plot
-        .as_deref()
-        .map_or(Ok(()), |path| files::check_plot(&plot_file(path, "fig8")))?;
+    if let Some(path) = args.plot_file("fig8") {
+        files::check_plot(&path)?;
+    }
     warn_if_slow();
+
     let bar = progress_bar(None, "{bar:30} {msg}, {elapsed}");
     let last_line = Mutex::new(Instant::now());
     let progress = |step: &str, done: usize, parts: usize| {
@@ -146,19 +138,29 @@ pub fn run(args: &Args) -> CommandResult {
     });
     bar.finish_and_clear();
     let comparisons = comparisons.map_err(Error::msg)?;
+
     match &comparisons[..] {
         [comparison] if args.json => print_line(&to_json(comparison)),
         _ if args.json => print_line(&to_json(&serde_json::json!({ "papers": comparisons }))),
         _ => print_line(&comparisons.iter().map(text).collect::<Vec<_>>().join("\n\n")),
     }
-    for (path, comparison) in args
-        .plot
-        .iter()
-        .flat_map(|path| comparisons.iter().map(move |comparison| (path, comparison)))
-    {
-        files::write_plot(&plot_file(path, comparison.name), &comparison.figure)?;
+    for comparison in &comparisons {
+        if let Some(path) = args.plot_file(comparison.name) {
+            files::write_plot(&path, &comparison.figure)?;
+        }
     }
     Ok(success_if(comparisons.iter().all(Comparison::is_explained)))
+}
+
+impl Args {
+    /// Returns the file for the plot of the paper `name`, if a plot was requested.
+    fn plot_file(&self, name: &str) -> Option<PathBuf> {
+        let path = self.plot.as_ref()?;
+        match self.paper {
+            Paper::All => Some(path.join(format!("{name}.svg"))),
+            _ => Some(path.clone()),
+        }
+    }
 }
 
 impl Paper {
@@ -176,15 +178,13 @@ impl Paper {
                 tokens,
                 partitions,
             } => {
-                vec![fig8::compare(
-                    fig8::Parameters {
-                        nodes,
-                        n,
-                        tokens,
-                        partitions,
-                    },
-                    lab,
-                )?]
+                let parameters = fig8::Parameters {
+                    nodes,
+                    n,
+                    tokens,
+                    partitions,
+                };
+                vec![fig8::compare(parameters, lab)?]
             }
             Self::Pbs(args) => vec![args.compare(lab)?],
             Self::Siblings { writes } => vec![siblings::compare(*writes, lab)?],
@@ -195,14 +195,15 @@ impl Paper {
 
 impl PbsArgs {
     fn compare(&self, lab: Lab<'_>) -> Result<Comparison, String> {
-        let exponential = self
-            .w_exp
-            .zip(self.ars_exp)
-            .map(|(write, others)| Latencies::Exponential { write, others });
-        let latencies = exponential.or(self.latencies.map(Latencies::Published));
-        if self.n.or(self.r).or(self.w).is_none() && latencies.is_none() && self.at.is_empty() {
+        let latencies = match (self.w_exp, self.ars_exp) {
+            (Some(write), Some(others)) => Some(Latencies::Exponential { write, others }),
+            _ => self.latencies.map(Latencies::Published),
+        };
+        let has_quorums = self.n.is_some() || self.r.is_some() || self.w.is_some();
+        if !has_quorums && latencies.is_none() && self.at.is_empty() {
             return pbs::compare_all(self.trials, lab);
         }
+
         let latencies = latencies.unwrap_or(Latencies::Published(PublishedLatencies::LnkdDisk));
         let model = Model {
             n: self.n.unwrap_or(3),
@@ -210,16 +211,12 @@ impl PbsArgs {
             w: self.w.unwrap_or(1),
             latencies,
         };
-        pbs::compare(
-            model,
-            if self.at.is_empty() {
-                &[0.0, 1.0, 10.0]
-            } else {
-                &self.at
-            },
-            self.trials,
-            lab,
-        )
+        let times_ms: &[f64] = if self.at.is_empty() {
+            &[0.0, 1.0, 10.0]
+        } else {
+            &self.at
+        };
+        pbs::compare(model, times_ms, self.trials, lab)
     }
 }
 
@@ -237,44 +234,37 @@ fn text(comparison: &Comparison) -> String {
             "tolerance",
             "",
         ]);
-        section.rows.iter().for_each(|row| table.push(cells(row)));
+        for row in &section.rows {
+            table.push(cells(row));
+        }
         _ = writeln!(text, "\n{table}");
     }
+
     text.push('\n');
     let outside: Vec<&Row> = comparison
         .rows()
         .filter(|row| row.is_within == Some(false))
         .collect();
     for row in &outside {
-        _ = writeln!(
-            text,
-            "outside       {}: {}",
-            row.what,
-            row.why.unwrap_or("the reason is not known")
-        );
+        let why = row.why.unwrap_or("the reason is not known");
+        _ = writeln!(text, "outside       {}: {why}", row.what);
     }
-    comparison
-        .notes
-        .iter()
-        .for_each(|note| _ = writeln!(text, "note          {note}"));
-    let judged = comparison.rows().filter(|row| row.is_within.is_some());
-    match (
-        judged.clone().count(),
-        BTreeSet::from_iter(judged.map(|row| row.published.is_some())),
-    ) {
-        (0, _) => text + "result        nothing was published for these parameters",
-        (judged, kinds) => {
-            let by_check = if kinds.contains(&false) {
-                "; where none is published, the check is used"
-            } else {
-                ""
-            };
-            format!(
-                "{text}result        {} of {judged} numbers are within their tolerance{by_check}",
-                judged - outside.len()
-            )
-        }
+    for note in &comparison.notes {
+        _ = writeln!(text, "note          {note}");
     }
+
+    let judged = Vec::from_iter(comparison.rows().filter(|row| row.is_within.is_some()));
+    if judged.is_empty() {
+        return text + "result        nothing was published for these parameters";
+    }
+    let by_check = if judged.iter().any(|row| row.published.is_none()) {
+        "; where none is published, the check is used"
+    } else {
+        ""
+    };
+    let total = judged.len();
+    let within = total - outside.len();
+    format!("{text}result        {within} of {total} numbers are within their tolerance{by_check}")
 }
 
 fn cells(row: &Row) -> Vec<String> {
@@ -284,13 +274,17 @@ fn cells(row: &Row) -> Vec<String> {
             .map(|number| format!("{number:.decimals$}"))
             .unwrap_or_default()
     };
-    let tolerance = |[low, high]: [f64; 2]| {
-        if -low == high {
-            format!("±{high:.decimals$}")
-        } else {
-            format!("{low:+.decimals$} to {high:+.decimals$}")
-        }
+    let tolerance = match row.tolerance {
+        Some([low, high]) if -low == high => format!("±{high:.decimals$}"),
+        Some([low, high]) => format!("{low:+.decimals$} to {high:+.decimals$}"),
+        None => String::new(),
     };
+    let verdict = match row.is_within {
+        Some(true) => "within",
+        Some(false) => "OUTSIDE",
+        None => "",
+    };
+
     vec![
         row.what.clone(),
         number(row.published),
@@ -301,9 +295,7 @@ fn cells(row: &Row) -> Vec<String> {
         row.difference
             .map(|difference| format!("{difference:+.decimals$}"))
             .unwrap_or_default(),
-        row.tolerance.map(tolerance).unwrap_or_default(),
-        row.is_within
-            .map_or("", |is_within| if is_within { "within" } else { "OUTSIDE" })
-            .to_owned(),
+        tolerance,
+        verdict.to_owned(),
     ]
 }

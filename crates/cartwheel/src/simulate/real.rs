@@ -10,6 +10,7 @@ use cartwheel_real::{NetworkKind, Options, PlayError, Report, check, play};
 use cartwheel_sim::OperationRow;
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::scenario::Span;
+use tempfile::TempDir;
 
 use self::comparison::Comparison;
 use super::history;
@@ -81,11 +82,15 @@ pub fn run(args: &Args) -> CommandResult {
         }
     }
     protect_scenario(&paths[0], args.operations.iter().chain(&args.history))?;
-    args.history.iter().try_for_each(|path| history::check(path))?;
-    let scenarios = paths
-        .iter()
-        .map(|path| Ok(with_duration(args.settings.load(path)?, args.duration)));
-    let scenarios: Vec<Scenario> = scenarios.collect::<Result<_>>()?;
+    if let Some(path) = &args.history {
+        history::check(path)?;
+    }
+
+    let mut scenarios = Vec::new();
+    for path in &paths {
+        scenarios.push(with_duration(args.settings.load(path)?, args.duration));
+    }
+
     let network = if args.loopback {
         NetworkKind::Loopback
     } else {
@@ -98,6 +103,7 @@ pub fn run(args: &Args) -> CommandResult {
         );
     }
     warn_if_slow();
+
     let mut all_green = true;
     for scenario in &scenarios {
         let first = args.seed.or(scenario.seed).unwrap_or(1);
@@ -116,28 +122,31 @@ fn with_duration(mut scenario: Scenario, duration: Option<std::time::Duration>) 
     scenario
 }
 
+/// Returns the directory for a run's nodes, and its guard if it is temporary.
+fn run_directory(args: &Args, scenario: &Scenario, seed: u64) -> Result<(PathBuf, Option<TempDir>)> {
+    let has_several_runs =
+        args.times > 1 || args.seeds.is_some() || args.scenarios.len() + args.scenario.len() > 1;
+    match &args.dir {
+        Some(dir) if has_several_runs => Ok((dir.join(name_of_run(&scenario.name, seed)), None)),
+        Some(dir) => Ok((dir.clone(), None)),
+        None => {
+            let temporary = tempfile::tempdir()
+                .map_err(|error| anyhow!("cannot create a temporary directory: {error}"))?;
+            Ok((temporary.path().to_owned(), Some(temporary)))
+        }
+    }
+}
+
+/// Runs the scenario with one seed and prints the report. Returns whether the run passed.
 fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) -> Result<bool> {
     check(scenario).map_err(|error| anyhow!("{}: {error}", scenario.name))?;
-    let table = args
-        .operations
-        .as_deref()
-        .map(|path| OperationsFile::create(path, scenario, seed))
-        .transpose()?;
-    let table = Arc::new(Mutex::new(table));
-    let mut temporary = None;
-    let dir = match &args.dir {
-        Some(dir)
-            if args.times > 1 || args.seeds.is_some() || args.scenarios.len() + args.scenario.len() > 1 =>
-        {
-            dir.join(name_of_run(&scenario.name, seed))
-        }
-        Some(dir) => dir.clone(),
-        None => {
-            let created = tempfile::tempdir()
-                .map_err(|error| anyhow!("cannot create a temporary directory: {error}"))?;
-            temporary.insert(created).path().to_owned()
-        }
+    let table = match &args.operations {
+        Some(path) => Some(OperationsFile::create(path, scenario, seed)?),
+        None => None,
     };
+    let table = Arc::new(Mutex::new(table));
+
+    let (dir, temporary) = run_directory(args, scenario, seed)?;
     let this =
         std::env::current_exe().map_err(|error| anyhow!("cannot find the path of this binary: {error}"))?;
     let binary = args.binary.clone().unwrap_or(this);
@@ -153,6 +162,7 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
         scenario.name,
         dir.display()
     ));
+
     let writer = Arc::clone(&table);
     let on_operation = move |row: &OperationRow<'_>| {
         if let Some(table) = &mut *writer.lock().unwrap_or_else(PoisonError::into_inner) {
@@ -166,6 +176,7 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
         &|what| print_progress(&what),
         Arc::new(on_operation),
     );
+
     let green = played.as_ref().is_ok_and(Report::is_green);
     let has_begun = !matches!(
         played,
@@ -179,6 +190,7 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
         let kept = temporary.keep();
         print_progress(&format!("logs and data are kept in {}", kept.display()));
     }
+
     let mut report = played.map_err(|error| anyhow!("{}: {error}", scenario.name))?;
     let transcript = report.transcript.take();
     if args.compare {
@@ -188,11 +200,10 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
     } else {
         super::rows::print_rows(report.to_string().lines().map(str::to_owned));
     }
-    table
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .take()
-        .map_or(Ok(()), OperationsFile::finish)?;
+
+    if let Some(table) = table.lock().unwrap_or_else(PoisonError::into_inner).take() {
+        table.finish()?;
+    }
     if let Some((path, transcript)) = args.history.as_ref().zip(transcript) {
         history::write(path, &transcript)?;
     }

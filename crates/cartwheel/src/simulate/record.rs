@@ -85,6 +85,7 @@ impl TraceFile<'_> {
             .finish(&mut self.file.out)
             .and_then(|()| self.file.finish())
             .map_err(|error| cannot_write(path, &error))?;
+
         let hint = match format {
             Format::JsonLines => String::new(),
             Format::Chrome => "; open it at ui.perfetto.dev".to_owned(),

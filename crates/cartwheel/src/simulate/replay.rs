@@ -73,11 +73,13 @@ pub fn run(args: &Args) -> CommandResult {
     if !args.flight.is_empty() {
         return flight::replay(args, trace);
     }
+
     let path = args.scenario.required()?;
     protect_scenario(path, &args.trace.trace)?;
     let scenario = args.settings.load(path)?;
     refuse_leader(&scenario, "`cartwheel replay`")?;
     let seed = args.seed.or(scenario.seed).unwrap_or(1);
+
     let until = match args.until {
         Some(TimeArg::WallClock(_)) => {
             bail!("--until: simulated time has no date; expected a time such as 2.31s");
@@ -90,11 +92,14 @@ pub fn run(args: &Args) -> CommandResult {
         key: args.key.clone(),
         node: args.node.clone(),
     };
+
     let scenario = scenario.with_bug(args.flaw);
     let (situation, recording) = scenario
         .replay(seed, &question)
         .map_err(|error| anyhow!("{}, seed {seed}: {error}", path.display()))?;
     print_report(&situation, args.json);
-    trace.map_or(Ok(()), |trace| trace.write(&recording, Readers::Anyone))?;
+    if let Some(trace) = trace {
+        trace.write(&recording, Readers::Anyone)?;
+    }
     Ok(ExitCode::SUCCESS)
 }

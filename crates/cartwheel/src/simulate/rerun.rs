@@ -28,10 +28,15 @@ pub fn check(path: &Path, text: &str, scenario: &Scenario, report: &Report) -> O
     } else {
         Ok(text.to_owned())
     };
-    let text = text.map_err(|error| format!("cannot read: {error}"));
-    text.and_then(|text| scenario.check_copy(&text, report))
-        .err()
-        .inspect(|why| warn(path, why))
+
+    let difference = match text {
+        Ok(text) => scenario.check_copy(&text, report).err(),
+        Err(error) => Some(format!("cannot read: {error}")),
+    };
+    if let Some(why) = &difference {
+        warn(path, why);
+    }
+    difference
 }
 
 pub fn warn(path: &Path, why: &str) {

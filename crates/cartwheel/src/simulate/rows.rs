@@ -12,10 +12,14 @@ use crate::common::output::print_line;
 
 /// The width used when writing to a file or pipe, such as a CI log.
 const COLUMNS_DEFAULT: usize = 80;
+const COLUMNS_MIN: usize = 60;
+const COLUMNS_MAX: usize = 110;
 
 pub fn print_rows(rows: impl IntoIterator<Item = String>) {
-    rows.into_iter()
-        .for_each(|text| print_line(&wrap(&text, &row("", ""), columns())));
+    let indent = row("", "");
+    for text in rows {
+        print_line(&wrap(&text, &indent, columns()));
+    }
 }
 
 pub fn print_row(label: &str, text: impl Display) {
@@ -28,10 +32,9 @@ pub fn print_command(label: &str, command: &str) {
 }
 
 pub fn print_cause(cause: &Cause) {
-    cause
-        .to_string()
-        .lines()
-        .for_each(|line| print_line(&wrap(line, "     ", columns())));
+    for line in cause.to_string().lines() {
+        print_line(&wrap(line, "     ", columns()));
+    }
 }
 
 /// Prints the cause of a failure, falling back to one of the run's violations. Prints nothing if there is
@@ -43,11 +46,12 @@ pub fn print_explanation(report: &Report, cause: Option<&Cause>) {
     }
 }
 
+/// Returns the width to wrap text at.
 pub fn columns() -> usize {
-    let size = console::Term::stdout().size_checked();
-    size.map_or(COLUMNS_DEFAULT, |(_, columns)| {
-        usize::from(columns).clamp(60, 110)
-    })
+    match console::Term::stdout().size_checked() {
+        Some((_, columns)) => usize::from(columns).clamp(COLUMNS_MIN, COLUMNS_MAX),
+        None => COLUMNS_DEFAULT,
+    }
 }
 
 fn wrap(line: &str, indent: &str, columns: usize) -> String {
@@ -61,17 +65,22 @@ fn wrap(line: &str, indent: &str, columns: usize) -> String {
 
 /// Splits `line` at spaces, but keeps a number together with its unit or noun.
 fn words(line: &str) -> Box<dyn Iterator<Item = Word<'_>> + '_> {
-    let is_number = |word: &str| {
-        word.ends_with(|letter: char| letter.is_ascii_digit())
-            && word.trim_start_matches('(').parse::<f64>().is_ok()
-    };
+    let mut words = Vec::new();
     let mut start = 0;
     let mut end = 0;
-    Box::new(line.split_inclusive(' ').filter_map(move |piece| {
+    for piece in line.split_inclusive(' ') {
         end += piece.len();
-        let may_break = end == line.len() || !is_number(piece.trim_end());
-        may_break.then(|| Word::from(&line[std::mem::replace(&mut start, end)..end]))
-    }))
+        if end == line.len() || !is_number(piece.trim_end()) {
+            words.push(Word::from(&line[start..end]));
+            start = end;
+        }
+    }
+    Box::new(words.into_iter())
+}
+
+fn is_number(word: &str) -> bool {
+    word.ends_with(|letter: char| letter.is_ascii_digit())
+        && word.trim_start_matches('(').parse::<f64>().is_ok()
 }
 
 #[cfg(test)]

@@ -26,11 +26,9 @@ pub fn load(path: &Path) -> Result<Scenario> {
 }
 
 pub fn warn_of_other_build(scenario: &Scenario) {
-    scenario
-        .origin
-        .iter()
-        .filter_map(Origin::other_build)
-        .for_each(|text| print_origin(&text));
+    if let Some(text) = scenario.origin.as_ref().and_then(Origin::other_build) {
+        print_origin(&text);
+    }
 }
 
 pub fn print_origin(text: &str) {
@@ -79,6 +77,7 @@ impl<'a> RequestFiles<'a> {
         let Some(file) = &mut scenario.further.workload.file else {
             return Ok(scenario);
         };
+
         let path = self.folder.join(&*file);
         let path = path.strip_prefix(".").unwrap_or(&path);
         let absolute = std::path::absolute(path).map_err(|error| anyhow!("workload.file: {error}"))?;
@@ -89,6 +88,7 @@ impl<'a> RequestFiles<'a> {
             )
         };
         *file = absolute.to_str().with_context(not_text)?.to_owned();
+
         let requests = match self.scanned.entry(absolute) {
             Entry::Occupied(known) => known.get().clone(),
             Entry::Vacant(new) => new.insert(scan(path).map_err(Error::msg)?).clone(),
@@ -104,21 +104,26 @@ fn scan(path: &Path) -> Result<RequestFile, String> {
     let is_scanned = AtomicBool::new(false);
     RequestFile::scan(path.display().to_string(), move || {
         let requests = Requests::open(&path)?;
+        // Only the first pass over the file prints progress and warnings.
         Ok(if is_scanned.swap(true, Ordering::Relaxed) {
-            Box::new(requests.map(|request| request.map(listed)))
+            Box::new(requests.map(|request| request.map(to_listed)))
         } else {
-            Box::new(commented(&path, requests).map(|request| request.map(listed)))
+            Box::new(with_diagnostics(&path, requests).map(|request| request.map(to_listed)))
         })
     })
 }
 
 /// Wraps `requests` to show progress, and to warn about an assumed time unit and the first suspicious key.
-fn commented(path: &Path, requests: Requests) -> impl Iterator<Item = Result<Request, String>> + use<> {
+fn with_diagnostics(
+    path: &Path,
+    requests: Requests,
+) -> impl Iterator<Item = Result<Request, String>> + use<> {
     const PROGRESS_LINES: u64 = 1 << 14;
     let name = path.display().to_string();
     if let Some(assumption) = requests.assumption() {
         print_progress(&format!("warning: {name}: {assumption}"));
     }
+
     let bar = progress_bar(None, "{spinner} checking {msg}: {human_pos} lines").with_message(name.clone());
     let mut has_warned = false;
     requests.inspect(move |request| {
@@ -133,19 +138,12 @@ fn commented(path: &Path, requests: Requests) -> impl Iterator<Item = Result<Req
     })
 }
 
-fn listed(
-    Request {
-        at_ns,
-        key,
-        verb,
-        size_bytes,
-        line,
-    }: Request,
-) -> ListedRequest {
-    let kind = match verb {
+fn to_listed(request: Request) -> ListedRequest {
+    let kind = match request.verb {
         Verb::Get => RequestKind::Get,
         Verb::Put => RequestKind::Put,
         Verb::Delete => RequestKind::Delete,
     };
-    ListedRequest::new(Span::from_ns(at_ns), key, kind, size_bytes, line)
+    let at = Span::from_ns(request.at_ns);
+    ListedRequest::new(at, request.key, kind, request.size_bytes, request.line)
 }

@@ -69,12 +69,12 @@ impl Settings {
         shell_path(path) + &self.options()
     }
 
+    /// Like [`Self::load`], for commands whose scenario is optional.
     pub fn load_any(&self, path: Option<&Path>) -> Result<Option<Scenario>> {
         match path {
-            None if !self.set.is_empty() => Err(anyhow!(
-                "--set needs a scenario; `cartwheel sim swarm --show` prints one"
-            )),
-            _ => path.map(|path| self.load(path)).transpose(),
+            Some(path) => Ok(Some(self.load(path)?)),
+            None if self.set.is_empty() => Ok(None),
+            None => bail!("--set needs a scenario; `cartwheel sim swarm --show` prints one"),
         }
     }
 
@@ -82,34 +82,43 @@ impl Settings {
         if self.set.is_empty() {
             return scenario::load(path);
         }
+
         files::protect_input(path, "the scenario");
-        RequestFiles::in_folder(files::directory(path)).attach(self.parse(path, &scenario::read(path)?)?)
+        let scenario = self.parse(path, &scenario::read(path)?)?;
+        RequestFiles::in_folder(files::directory(path)).attach(scenario)
     }
 
     /// Parses the `text` of a file with these settings.
     pub fn parse(&self, path: &Path, text: &str) -> Result<Scenario> {
+        match self.parse_changed(path, text) {
+            Ok(scenario) if scenario.app_visit.is_empty() => Ok(scenario),
+            other => {
+                // Prefer an error in the file itself, which has a line number.
+                scenario::parse(path, text).map_err(Error::msg)?;
+                other
+            }
+        }
+    }
+
+    fn parse_changed(&self, path: &Path, text: &str) -> Result<Scenario> {
         #[derive(Deserialize)]
         struct Seed {
             seed: Option<u64>,
         }
+
         let settings = Vec::from_iter(
             self.set
                 .iter()
                 .map(|setting| format!("{} = {}", setting.path(), setting.values[0])),
         );
         let name = format!("{} with {}", path.display(), settings.join(", "));
-        let changed = self.apply(path, text).and_then(|table| {
-            let seed = toml::from_str::<Seed>(text)?.seed;
-            Ok(Scenario {
-                seed,
-                ..Scenario::of_table(&name, &table)?
-            })
-        });
-        match changed {
-            Ok(scenario) if scenario.app_visit.is_empty() => Ok(scenario),
-            // An error in the file itself has a line number.
-            other => scenario::parse(path, text).map_err(Error::msg).and(other),
-        }
+
+        let table = self.apply(path, text)?;
+        let seed = toml::from_str::<Seed>(text)?.seed;
+        Ok(Scenario {
+            seed,
+            ..Scenario::of_table(&name, &table)?
+        })
     }
 
     /// Returns the changed file without its seed, which can be too large for a `Table`.
@@ -118,13 +127,9 @@ impl Settings {
         document.get_mut().remove("seed");
         let mut table = Table::deserialize(toml::Deserializer::from(document))
             .map_err(|error| anyhow!("{}: {}", path.display(), error.message()))?;
-        table.entry("name").or_insert(
-            path.file_stem()
-                .unwrap_or_default()
-                .to_string_lossy()
-                .as_ref()
-                .into(),
-        );
+        let stem = path.file_stem().unwrap_or_default().to_string_lossy();
+        table.entry("name").or_insert(stem.as_ref().into());
+
         let mut file = Value::Table(table);
         for (index, setting) in self.set.iter().enumerate() {
             if let Some(earlier) = self.set[..index].iter().find(|earlier| setting.replaces(earlier)) {
@@ -132,6 +137,7 @@ impl Settings {
             }
             setting.apply(0, &mut file)?;
         }
+
         let Value::Table(table) = file else {
             unreachable!("a setting cannot replace the whole file")
         };

@@ -58,10 +58,9 @@ pub struct Args {
 
 pub fn run(args: &Args) -> CommandResult {
     let scenario = args.settings.load_any(args.scenario.path())?;
-    args.scenario
-        .path()
-        .iter()
-        .try_for_each(|path| files::protect_scenario(path, [&args.output]))?;
+    if let Some(path) = args.scenario.path() {
+        files::protect_scenario(path, [&args.output])?;
+    }
     let seed = args
         .seed
         .or_else(|| scenario.as_ref().and_then(|scenario| scenario.seed))
@@ -69,6 +68,7 @@ pub fn run(args: &Args) -> CommandResult {
     let swarm = || args.swarm.scenario(seed);
     let scenario = scenario.unwrap_or_else(swarm).with_bug(args.flaw);
     refuse_leader(&scenario, "`cartwheel shrink`")?;
+
     warn_if_slow();
     let Some(shrunk) = shrink_within(&scenario, seed, args.budget) else {
         let finding = if scenario.run(seed).expectations_hold {
@@ -85,6 +85,7 @@ pub fn run(args: &Args) -> CommandResult {
         );
         return Ok(ExitCode::FAILURE);
     };
+
     let file = write(seed, &shrunk, &args.output)?;
     let ShrunkRun { scenario, report, .. } = &shrunk.run;
     print_row("shrunk", &file.summary);
@@ -104,9 +105,11 @@ pub struct Shrunk {
     is_cut_short: bool,
 }
 
+/// Shrinks a run until `budget` is spent or a signal arrives. Returns `None` if there is nothing to shrink.
 pub fn shrink_within(scenario: &Scenario, seed: u64, budget: Duration) -> Option<Shrunk> {
     let bar = progress_bar(None, "{spinner} shrinking seed {msg}: {pos} runs, {elapsed}");
     bar.set_message(seed.to_string());
+
     let began = Instant::now();
     let catching = Once::new();
     let is_cut_short = Cell::new(false);
@@ -119,6 +122,7 @@ pub fn shrink_within(scenario: &Scenario, seed: u64, budget: Duration) -> Option
         !is_cut_short.get()
     });
     bar.finish_and_clear();
+
     if let Some(signal) = watch::signal() {
         print_progress(&format!(
             "shrinking was stopped by {signal}; writing the smallest scenario so far"
@@ -152,6 +156,7 @@ impl ShrunkFile {
     }
 }
 
+/// Writes the shrunk scenario to `path`, under a header that describes its failure.
 pub fn write(seed: u64, shrunk: &Shrunk, path: &Path) -> Result<ShrunkFile> {
     let ShrunkRun {
         scenario,
@@ -163,15 +168,18 @@ pub fn write(seed: u64, shrunk: &Shrunk, path: &Path) -> Result<ShrunkFile> {
     let arguments = shell_path(path) + &flaw_option(scenario.bug());
     let replay = format!("cartwheel sim run {arguments}");
     let explore = format!("cartwheel explore {arguments}");
+
     let mut about_failure = format!("{}.\n", failure.summary(report));
-    let is_green_without = || scenario.clone().with_bug(None).run(report.seed).expectations_hold;
-    if let Some(flaw) = scenario.bug().filter(|_| is_green_without()) {
+    if let Some(flaw) = scenario.bug()
+        && scenario.clone().with_bug(None).run(report.seed).expectations_hold
+    {
         about_failure += &format!("Only with the planted bug {flaw}: without it, this scenario passes.\n");
     }
-    let name = path.file_stem().map_or_else(
-        || scenario.name.clone(),
-        |name| name.to_string_lossy().into_owned(),
-    );
+
+    let name = match path.file_stem() {
+        Some(stem) => stem.to_string_lossy().into_owned(),
+        None => scenario.name.clone(),
+    };
     let symptom = match failure {
         Failure::Symptom(symptom) if symptom.judge(report).is_none() => symptom.to_string(),
         _ => failure.check(report),
@@ -179,6 +187,7 @@ pub fn write(seed: u64, shrunk: &Shrunk, path: &Path) -> Result<ShrunkFile> {
     let about = format!("Shrunk from seed {seed} of {}: {symptom}.", scenario.name);
     scenario.name = name.replace(char::is_control, " ");
     scenario.about = about;
+
     let text = saved_runs::header(&about_failure, report, Some(&replay)) + &scenario.to_file();
     files::write(path, &text)?;
     let differs = rerun::check(path, &text, &scenario, report);

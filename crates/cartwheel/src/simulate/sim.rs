@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use cartwheel_sim::internal::cause::Sentence;
+use cartwheel_sim::internal::cause::{Cause, Sentence};
 use cartwheel_sim::internal::parallel;
 use cartwheel_sim::internal::{Observers, Scenario, Transcript, text};
 use cartwheel_sim::report::page;
@@ -126,6 +126,47 @@ pub struct OutputArgs {
     _force: bool,
 }
 
+impl OutputArgs {
+    /// Returns the files to write.
+    fn paths(&self) -> impl Iterator<Item = &PathBuf> {
+        [
+            &self.report,
+            &self.operations,
+            &self.history,
+            &self.plot,
+            &self.trace.trace,
+        ]
+        .into_iter()
+        .flatten()
+    }
+
+    /// Checks that the options suit the scenario, and that the plot and the report can be written.
+    fn check(&self, scenario: &Scenario) -> Result<()> {
+        if self.flaw.is_some() {
+            refuse_leader(scenario, "--flaw")?;
+        }
+        if self.trace.trace.is_some() {
+            refuse_leader(scenario, "--trace")?;
+        }
+        if self.report.is_some() {
+            refuse_leader(scenario, "--report")?;
+        }
+
+        if let Some(path) = &self.plot {
+            files::check_plot(path)?;
+        }
+        if let Some(path) = &self.report
+            && !files::directory(path).is_dir()
+        {
+            bail!(
+                "--report {}: cannot write it: its folder does not exist",
+                path.display()
+            );
+        }
+        Ok(())
+    }
+}
+
 pub fn run(command: Command) -> CommandResult {
     match command {
         Command::Run {
@@ -135,16 +176,8 @@ pub fn run(command: Command) -> CommandResult {
             output,
         } => {
             let path = scenario.required()?;
-            files::protect_scenario(
-                path,
-                output
-                    .report
-                    .iter()
-                    .chain(&output.operations)
-                    .chain(&output.history)
-                    .chain(&output.plot)
-                    .chain(&output.trace.trace),
-            )?;
+            files::protect_scenario(path, output.paths())?;
+
             let subcommand = format!("run {}", settings.with_path(path));
             let scenario = settings.load(path)?;
             let seed = seed.or(scenario.seed).unwrap_or(1);
@@ -168,7 +201,7 @@ pub fn run(command: Command) -> CommandResult {
             swarm,
             show: false,
             output,
-        } => run_scenario(swarm.scenario(seed), seed, swarm.name_and_command().1, &output),
+        } => run_scenario(swarm.scenario(seed), seed, swarm.subcommand(), &output),
     }
 }
 
@@ -183,78 +216,28 @@ struct Explained<'a> {
 /// Runs the scenario and prints the report. `subcommand` holds the `cartwheel sim` arguments that select the
 /// scenario.
 fn run_scenario(scenario: Scenario, seed: u64, subcommand: &str, output: &OutputArgs) -> CommandResult {
-    let options = [
-        ("--flaw", output.flaw.is_some()),
-        ("--trace", output.trace.trace.is_some()),
-        ("--report", output.report.is_some()),
-    ];
-    options
-        .iter()
-        .filter(|(_, is_given)| *is_given)
-        .try_for_each(|(option, _)| refuse_leader(&scenario, option))?;
+    output.check(&scenario)?;
     let scenario = scenario.with_bug(output.flaw);
-    output.plot.iter().try_for_each(|path| files::check_plot(path))?;
-    if let Some(path) = output
-        .report
-        .as_deref()
-        .filter(|path| !files::directory(path).is_dir())
-    {
-        bail!(
-            "--report {}: cannot write it: its folder does not exist",
-            path.display()
-        );
-    }
     let (mut report, recording) =
         with_progress(&scenario, |now_ns| run_and_write(&scenario, seed, output, now_ns))?;
     scenario.diagnose_settle(&mut report);
-    let explain = || output.why.explain(&scenario, &report);
+
     let cause = if output.json {
-        let cause = (output.why.why_seeds.is_some() || output.report.is_some())
-            .then(explain)
-            .flatten();
-        print_line(&to_json(&Explained {
-            report: &report,
-            why: cause.as_ref().map(|cause| &cause.sentences[..]),
-        }));
-        cause
+        print_json(&scenario, &report, output)
     } else {
-        // Finding the cause can take seconds, so print the verdict first.
-        print_rows(text::verdict(&report));
-        let is_explained = report.measurements.settle_needed_us.is_some();
-        let cause = if is_explained { None } else { explain() };
-        if !is_explained {
-            print_explanation(&report, cause.as_ref());
-        }
-        if let Some(flaw) = intended_flaw(&scenario).filter(|_| output.flaw.is_none()) {
-            print_rows([text::row(
-                "note",
-                format!("this scenario shows a planted bug; add --flaw {flaw} to see it"),
-            )]);
-        }
-        if cause.is_some() || !report.expectations_hold {
-            let flaw = flaw_option(output.flaw);
-            print_command(
-                "replay",
-                &format!("cartwheel sim {subcommand} --seed {seed}{flaw}"),
-            );
-        }
-        print_rows(text::broken(&report));
-        print_rows(if output.details {
-            text::details(&report)
-        } else {
-            text::overview(&report)
-        });
-        cause
+        let flaw = flaw_option(output.flaw);
+        let replay = format!("cartwheel sim {subcommand} --seed {seed}{flaw}");
+        print_text(&scenario, &report, &replay, output)
     };
-    scenario
-        .origin
-        .iter()
-        .filter_map(|origin| origin.compare(&report))
-        .for_each(|text| scenario::print_origin(&text));
-    output
-        .plot
-        .iter()
-        .try_for_each(|path| timeline::write(path, &scenario, &[("", &report)]))?;
+    if let Some(origin) = &scenario.origin
+        && let Some(text) = origin.compare(&report)
+    {
+        scenario::print_origin(&text);
+    }
+
+    if let Some(path) = &output.plot {
+        timeline::write(path, &scenario, &[("", &report)])?;
+    }
     if let Some(path) = &output.report {
         write_file(path, |out| {
             page::write_run(&scenario, &report, cause.as_ref(), &recording, out)
@@ -262,6 +245,48 @@ fn run_scenario(scenario: Scenario, seed: u64, subcommand: &str, output: &Output
         print_progress(&format!("report        {}", path.display()));
     }
     Ok(success_if(report.expectations_hold))
+}
+
+/// Prints the report as JSON. Returns the cause of a failure, if an option asks for it.
+fn print_json(scenario: &Scenario, report: &Report, output: &OutputArgs) -> Option<Cause> {
+    let cause = if output.why.why_seeds.is_some() || output.report.is_some() {
+        output.why.explain(scenario, report)
+    } else {
+        None
+    };
+    let why = cause.as_ref().map(|cause| &cause.sentences[..]);
+    print_line(&to_json(&Explained { report, why }));
+    cause
+}
+
+/// Prints the report as text. Returns the cause of a failure, if one was found.
+fn print_text(scenario: &Scenario, report: &Report, replay: &str, output: &OutputArgs) -> Option<Cause> {
+    // Finding the cause can take seconds, so print the verdict first.
+    print_rows(text::verdict(report));
+    let is_explained = report.measurements.settle_needed_us.is_some();
+    let mut cause = None;
+    if !is_explained {
+        cause = output.why.explain(scenario, report);
+        print_explanation(report, cause.as_ref());
+    }
+
+    if output.flaw.is_none()
+        && let Some(flaw) = intended_flaw(scenario)
+    {
+        let note = format!("this scenario shows a planted bug; add --flaw {flaw} to see it");
+        print_rows([text::row("note", note)]);
+    }
+    if cause.is_some() || !report.expectations_hold {
+        print_command("replay", replay);
+    }
+
+    print_rows(text::broken(report));
+    if output.details {
+        print_rows(text::details(report));
+    } else {
+        print_rows(text::overview(report));
+    }
+    cause
 }
 
 /// Returns the planted bug that a scenario of the museum, or a shrunk one, is about.
@@ -278,19 +303,25 @@ fn run_and_write(
     output: &OutputArgs,
     now_ns: &AtomicU64,
 ) -> Result<(Report, Recording)> {
-    output.history.iter().try_for_each(|path| history::check(path))?;
+    if let Some(path) = &output.history {
+        history::check(path)?;
+    }
     let trace = output.trace.requested()?;
-    let mut table = output
-        .operations
-        .as_deref()
-        .map(|path| OperationsFile::create(path, scenario, seed))
-        .transpose()?;
+    let mut table = match &output.operations {
+        Some(path) => Some(OperationsFile::create(path, scenario, seed)?),
+        None => None,
+    };
     let mut trace = trace.map(Trace::create).transpose()?;
+
     let mut last_part = Recording::default();
     let has_table = table.is_some();
     let has_trace = trace.is_some();
     let mut trace_written = Ok(());
-    let mut on_operation = |row: &OperationRow<'_>| table.iter_mut().for_each(|table| table.push(row));
+    let mut on_operation = |row: &OperationRow<'_>| {
+        if let Some(table) = &mut table {
+            table.push(row);
+        }
+    };
     let mut on_recording = |part: Recording| {
         if let (Some(trace), Ok(())) = (&mut trace, &trace_written) {
             trace_written = trace.write(&part);
@@ -299,11 +330,11 @@ fn run_and_write(
     };
     let mut history_written = Ok(());
     let mut on_transcript = |transcript: &Transcript| {
-        history_written = output
-            .history
-            .iter()
-            .try_for_each(|path| history::write(path, transcript));
+        if let Some(path) = &output.history {
+            history_written = history::write(path, transcript);
+        }
     };
+
     let mut observers = Observers::default();
     observers.on_transcript = output.history.is_some().then_some(&mut on_transcript);
     observers.now_ns = Some(now_ns);
@@ -311,9 +342,15 @@ fn run_and_write(
     observers.on_operation = has_table.then_some(&mut on_operation);
     observers.on_recording = (has_trace || output.report.is_some()).then_some(&mut on_recording);
     let report = scenario.run_observed(seed, observers);
-    trace_written.and(history_written)?;
-    trace.map_or(Ok(()), |trace| trace.finish())?;
-    table.map_or(Ok(()), OperationsFile::finish)?;
+
+    trace_written?;
+    history_written?;
+    if let Some(trace) = trace {
+        trace.finish()?;
+    }
+    if let Some(table) = table {
+        table.finish()?;
+    }
     Ok((report, last_part))
 }
 
@@ -333,6 +370,7 @@ pub fn with_progress<T>(scenario: &Scenario, run: impl FnOnce(&AtomicU64) -> T) 
             bar.set_position(now_ms.min(duration_ms));
         }
     };
+
     let result = parallel::with_ticker(POLL_INTERVAL, show, || run(&now_ns));
     bar.finish_and_clear();
     result

@@ -113,6 +113,7 @@ fn sweep(args: &SweepArgs) -> Result<()> {
     args.comparison
         .plot
         .check(&plan.columns, &plan.dimensions(&args.vary))?;
+
     let names = paths
         .iter()
         .map(|path| path.file_stem().unwrap_or_default().to_string_lossy());
@@ -128,6 +129,7 @@ fn sweep(args: &SweepArgs) -> Result<()> {
     if frame.rows.is_empty() && watch::signal().is_some() {
         return Ok(());
     }
+
     if args.json {
         return args.comparison.draw(&frame, &samples, &title);
     }
@@ -149,12 +151,13 @@ fn sweep(args: &SweepArgs) -> Result<()> {
 
 /// Returns one row per run, ordered by run number regardless of thread scheduling.
 fn run_shard(args: &SweepArgs, plan: &Plan, samples: &Samples) -> Vec<Vec<Cell>> {
-    let runs = args.shard.unwrap_or(Shard::WHOLE).seeds(0..plan.runs);
-    let template = "{bar:30} {pos}/{len} runs,  {eta} left";
-    let planned = args.shard.unwrap_or(Shard::WHOLE).count(&(0..plan.runs));
-    let bar = progress_bar(Some(planned), template);
+    let shard = args.shard.unwrap_or(Shard::WHOLE);
+    let runs = shard.seeds(0..plan.runs);
+    let planned = shard.count(&(0..plan.runs));
+    let bar = progress_bar(Some(planned), "{bar:30} {pos}/{len} runs,  {eta} left");
     let watch = Watch::default();
     let lines = Mutex::new(OrderedLines::new(runs.clone()));
+
     let work = |run| {
         let row = plan.run(run, &watch, samples)?;
         bar.inc(1);
@@ -173,8 +176,11 @@ fn run_shard(args: &SweepArgs, plan: &Plan, samples: &Samples) -> Vec<Vec<Cell>>
         parallel::map(arguments::threads(args.threads), runs, work)
     });
     let rows: Vec<_> = rows.into_iter().flatten().collect();
+
     bar.finish_and_clear();
-    lines.into_inner().into_iter().for_each(OrderedLines::finish);
+    if let Ok(lines) = lines.into_inner() {
+        lines.finish();
+    }
     if let Some(signal) = watch::signal() {
         let unfinished: String = watch.unfinished().iter().map(|run| format!("; {run}")).collect();
         print_progress(&format!(

@@ -16,6 +16,9 @@ const ENTRIES_PER_SECOND: usize = 4;
 /// In longer runs, each point aggregates several entries.
 const POINTS_MAX: usize = 60;
 
+/// Latencies get a logarithmic axis if the highest exceeds the lowest by more than this factor.
+const LINEAR_RATIO_MAX: u64 = 30;
+
 /// Writes a plot with one named line per run, ending at the scenario's `duration`.
 pub fn write(path: &Path, scenario: &Scenario, runs: &[(&str, &Report)]) -> Result<()> {
     files::write_plot(path, &figure(&scenario.name, scenario.duration, runs))
@@ -25,16 +28,12 @@ pub fn figure(title: &str, duration: Span, runs: &[(&str, &Report)]) -> Figure {
     let entries = (duration.ns() * ENTRIES_PER_SECOND as u64).div_ceil(1_000_000_000) as usize;
     let per_point = entries.div_ceil(POINTS_MAX);
     let panel = |title: &str, y, of: fn(&[TimelineEntry]) -> f64| {
-        let line = |(colour, (name, report)): (usize, &(&str, &Report))| {
-            let points = report.timeline[..entries.min(report.timeline.len())].chunks(per_point);
-            Series::new(
-                name,
-                colour,
-                Style::Line,
-                points.map(|chunk| (chunk[0].from_ms as f64 / 1_000.0, of(chunk))),
-            )
-        };
-        let series = runs.iter().enumerate().map(line).collect();
+        let mut series = Vec::new();
+        for (colour, (name, report)) in runs.iter().enumerate() {
+            let chunks = report.timeline[..entries.min(report.timeline.len())].chunks(per_point);
+            let points = chunks.map(|chunk| (chunk[0].from_ms as f64 / 1_000.0, of(chunk)));
+            series.push(Series::new(name, colour, Style::Line, points));
+        }
         Panel {
             title: title.into(),
             x_label: "simulated time (s)".into(),
@@ -43,31 +42,13 @@ pub fn figure(title: &str, duration: Span, runs: &[(&str, &Report)]) -> Figure {
             series,
         }
     };
-    let served = panel("successful requests (per second)", Scale::Linear, |entries| {
-        entries.iter().map(|entry| entry.requests as f64).sum::<f64>() * ENTRIES_PER_SECOND as f64
-            / entries.len() as f64
-    });
-    let latencies = || {
-        runs.iter()
-            .flat_map(|(_, report)| &report.timeline)
-            .filter_map(|entry| entry.p99_us)
-    };
-    let is_wide = latencies()
-        .max()
-        .zip(latencies().min())
-        .is_some_and(|(max, min)| max / 30 > min);
-    let scale = if is_wide {
-        Scale::Logarithmic
-    } else {
-        Scale::Linear
-    };
-    let latency = panel("99th percentile of their latency (ms)", scale, |entries| {
-        entries
-            .iter()
-            .filter_map(|entry| entry.p99_us)
-            .max()
-            .map_or(f64::NAN, |us| us as f64 / 1_000.0)
-    });
+    let served = panel("successful requests (per second)", Scale::Linear, throughput);
+    let latency = panel(
+        "99th percentile of their latency (ms)",
+        latency_scale(runs),
+        highest_p99_ms,
+    );
+
     let seed = runs
         .first()
         .map(|(_, report)| format!(", seed {}", report.seed))
@@ -75,5 +56,26 @@ pub fn figure(title: &str, duration: Span, runs: &[(&str, &Report)]) -> Figure {
     Figure {
         title: format!("{title}{seed}"),
         panels: vec![served, latency],
+    }
+}
+
+fn throughput(entries: &[TimelineEntry]) -> f64 {
+    let requests: f64 = entries.iter().map(|entry| entry.requests as f64).sum();
+    requests * ENTRIES_PER_SECOND as f64 / entries.len() as f64
+}
+
+fn highest_p99_ms(entries: &[TimelineEntry]) -> f64 {
+    let highest_us = entries.iter().filter_map(|entry| entry.p99_us).max();
+    highest_us.map_or(f64::NAN, |us| us as f64 / 1_000.0)
+}
+
+fn latency_scale(runs: &[(&str, &Report)]) -> Scale {
+    let latencies = runs
+        .iter()
+        .flat_map(|(_, report)| &report.timeline)
+        .filter_map(|entry| entry.p99_us);
+    match (latencies.clone().min(), latencies.max()) {
+        (Some(min), Some(max)) if max / LINEAR_RATIO_MAX > min => Scale::Logarithmic,
+        _ => Scale::Linear,
     }
 }

@@ -13,7 +13,7 @@ use indicatif::ProgressBar;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::{flag, low_level};
 
-use crate::common::output::print_progress;
+use crate::common::output::{print_line, print_progress};
 
 /// A run is reported as slow after this time, and again each time its running time doubles.
 const SLOW: Duration = Duration::from_secs(10);
@@ -33,7 +33,8 @@ pub fn catch_signals() -> std::io::Result<()> {
 
 /// Returns the name of the received signal, if any.
 pub fn signal() -> Option<&'static str> {
-    low_level::signal_name(SIGNAL.load(Ordering::SeqCst) as i32).filter(|_| IS_STOPPED.load(Ordering::SeqCst))
+    let name = low_level::signal_name(SIGNAL.load(Ordering::SeqCst) as i32)?;
+    IS_STOPPED.load(Ordering::SeqCst).then_some(name)
 }
 
 /// If a signal was received, terminates the process as that signal would have, so that shells and CI systems
@@ -44,6 +45,7 @@ pub fn exit_by_signal() {
     }
 }
 
+/// The runs in progress, by name.
 #[derive(Default)]
 pub struct Watch {
     running: Mutex<BTreeMap<String, Running>>,
@@ -60,7 +62,7 @@ impl Watch {
         self.running.lock().expect("the lock is not poisoned")
     }
 
-    /// Returns `None` if a signal has stopped the campaign.
+    /// Runs a scenario. Returns `None` if a signal has stopped the campaign.
     pub fn run(&self, name: &str, scenario: &Scenario, seed: u64) -> Option<Report> {
         self.run_observed(name, scenario, seed, None)
     }
@@ -76,6 +78,7 @@ impl Watch {
         if signal().is_some() {
             return None;
         }
+
         let simulated_ns = Arc::new(AtomicU64::new(0));
         let running = Running {
             began: Instant::now(),
@@ -86,8 +89,13 @@ impl Watch {
         observers.now_ns = Some(&*simulated_ns);
         observers.is_stopped = Some(&**IS_STOPPED);
         observers.on_operation = on_operation.map(|callback| callback as _);
+
         self.running().insert(name.into(), running);
-        let report = Some(scenario.run_observed(seed, observers)).filter(|_| signal().is_none())?;
+        let report = scenario.run_observed(seed, observers);
+        if signal().is_some() {
+            // The run stays in the map, where `unfinished` finds it.
+            return None;
+        }
         self.running().remove(name);
         Some(report)
     }
@@ -95,13 +103,11 @@ impl Watch {
     /// Calls `work`, and reports slow runs in the meantime.
     pub fn during<T>(&self, bar: &ProgressBar, work: impl FnOnce() -> T) -> T {
         let report_slow_runs = || {
-            for (name, run) in self
-                .running()
-                .iter_mut()
-                .filter(|(_, run)| run.began.elapsed() >= run.report_after)
-            {
-                run.report_after *= 2;
-                bar.suspend(|| print_progress(&format!("slow          {}", run.describe(name))));
+            for (name, run) in self.running().iter_mut() {
+                if run.began.elapsed() >= run.report_after {
+                    run.report_after *= 2;
+                    bar.suspend(|| print_progress(&format!("slow          {}", run.describe(name))));
+                }
             }
         };
         parallel::with_ticker(Duration::from_secs(1), report_slow_runs, work)
@@ -142,12 +148,14 @@ impl<I: Iterator<Item = u64>> OrderedLines<I> {
         self.early.insert(number, line);
         while let Some(line) = self.numbers.peek().and_then(|next| self.early.remove(next)) {
             self.numbers.next();
-            crate::common::output::print_line(&line);
+            print_line(&line);
         }
     }
 
     /// Prints the lines that are still waiting for an earlier run.
     pub fn finish(self) {
-        self.early.values().for_each(crate::common::output::print_line);
+        for line in self.early.values() {
+            print_line(line);
+        }
     }
 }

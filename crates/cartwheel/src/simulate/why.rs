@@ -20,7 +20,7 @@ pub struct WhyArgs {
 }
 
 impl WhyArgs {
-    /// Returns `None` if nothing was violated.
+    /// Finds the cause of a run's failure. Returns `None` if nothing was violated.
     pub fn explain(self, scenario: &Scenario, report: &Report) -> Option<Cause> {
         self.explain_within(scenario, report, Duration::MAX)
     }
@@ -37,7 +37,11 @@ impl WhyArgs {
             bar.inc(1);
             watch::signal().is_none() && (self.why_seeds.is_some() || began.elapsed() < time)
         };
-        let seeds = self.why_seeds.or(time.is_zero().then_some(0));
+
+        let seeds = match self.why_seeds {
+            None if time.is_zero() => Some(0),
+            seeds => seeds,
+        };
         let effort = Effort {
             seeds,
             threads: threads(None),

@@ -39,12 +39,14 @@ impl Export {
         } else {
             settings.apply(scenario, &text)?.to_string()
         };
+
         let setup = Setup {
             text,
             seed: seed.to_string(),
             flaw,
         };
         setup.parse().map_err(|error| anyhow!("--export: {error}"))?;
+
         Ok(Self {
             playground: playground()?,
             setup,

@@ -4,6 +4,7 @@
 //! path therefore starts with a secret, and a request's host and origin (if any) must refer to this server.
 
 use std::convert::Infallible;
+use std::fmt::Display;
 use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::net::{Ipv4Addr, TcpListener};
@@ -17,7 +18,7 @@ use cartwheel_explorer::{Error, Explorer, Question, WhatIf};
 use http::header::{
     CACHE_CONTROL, CONTENT_TYPE, HOST, ORIGIN, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS,
 };
-use http::{Method, Request, Response, StatusCode};
+use http::{HeaderMap, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -39,30 +40,51 @@ struct Server {
     page: Bytes,
     /// The directory for changed runs.
     directory: PathBuf,
+    /// The secret that starts every path, between slashes.
     prefix: String,
 }
 
 impl Server {
     fn answer(&self, name: &str, question: &Question) -> Result<String, Refusal> {
-        let refusal = |error: Error| match error {
-            Error::NoSuchRequest => (StatusCode::NOT_FOUND, error.to_string()),
-            _ => (StatusCode::BAD_REQUEST, error.to_string()),
-        };
         if name == "save" {
-            let saved = save(self.explorer.what_if(question).map_err(refusal)?, &self.directory);
-            return saved
-                .map(|saved| saved.to_string())
-                .map_err(|error| (StatusCode::BAD_REQUEST, error.to_string()));
+            let what_if = self.explorer.what_if(question)?;
+            let saved = save(what_if, &self.directory).map_err(Refusal::bad_request)?;
+            return Ok(saved.to_string());
         }
+
         // Leave one core free for the user's other requests.
         let threads = crate::simulate::arguments::threads(None).saturating_sub(1).max(1);
-        self.explorer
-            .answer(name, question, threads, &|_| {})
-            .map_err(refusal)
+        Ok(self.explorer.answer(name, question, threads, &|_| {})?)
     }
 }
 
-type Refusal = (StatusCode, String);
+/// An error response.
+struct Refusal {
+    status: StatusCode,
+    message: String,
+}
+
+impl Refusal {
+    fn new(status: StatusCode, message: impl Display) -> Self {
+        Self {
+            status,
+            message: message.to_string(),
+        }
+    }
+
+    fn bad_request(message: impl Display) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, message)
+    }
+}
+
+impl From<Error> for Refusal {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::NoSuchRequest => Self::new(StatusCode::NOT_FOUND, error),
+            _ => Self::bad_request(error),
+        }
+    }
+}
 
 pub fn bind(port: u16) -> Result<TcpListener> {
     TcpListener::bind((Ipv4Addr::LOCALHOST, port))
@@ -70,14 +92,15 @@ pub fn bind(port: u16) -> Result<TcpListener> {
 }
 
 pub fn serve(listener: TcpListener, explorer: Explorer, page: Bytes, directory: PathBuf) -> CommandResult {
-    let secret = getrandom::u64().and_then(|high| Ok(u128::from(high) << 64 | u128::from(getrandom::u64()?)));
-    let secret = secret.map_err(|error| anyhow!("cannot get random numbers from the system: {error}"))?;
+    let secret =
+        random_secret().map_err(|error| anyhow!("cannot get random numbers from the system: {error}"))?;
     let server = Arc::new(Server {
         explorer,
         page,
         directory,
         prefix: format!("/{secret:032x}/"),
     });
+
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .max_blocking_threads(QUESTIONS_MAX)
@@ -92,6 +115,7 @@ pub fn serve(listener: TcpListener, explorer: Explorer, page: Bytes, directory: 
             server.prefix
         ));
         print_line(&"              Ctrl-C stops the server.");
+
         loop {
             let (stream, _) = tokio::select! {
                 accepted = listener.accept() => accepted?,
@@ -102,100 +126,100 @@ pub fn serve(listener: TcpListener, explorer: Explorer, page: Bytes, directory: 
             tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
         }
     });
+
     // Do not wait for runs that are still in progress.
     runtime.shutdown_background();
     result
+}
+
+fn random_secret() -> Result<u128, getrandom::Error> {
+    let high = getrandom::u64()?;
+    let low = getrandom::u64()?;
+    Ok(u128::from(high) << 64 | u128::from(low))
 }
 
 async fn respond(
     server: Arc<Server>,
     request: Request<Incoming>,
 ) -> Result<Response<Full<Bytes>>, Infallible> {
-    let (status, kind, body) = match route(server, request).await {
-        Ok((kind, body)) => (StatusCode::OK, kind, body),
-        Err((status, why)) => (status, "text/plain; charset=utf-8", why.into()),
+    let (status, content_type, body) = match route(server, request).await {
+        Ok((content_type, body)) => (StatusCode::OK, content_type, body),
+        Err(Refusal { status, message }) => (status, "text/plain; charset=utf-8", message.into()),
     };
-    let headers = [
-        (CONTENT_TYPE, kind),
-        (CACHE_CONTROL, "no-store"),
-        (REFERRER_POLICY, "same-origin"),
-        (X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        (X_FRAME_OPTIONS, "DENY"),
-    ];
-    let head = headers
-        .into_iter()
-        .fold(Response::builder().status(status), |head, (name, value)| {
-            head.header(name, value)
-        });
-    Ok(head.body(Full::new(body)).expect("the headers are constant"))
+
+    let response = Response::builder()
+        .status(status)
+        .header(CONTENT_TYPE, content_type)
+        .header(CACHE_CONTROL, "no-store")
+        .header(REFERRER_POLICY, "same-origin")
+        .header(X_CONTENT_TYPE_OPTIONS, "nosniff")
+        .header(X_FRAME_OPTIONS, "DENY")
+        .body(Full::new(body));
+    Ok(response.expect("the headers are constant"))
 }
 
+/// Returns the content type and the body of the response.
 async fn route(server: Arc<Server>, request: Request<Incoming>) -> Result<(&'static str, Bytes), Refusal> {
     let (head, body) = request.into_parts();
-    let header = |name| {
-        head.headers
-            .get(name)
-            .map(|value: &http::HeaderValue| value.to_str().unwrap_or("?"))
+    let name = match head.uri.path().strip_prefix(&server.prefix) {
+        Some(name) if is_local_and_same_origin(&head.headers) => name.to_owned(),
+        _ => {
+            let message = "Open the full URL printed by `cartwheel explore`.";
+            return Err(Refusal::new(StatusCode::FORBIDDEN, message));
+        }
     };
-    // Accept any port, because the server may be reached through a tunnel.
-    let host = header(HOST).filter(|host| matches!(host.split(':').next(), Some("127.0.0.1" | "localhost")));
-    let is_own = host
-        .is_some_and(|host| header(ORIGIN).is_none_or(|origin| origin.strip_prefix("http://") == Some(host)));
-    let Some(name) = head
-        .uri
-        .path()
-        .strip_prefix(&server.prefix)
-        .filter(|_| is_own)
-        .map(str::to_owned)
-    else {
-        return Err((
-            StatusCode::FORBIDDEN,
-            "Open the full URL printed by `cartwheel explore`.".into(),
-        ));
-    };
-    let missing = || (StatusCode::NOT_FOUND, "There is no such page.".to_owned());
+
     if head.method != Method::POST {
-        return name
-            .is_empty()
-            .then(|| ("text/html; charset=utf-8", server.page.clone()))
-            .ok_or_else(missing);
+        if !name.is_empty() {
+            return Err(Refusal::new(StatusCode::NOT_FOUND, "There is no such page."));
+        }
+        return Ok(("text/html; charset=utf-8", server.page.clone()));
     }
-    let bad = |why: String| (StatusCode::BAD_REQUEST, why);
+
     let body = Limited::new(body, BODY_BYTES_MAX)
         .collect()
         .await
-        .map_err(|error| bad(error.to_string()))?;
-    let question = serde_json::from_slice(&body.to_bytes()).map_err(|error| bad(error.to_string()))?;
-    let answer = tokio::task::spawn_blocking(move || server.answer(&name, &question)).await;
-    let answer = answer.map_err(|panic| {
-        (
+        .map_err(Refusal::bad_request)?;
+    let question = serde_json::from_slice(&body.to_bytes()).map_err(Refusal::bad_request)?;
+    match tokio::task::spawn_blocking(move || server.answer(&name, &question)).await {
+        Ok(answer) => Ok(("application/json", answer?.into())),
+        Err(panic) => Err(Refusal::new(
             StatusCode::INTERNAL_SERVER_ERROR,
             format!("The run panicked: {panic}"),
-        )
-    })?;
-    Ok(("application/json", answer?.into()))
+        )),
+    }
 }
 
-/// Saves a changed run as a scenario file.
-///
-/// Writes a new file in `directory`, and returns the response for the page.
+/// Returns whether a request's host is the loopback interface, and its origin (if any) is that host.
+fn is_local_and_same_origin(headers: &HeaderMap) -> bool {
+    let header = |name| headers.get(name).map(|value| value.to_str().unwrap_or("?"));
+    let Some(host) = header(HOST) else { return false };
+
+    // Accept any port, because the server may be reached through a tunnel.
+    let is_local = matches!(host.split(':').next(), Some("127.0.0.1" | "localhost"));
+    is_local && header(ORIGIN).is_none_or(|origin| origin.strip_prefix("http://") == Some(host))
+}
+
+/// Saves a changed run as a new scenario file in `directory`, and returns the response for the page.
 pub fn save(mut what_if: WhatIf, directory: &Path) -> Result<Value> {
     std::fs::create_dir_all(directory).map_err(|error| cannot_write(directory, &error))?;
     let stem = name_of_run(&what_if.report.scenario, what_if.report.seed);
-    let create = |number: u32| {
-        let name = format!("{stem}-what-if-{number}");
-        let path = directory.join(format!("{name}.toml"));
+
+    let mut number = 1_u32;
+    let (path, file) = loop {
+        what_if.scenario.name = format!("{stem}-what-if-{number}");
+        let path = directory.join(format!("{}.toml", what_if.scenario.name));
         match File::create_new(&path) {
-            Err(error) if error.kind() == ErrorKind::AlreadyExists => None,
-            file => Some((name, path, file)),
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => number += 1,
+            file => break (path, file),
         }
     };
-    let (name, path, file) = (1..).find_map(create).expect("some number is free");
-    what_if.scenario.name = name;
+
     let replay = what_if.replay_command(&shell_path(&path));
     let text = what_if.to_file(&replay);
     file.and_then(|mut file| file.write_all(text.as_bytes()))
         .map_err(|error| cannot_write(&path, &error))?;
+
     rerun::check(&path, &text, &what_if.scenario, &what_if.report);
     print_line(&format!("saved         {replay}"));
     Ok(json!({ "file": path.display().to_string(), "replay": replay }))

@@ -21,9 +21,17 @@ pub struct History<'a> {
 
 #[derive(Default)]
 struct List {
+    /// The number of summaries for this list, including those that were dropped.
     total: usize,
     /// The lines with the highest ranks, by rank and order of arrival.
     lines: BTreeMap<(u128, usize), String>,
+}
+
+/// The list that a summary belongs in, and its rank there.
+struct Placement {
+    title: &'static str,
+    rank: u128,
+    lines_max: usize,
 }
 
 impl<'a> History<'a> {
@@ -43,18 +51,15 @@ impl<'a> History<'a> {
         if at_ns < self.since_ns || self.node.is_some_and(|asked| asked != node) {
             return;
         }
-        let latest = |title| (title, at_ns.into(), LATEST_MAX);
-        let (title, rank, lines_max) = match &summary.key {
-            None => latest("Latest membership events"),
-            Some(key) if self.keys.contains(key) => latest(KEY_TITLE),
-            _ if !self.keys.is_empty() || !summary.is_request() => return,
-            _ if !summary.text.is_empty() => latest("Latest failed requests"),
-            _ => (
-                "Slowest successful requests",
-                summary.took.as_nanos(),
-                SLOWEST_MAX,
-            ),
+        let Some(Placement {
+            title,
+            rank,
+            lines_max,
+        }) = self.place(at_ns, summary)
+        else {
+            return;
         };
+
         let List { total, lines } = self.lists.entry(title).or_default();
         *total += 1;
         if lines.len() == lines_max {
@@ -63,6 +68,7 @@ impl<'a> History<'a> {
             };
             lowest.remove();
         }
+
         let key = summary
             .key
             .as_ref()
@@ -72,6 +78,26 @@ impl<'a> History<'a> {
             (rank, *total),
             format!("{}  {node}  {key}{summary}", seconds(at_ns)),
         );
+    }
+
+    /// Chooses the list for a summary. Returns `None` if no list shows it.
+    fn place(&self, at_ns: u64, summary: &Summary) -> Option<Placement> {
+        let latest = |title| Placement {
+            title,
+            rank: at_ns.into(),
+            lines_max: LATEST_MAX,
+        };
+        match &summary.key {
+            None => Some(latest("Latest membership events")),
+            Some(key) if self.keys.contains(key) => Some(latest(KEY_TITLE)),
+            _ if !self.keys.is_empty() || !summary.is_request() => None,
+            _ if !summary.text.is_empty() => Some(latest("Latest failed requests")),
+            _ => Some(Placement {
+                title: "Slowest successful requests",
+                rank: summary.took.as_nanos(),
+                lines_max: SLOWEST_MAX,
+            }),
+        }
     }
 
     /// Returns the title and the lines of each list. `named` replaces node IDs with names.

@@ -25,8 +25,13 @@ pub struct RecordedKey {
     pub last_dot: Option<Dot>,
     /// The homes for which this node stores a hint.
     pub hinted_homes: BTreeSet<NodeId>,
-    /// The operations that the store has not completed. `None` represents a read.
-    pending: BTreeMap<Ticket, Option<Update>>,
+    /// The operations that the store has not completed.
+    pending: BTreeMap<Ticket, PendingOp>,
+}
+
+enum PendingOp {
+    Read,
+    Update(Update),
 }
 
 /// Returns whichever of `keys` the recordings contain, with its state on each node. Falls back to the last
@@ -41,13 +46,9 @@ pub fn choose<'a>(
         siblings.map(|siblings| !siblings.is_empty()).max()
     };
     let index = (0..keys.len()).max_by_key(|index| has_versions(*index))?;
-    Some((
-        &keys[index],
-        recorded
-            .iter()
-            .map(|(node, keys)| (*node, &keys[index]))
-            .collect(),
-    ))
+
+    let states = recorded.iter().map(|(node, keys)| (*node, &keys[index]));
+    Some((&keys[index], states.collect()))
 }
 
 impl RecordedKey {
@@ -87,13 +88,11 @@ impl RecordedKey {
     }
 
     pub fn pending_ops(&self) -> Vec<String> {
-        let words = |update: &Option<Update>| match update {
-            None => "to read it".to_owned(),
-            Some(update) => {
-                format!("to {}", update.verb())
-            }
+        let describe = |op: &PendingOp| match op {
+            PendingOp::Read => "to read it".to_owned(),
+            PendingOp::Update(update) => format!("to {}", update.verb()),
         };
-        self.pending.values().map(words).collect()
+        self.pending.values().map(describe).collect()
     }
 
     pub fn on_output(&mut self, output: &Output) {
@@ -102,13 +101,13 @@ impl RecordedKey {
                 ticket,
                 op: StorageOp::Read { key },
             }) if *key == self.key => {
-                self.pending.insert(*ticket, None);
+                self.pending.insert(*ticket, PendingOp::Read);
             }
             Output::Storage(StorageRequest {
                 ticket,
                 op: StorageOp::Apply { key, update },
             }) if *key == self.key => {
-                self.pending.insert(*ticket, Some(update.clone()));
+                self.pending.insert(*ticket, PendingOp::Update(update.clone()));
             }
             Output::Event(Event::HintStored { home, key }) if *key == self.key => {
                 self.hinted_homes.insert(*home);
@@ -126,12 +125,16 @@ impl RecordedKey {
         let Input::Storage(completion) = input else { return };
         match completion {
             StorageCompletion::Read { ticket, result } => {
-                if let (Some(None), Ok(siblings)) = (self.pending.remove(ticket), result) {
+                if let Some(PendingOp::Read) = self.pending.remove(ticket)
+                    && let Ok(siblings) = result
+                {
                     self.on_read(siblings);
                 }
             }
             StorageCompletion::Applied { ticket, result } => {
-                if let (Some(Some(update)), Ok(Ok(change))) = (self.pending.remove(ticket), result) {
+                if let Some(PendingOp::Update(update)) = self.pending.remove(ticket)
+                    && let Ok(Ok(change)) = result
+                {
                     self.last_dot = change.dot.or(self.last_dot);
                     let is_deleted = self.deletes_record(&update);
                     self.siblings = Some(if is_deleted {

@@ -19,57 +19,28 @@ pub(super) fn head(
     let mut nodes: Vec<String> = recordings.recorded_nodes().into_values().collect();
     nodes.sort();
     let names = nodes.join(" ");
-    let is_red = all.iter().any(ReplayedBoot::differs);
-    let is_checked = all.iter().any(ReplayedBoot::is_checked);
+
     let begins = format_wall_time(recordings.base_us);
     let until = until.map_or_else(|| "the end".to_owned(), seconds);
-    let since = since.map_or_else(
-        || format!("the last {} before it", seconds(SHOWN_NS_DEFAULT)),
-        seconds,
-    );
+    let since = match since {
+        Some(since) => seconds(since),
+        None => format!("the last {} before it", seconds(SHOWN_NS_DEFAULT)),
+    };
     let facts = format!(
         "time 0 is {begins} · {} · shown: from {since} to {until} · {} events",
         counted(all.len(), "boot"),
         merged.recording.steps()
     );
-    let differences = all
-        .iter()
-        .filter_map(|replayed| Some((replayed, replayed.outcome.difference.as_ref()?)));
-    let differences = differences.map(|(replayed, difference)| {
-        let name = &replayed.boot.origin.name;
-        let boot = replayed.boot.origin.boot;
-        let index = difference
-            .index
-            .map_or_else(|| "its start".into(), |index| format!("input {index}"));
-        recordings.with_node_names(&format!("{name} boot {boot}, {index}: {}", difference.input))
-    });
-    let mut differences: Vec<String> = differences.collect();
-    if !differences.is_empty() {
-        differences.push(AFTER_DIFFERENCE.to_owned());
-    }
-    let left_out = format!(
-        "{} earlier events; select events with --since, --until and --key",
-        merged.left_out
-    );
+
+    let notes = all.iter().flat_map(|replayed| replayed.outcome.notes.clone());
     let findings = [
-        ("Outputs differ", differences),
-        (
-            "What is missing",
-            all.iter()
-                .flat_map(|replayed| replayed.outcome.notes.clone())
-                .collect(),
-        ),
+        ("Outputs differ", differences(recordings, all)),
+        ("What is missing", notes.collect()),
         ("Clocks", clocks(&nodes, merged)),
-        (
-            "Not shown",
-            if merged.left_out > 0 {
-                vec![left_out]
-            } else {
-                Vec::new()
-            },
-        ),
+        ("Not shown", omissions(merged)),
     ];
     let findings = findings.into_iter().filter(|(_, lines)| !lines.is_empty());
+
     let counters = nodes.iter().flat_map(|name| {
         let boots = || all.iter().filter(|replayed| replayed.boot.origin.name == *name);
         let executed = boots().map(|replayed| replayed.outcome.executed).sum();
@@ -78,20 +49,14 @@ pub(super) fn head(
             (format!("boots of {name}"), boots().count() as u64),
         ]
     });
+
     PageHead {
         title: format!("Flight of {names}"),
         about: "Recorded by the nodes themselves, and re-executed where possible; client requests are \
                 shown as the nodes received and answered them."
             .into(),
         facts,
-        verdict: if is_red {
-            "red"
-        } else if is_checked {
-            "green"
-        } else {
-            "not checked"
-        }
-        .into(),
+        verdict: verdict(all).into(),
         summary: totals(all.iter()),
         findings: findings
             .map(|(title, lines)| (title.to_owned(), lines))
@@ -102,10 +67,53 @@ pub(super) fn head(
     }
 }
 
+fn verdict(all: &[ReplayedBoot]) -> &'static str {
+    if all.iter().any(ReplayedBoot::differs) {
+        "red"
+    } else if all.iter().any(ReplayedBoot::is_checked) {
+        "green"
+    } else {
+        "not checked"
+    }
+}
+
+/// Describes the first input of each boot whose outputs differ from the recording.
+fn differences(recordings: &Recordings, all: &[ReplayedBoot]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for replayed in all {
+        let Some(difference) = &replayed.outcome.difference else {
+            continue;
+        };
+        let name = &replayed.boot.origin.name;
+        let boot = replayed.boot.origin.boot;
+        let index = match difference.index {
+            Some(index) => format!("input {index}"),
+            None => "its start".into(),
+        };
+        lines.push(recordings.with_node_names(&format!("{name} boot {boot}, {index}: {}", difference.input)));
+    }
+
+    if !lines.is_empty() {
+        lines.push(AFTER_DIFFERENCE.to_owned());
+    }
+    lines
+}
+
+fn omissions(merged: &MergedTrace) -> Vec<String> {
+    match merged.left_out {
+        0 => Vec::new(),
+        count => vec![format!(
+            "{count} earlier events; select events with --since, --until and --key"
+        )],
+    }
+}
+
+/// Describes the corrections to the nodes' clocks.
 fn clocks(nodes: &[String], merged: &MergedTrace) -> Vec<String> {
     if merged.is_contradictory {
         return vec!["some messages are shown as received before they were sent: clocks have jumped".into()];
     }
+
     let shifted = nodes
         .iter()
         .zip(&merged.offsets_ns)

@@ -9,7 +9,7 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::{Input, Message, Node};
 use cartwheel_core::message::MembershipMessage;
 use cartwheel_core::time::{Instant, Now};
-use cartwheel_flight::{BootRecording, Item, Outcome, RecordingSet, Segment, re_execute};
+use cartwheel_flight::{BootRecording, Item, Outcome, RecordingSet, Segment, Summary, re_execute};
 use cartwheel_sim::trace::{TraceFilter, TraceMerger};
 
 use super::history::History;
@@ -18,12 +18,14 @@ use super::key_state::RecordedKey;
 /// How much time a report or trace covers if the user does not set its start.
 pub const SHOWN_NS_DEFAULT: u64 = 30_000_000_000;
 
+/// The most events that a report or trace shows.
 const STEPS_MAX: usize = 200_000;
 
 /// Events up to this long before the shown period are also recorded, because their responses may fall within
 /// it.
 const MARGIN_NS: u64 = 10_000_000_000;
 
+/// The shortest time between two samples of a node's hints.
 const SAMPLE_INTERVAL_NS: u64 = 50_000_000;
 
 /// All recordings that were found, on a common time axis.
@@ -57,6 +59,8 @@ impl PlacedBoot {
         Some(Instant(self.boot.since.monotonic.0.saturating_add(passed)))
     }
 
+    /// Replays the boot up to `until`, and passes its steps to the other arguments. Also returns the node's
+    /// final state, if the boot could be re-executed.
     pub fn replay(
         &self,
         until: Option<Instant>,
@@ -69,21 +73,13 @@ impl PlacedBoot {
         let origin = &self.boot.origin;
         let begins_ns = self.begins_ns;
         let node = origin.node;
-        recorded_keys
-            .iter_mut()
-            .for_each(|key| key.on_start(origin.store));
-        if let Some(merger) = merger.as_deref_mut() {
-            let what = if boot.birth.is_some() {
-                "starts"
-            } else {
-                "its recording begins"
-            };
-            merger.add_start(
-                begins_ns,
-                node,
-                format!("{what}, boot {} of its disk", origin.boot),
-            );
+        for key in &mut *recorded_keys {
+            key.on_start(origin.store);
         }
+        if let Some(merger) = merger.as_deref_mut() {
+            self.trace_start(merger);
+        }
+
         let mut ends_ns = begins_ns;
         let mut sampled_ns = None;
         let mut inputs_end_ns = 0;
@@ -94,66 +90,99 @@ impl PlacedBoot {
             if step.input.is_some() || step.node.is_some() {
                 inputs_end_ns = at_ns;
             } else {
-                recorded_keys.iter_mut().for_each(RecordedKey::forget);
+                for key in &mut *recorded_keys {
+                    key.forget();
+                }
             }
-            step.summaries
-                .iter()
-                .for_each(|summary| history.add(at_ns, &origin.name, summary));
+            for summary in step.summaries {
+                history.add(at_ns, &origin.name, summary);
+            }
             has_summaries |= !step.summaries.is_empty();
+
             // Without re-execution, only a request's summary has its result.
             let shows_summaries = has_summaries && step.node.is_none();
             let input = step.input.and_then(Input::traced);
             let input = input.filter(|input| !(shows_summaries && matches!(**input, Input::Client(_))));
             for key in &mut *recorded_keys {
-                input.iter().for_each(|input| key.on_input(input));
-                step.outputs.iter().for_each(|output| key.on_output(output));
+                if let Some(input) = &input {
+                    key.on_input(input);
+                }
+                for output in step.outputs {
+                    key.on_output(output);
+                }
             }
-            input.iter().for_each(|input| add_names(names, input));
-            if let Some(merger) = merger
-                .as_deref_mut()
-                .filter(|merger| merger.may_show(at_ns, MARGIN_NS))
+            if let Some(input) = &input {
+                add_names(names, input);
+            }
+
+            if let Some(merger) = merger.as_deref_mut()
+                && merger.may_show(at_ns, MARGIN_NS)
             {
-                input
-                    .iter()
-                    .for_each(|input| merger.push_input(at_ns, node, input));
-                step.outputs
-                    .iter()
-                    .for_each(|output| merger.push_output(at_ns, node, output));
-                for summary in step.summaries.iter().filter(|_| shows_summaries) {
-                    let began_ns = at_ns.saturating_sub(summary.took.as_nanos() as u64);
-                    let request = summary
-                        .is_request()
-                        .then_some((began_ns, summary.text.is_empty()));
-                    merger.push_summary(at_ns, node, summary.key.as_slice(), summary.to_string(), request);
+                if let Some(input) = &input {
+                    merger.push_input(at_ns, node, input);
+                }
+                for output in step.outputs {
+                    merger.push_output(at_ns, node, output);
+                }
+                if shows_summaries {
+                    trace_summaries(merger, at_ns, node, step.summaries);
                 }
                 if let Some(core) = step.node
                     && sampled_ns.is_none_or(|sampled| at_ns >= sampled + SAMPLE_INTERVAL_NS)
                 {
                     sampled_ns = Some(at_ns);
-                    let hints = core.status().hints();
-                    let keys: u64 = hints.iter().map(|(_, total)| total.keys).sum();
-                    merger.add_hints(at_ns, node, u32::try_from(keys).unwrap_or(u32::MAX));
+                    merger.add_hints(at_ns, node, hinted_keys(core));
                 }
             }
             ControlFlow::Continue(())
         });
+
         if let Some(merger) = merger {
-            if boot.birth.is_none() {
-                merger.add_unrecorded(node, 0..begins_ns);
-            }
-            merger.add_unrecorded(node, inputs_end_ns..ends_ns);
-            merger.add_end(ends_ns, node, "its recording ends".into());
+            self.trace_end(merger, inputs_end_ns, ends_ns);
         }
-        (
-            ReplayedBoot {
-                boot: boot.clone(),
-                begins_ns,
-                ends_ns,
-                outcome,
-            },
-            core,
-        )
+        let replayed = ReplayedBoot {
+            boot: boot.clone(),
+            begins_ns,
+            ends_ns,
+            outcome,
+        };
+        (replayed, core)
     }
+
+    fn trace_start(&self, merger: &mut TraceMerger) {
+        let origin = &self.boot.origin;
+        let what = if self.boot.birth.is_some() {
+            "starts"
+        } else {
+            "its recording begins"
+        };
+        let text = format!("{what}, boot {} of its disk", origin.boot);
+        merger.add_start(self.begins_ns, origin.node, text);
+    }
+
+    /// Adds the end of the boot to the trace, and the periods for which it has no inputs.
+    fn trace_end(&self, merger: &mut TraceMerger, inputs_end_ns: u64, ends_ns: u64) {
+        let node = self.boot.origin.node;
+        if self.boot.birth.is_none() {
+            merger.add_unrecorded(node, 0..self.begins_ns);
+        }
+        merger.add_unrecorded(node, inputs_end_ns..ends_ns);
+        merger.add_end(ends_ns, node, "its recording ends".into());
+    }
+}
+
+fn trace_summaries(merger: &mut TraceMerger, at_ns: u64, node: NodeId, summaries: &[Summary]) {
+    for summary in summaries {
+        let began_ns = at_ns.saturating_sub(summary.took.as_nanos() as u64);
+        let has_succeeded = summary.text.is_empty();
+        let request = summary.is_request().then_some((began_ns, has_succeeded));
+        merger.push_summary(at_ns, node, summary.key.as_slice(), summary.to_string(), request);
+    }
+}
+
+fn hinted_keys(core: &Node) -> u32 {
+    let keys: u64 = core.status().hints().iter().map(|(_, total)| total.keys).sum();
+    u32::try_from(keys).unwrap_or(u32::MAX)
 }
 
 /// Places boots on a time axis that starts in 1970. Each starts at its wall-clock time, but not before the
@@ -161,15 +190,13 @@ impl PlacedBoot {
 fn place_boots(boots: Vec<BootRecording>) -> Vec<PlacedBoot> {
     let mut placed: Vec<PlacedBoot> = Vec::new();
     for boot in boots {
-        let before = placed
-            .last()
-            .filter(|before| before.boot.directory() == boot.directory());
-        let begins_ns = boot
-            .since
-            .wall
-            .0
-            .saturating_mul(1_000)
-            .max(before.map_or(0, |before| before.ends_ns));
+        let mut begins_ns = boot.since.wall.0.saturating_mul(1_000);
+        if let Some(previous) = placed.last()
+            && previous.boot.directory() == boot.directory()
+        {
+            begins_ns = begins_ns.max(previous.ends_ns);
+        }
+
         let mut boot = PlacedBoot {
             boot,
             begins_ns,
@@ -226,24 +253,28 @@ impl Recordings {
                 .flat_map(|cluster| cluster.members.iter());
             names.extend(known.map(|(node, member)| (*node, member.contact.value.name.clone())));
         }
-        names.extend(
-            found
-                .boots
-                .iter()
-                .map(|boot| (boot.origin.node, boot.origin.name.clone())),
-        );
+        for boot in &found.boots {
+            names.insert(boot.origin.node, boot.origin.name.clone());
+        }
         names.retain(|_, name| !name.is_empty());
+
         let mut boots = place_boots(found.boots);
         let base_us = boots.iter().map(|boot| boot.begins_ns).min().unwrap_or(0) / 1_000;
         for boot in &mut boots {
             boot.begins_ns -= base_us * 1_000;
             boot.ends_ns -= base_us * 1_000;
         }
+
         Self {
             boots,
             base_us,
             names,
         }
+    }
+
+    /// Returns the end of the last recording.
+    pub fn ends_ns(&self) -> u64 {
+        self.boots.iter().map(|boot| boot.ends_ns).max().unwrap_or(0)
     }
 
     pub fn merger(&self, from_ns: u64, until_ns: u64, keys: Vec<Key>) -> TraceMerger {
@@ -267,6 +298,7 @@ impl Recordings {
             .collect()
     }
 
+    /// Replaces the node IDs in `text` with names.
     pub fn with_node_names(&self, text: &str) -> String {
         self.names.iter().fold(text.to_owned(), |text, (node, name)| {
             text.replace(&node.to_string(), name)
@@ -283,13 +315,11 @@ fn add_names(names: &mut BTreeMap<NodeId, String>, input: &Input) {
     else {
         return;
     };
-    for (node, member) in cluster
-        .members
-        .iter()
-        .filter(|(_, member)| !member.contact.value.name.is_empty())
-    {
-        names
-            .entry(*node)
-            .or_insert_with(|| member.contact.value.name.clone());
+
+    for (node, member) in cluster.members.iter() {
+        let name = &member.contact.value.name;
+        if !name.is_empty() {
+            names.entry(*node).or_insert_with(|| name.clone());
+        }
     }
 }

@@ -37,6 +37,7 @@ struct NodeSituation {
     state: NodeState,
     /// Whether the recording reveals the key's state on this node.
     key_was_seen: bool,
+    /// What the recording cannot tell about the node.
     unknown: Option<&'static str>,
 }
 
@@ -73,6 +74,7 @@ impl Situation {
                 names.join(", ")
             );
         }
+
         let key = asked_key.and_then(|(key, _)| locate_key(key, cores.values()));
         let mut nodes: Vec<NodeSituation> = recorded
             .iter()
@@ -85,6 +87,7 @@ impl Situation {
             })
             .collect();
         nodes.sort_by(|one, other| one.state.node.cmp(&other.state.node));
+
         let boots = all.iter().map(|replayed| BootSummary {
             node: replayed.boot.origin.name.clone(),
             boot: replayed.boot.origin.boot,
@@ -136,27 +139,29 @@ fn node_situation(
     /// A node is considered down if its recording ended this long ago. A running node's recording has no such
     /// gaps, because it gossips every second by default.
     const SILENCE_NS_MAX: u64 = 5_000_000_000;
+
     let is_up = at_ns <= replayed.ends_ns.saturating_add(SILENCE_NS_MAX);
-    let hints = core
-        .filter(|_| is_up)
-        .map(|core| core.status().hints())
-        .unwrap_or_default();
+    let running_core = if is_up { core } else { None };
+    let hints = running_core.map(|core| core.status().hints()).unwrap_or_default();
     let hints = hints.into_iter().map(|(home, total)| HomeHints {
         home: home.to_string(),
         keys: total.keys,
         bytes: total.bytes,
     });
+
     let record_state = record.and_then(|(place, recorded_key)| record_state(replayed, place, recorded_key));
     let unknown = match core {
+        _ if !is_up => None,
         None => Some("its view of the cluster, because its recording could not be re-executed up to here"),
         Some(_) if replayed.outcome.difference.is_some() => {
             Some("whether the recorded node had this state: this release executes the inputs differently")
         }
         Some(_) => None,
     };
+
     NodeSituation {
         key_was_seen: record_state.is_some(),
-        unknown: unknown.filter(|_| is_up),
+        unknown,
         state: NodeState {
             node: name.to_owned(),
             exists: true,
@@ -169,7 +174,7 @@ fn node_situation(
             boot: replayed.boot.origin.boot,
             record: record_state,
             hints: hints.collect(),
-            view: core.filter(|_| is_up).map(|core| View::of_status(core.status())),
+            view: running_core.map(|core| View::of_status(core.status())),
         },
     }
 }
@@ -181,11 +186,14 @@ fn record_state(
 ) -> Option<RecordState> {
     let siblings = recorded_key.siblings.as_ref()?;
     let node = replayed.boot.origin.node.to_string();
-    let role = match () {
-        () if place.homes.contains(&node) => "home",
-        () if place.fallbacks.contains(&node) => "fallback",
-        () => "stranger",
+    let role = if place.homes.contains(&node) {
+        "home"
+    } else if place.fallbacks.contains(&node) {
+        "fallback"
+    } else {
+        "stranger"
     };
+
     Some(RecordState {
         role: role.into(),
         siblings: siblings.versions().iter().map(version_state).collect(),
@@ -233,6 +241,7 @@ impl fmt::Display for Situation {
                 homes.join(" ")
             )?;
         }
+
         for node in &self.nodes {
             write!(f, "\n{}", node.state)?;
             if self.key.is_some() && !node.key_was_seen {
@@ -245,6 +254,7 @@ impl fmt::Display for Situation {
                 writeln!(f, "    unknown   {unknown}")?;
             }
         }
+
         for (title, lines) in &self.history {
             writeln!(f, "\n{title}\n    {}", lines.join("\n    "))?;
         }

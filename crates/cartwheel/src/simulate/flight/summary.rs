@@ -1,3 +1,5 @@
+//! The printed summary of a replay: what was re-executed, and where it differs from the recording.
+
 use std::collections::BTreeMap;
 
 use super::recordings::{Recordings, ReplayedBoot};
@@ -20,15 +22,18 @@ pub(super) fn summary(recordings: &Recordings, all: &[ReplayedBoot]) -> String {
         format_wall_time(recordings.base_us),
         seconds(end_ns)
     )];
+
     let mut by_node: BTreeMap<&str, Vec<&ReplayedBoot>> = BTreeMap::new();
-    all.iter().for_each(|replayed| {
+    for replayed in all {
         by_node
             .entry(&replayed.boot.origin.name)
             .or_default()
-            .push(replayed)
-    });
+            .push(replayed);
+    }
+
+    let lists_all = all.len() <= BOOTS_LISTED_MAX;
     for (name, boots) in &by_node {
-        if all.len() > BOOTS_LISTED_MAX {
+        if !lists_all {
             lines.push(format!(
                 "{name:<13} {} boots, {}",
                 boots.len(),
@@ -36,9 +41,12 @@ pub(super) fn summary(recordings: &Recordings, all: &[ReplayedBoot]) -> String {
             ));
         }
         for replayed in boots {
-            describe_boot(&mut lines, replayed, all.len() <= BOOTS_LISTED_MAX);
+            if lists_all || has_problems(replayed) {
+                describe_boot(&mut lines, replayed);
+            }
         }
     }
+
     let boots = counted(all.len(), "boot");
     let nodes = counted(by_node.len(), "node");
     lines.push(format!(
@@ -55,37 +63,41 @@ pub(super) fn totals<'a>(boots: impl Iterator<Item = &'a ReplayedBoot> + Clone) 
     if !boots.clone().any(ReplayedBoot::is_checked) {
         return format!("nothing re-executed, {read} inputs only read");
     }
+
     let differ = boots.filter(|replayed| replayed.differs()).count();
     let equal = match differ {
         0 => "outputs equal".to_owned(),
         differ => format!("{} DIFFER", counted(differ, "boot")),
     };
-    let only_read = match read - executed.min(read) {
+    let only_read = match read.saturating_sub(executed) {
         0 => String::new(),
         only => format!(", and {only} only read"),
     };
     format!("{executed} inputs re-executed, {equal}{only_read}")
 }
 
-fn describe_boot(lines: &mut Vec<String>, replayed: &ReplayedBoot, is_listed: bool) {
+fn has_problems(replayed: &ReplayedBoot) -> bool {
+    replayed.differs() || replayed.outcome.panicked.is_some() || !replayed.outcome.notes.is_empty()
+}
+
+fn describe_boot(lines: &mut Vec<String>, replayed: &ReplayedBoot) {
     let ReplayedBoot {
         boot,
         begins_ns,
         ends_ns,
         outcome,
     } = replayed;
-    let has_problems = replayed.differs() || outcome.panicked.is_some() || !outcome.notes.is_empty();
-    if is_listed || has_problems {
-        let from = seconds(*begins_ns);
-        let to = seconds(*ends_ns);
-        let label = format!("{} boot {}", boot.origin.name, boot.origin.boot);
-        lines.push(format!(
-            "{label:<13} {from} to {to}, {}",
-            totals(std::iter::once(replayed))
-        ));
-    }
+    let from = seconds(*begins_ns);
+    let to = seconds(*ends_ns);
+    let label = format!("{} boot {}", boot.origin.name, boot.origin.boot);
+    let totals = totals(std::iter::once(replayed));
+    lines.push(format!("{label:<13} {from} to {to}, {totals}"));
+
     let mut add_detail = |detail: &str| lines.push(format!("              {detail}"));
-    outcome.notes.iter().for_each(|note| add_detail(note));
+    for note in &outcome.notes {
+        add_detail(note);
+    }
+
     if let Some(difference) = &outcome.difference {
         let index = difference
             .index
@@ -95,6 +107,7 @@ fn describe_boot(lines: &mut Vec<String>, replayed: &ReplayedBoot, is_listed: bo
             "the first difference is at {index}, {at}: {}",
             truncate(&difference.input)
         ));
+
         let count = difference.outputs.len();
         let outputs = if count == 0 {
             "nothing".into()
@@ -109,6 +122,7 @@ fn describe_boot(lines: &mut Vec<String>, replayed: &ReplayedBoot, is_listed: bo
         }
         add_detail(AFTER_DIFFERENCE);
     }
+
     if let Some(index) = outcome.panicked {
         let what = if outcome.is_cut_short {
             "the core panics on this input again, as it did when this recording ended"

@@ -55,12 +55,10 @@ pub fn format_wall_time(us: u64) -> String {
 
 /// Parses a time in the format of reports (`2.310 s` or `2.31s`) or of scenario files (`1m 3s 5ms`).
 fn parse_time(text: &str) -> Result<Span, String> {
-    let parsed = humantime::parse_duration(text)
-        .ok()
-        .and_then(|time| u64::try_from(time.as_nanos()).ok());
-    Ok(Span::from_ns(parsed.ok_or(
-        "expected a time with a unit, such as 2.31s, 850ms or `1m 3s`",
-    )?))
+    const EXPECTED: &str = "expected a time with a unit, such as 2.31s, 850ms or `1m 3s`";
+    let time = humantime::parse_duration(text).map_err(|_| EXPECTED)?;
+    let ns = u64::try_from(time.as_nanos()).map_err(|_| EXPECTED)?;
+    Ok(Span::from_ns(ns))
 }
 
 #[cfg(test)]

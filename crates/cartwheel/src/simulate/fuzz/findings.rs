@@ -104,6 +104,7 @@ impl<'a> Findings<'a> {
                 why: None,
             }
         });
+
         let stopped_by = if campaign.seeds == seeds_planned {
             None
         } else if watch::signal().is_some() {
@@ -113,15 +114,15 @@ impl<'a> Findings<'a> {
         } else {
             Some(StopReason::Failure)
         };
-        let failures = failures.collect();
         let seeds_planned = if args.is_endless() {
             campaign.seeds
         } else {
             seeds_planned
         };
+
         Self {
             campaign,
-            failures,
+            failures: failures.collect(),
             groups: Vec::new(),
             seeds_planned,
             stopped_by,
@@ -132,10 +133,9 @@ impl<'a> Findings<'a> {
 
     pub fn set_groups(&mut self, groups: Vec<Group>) {
         for (index, group) in groups.iter().enumerate() {
-            group
-                .members
-                .iter()
-                .for_each(|member| self.failures[*member].group = Some(index));
+            for &member in &group.members {
+                self.failures[member].group = Some(index);
+            }
         }
         self.groups = groups;
     }
@@ -175,13 +175,16 @@ impl<'a> Findings<'a> {
             format!("{}.", failure.cause),
             format!("replay: {}", failure.replay),
         ];
-        if let Some(index) = failure.group.filter(|_| self.failures.len() > 1) {
+        if self.failures.len() > 1
+            && let Some(index) = failure.group
+        {
             lines.push(format!(
                 "group {}: {}",
                 index + 1,
                 self.describe(&self.groups[index])
             ));
         }
+
         if let Some(ShrunkFile {
             file,
             replay,
@@ -192,19 +195,22 @@ impl<'a> Findings<'a> {
             lines.push(format!("shrunk {summary}\nfile: {file}\nreplay: {replay}"));
             lines.push("the writes and times below are those of the shrunk run".into());
         }
-        lines.extend(failure.why.iter().map(Cause::to_string));
+        if let Some(cause) = &failure.why {
+            lines.push(cause.to_string());
+        }
+
         if let Some(group) = self.group_led_by(failure) {
-            lines.extend(group.recurrence.map(|recurrence| format!("recurs {recurrence}")));
-            lines.extend(
-                group
-                    .retest
-                    .iter()
-                    .map(|retest| format!("test a fix: {}", retest.command)),
-            );
+            if let Some(recurrence) = group.recurrence {
+                lines.push(format!("recurs {recurrence}"));
+            }
+            if let Some(retest) = &group.retest {
+                lines.push(format!("test a fix: {}", retest.command));
+            }
         }
         lines.join("\n")
     }
 
+    /// Describes how many seeds ran, such as `7 of 100 seeds`.
     pub fn seeds(&self) -> String {
         let planned = plural(self.seeds_planned, "seed", "seeds");
         match self.campaign.seeds {
@@ -215,7 +221,9 @@ impl<'a> Findings<'a> {
 
     /// Explains why the campaign ended early, and which runs were interrupted.
     pub fn stop_note(&self) -> Option<String> {
-        Some([&[self.stop_reason()?], &self.unfinished[..]].concat().join("; "))
+        let mut parts = vec![self.stop_reason()?];
+        parts.extend_from_slice(&self.unfinished);
+        Some(parts.join("; "))
     }
 
     pub fn stop_reason(&self) -> Option<String> {
@@ -236,17 +244,22 @@ impl<'a> Findings<'a> {
 
     /// Returns why the campaign does not pass even though no seed failed.
     pub fn nothing_checked(&self) -> Option<&'static str> {
-        self.campaign
-            .has_checked_nothing()
-            .then_some(match self.campaign.seeds {
-                0 if self.stopped_by == Some(StopReason::Signal) => "nothing was checked: no seed finished",
-                0 => "nothing was checked: this --shard contains none of the --seeds",
-                _ => "nothing was checked: no seed exercised any guarantee",
-            })
+        if !self.campaign.has_checked_nothing() {
+            return None;
+        }
+        Some(match self.campaign.seeds {
+            0 if self.stopped_by == Some(StopReason::Signal) => "nothing was checked: no seed finished",
+            0 => "nothing was checked: this --shard contains none of the --seeds",
+            _ => "nothing was checked: no seed exercised any guarantee",
+        })
     }
 
     pub fn to_json(&self) -> String {
         let (cases, violations) = self.campaign.linearizable;
+        let linearizable =
+            (cases > 0).then(|| serde_json::json!({ "cases": cases, "violations": violations }));
+        let groups = Vec::from_iter(self.groups.iter().map(|group| self.group_to_json(group)));
+
         let findings = serde_json::json!({
             "build": cartwheel_sim::BUILD,
             "seeds": self.campaign.seeds,
@@ -263,12 +276,12 @@ impl<'a> Findings<'a> {
             "exemptions": self.campaign.judgement.exemptions,
             "skipped": self.campaign.judgement.skipped,
             "missed_faults": self.campaign.missed_faults,
-            "linearizable": (cases > 0).then(|| serde_json::json!({ "cases": cases, "violations": violations })),
+            "linearizable": linearizable,
             "missing_pairs": self.campaign.pairs.missing(),
             "missing_states": self.campaign.states.missing(),
             "nothing_checked": self.nothing_checked(),
             "failures": self.failures,
-            "groups": Vec::from_iter(self.groups.iter().map(|group| self.group_to_json(group))),
+            "groups": groups,
         });
         format!("{findings:#}")
     }
@@ -329,6 +342,7 @@ fn cause(report: &Report) -> String {
     if let Some(symptom) = Symptom::of(report) {
         return symptom.cause(report);
     }
+
     let unmet = report
         .expectations
         .iter()

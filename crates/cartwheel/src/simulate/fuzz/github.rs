@@ -7,27 +7,30 @@ const MESSAGE_BYTES_MAX: usize = 4_096;
 
 /// Returns an error for each group of failures, and a notice if the campaign ended early.
 pub fn annotations(findings: &Findings<'_>) -> Vec<String> {
-    let errors = findings.groups.iter().map(|group| {
+    let mut annotations = Vec::new();
+    for group in &findings.groups {
         let failure = findings.first_of(group);
         let title = format!(
             "seed {} of {} fails",
             failure.report.seed, failure.report.scenario
         );
         let mut message = findings.summary(failure);
-        let file = failure
-            .shrunk
-            .as_ref()
-            .map(|shrunk| format!("\n\n{}:\n\n{}", shrunk.file, shrunk.scenario));
-        message.extend(file.filter(|file| message.len() + file.len() <= MESSAGE_BYTES_MAX));
-        annotation("error", &title, &message)
-    });
-    let notice = findings
-        .stop_note()
-        .map(|note| annotation("notice", "cartwheel fuzz", &note));
-    let empty = findings
-        .nothing_checked()
-        .map(|reason| annotation("error", "cartwheel fuzz", reason));
-    errors.chain(empty).chain(notice).collect()
+        if let Some(shrunk) = &failure.shrunk {
+            let file = format!("\n\n{}:\n\n{}", shrunk.file, shrunk.scenario);
+            if message.len() + file.len() <= MESSAGE_BYTES_MAX {
+                message += &file;
+            }
+        }
+        annotations.push(annotation("error", &title, &message));
+    }
+
+    if let Some(reason) = findings.nothing_checked() {
+        annotations.push(annotation("error", "cartwheel fuzz", reason));
+    }
+    if let Some(note) = findings.stop_note() {
+        annotations.push(annotation("notice", "cartwheel fuzz", &note));
+    }
+    annotations
 }
 
 /// Formats a GitHub Actions workflow command. In a title, `:` and `,` must be escaped too.

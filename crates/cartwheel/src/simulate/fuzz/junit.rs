@@ -9,28 +9,23 @@ use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use super::findings::{Failure, Findings, Retest};
 use crate::common::files;
 
+/// Writes one test case for the whole campaign, and one for each failing seed.
 pub fn write(path: &Path, findings: &Findings<'_>) -> Result<()> {
-    let status = findings
-        .nothing_checked()
-        .map_or_else(TestCaseStatus::success, |reason| {
-            let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
-            status.set_message(reason);
-            status
-        });
-    let mut whole = TestCase::new(findings.seeds(), status);
+    let mut whole = TestCase::new(findings.seeds(), TestCaseStatus::success());
     whole.set_time(findings.took);
+    if let Some(reason) = findings.nothing_checked() {
+        whole.status = TestCaseStatus::non_success(NonSuccessKind::Failure);
+        whole.status.set_message(reason);
+    }
     if let Some(note) = findings.stop_note() {
         whole.set_system_out(note);
     }
-    write_cases(
-        path,
-        [whole].into_iter().chain(
-            findings
-                .failures
-                .iter()
-                .map(|failure| test_case(findings, failure)),
-        ),
-    )
+
+    let mut cases = vec![whole];
+    for failure in &findings.failures {
+        cases.push(test_case(findings, failure));
+    }
+    write_cases(path, cases)
 }
 
 /// Writes the result of testing a user's program, as one test case.
@@ -61,6 +56,7 @@ fn write_cases(path: &Path, cases: impl IntoIterator<Item = TestCase>) -> Result
     let mut report = Report::new("cartwheel fuzz");
     report.add_test_suite(suite);
     let text = report.to_string()?;
+
     // Jenkins rejects a report with this attribute on `testsuites`, although it is allowed on each
     // `testsuite`.
     files::write(path, &text.replacen(" skipped=\"0\"", "", 1))
@@ -89,6 +85,7 @@ fn test_case(findings: &Findings<'_>, failure: &Failure<'_>) -> TestCase {
         "\n\nreport of seed {}:\n\n{}\n",
         failure.report.seed, failure.report
     );
+
     let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
     status.set_message(&failure.cause).set_description(description);
     let mut test_case = TestCase::new(format!("seed {}", failure.report.seed), status);

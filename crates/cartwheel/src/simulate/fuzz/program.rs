@@ -52,10 +52,10 @@ pub fn run(args: &Args) -> CommandResult {
     for source in settings.sources.iter().chain([&settings.scenario]) {
         files::protect_input(source, "an input of this test");
     }
-    args.junit
-        .iter()
-        .chain(&program.report)
-        .try_for_each(|path| files::prepare(path))?;
+    for path in args.junit.iter().chain(&program.report) {
+        files::prepare(path)?;
+    }
+
     let options = Options {
         command: program.command.clone(),
         // Copies of a program may get in each other's way, so parallel runs are a choice.
@@ -70,6 +70,7 @@ pub fn run(args: &Args) -> CommandResult {
     warn_if_slow();
     let began = Instant::now();
     let result = fuzz_command(&options, &settings).map_err(Error::msg)?;
+
     print_line(&match &result {
         Ok(summary) if args.json => to_json(&json!({ "verdict": "green", "summary": summary })),
         Err(failure) if args.json => to_json(&json!({ "verdict": "red", "failure": failure })),
@@ -92,25 +93,23 @@ fn settings(args: &Args) -> Result<Settings> {
     } else {
         scenario::read(path)?
     };
-    let changed = (!args.settings.set.is_empty())
-        .then(|| args.settings.apply(path, &text))
-        .transpose()?;
-    let scenario_text = changed.map(|table| table.to_string());
+    let scenario_text = if args.settings.set.is_empty() {
+        None
+    } else {
+        Some(args.settings.apply(path, &text)?.to_string())
+    };
+
     // The name must not depend on the working directory.
     let mut words = Vec::new();
     let mut sources = Vec::new();
     for word in args.program.command.iter().map(Path::new) {
         let source = word.canonicalize().ok();
-        words.push(
-            word.file_name()
-                .or(source.as_deref().and_then(Path::file_name))
-                .unwrap_or_default()
-                .to_string_lossy()
-                .into_owned(),
-        );
+        let file_name = word.file_name().or(source.as_deref().and_then(Path::file_name));
+        words.push(file_name.unwrap_or_default().to_string_lossy().into_owned());
         sources.extend(source);
     }
     let name = words.join(" ");
+
     let options = format!(
         "{} {}",
         args.program.crashes,

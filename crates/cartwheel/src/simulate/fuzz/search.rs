@@ -31,6 +31,7 @@ pub fn search(
             "{bar:30} {pos}/{len} seeds, {msg}, {eta} left",
         )
     };
+
     let on_failure = if args.keep_going {
         FailurePolicy::KeepGoing
     } else {
@@ -40,6 +41,7 @@ pub fn search(
     let fuzzer = Fuzzer::new(threads(args.threads), on_failure);
     let new_scenario = |seed| args.scenario_of_seed(scenario, seed);
     let digests = Mutex::new(OrderedLines::new(seeds.clone()));
+
     let run = |scenario: &Scenario, seed| {
         let report = watch.run(&format!("seed {seed}"), scenario, seed)?;
         if !report.expectations_hold {
@@ -57,6 +59,8 @@ pub fn search(
         }
         Some(report)
     };
+
+    // Returns whether to start more seeds.
     let after_each = |report: &Report| {
         if args.digests
             && let Ok(mut digests) = digests.lock()
@@ -72,12 +76,15 @@ pub fn search(
         bar.set_message(progress(&campaign, bar.elapsed()));
         end.is_none_or(|end| Instant::now() < end)
     };
+
     watch.during(&bar, || match corpus {
         Some(corpus) => fuzzer.run_with_corpus(seeds, corpus, new_scenario, run, after_each),
         None => fuzzer.run(seeds, |seed| run(&new_scenario(seed), seed), after_each),
     });
     bar.finish_and_clear();
-    digests.into_inner().into_iter().for_each(OrderedLines::finish);
+    if let Ok(digests) = digests.into_inner() {
+        digests.finish();
+    }
     fuzzer.finish()
 }
 
@@ -85,8 +92,6 @@ fn progress(campaign: &Campaign, took: Duration) -> String {
     let hours = campaign.simulated_hours() / took.as_secs_f64().max(1e-9);
     let reached = campaign.happened.len();
     let all = Counter::ALL.len();
-    format!(
-        "{hours:.2} simulated h/s, {reached}/{all} counters above 0, {} failed",
-        campaign.failures.len()
-    )
+    let failed = campaign.failures.len();
+    format!("{hours:.2} simulated h/s, {reached}/{all} counters above 0, {failed} failed")
 }

@@ -18,7 +18,7 @@ const MISSED_MAX: usize = 2;
 pub fn print_result(args: &Args, findings: &Findings<'_>) {
     let name = match args.scenario.path() {
         Some(path) => format!("{}{}", path.display(), args.settings.options()),
-        None => args.swarm.name_and_command().0.into(),
+        None => args.swarm.name().into(),
     };
     let seeds = plural(findings.campaign.seeds, "seed", "seeds");
     let result = match (&findings.failures[..], findings.nothing_checked()) {
@@ -37,10 +37,9 @@ pub fn print_result(args: &Args, findings: &Findings<'_>) {
         }
     };
     print_row("result", result);
-    if let Some(first) = findings
-        .failures
-        .first()
-        .filter(|first| first.report.measurements.settle_needed_us.is_some())
+
+    if let Some(first) = findings.failures.first()
+        && first.report.measurements.settle_needed_us.is_some()
     {
         print_rows(text::verdict(first.report));
     }
@@ -50,8 +49,11 @@ pub fn print_result(args: &Args, findings: &Findings<'_>) {
             "the seeds ran out before --budget did; --seeds fresh uses all of it",
         );
     }
+
     // The failure itself matters more than the fact that it stopped the campaign, so that note comes later.
-    print_rows(stop_row(findings).filter(|_| findings.stopped_by != Some(StopReason::Failure)));
+    if findings.stopped_by != Some(StopReason::Failure) {
+        print_stop_reason(findings);
+    }
     print_rows(findings.unfinished.iter().map(|run| row("unfinished", run)));
 }
 
@@ -63,7 +65,10 @@ pub fn print_group(findings: &Findings<'_>, index: usize) {
         print_line(&"");
         print_row(&format!("group {}", index + 1), findings.describe(group));
     }
-    print_rows(failure.shrunk.iter().map(|shrunk| row("shrunk", &shrunk.summary)));
+
+    if let Some(shrunk) = &failure.shrunk {
+        print_row("shrunk", &shrunk.summary);
+    }
     match &failure.why {
         Some(cause) => print_cause(cause),
         None => print_row("cause", format!("{}.", failure.cause)),
@@ -75,16 +80,19 @@ pub fn print_group(findings: &Findings<'_>, index: usize) {
         }
         None => print_command("replay", &failure.replay),
     }
-    print_rows(group.recurrence.map(|recurrence| row("recurs", recurrence)));
-    group
-        .retest
-        .iter()
-        .for_each(|retest| print_command("test a fix", &retest.command));
+
+    if let Some(recurrence) = group.recurrence {
+        print_row("recurs", recurrence);
+    }
+    if let Some(retest) = &group.retest {
+        print_command("test a fix", &retest.command);
+    }
     if !group.is_examined {
-        let reason = watch::signal().map_or(
-            "--shrink and --triage left no time",
-            |_| "the campaign was stopped",
-        );
+        let reason = if watch::signal().is_some() {
+            "the campaign was stopped"
+        } else {
+            "--shrink and --triage left no time"
+        };
         print_row("not examined", reason);
     }
     if has_heading && index + 1 == findings.groups.len() {
@@ -94,7 +102,10 @@ pub fn print_group(findings: &Findings<'_>, index: usize) {
 
 pub fn print_totals(args: &Args, findings: &Findings<'_>) {
     let campaign = findings.campaign;
-    print_rows(stop_row(findings).filter(|_| findings.stopped_by == Some(StopReason::Failure)));
+    if findings.stopped_by == Some(StopReason::Failure) {
+        print_stop_reason(findings);
+    }
+
     let faults = text::whole_faults(campaign.happened.clone(), &campaign.parts_of_faults);
     if args.details {
         print_rows([text::injected(&faults)]);
@@ -117,12 +128,15 @@ pub fn print_totals(args: &Args, findings: &Findings<'_>) {
             print_rows(checks(campaign));
         }
     }
+
     print_row("ran", size(findings));
     print_row("build", format!("cartwheel {BUILD}"));
 }
 
-fn stop_row(findings: &Findings<'_>) -> Option<String> {
-    findings.stop_reason().map(|note| row("stopped", note))
+fn print_stop_reason(findings: &Findings<'_>) {
+    if let Some(reason) = findings.stop_reason() {
+        print_row("stopped", reason);
+    }
 }
 
 /// Returns a row for each fault that was missed in at least `seeds_min` seeds.
@@ -176,55 +190,63 @@ fn checks(campaign: &Campaign) -> Vec<String> {
         };
         cases.push((format!("{}{remark}", Report::LINEARIZABLE), ruling.cases()));
     }
+
+    let mut rows = Vec::new();
     let (held, unchecked): (Vec<_>, Vec<_>) = cases.into_iter().partition(|(_, cases)| *cases > 0);
-    let lists = [("held", held), ("not checked", unchecked)]
-        .into_iter()
-        .filter(|(_, list)| !list.is_empty());
-    let mut rows = Vec::from_iter(lists.map(|(label, list)| {
-        row(
-            label,
-            Vec::from_iter(list.into_iter().map(|entry| entry.0)).join(", "),
-        )
-    }));
-    let cases: u64 = judgement.exemptions.values().sum();
-    let parts = [
-        (cases, "documented exception", "documented exceptions"),
-        (
-            campaign.expected_red,
-            "seed whose scenario expects a violation",
-            "seeds whose scenarios expect violations",
-        ),
-    ];
-    let parts = Vec::from_iter(
-        parts
-            .into_iter()
-            .filter(|part| part.0 > 0)
-            .map(|(count, one, many)| plural(count, one, many)),
-    );
-    rows.extend((!parts.is_empty()).then(|| row("allowed", parts.join(", ") + "; see --details")));
+    for (label, checks) in [("held", held), ("not checked", unchecked)] {
+        if !checks.is_empty() {
+            let names = Vec::from_iter(checks.into_iter().map(|(name, _)| name));
+            rows.push(row(label, names.join(", ")));
+        }
+    }
+    rows.extend(allowed(campaign));
     rows
 }
 
+/// Returns a row that counts the violations that were exempt or expected, if there were any.
+fn allowed(campaign: &Campaign) -> Option<String> {
+    let mut parts = Vec::new();
+    let exempt: u64 = campaign.judgement.exemptions.values().sum();
+    if exempt > 0 {
+        parts.push(plural(exempt, "documented exception", "documented exceptions"));
+    }
+    if campaign.expected_red > 0 {
+        parts.push(plural(
+            campaign.expected_red,
+            "seed whose scenario expects a violation",
+            "seeds whose scenarios expect violations",
+        ));
+    }
+
+    if parts.is_empty() {
+        return None;
+    }
+    Some(row("allowed", parts.join(", ") + "; see --details"))
+}
+
 fn expected_red(campaign: &Campaign) -> Option<String> {
-    let Campaign {
-        expected_red,
-        expected_losses,
-        ..
-    } = *campaign;
-    let seeds = plural(expected_red, "seed is red as its", "seeds are red as their");
-    let losses = match expected_losses {
+    if campaign.expected_red == 0 {
+        return None;
+    }
+
+    let seeds = plural(
+        campaign.expected_red,
+        "seed is red as its",
+        "seeds are red as their",
+    );
+    let losses = match campaign.expected_losses {
         0 => String::new(),
         count => format!(", with {}", plural(count, "lost write", "lost writes")),
     };
-    (expected_red > 0).then(|| row("expected", format!("{seeds} scenario allows{losses}")))
+    Some(row("expected", format!("{seeds} scenario allows{losses}")))
 }
 
 fn all_checks(campaign: &Campaign) -> Vec<String> {
     let mut rows = text::judges(&campaign.judgement, campaign.lost_writes);
-    let words = "The responses for each key fit one order";
-    rows.extend(
-        linearizability(campaign).map(|verdict| row(Report::LINEARIZABLE, format!("{words}: {verdict}"))),
-    );
+    if let Some(verdict) = linearizability(campaign) {
+        let text = format!("The responses for each key fit one order: {verdict}");
+        rows.push(row(Report::LINEARIZABLE, text));
+    }
     rows
 }
 
@@ -240,34 +262,36 @@ fn linearizability(campaign: &Campaign) -> Option<Ruling> {
     }
 }
 
+/// Returns rows about the counters, protocol states and pairs of features that no run reached.
 fn coverage(campaign: &Campaign) -> Vec<String> {
+    let mut rows = Vec::new();
     let unreached = Vec::from_iter(campaign.never_happened().map(Counter::name));
-    let mut rows = Vec::from_iter((!unreached.is_empty()).then(|| row("never", unreached.join(", "))));
+    if !unreached.is_empty() {
+        rows.push(row("never", unreached.join(", ")));
+    }
+
     let unreached = campaign.states.missing();
     let all = ReachedStates::default().missing().len();
+    let reached = all - unreached.len();
     rows.push(row(
         "states",
-        format!(
-            "{} of {all} states of the protocol were reached",
-            all - unreached.len()
-        ),
+        format!("{reached} of {all} states of the protocol were reached"),
     ));
-    rows.extend((!unreached.is_empty()).then(|| row("not reached", unreached.join(", "))));
+    if !unreached.is_empty() {
+        rows.push(row("not reached", unreached.join(", ")));
+    }
+
     let missing = campaign.pairs.missing();
     let allowed = FeaturePairs::default().missing().len();
+    let covered = allowed - missing.len();
     rows.push(row(
         "pairs",
-        format!(
-            "{} of {allowed} feature pairs were covered",
-            allowed - missing.len()
-        ),
+        format!("{covered} of {allowed} feature pairs were covered"),
     ));
-    for pairs in missing.chunk_by(|a, b| a[0] == b[0]) {
-        let partners = Vec::from_iter(pairs.iter().map(|pair| pair[1]));
-        rows.push(row(
-            "never met",
-            format!("{} with {}", pairs[0][0], partners.join(", ")),
-        ));
+    for pairs in missing.chunk_by(|[one, _], [other, _]| one == other) {
+        let [feature, _] = pairs[0];
+        let partners = Vec::from_iter(pairs.iter().map(|[_, partner]| *partner)).join(", ");
+        rows.push(row("never met", format!("{feature} with {partners}")));
     }
     rows
 }

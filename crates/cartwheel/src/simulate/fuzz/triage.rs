@@ -60,6 +60,7 @@ impl<'a> Triage<'a> {
             Some(FailureKind::of_run(&self.scenario_of(report.seed), report))
         });
         self.triage_left = self.triage_left.saturating_sub(began.elapsed());
+
         let kinds = kinds.into_iter().zip(reports);
         Group::all(kinds.map(|(kind, report)| kind.unwrap_or_else(|| FailureKind::of_check(report))))
     }
@@ -84,14 +85,16 @@ impl<'a> Triage<'a> {
 
         let began = Instant::now();
         let share = self.shrink_left / groups_left;
-        let small = (!share.is_zero())
-            .then(|| shrink_within(&scenario, report.seed, share))
-            .flatten();
+        let small = if share.is_zero() {
+            None
+        } else {
+            shrink_within(&scenario, report.seed, share)
+        };
         let path = self.args.failures.join(format!("{name}.toml"));
-        let written = small
-            .as_ref()
-            .map(|small| shrink::write(report.seed, small, &path))
-            .transpose();
+        let written = match &small {
+            Some(small) => shrink::write(report.seed, small, &path).map(Some),
+            None => Ok(None),
+        };
         self.shrink_left = self.shrink_left.saturating_sub(began.elapsed());
 
         let began = Instant::now();
@@ -134,15 +137,15 @@ impl<'a> Triage<'a> {
         let watch = Watch::default();
         let outcomes = self.map_within("trying other seeds", &others, time, |seed| {
             // A panic in one of these runs must not lose the campaign's findings.
-            match catch_unwind(AssertUnwindSafe(|| {
-                watch.run(&format!("seed {seed}"), scenario, *seed)
-            })) {
+            let run = AssertUnwindSafe(|| watch.run(&format!("seed {seed}"), scenario, *seed));
+            match catch_unwind(run) {
                 Ok(None) => None,
                 Ok(Some(report)) if report.expectations_hold => Some(Outcome::Passes),
                 Ok(Some(report)) if kind.has_check_of(&report) => Some(Outcome::Recurs),
                 Ok(Some(_)) | Err(_) => Some(Outcome::FailsOtherwise),
             }
         });
+
         let count = |outcome| outcomes.iter().filter(|actual| **actual == Some(outcome)).count() as u64;
         let failures = count(Outcome::Recurs);
         let other_failures = count(Outcome::FailsOtherwise);
@@ -164,19 +167,20 @@ impl<'a> Triage<'a> {
             None => {
                 let name = files::name_of_run(&report.scenario, report.seed);
                 let path = self.args.failures.join(format!("original-{name}.toml"));
-                rerun::write(&path, text.insert(scenario.to_file_of(report)), scenario, report)?;
+                let contents = scenario.to_file_of(report);
+                rerun::write(&path, &contents, scenario, report)?;
+                text = Some(contents);
                 path
             }
         };
+
         let is_common = recurrence.is_some_and(|recurrence| recurrence.failures * 10 >= recurrence.seeds);
-        let Range { start, end } = seeds_from(
-            report.seed,
-            if is_common {
-                RETEST_SEEDS
-            } else {
-                RETEST_SEEDS_RARE
-            },
-        );
+        let seeds = if is_common {
+            RETEST_SEEDS
+        } else {
+            RETEST_SEEDS_RARE
+        };
+        let Range { start, end } = seeds_from(report.seed, seeds);
         let flaw = flaw_option(self.args.flaw);
         let command = format!(
             "cartwheel fuzz --scenario {} --seeds {start}..{end}{flaw}",
@@ -208,6 +212,7 @@ impl<'a> Triage<'a> {
             bar.inc(1);
             result
         });
+
         bar.finish_and_clear();
         results.resize_with(items.len(), || None);
         results

@@ -41,28 +41,25 @@ impl Comparison {
     pub fn new(real: Report, simulated: cartwheel_sim::Report) -> Self {
         let reports = [serde_json::to_value(&simulated), serde_json::to_value(&real)]
             .map(|report| report.expect("reports serialize to JSON"));
-        let figure = |path: String| {
-            // Reports omit counters that are 0.
-            let absent = if path.starts_with("counters.") {
-                Value::from(0)
-            } else {
-                Value::Null
-            };
-            let value = |report: &Value| {
-                path.split('.')
-                    .try_fold(report, |parent, name| parent.get(name))
-                    .cloned()
-            };
-            let [simulated, real] = reports
-                .each_ref()
-                .map(|report| value(report).unwrap_or(absent.clone()));
+        let figures = paths().into_iter().map(|path| {
+            let [simulated, real] = reports.each_ref().map(|report| metric(report, &path));
             (path, Figure { simulated, real })
-        };
+        });
         Self {
-            figures: paths().into_iter().map(figure).collect(),
+            figures: figures.collect(),
             real,
             simulated,
         }
+    }
+}
+
+/// Returns the value at a dotted `path` in a serialized report.
+fn metric(report: &Value, path: &str) -> Value {
+    match path.split('.').try_fold(report, |parent, name| parent.get(name)) {
+        Some(value) => value.clone(),
+        // Reports omit counters that are 0.
+        None if path.starts_with("counters.") => Value::from(0),
+        None => Value::Null,
     }
 }
 
@@ -98,6 +95,7 @@ fn cells(path: &str, figure: &Figure) -> [String; 3] {
             value.to_string()
         }
     };
+
     let difference = match values {
         [Some(simulated), Some(real)] if is_share => format!("{:+.2} points", (real - simulated) * 100.0),
         [Some(simulated), Some(real)] if simulated > 0.0 => {
@@ -113,11 +111,13 @@ impl fmt::Display for Comparison {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut table = Table::new(["figure", "simulated", "real", "difference"]);
         for (path, figure) in &self.figures {
-            if !(path.contains(".failed.") && figure.simulated == 0 && figure.real == 0) {
+            let is_unseen_failure = path.contains(".failed.") && figure.simulated == 0 && figure.real == 0;
+            if !is_unseen_failure {
                 table.push([path.clone()].into_iter().chain(cells(path, figure)).collect());
             }
         }
         write!(f, "{}\n\n{table}\n\n", self.real)?;
+
         let only_simulated: Vec<String> = self
             .real
             .left_out

@@ -31,6 +31,7 @@ pub fn names(column: &str, cells: &[&Cell]) -> Vec<String> {
             .map_or_else(|| label::value(column, cell).replace('_', " "), str::to_owned),
     };
     let names: Vec<String> = cells.iter().zip(&outlines).map(name).collect();
+
     let clashes = |(name, cell)| {
         names
             .iter()
@@ -80,12 +81,7 @@ impl Outline {
             Value::Table(_) => std::slice::from_ref(&value),
             _ => return None,
         };
-        let kind_of = |part: &Value| {
-            let table = part
-                .as_table()
-                .filter(|table| table.len() == 1 && table.values().all(Value::is_table))?;
-            Some(table.keys().next()?.replace('_', " "))
-        };
+
         let kinds: Option<Vec<String>> = parts.iter().map(kind_of).collect();
         let mut outline = Self {
             kind: kinds.unwrap_or_default().join(" + "),
@@ -97,12 +93,15 @@ impl Outline {
         Some(outline)
     }
 
+    /// Adds all the settings within `value`.
     fn add(&mut self, path: &str, key: &str, value: &Value) {
         if let Value::Table(table) = value {
-            return table
-                .iter()
-                .for_each(|(key, value)| self.add(&format!("{path}.{key}"), key, value));
+            for (key, value) in table {
+                self.add(&format!("{path}.{key}"), key, value);
+            }
+            return;
         }
+
         let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         let words = if key == "value" {
             value
@@ -123,11 +122,19 @@ impl Outline {
             .filter(is_distinguishing)
             .map(|(_, words)| words.as_str())
             .collect();
+
         if settings.is_empty() && (self.kind.is_empty() || self.settings.len() == 1) {
             settings.extend(self.settings.iter().map(|(_, words)| words.as_str()));
         }
         format!("{} {}", self.kind, settings.join(", ")).trim().to_owned()
     }
+}
+
+/// Returns the kind of a part that consists of one named table, such as `crash` for `{ crash = { .. } }`.
+fn kind_of(part: &Value) -> Option<String> {
+    let table = part.as_table()?;
+    let (name, content) = table.iter().next()?;
+    (table.len() == 1 && content.is_table()).then(|| name.replace('_', " "))
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use anyhow::{Context, Result};
+use anyhow::{Result, bail};
 
 use super::label::Label;
 use super::plot::PlotArgs;
@@ -17,6 +17,7 @@ use crate::common::output::print_line;
 use crate::common::table::Table;
 use crate::simulate::data_file::frame::{Cell, Column, Frame, Kind, RUN, text};
 
+/// The columns that are compared without `--column`.
 const USUAL_COLUMNS: [&str; 4] = [
     "availability",
     "stale_reads/gets_succeeded",
@@ -64,22 +65,25 @@ pub struct Combinations<'a> {
 impl ComparisonArgs {
     /// Validates the column names before any runs.
     pub fn check(&self, columns: &[Column]) -> Result<()> {
-        self.column
-            .iter()
-            .try_for_each(|name| Quantity::find("--column", name, columns).map(drop))
+        for name in &self.column {
+            Quantity::find("--column", name, columns)?;
+        }
+        Ok(())
     }
 
     pub fn print(&self, frame: &Frame) -> Result<()> {
         let Some(combinations) = Combinations::of(frame) else {
             return Ok(());
         };
+
         let mut quantities = self.quantities(frame, &USUAL_COLUMNS)?;
-        for quantity in quantities.iter_mut().filter(|_| self.column.is_empty()) {
-            if let Some(index) = USUAL_COLUMNS.iter().position(|name| *name == quantity.name) {
-                (quantity.name, quantity.factor) = USUAL_UNITS[index];
+        if self.column.is_empty() {
+            for quantity in &mut quantities {
+                if let Some(index) = USUAL_COLUMNS.iter().position(|name| *name == quantity.name) {
+                    (quantity.name, quantity.factor) = USUAL_UNITS[index];
+                }
             }
-        }
-        if !self.column.is_empty() {
+        } else {
             let means = combinations.table(0, &quantities, |runs, quantity| {
                 Some(quantity.estimate(runs)?.to_string())
             });
@@ -87,6 +91,7 @@ impl ComparisonArgs {
                 "\nmeans over the seeds, with 95 % confidence intervals:\n{means}"
             ));
         }
+
         if let [first, _, ..] = combinations.runs[..] {
             let difference = |runs: &[Vec<Cell>], quantity: &Quantity<'_>| {
                 Some(format!(
@@ -128,35 +133,18 @@ impl ComparisonArgs {
 }
 
 impl<'a> Quantity<'a> {
-    /// `option` is the one that gave the name, for the error message.
+    /// Looks up `NAME` or `NAME/NAME` in `columns`. `option` gave the name, and appears in errors.
     pub fn find(option: &str, name: &'a str, columns: &[Column]) -> Result<Self> {
-        let numbers = || {
-            columns
-                .iter()
-                .enumerate()
-                .filter(|(_, column)| column.kind != Kind::Text)
+        let (column, divisor) = match name.split_once('/') {
+            Some((column, divisor)) => (column, Some(divisor)),
+            None => (name, None),
         };
-        let position = |name: &str| {
-            numbers()
-                .find(|(_, column)| column.name == name)
-                .map(|(index, _)| index)
-                .with_context(|| {
-                    let similarity = |column: &Column| strsim::jaro_winkler(name, &column.name);
-                    let nearest = numbers()
-                        .map(|(_, column)| column)
-                        .max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
-                    let nearest = nearest.map_or("", |column| &column.name);
-                    format!("{option} {name}: no such numeric column; the closest match is {nearest}")
-                })
-        };
-        let (first, second) = name
-            .split_once('/')
-            .map_or((name, None), |(first, second)| (first, Some(second)));
+        let position = |name| numeric_position(option, name, columns);
         Ok(Self {
             name,
             factor: 1.0,
-            column: position(first)?,
-            divisor: second.map(position).transpose()?,
+            column: position(column)?,
+            divisor: divisor.map(position).transpose()?,
         })
     }
 
@@ -171,14 +159,19 @@ impl<'a> Quantity<'a> {
                 .as_f64()
                 .or_else(|| run[index].as_bool().map(f64::from))
         };
-        Some(self.factor * number(self.column)? / self.divisor.map_or(Some(1.0), number)?)
-            .filter(|value| value.is_finite())
+        let divisor = match self.divisor {
+            Some(index) => number(index)?,
+            None => 1.0,
+        };
+        let value = self.factor * number(self.column)? / divisor;
+        value.is_finite().then_some(value)
     }
 
     pub fn estimate(&self, runs: &[Vec<Cell>]) -> Option<Estimate> {
         Estimate::of(runs.iter().filter_map(|run| self.value(run)))
     }
 
+    /// Estimates the difference between `runs` and `others`, paired by their values in the column `seed`.
     fn difference(&self, runs: &[Vec<Cell>], others: &[Vec<Cell>], seed: usize) -> Option<Estimate> {
         let by_seed = |run: &Vec<Cell>| Some((run[seed].as_i64()?, self.value(run)?));
         let others: BTreeMap<i64, f64> = others.iter().filter_map(by_seed).collect();
@@ -190,7 +183,28 @@ impl<'a> Quantity<'a> {
     }
 }
 
+/// Returns the position of the numeric column `name`, or an error that suggests the closest one.
+fn numeric_position(option: &str, name: &str, columns: &[Column]) -> Result<usize> {
+    let is_numeric = |column: &Column| column.kind != Kind::Text;
+    if let Some(index) = columns
+        .iter()
+        .position(|column| is_numeric(column) && column.name == name)
+    {
+        return Ok(index);
+    }
+
+    let similarity = |column: &Column| strsim::jaro_winkler(name, &column.name);
+    let nearest = columns
+        .iter()
+        .filter(|column| is_numeric(column))
+        .max_by(|a, b| similarity(a).total_cmp(&similarity(b)))
+        .map_or("", |column| &column.name);
+    bail!("{option} {name}: no such numeric column; the closest match is {nearest}")
+}
+
 impl<'a> Combinations<'a> {
+    /// Groups the rows by their settings. Returns `None` if there are no rows, or the columns of the run and
+    /// the seed are missing or out of order.
     pub fn of(frame: &'a Frame) -> Option<Self> {
         let settings = frame.position(RUN)? + 1..frame.position("seed")?;
         frame.rows.first()?.get(settings.clone())?;
@@ -211,6 +225,8 @@ impl<'a> Combinations<'a> {
         self.settings.clone().map(setting).collect()
     }
 
+    /// Formats a table with a column for each quantity, and a row for each combination but the first
+    /// `skipped`.
     fn table(
         &self,
         skipped: usize,
@@ -225,13 +241,8 @@ impl<'a> Combinations<'a> {
             let cells = quantities
                 .iter()
                 .map(|quantity| cell(runs, quantity).unwrap_or_else(|| "-".into()));
-            table.push(
-                runs[0][self.settings.clone()]
-                    .iter()
-                    .map(text)
-                    .chain(cells)
-                    .collect(),
-            );
+            let values = runs[0][self.settings.clone()].iter().map(text);
+            table.push(values.chain(cells).collect());
         }
         table.fitted(self.settings.len())
     }

@@ -184,6 +184,7 @@ impl Label {
         let (words, unit) = translate(column);
         let divides_by_mean = divisor.split('_').any(|word| word == "mean");
         let (divisor, divisor_unit) = translate(divisor);
+
         let per = |name: &str, divisor_factor: f64| {
             let (unit, factor) = unit.suiting(largest / divisor_factor);
             (
@@ -198,6 +199,7 @@ impl Label {
                 (format!("times the {divisor}"), factor)
             }
         };
+
         let (unit, factor) = match (unit, divisor_unit) {
             (Time(seconds), Time(divisor_seconds)) => multiple(seconds / divisor_seconds),
             (_, Time(seconds)) => per(&format!("second of {divisor}"), seconds),
@@ -263,40 +265,42 @@ impl Unit {
     }
 }
 
+/// Returns the words and the unit for a column name.
 fn translate(name: &str) -> (String, Unit) {
     if let Some((index, rest)) = name.strip_prefix("fault_").and_then(|rest| rest.split_once('_'))
         && let Ok(index) = index.parse::<u16>()
     {
         let (words, unit) = translate(rest);
+        if index == 0 {
+            return (words, unit);
+        }
         let number = u32::from(index) + 1;
-        return (
-            if index == 0 {
-                words
-            } else {
-                format!("{words} in fault no. {number}")
-            },
-            unit,
-        );
+        return (format!("{words} in fault no. {number}"), unit);
     }
-    let apply = |&(pattern, words, unit): &(&str, &str, Unit)| {
-        let Some((prefix, suffix)) = pattern.split_once('*') else {
-            return (pattern == name).then(|| (words.to_owned(), unit));
-        };
-        let (inner, inner_unit) = translate(name.strip_prefix(prefix)?.strip_suffix(suffix)?);
-        let words = if inner.ends_with('s') {
-            words.replace("*s", "*")
-        } else {
-            words.to_owned()
-        };
-        Some((
-            words.replace('*', &inner),
-            if unit == Count { inner_unit } else { unit },
-        ))
+
+    for &(pattern, words, unit) in RULES {
+        if let Some(translation) = apply_rule(name, pattern, words, unit) {
+            return translation;
+        }
+    }
+    (name.replace('_', " "), Count)
+}
+
+/// Translates `name` by one of the [`RULES`]. Returns `None` if its pattern does not match.
+fn apply_rule(name: &str, pattern: &str, words: &str, unit: Unit) -> Option<(String, Unit)> {
+    let Some((prefix, suffix)) = pattern.split_once('*') else {
+        return (pattern == name).then(|| (words.to_owned(), unit));
     };
-    RULES
-        .iter()
-        .find_map(apply)
-        .unwrap_or_else(|| (name.replace('_', " "), Count))
+    let (inner, inner_unit) = translate(name.strip_prefix(prefix)?.strip_suffix(suffix)?);
+
+    // A word that is already plural gets no second `s`.
+    let words = if inner.ends_with('s') {
+        words.replace("*s", "*")
+    } else {
+        words.to_owned()
+    };
+    let unit = if unit == Count { inner_unit } else { unit };
+    Some((words.replace('*', &inner), unit))
 }
 
 /// Converts the first plural word to its singular.

@@ -18,6 +18,7 @@ pub const REPLAY: &str = "replay";
 
 pub const SETTLE_NEEDED: &str = "settle_needed_us";
 
+/// A column, and the function that computes its cell.
 pub struct Measure {
     pub column: Column,
     evaluate: Box<dyn Fn(&Report) -> Cell + Sync>,
@@ -47,6 +48,7 @@ macro_rules! measured {
     };
 }
 
+/// Returns all measures, in the order of their columns.
 pub fn measures() -> Vec<Measure> {
     let mut all = vec![
         Measure::new("verdict", Kind::Text, |report| report.verdict.as_str().into()),
@@ -77,19 +79,8 @@ pub fn measures() -> Vec<Measure> {
         Measure::count("hints_left", |report| report.hints_left),
         Measure::count("unfinished", |report| report.unfinished.len() as u64),
     ]);
-    all.extend(Counter::ALL.iter().map(|&counter| {
-        Measure::new(counter.name(), Kind::Int, move |report| {
-            // The simulator cannot detect stale reads or false conflicts for data types. Only runs with data
-            // types have the `Merged` invariant.
-            let is_known = ![Counter::StaleReads, Counter::FalseConflicts].contains(&counter)
-                || report.violations_of(Promise::Merged).is_none();
-            if is_known {
-                count(report.count_of(counter))
-            } else {
-                Cell::Null
-            }
-        })
-    }));
+    all.extend(Counter::ALL.iter().copied().map(counter_measure));
+
     all.extend(
         Promise::ALL
             .iter()
@@ -101,24 +92,7 @@ pub fn measures() -> Vec<Measure> {
         report.trace_digest.as_str().into()
     }));
     all.extend([Promise::Merged, Promise::NoUndo, Promise::Expires].map(promise_measure));
-    for guarantee in Guarantee::ALL {
-        let name = to_snake_case(&guarantee);
-        all.push(Measure::count(format!("{name}_cases"), move |report| {
-            report
-                .judgement
-                .guarantees
-                .get(&guarantee)
-                .map_or(0, Ruling::cases)
-        }));
-        all.push(Measure::new(format!("{name}_broken"), Kind::Int, move |report| {
-            violations(report.judgement.guarantees.get(&guarantee))
-        }));
-    }
-    all.extend(Exemption::ALL.iter().map(|exemption| {
-        Measure::count(format!("exempt_{}", exemption.name()), |report| {
-            report.judgement.exemptions.get(exemption).copied().unwrap_or(0)
-        })
-    }));
+    add_judgement_measures(&mut all);
     all.push(Measure::new(MISSED_FAULTS, Kind::Text, |report| {
         match &report.missed_faults[..] {
             [] => Cell::Null,
@@ -128,6 +102,7 @@ pub fn measures() -> Vec<Measure> {
     all.push(Measure::new("build", Kind::Text, |report| {
         report.build.as_str().into()
     }));
+
     add_measurements(&mut all);
     for measure in Promise::ALL.iter().copied().map(promise_measure) {
         if all.iter().all(|other| other.column.name != measure.column.name) {
@@ -147,6 +122,43 @@ pub fn measures() -> Vec<Measure> {
     all
 }
 
+fn counter_measure(counter: Counter) -> Measure {
+    Measure::new(counter.name(), Kind::Int, move |report| {
+        // The simulator cannot detect stale reads or false conflicts for data types. Only runs with data
+        // types have the `Merged` invariant.
+        let is_known = ![Counter::StaleReads, Counter::FalseConflicts].contains(&counter)
+            || report.violations_of(Promise::Merged).is_none();
+        if is_known {
+            count(report.count_of(counter))
+        } else {
+            Cell::Null
+        }
+    })
+}
+
+/// Adds the cases and violations of each guarantee, and the uses of each exemption.
+fn add_judgement_measures(all: &mut Vec<Measure>) {
+    for guarantee in Guarantee::ALL {
+        let name = to_snake_case(&guarantee);
+        all.push(Measure::count(format!("{name}_cases"), move |report| {
+            report
+                .judgement
+                .guarantees
+                .get(&guarantee)
+                .map_or(0, Ruling::cases)
+        }));
+        all.push(Measure::new(format!("{name}_broken"), Kind::Int, move |report| {
+            violations(report.judgement.guarantees.get(&guarantee))
+        }));
+    }
+
+    all.extend(Exemption::ALL.iter().map(|exemption| {
+        Measure::count(format!("exempt_{}", exemption.name()), |report| {
+            report.judgement.exemptions.get(exemption).copied().unwrap_or(0)
+        })
+    }));
+}
+
 fn add_measurements(all: &mut Vec<Measure>) {
     all.extend(measured! {
         visits: Int,
@@ -162,10 +174,8 @@ fn add_measurements(all: &mut Vec<Measure>) {
         "clock_entries_max",
         Kind::Int,
         |Report { measurements, .. }| {
-            measurements
-                .clock_entries_mean
-                .map(|_| measurements.clock_entries_max)
-                .into()
+            let is_measured = measurements.clock_entries_mean.is_some();
+            is_measured.then_some(measurements.clock_entries_max).into()
         },
     ));
     all.extend(measured! { clock_entries_mean: Float });
@@ -174,6 +184,7 @@ fn add_measurements(all: &mut Vec<Measure>) {
         Kind::Float,
         |report| report.first_attempt_availability().into(),
     ));
+
     // Newer columns come last, so that existing ones keep their positions.
     all.extend(
         Traffic::ALL
@@ -182,6 +193,7 @@ fn add_measurements(all: &mut Vec<Measure>) {
             .filter(|traffic| *traffic != Traffic::Log)
             .map(bytes_measure),
     );
+
     add_node_measures(all, "copies", |node| node.copies);
     add_node_measures(all, "client_requests", |node| node.client_requests);
     add_node_measures(all, "disk_requests", |node| node.disk_requests);
@@ -197,6 +209,7 @@ fn add_measurements(all: &mut Vec<Measure>) {
         conflicts: Int,
         elections: Int,
     });
+
     all.extend([
         Measure::new("linearizable_broken", Kind::Int, |report| {
             violations(report.oracles.get(Report::LINEARIZABLE))
@@ -233,6 +246,7 @@ fn add_node_measures(all: &mut Vec<Measure>, name: &str, of: fn(&NodeLoad) -> u6
             .map(of)
             .collect()
     };
+
     all.push(Measure::new(
         format!("node_{name}_min"),
         Kind::Int,
@@ -282,6 +296,7 @@ fn add_request_measures(all: &mut Vec<Measure>, kind: &str, of: fn(&Report) -> &
             of(report).failed.by_reason()[index].1
         }));
     }
+
     let quantiles: [(&str, Quantile); 5] = [
         ("p50", |latency| latency.p50_us),
         ("p95", |latency| latency.p95_us),

@@ -32,14 +32,14 @@ pub struct Args {
 
 pub fn run(args: &Args) -> Result<Frame> {
     data_file::check(&args.output, args.force)?;
-    let frame = merge(
-        &args
-            .inputs
-            .iter()
-            .map(|path| Input::read(path))
-            .collect::<Result<Vec<_>, _>>()?,
-    )?;
+
+    let mut inputs = Vec::new();
+    for path in &args.inputs {
+        inputs.push(Input::read(path)?);
+    }
+    let frame = merge(&inputs)?;
     warn_of_several_builds(&frame);
+
     args.comparison.check(&frame.columns)?;
     args.comparison.plot.check_for_table(&frame.columns)?;
     data_file::write(&frame, &args.output, args.force)?;
@@ -72,14 +72,17 @@ fn merge(inputs: &[Input]) -> Result<Frame> {
     if model.position(RUN).is_none() {
         bail!("{}: no integer column `{RUN}`", model.path.display());
     }
+
     let measures: Vec<Column> = measures().into_iter().map(|measure| measure.column).collect();
     let column = |name: &String| match measures.iter().find(|measure| measure.name == *name) {
         Some(measure) => measure.clone(),
         None => Column::new(name, kind_of_setting(name, inputs)),
     };
     let columns: Vec<Column> = usual_order(model, &measures).into_iter().map(column).collect();
+
     let mut rows: BTreeMap<i64, (&Path, Vec<Cell>)> = BTreeMap::new();
-    for input @ Input { path, .. } in inputs {
+    for input in inputs {
+        let path = &input.path;
         for (row, (place, _)) in input.typed_rows(&columns)?.into_iter().zip(&input.rows) {
             let run = row[0]
                 .as_i64()
@@ -89,6 +92,7 @@ fn merge(inputs: &[Input]) -> Result<Frame> {
             }
         }
     }
+
     Ok(Frame {
         columns,
         rows: rows.into_values().map(|(_, row)| row).collect(),
@@ -96,6 +100,7 @@ fn merge(inputs: &[Input]) -> Result<Frame> {
     })
 }
 
+/// Checks that all tables have the same columns, each of them once.
 fn check_column_names(inputs: &[Input]) -> Result<()> {
     let Some((first, rest)) = inputs.split_first() else {
         return Ok(());
@@ -110,17 +115,27 @@ fn check_column_names(inputs: &[Input]) -> Result<()> {
             bail!("{both} differ: {missing}");
         }
     }
+
     for input in inputs {
-        if let Some((_, name)) = input
-            .names
-            .iter()
-            .enumerate()
-            .find(|(index, name)| input.position(name) != Some(*index))
-        {
-            bail!("{}: two columns have the name `{name}`", input.path.display());
+        for (index, name) in input.names.iter().enumerate() {
+            if input.position(name) != Some(index) {
+                bail!("{}: two columns have the name `{name}`", input.path.display());
+            }
         }
     }
     Ok(())
+}
+
+/// The role of a column. The variants are in the order of a sweep's table.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Role {
+    Run,
+    Setting,
+    Seed,
+    /// The measure with this index.
+    Measure(usize),
+    /// An unknown column after those of the sweep.
+    Appended,
 }
 
 /// Returns the column names in a sweep's order: run, settings, seed, measures. Unknown columns count as
@@ -128,16 +143,19 @@ fn check_column_names(inputs: &[Input]) -> Result<()> {
 fn usual_order<'a>(input: &'a Input, measures: &[Column]) -> Vec<&'a String> {
     let measure = |name: &String| measures.iter().position(|measure| measure.name == *name);
     let first_measure = input.names.iter().position(|name| measure(name).is_some());
-    let added_from = first_measure
-        .max(input.position("seed"))
-        .filter(|_| input.position(RUN) == Some(0));
+    let added_from = if input.position(RUN) == Some(0) {
+        first_measure.max(input.position("seed"))
+    } else {
+        None
+    };
+
     let mut names: Vec<&String> = input.names.iter().collect();
     names.sort_by_cached_key(|name| match measure(name) {
-        Some(measure) => 3 + measure,
-        None if *name == RUN => 0,
-        None if *name == "seed" => 2,
-        None if added_from.is_some() && input.position(name) > added_from => usize::MAX,
-        None => 1,
+        Some(index) => Role::Measure(index),
+        None if *name == RUN => Role::Run,
+        None if *name == "seed" => Role::Seed,
+        None if added_from.is_some() && input.position(name) > added_from => Role::Appended,
+        None => Role::Setting,
     });
     names
 }
@@ -150,19 +168,7 @@ fn common_metadata(inputs: &[Input]) -> Result<Metadata> {
         return Ok(Metadata::new());
     };
     for other in known {
-        let differs = |(name, here): &(String, String)| {
-            let (_, there) = other
-                .metadata
-                .iter()
-                .find(|(key, there)| key == name && there != here)?;
-            // An error message must be a single line, so it cannot include the scenario.
-            Some(if here.contains('\n') {
-                name.clone()
-            } else {
-                format!("{name} ({here}; {there})")
-            })
-        };
-        if let Some(difference) = first.metadata.iter().find_map(differs) {
+        if let Some(difference) = first_difference(&first.metadata, &other.metadata) {
             let first = first.path.display();
             let other = other.path.display();
             bail!("{first} and {other} come from different sweeps: {difference}");
@@ -171,12 +177,28 @@ fn common_metadata(inputs: &[Input]) -> Result<Metadata> {
     Ok(first.metadata.clone())
 }
 
+/// Describes the first entry that both have with different values.
+fn first_difference(one: &Metadata, other: &Metadata) -> Option<String> {
+    for (name, here) in one {
+        let Some((_, there)) = other.iter().find(|(key, there)| key == name && there != here) else {
+            continue;
+        };
+        // An error message must be a single line, so it cannot include the scenario.
+        if here.contains('\n') {
+            return Some(name.clone());
+        }
+        return Some(format!("{name} ({here}; {there})"));
+    }
+    None
+}
+
 /// Returns the type that the sweep wrote, if a table still has its metadata. Otherwise returns the narrowest
 /// type that fits all values, preferring types declared by Parquet tables.
 fn kind_of_setting(name: &str, inputs: &[Input]) -> Kind {
     if [RUN, "seed"].contains(&name) {
         return Kind::Int;
     }
+
     let written = inputs
         .iter()
         .filter(|input| !input.metadata.is_empty())
@@ -186,6 +208,7 @@ fn kind_of_setting(name: &str, inputs: &[Input]) -> Kind {
         .clone()
         .filter(|kind| inputs.iter().any(|input| input.kind(name) == Some(*kind)));
     let has_decimals = inputs.iter().any(|input| input.has_decimals(name));
+
     let mut kinds = written
         .chain(declared)
         .chain(narrow_first.filter(|kind| *kind != Kind::Int || !has_decimals));

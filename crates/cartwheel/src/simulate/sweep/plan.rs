@@ -1,7 +1,5 @@
 //! The runs of a sweep and the columns of its table.
 
-use super::SweepArgs;
-use crate::common::output::{print_progress, quoted, shell_path};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -9,10 +7,12 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail};
 use cartwheel_sim::internal::Scenario;
 
+use super::SweepArgs;
 use super::measure::{Measure, measures};
 use super::samples::Samples;
 use super::vary::VariedSetting;
 use crate::common::files::directory;
+use crate::common::output::{print_progress, quoted, shell_path};
 use crate::simulate::data_file::frame::{Cell, Column, Kind, Metadata, RUN, count};
 use crate::simulate::scenario;
 use crate::simulate::scenario::RequestFiles;
@@ -20,6 +20,7 @@ use crate::simulate::watch::Watch;
 
 const COMBINATIONS_MAX: usize = 100_000;
 
+/// The settings that determine the fault budget. A sweep that varies one of them does not share the budget.
 const BUDGET_KEYS: [&str; 4] = [
     "nemesis.down_max",
     "nemesis.losses_max",
@@ -50,54 +51,29 @@ impl Plan {
     pub fn new(paths: &[PathBuf], args: &SweepArgs) -> Result<Self> {
         let seeds = args.seeds.clone();
         let varied = &[&args.vary[..], &args.with].concat();
-        if let Some(other) = args
-            .with
-            .iter()
-            .find(|other| other.values.len() != varied[0].values.len())
-        {
-            bail!(
-                "--with {}: it needs as many values as the first --vary",
-                other.path()
-            );
-        }
-        let is_repeated = |&index: &usize| {
-            varied[..index]
-                .iter()
-                .any(|other| other.path() == varied[index].path())
-        };
-        if let Some(twice) = (1..varied.len()).find(is_repeated) {
-            bail!("--vary {}: specified twice", varied[twice].path());
-        }
-        for (index, whole) in varied.iter().enumerate() {
-            if let Some(part) = varied[..index].iter().find(|earlier| whole.contains(earlier)) {
-                bail!(
-                    "--vary {}: it would overwrite {}; specify it first",
-                    whole.path(),
-                    part.path()
-                );
-            }
-        }
+        check_varied(varied, &args.with)?;
         if i64::try_from(seeds.end).is_err() {
             bail!("--seeds: {} is too large; the limit is {}", seeds.end, i64::MAX);
         }
+
         let mut files = paths
             .iter()
             .map(|path| File::read(path))
             .collect::<Result<Vec<_>, _>>()?;
         let names = names(paths)?;
         let cells: Vec<Vec<Cell>> = varied.iter().map(VariedSetting::cells).collect();
+
         let mut scenarios = Vec::new();
         let mut settings = Vec::new();
         let mut selectors = Vec::new();
         for mut combination in combinations(&args.vary)? {
+            // Each `--with` follows the first `--vary`.
             combination.resize(varied.len(), combination.first().copied().unwrap_or(0));
             let mut chosen = args.settings.clone();
-            chosen.set.extend(
-                varied
-                    .iter()
-                    .zip(&combination)
-                    .map(|(vary, index)| vary.single(*index)),
-            );
+            for (vary, index) in varied.iter().zip(&combination) {
+                chosen.set.push(vary.single(*index));
+            }
+
             for (index, file) in files.iter_mut().enumerate() {
                 scenarios.push(file.requests.attach(chosen.parse(file.path, &file.text)?)?);
                 selectors.push(chosen.options());
@@ -105,16 +81,14 @@ impl Plan {
                     .iter()
                     .zip(&combination)
                     .map(|(cells, index)| cells[*index].clone());
-                settings.push(
-                    values
-                        .chain(names.get(index).map(|name| name.as_str().into()))
-                        .collect(),
-                );
+                let name = names.get(index).map(|name| name.as_str().into());
+                settings.push(values.chain(name).collect());
             }
         }
         if !varied.iter().any(|vary| BUDGET_KEYS.contains(&&*vary.path())) {
             share_budget(&mut scenarios, &mut selectors);
         }
+
         let runs = (scenarios.len() as u64).saturating_mul(seeds.end - seeds.start);
         let metadata = metadata(&files, args, runs);
         let measures = measures();
@@ -136,7 +110,9 @@ impl Plan {
     pub fn dimensions(&self, varied: &[VariedSetting]) -> Vec<usize> {
         let mut dimensions: Vec<usize> = varied.iter().map(|setting| setting.values.len()).collect();
         let files = self.scenarios.len() / dimensions.iter().product::<usize>();
-        dimensions.extend((files > 1).then_some(files));
+        if files > 1 {
+            dimensions.push(files);
+        }
         dimensions
     }
 
@@ -144,7 +120,7 @@ impl Plan {
         self.seeds.end - self.seeds.start
     }
 
-    /// Returns `None` if the sweep was stopped.
+    /// Simulates run number `run` and returns its row, or `None` if the sweep was stopped.
     pub fn run(&self, run: u64, watch: &Watch, samples: &Samples) -> Option<Vec<Cell>> {
         let seeds = self.runs_per_combination();
         let combination = (run / seeds) as usize;
@@ -155,6 +131,7 @@ impl Plan {
             watch.run_observed(&name, scenario, seed, on_operation)
         })?;
         scenario.diagnose_settle(&mut report);
+
         let mut row = Vec::with_capacity(self.columns.len());
         row.push(count(run));
         row.extend(self.settings[combination].iter().cloned());
@@ -183,15 +160,47 @@ impl Plan {
     }
 }
 
-/// Gives clusters of one size the largest of their fault budgets, which depend on W. Otherwise a setting would
-/// look better for getting fewer faults.
+/// Checks that the varied settings do not conflict. `followers` are those among them that `--with` gave.
+fn check_varied(varied: &[VariedSetting], followers: &[VariedSetting]) -> Result<()> {
+    for follower in followers {
+        if follower.values.len() != varied[0].values.len() {
+            bail!(
+                "--with {}: it needs as many values as the first --vary",
+                follower.path()
+            );
+        }
+    }
+
+    for (index, setting) in varied.iter().enumerate() {
+        let path = setting.path();
+        if varied[..index].iter().any(|earlier| earlier.path() == path) {
+            bail!("--vary {path}: specified twice");
+        }
+    }
+
+    for (index, whole) in varied.iter().enumerate() {
+        if let Some(part) = varied[..index].iter().find(|earlier| whole.contains(earlier)) {
+            bail!(
+                "--vary {}: it would overwrite {}; specify it first",
+                whole.path(),
+                part.path()
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Gives clusters of one size the largest of their fault budgets, which depend on W. Otherwise a setting
+/// would look better for getting fewer faults.
 fn share_budget(scenarios: &mut [Scenario], selectors: &mut [String]) {
     let mut largest: BTreeMap<u32, [u32; 2]> = BTreeMap::new();
     for scenario in scenarios.iter().filter(|scenario| scenario.nemesis.is_some()) {
         let [down, losses] = scenario.nemesis_limits();
-        let limits = largest.entry(scenario.cluster.nodes).or_default();
-        *limits = [limits[0].max(down), limits[1].max(losses)];
+        let [down_max, losses_max] = largest.entry(scenario.cluster.nodes).or_default();
+        *down_max = down.max(*down_max);
+        *losses_max = losses.max(*losses_max);
     }
+
     let mut options = BTreeSet::new();
     for (scenario, selector) in scenarios.iter_mut().zip(selectors) {
         let own = scenario.nemesis_limits();
@@ -199,10 +208,9 @@ fn share_budget(scenarios: &mut [Scenario], selectors: &mut [String]) {
             continue;
         };
         let limits = largest[&scenario.cluster.nodes];
-        for (index, key) in [&mut nemesis.down_max, &mut nemesis.losses_max]
-            .into_iter()
-            .enumerate()
-        {
+        // These are in the order of `nemesis_limits` and of `BUDGET_KEYS`.
+        let keys = [&mut nemesis.down_max, &mut nemesis.losses_max];
+        for (index, key) in keys.into_iter().enumerate() {
             if key.is_none() && own[index] < limits[index] {
                 *key = Some(limits[index]);
                 let option = format!(" --set {}={}", BUDGET_KEYS[index], limits[index]);
@@ -211,6 +219,7 @@ fn share_budget(scenarios: &mut [Scenario], selectors: &mut [String]) {
             }
         }
     }
+
     if !options.is_empty() {
         print_progress(&"faults        all settings get the same random faults; to replay a row, use");
         print_progress(&format!(
@@ -230,9 +239,9 @@ impl<'a> File<'a> {
     fn read(path: &'a Path) -> Result<Self> {
         let text = scenario::read(path)?;
         crate::common::files::protect_input(path, "the scenario");
-        scenario::parse(path, &text)
-            .iter()
-            .for_each(scenario::warn_of_other_build);
+        if let Ok(parsed) = scenario::parse(path, &text) {
+            scenario::warn_of_other_build(&parsed);
+        }
         Ok(Self {
             path,
             text,
@@ -266,7 +275,9 @@ fn columns(varied: &[VariedSetting], has_several_files: bool, measures: &[Measur
     };
     let mut columns = vec![Column::new(RUN, Kind::Int)];
     columns.extend(varied.iter().map(|vary| vary.column(is_taken)));
-    columns.extend(has_several_files.then(|| Column::new(SCENARIO, Kind::Text)));
+    if has_several_files {
+        columns.push(Column::new(SCENARIO, Kind::Text));
+    }
     columns.push(Column::new("seed", Kind::Int));
     columns.extend(measures.iter().map(|measure| measure.column.clone()));
     columns
@@ -275,7 +286,7 @@ fn columns(varied: &[VariedSetting], has_several_files: bool, measures: &[Measur
 /// Builds the metadata. It is independent of shard and machine, so that a merged table equals one from a
 /// single machine.
 fn metadata(files: &[File<'_>], args: &SweepArgs, rows: u64) -> Metadata {
-    let seeds = &args.seeds;
+    let Range { start, end } = args.seeds;
     let names: String = files
         .iter()
         .map(|file| format!(" {}", quoted(file.path.file_name().unwrap_or_default())))
@@ -283,18 +294,17 @@ fn metadata(files: &[File<'_>], args: &SweepArgs, rows: u64) -> Metadata {
     let mut varied = args.settings.options();
     varied.extend(args.vary.iter().map(|vary| format!(" --vary {vary}")));
     varied.extend(args.with.iter().map(|vary| format!(" --with {vary}")));
+
     let entry = |name: &str, value: String| (format!("cartwheel.{name}"), value);
     let mut metadata = vec![
         entry("version", env!("CARGO_PKG_VERSION").to_owned()),
         entry(
             "command",
-            format!(
-                "cartwheel sweep{names}{varied} --seeds {}..{}",
-                seeds.start, seeds.end
-            ),
+            format!("cartwheel sweep{names}{varied} --seeds {start}..{end}"),
         ),
         entry("rows", rows.to_string()),
     ];
+
     for (number, file) in (1..).zip(files) {
         let suffix = if number == 1 {
             String::new()
@@ -302,16 +312,14 @@ fn metadata(files: &[File<'_>], args: &SweepArgs, rows: u64) -> Metadata {
             format!(".{number}")
         };
         metadata.push(entry(&format!("scenario{suffix}"), file.text.clone()));
-        metadata.extend(
-            file.requests
-                .digests()
-                .map(|digests| entry(&format!("requests{suffix}"), digests)),
-        );
+        if let Some(digests) = file.requests.digests() {
+            metadata.push(entry(&format!("requests{suffix}"), digests));
+        }
     }
     metadata
 }
 
-/// Each combination contains the index of a value for each setting.
+/// Returns all combinations of values. Each contains the index of a value for each setting.
 fn combinations(varied: &[VariedSetting]) -> Result<Vec<Vec<usize>>> {
     let mut all = vec![Vec::new()];
     for vary in varied {
@@ -319,8 +327,14 @@ fn combinations(varied: &[VariedSetting]) -> Result<Vec<Vec<usize>>> {
         if all.len().saturating_mul(values) > COMBINATIONS_MAX {
             bail!("--vary: too many combinations; the limit is {COMBINATIONS_MAX}");
         }
-        let with_each = |one: &Vec<usize>| (0..values).map(|index| [&one[..], &[index]].concat()).collect();
-        all = all.iter().flat_map::<Vec<_>, _>(with_each).collect();
+
+        let mut extended = Vec::new();
+        for combination in &all {
+            for index in 0..values {
+                extended.push([&combination[..], &[index]].concat());
+            }
+        }
+        all = extended;
     }
     Ok(all)
 }

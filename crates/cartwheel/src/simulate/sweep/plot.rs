@@ -46,10 +46,11 @@ impl PlotArgs {
     /// Validates the options before any runs. `dimensions` holds the number of values of each setting.
     pub fn check(&self, columns: &[Column], dimensions: &[usize]) -> Result<()> {
         let Some(path) = &self.plot else { return Ok(()) };
-        for name in self.cdf.iter().filter(|name| !is_of_requests(name)) {
+        for name in self.cdf.iter().filter(|name| !is_per_request(name)) {
             Quantity::find("--cdf", name, columns)
                 .map_err(|why| anyhow!("{why}; for requests: get_latency_us, put_latency_us, behind_us"))?;
         }
+
         if self.over_time || !self.cdf.is_empty() {
             let lines: usize = dimensions.iter().product();
             if lines > COLOURS {
@@ -72,17 +73,14 @@ impl PlotArgs {
 
     /// Like [`Self::check`], for a table read from files.
     pub fn check_for_table(&self, columns: &[Column]) -> Result<()> {
-        let option = self
-            .cdf
-            .iter()
-            .find(|name| is_of_requests(name))
-            .map(|name| format!("--cdf {name}"));
-        match option.or_else(|| self.over_time.then(|| "--over-time".into())) {
-            Some(option) => Err(anyhow!(
-                "{option}: a table has only one row per run; pass this option to the sweep itself"
-            )),
-            None => self.check(columns, &[1]),
+        const PROBLEM: &str = "a table has only one row per run; pass this option to the sweep itself";
+        if let Some(name) = self.cdf.iter().find(|name| is_per_request(name)) {
+            bail!("--cdf {name}: {PROBLEM}");
         }
+        if self.over_time {
+            bail!("--over-time: {PROBLEM}");
+        }
+        self.check(columns, &[1])
     }
 
     pub fn samples(&self, runs_per_combination: u64) -> Samples {
@@ -100,27 +98,13 @@ impl PlotArgs {
         let needs_setting = !self.over_time && self.cdf.is_empty();
         let combinations = Combinations::of(frame).filter(|all| !needs_setting || !all.settings.is_empty());
         let combinations = combinations.context("--plot: the table has no runs with a varied setting")?;
+
         let mut figure = Figure {
             title: title.to_owned(),
             panels: Vec::new(),
         };
         if self.over_time {
-            let courses = samples.courses();
-            let names = combinations.legend(combinations.settings.clone());
-            let runs: Vec<_> = names
-                .iter()
-                .zip(&courses)
-                .map(|(name, (_, report))| (name.as_str(), report))
-                .collect();
-            figure = timeline::figure(
-                title,
-                courses
-                    .iter()
-                    .map(|(duration, _)| *duration)
-                    .max()
-                    .unwrap_or_default(),
-                &runs,
-            );
+            figure = over_time(&combinations, samples, title);
         } else if self.cdf.is_empty() {
             for quantity in quantities {
                 figure.panels.push(self.means(&combinations, quantity)?);
@@ -131,7 +115,10 @@ impl PlotArgs {
                 .panels
                 .push(self.distributions(&combinations, name, samples)?);
         }
-        figure.panels.iter_mut().for_each(drop_points_off_scale);
+
+        for panel in &mut figure.panels {
+            drop_points_off_scale(panel);
+        }
         files::write_plot(path, &figure)
     }
 
@@ -143,12 +130,18 @@ impl PlotArgs {
         }
     }
 
+    /// Plots the mean of `quantity` against the first setting.
     fn means(&self, combinations: &Combinations<'_>, quantity: &Quantity<'_>) -> Result<Panel> {
-        let (x_label, x, places) = combinations.horizontal_axis();
+        let HorizontalAxis {
+            label: x_label,
+            scale: x,
+            places,
+        } = combinations.horizontal_axis();
         let has_names = matches!(x, Scale::Names(_));
         if has_names && self.log.contains(&Axis::X) {
             bail!("--log x: the values of \"{x_label}\" are not all numbers; omit this option");
         }
+
         let unknown = Estimate {
             mean: f64::NAN,
             margin: None,
@@ -159,17 +152,13 @@ impl PlotArgs {
             .map(|runs| quantity.estimate(runs).unwrap_or(unknown))
             .collect();
         let y_label = quantity.label(estimates.iter().map(|estimate| estimate.mean).fold(0.0, f64::max));
+
         // A line would suggest that there are values between the names.
         let style = if has_names { Style::Dots } else { Style::Line };
         let mut names = Vec::new();
         let mut series = Vec::new();
-        let legend = combinations.legend(
-            combinations
-                .settings
-                .clone()
-                .skip(1)
-                .filter(|index| !combinations.follows_first(*index)),
-        );
+        let other_settings = combinations.settings.clone().skip(1);
+        let legend = combinations.legend(other_settings.filter(|index| !combinations.follows_first(*index)));
         for ((name, x), Estimate { mean, margin }) in legend.iter().zip(places).zip(estimates) {
             let line = index_in(&mut names, name);
             if line == series.len() {
@@ -178,9 +167,10 @@ impl PlotArgs {
             let [y, margin] = [mean, margin.unwrap_or(0.0)].map(|value| value * y_label.factor);
             series[line].points.push(Point { x, y, margin });
         }
-        series
-            .iter_mut()
-            .for_each(|line| line.points.sort_by(|one, other| one.x.total_cmp(&other.x)));
+        for line in &mut series {
+            line.points.sort_by(|one, other| one.x.total_cmp(&other.x));
+        }
+
         Ok(Panel {
             title: y_label.to_string(),
             x_label: x_label.to_string(),
@@ -190,6 +180,7 @@ impl PlotArgs {
         })
     }
 
+    /// Plots the cumulative distribution of the quantity `name` for each combination.
     fn distributions(&self, combinations: &Combinations<'_>, name: &str, samples: &Samples) -> Result<Panel> {
         let of_requests = REQUEST_QUANTITIES.iter().find(|quantity| quantity.name == name);
         let mut distributions = Vec::new();
@@ -199,14 +190,9 @@ impl PlotArgs {
                 None => distribution(&Quantity::find("--cdf", name, &combinations.frame.columns)?, runs),
             });
         }
-        let label = Label::of_quantity(
-            name,
-            distributions
-                .iter()
-                .flatten()
-                .map(|(value, _)| *value)
-                .fold(0.0, f64::max),
-        );
+
+        let values = distributions.iter().flatten().map(|(value, _)| *value);
+        let label = Label::of_quantity(name, values.fold(0.0, f64::max));
         let y = self.scale(Axis::Y, Scale::Nines, Scale::Linear);
         let height = |share: f64| {
             if matches!(y, Scale::Nines) {
@@ -215,20 +201,22 @@ impl PlotArgs {
                 100.0 * share
             }
         };
+
         let mut series = Vec::new();
-        for (name, counts) in combinations
-            .legend(combinations.settings.clone())
-            .iter()
-            .zip(distributions)
-        {
+        let legend = combinations.legend(combinations.settings.clone());
+        for (name, counts) in legend.iter().zip(distributions) {
             let total: u64 = counts.iter().map(|(_, count)| count).sum();
             let mut below = 0;
-            let steps = counts.iter().flat_map(|(value, count)| {
+            let mut steps = Vec::new();
+            for (value, count) in counts {
+                let x = value * label.factor;
+                steps.push((x, height(below as f64 / total as f64)));
                 below += count;
-                [below - count, below].map(|part| (value * label.factor, height(part as f64 / total as f64)))
-            });
+                steps.push((x, height(below as f64 / total as f64)));
+            }
             series.push(Series::new(name, series.len(), Style::Line, steps));
         }
+
         let cases = if of_requests.is_some() {
             "successful requests"
         } else {
@@ -243,6 +231,13 @@ impl PlotArgs {
             series,
         })
     }
+}
+
+struct HorizontalAxis {
+    label: Label,
+    scale: Scale,
+    /// The position of each combination.
+    places: Vec<f64>,
 }
 
 impl Combinations<'_> {
@@ -262,10 +257,8 @@ impl Combinations<'_> {
         let mut parts = vec![Vec::new(); self.runs.len()];
         for index in columns {
             let column = &self.frame.columns[index].name;
-            for (parts, name) in parts
-                .iter_mut()
-                .zip(categories::names(column, &self.values(index)))
-            {
+            let names = categories::names(column, &self.values(index));
+            for (parts, name) in parts.iter_mut().zip(names) {
                 parts.push(format!("{}: {name}", Label::without_unit(column)));
             }
         }
@@ -283,29 +276,49 @@ impl Combinations<'_> {
         steps.peek().is_some() && steps.all(|pair| changes(pair, self.settings.start))
     }
 
-    /// Returns the horizontal axis and each combination's position on it.
-    fn horizontal_axis(&self) -> (Label, Scale, Vec<f64>) {
+    /// Returns the axis for the first setting, which is numeric if all its values are numbers.
+    fn horizontal_axis(&self) -> HorizontalAxis {
         let column = &self.frame.columns[self.settings.start].name;
         let values = self.values(self.settings.start);
-        if let Some(numbers) = values
+        let numbers: Option<Vec<f64>> = values
             .iter()
             .map(|value| categories::number(column, value))
-            .collect::<Option<Vec<f64>>>()
-        {
+            .collect();
+        if let Some(numbers) = numbers {
             let label = Label::of(column, numbers.iter().copied().fold(0.0, f64::max));
             let places: Vec<f64> = numbers.iter().map(|number| number * label.factor).collect();
-            return (label, scale_for(places.clone()), places);
+            let scale = scale_for(places.clone());
+            return HorizontalAxis { label, scale, places };
         }
+
         let mut names = Vec::new();
-        let places = categories::names(column, &values)
-            .into_iter()
-            .map(|name| index_in(&mut names, name) as f64)
-            .collect();
-        (Label::without_unit(column), Scale::Names(names), places)
+        let mut places = Vec::new();
+        for name in categories::names(column, &values) {
+            places.push(index_in(&mut names, name) as f64);
+        }
+        HorizontalAxis {
+            label: Label::without_unit(column),
+            scale: Scale::Names(names),
+            places,
+        }
     }
 }
 
-fn is_of_requests(name: &str) -> bool {
+/// Plots the first run of each combination over time.
+fn over_time(combinations: &Combinations<'_>, samples: &Samples, title: &str) -> Figure {
+    let first_runs = samples.first_runs();
+    let names = combinations.legend(combinations.settings.clone());
+    let runs = Vec::from_iter(
+        names
+            .iter()
+            .zip(&first_runs)
+            .map(|(name, run)| (name.as_str(), &run.report)),
+    );
+    let duration = first_runs.iter().map(|run| run.duration).max();
+    timeline::figure(title, duration.unwrap_or_default(), &runs)
+}
+
+fn is_per_request(name: &str) -> bool {
     REQUEST_QUANTITIES.iter().any(|quantity| quantity.name == name)
 }
 
@@ -340,10 +353,11 @@ fn drop_points_off_scale(panel: &mut Panel) {
 
 /// Returns the index of `item`, appending it if it is new.
 fn index_in<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
-    items.iter().position(|other| *other == item).unwrap_or_else(|| {
-        items.push(item);
-        items.len() - 1
-    })
+    if let Some(index) = items.iter().position(|other| *other == item) {
+        return index;
+    }
+    items.push(item);
+    items.len() - 1
 }
 
 /// Picks a logarithmic scale for values such as 1, 4, 16, 64, most of which are much closer to the lowest
@@ -351,7 +365,10 @@ fn index_in<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
 fn scale_for(mut values: Vec<f64>) -> Scale {
     values.sort_by(f64::total_cmp);
     values.dedup();
-    let [low, middle, high] = [0, (values.len() - 1) / 2, values.len() - 1].map(|index| values[index]);
+
+    let low = values[0];
+    let middle = values[(values.len() - 1) / 2];
+    let high = values[values.len() - 1];
     if low > 0.0 && values.len() > 3 && middle - low < (high - low) / 4.0 {
         Scale::Logarithmic
     } else {

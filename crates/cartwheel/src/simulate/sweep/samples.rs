@@ -36,7 +36,7 @@ pub const REQUEST_QUANTITIES: [RequestQuantity; 3] = [
 #[derive(Default)]
 pub struct Samples {
     quantities: Vec<RequestQuantity>,
-    keeps_courses: bool,
+    keeps_first_runs: bool,
     runs_per_combination: u64,
     collected: Mutex<Collected>,
 }
@@ -45,20 +45,29 @@ pub struct Samples {
 struct Collected {
     /// Keyed by combination and quantity.
     histograms: BTreeMap<(u64, &'static str), Histogram<u64>>,
-    /// The first run of each combination, with its number and its `duration`.
-    courses: BTreeMap<u64, (u64, Span, Report)>,
+    /// Keyed by combination.
+    first_runs: BTreeMap<u64, FirstRun>,
+}
+
+/// The run of a combination that has the lowest number.
+#[derive(Clone)]
+pub struct FirstRun {
+    number: u64,
+    /// The `duration` of its scenario.
+    pub duration: Span,
+    pub report: Report,
 }
 
 impl Samples {
-    /// Names that are not in [`REQUEST_QUANTITIES`] are ignored.
-    pub fn new(names: &[String], keeps_courses: bool, runs_per_combination: u64) -> Self {
+    /// Creates a collector for the quantities in `names`, ignoring any that are not [`REQUEST_QUANTITIES`].
+    pub fn new(names: &[String], keeps_first_runs: bool, runs_per_combination: u64) -> Self {
         let quantities = REQUEST_QUANTITIES
             .into_iter()
             .filter(|quantity| names.iter().any(|name| name == quantity.name))
             .collect();
         Self {
             quantities,
-            keeps_courses,
+            keeps_first_runs,
             runs_per_combination,
             collected: Mutex::default(),
         }
@@ -75,12 +84,15 @@ impl Samples {
         let mut histograms: Vec<Histogram<u64>> = self.quantities.iter().map(|_| empty()).collect();
         let mut record = |row: &OperationRow<'_>| {
             for (quantity, histogram) in self.quantities.iter().zip(&mut histograms) {
-                if let Some(value) = (quantity.value)(row).filter(|_| row.outcome == "ok") {
+                if row.outcome == "ok"
+                    && let Some(value) = (quantity.value)(row)
+                {
                     histogram.record(value).expect("the histogram grows as needed");
                 }
             }
         };
         let report = simulate((!self.quantities.is_empty()).then_some(&mut record))?;
+
         let combination = run / self.runs_per_combination;
         let mut collected = self.collected();
         for (quantity, histogram) in self.quantities.iter().zip(histograms) {
@@ -89,20 +101,20 @@ impl Samples {
                 .entry((combination, quantity.name))
                 .or_insert_with(empty) += histogram;
         }
-        if self.keeps_courses
-            && collected
-                .courses
-                .get(&combination)
-                .is_none_or(|(first, ..)| run < *first)
-        {
+
+        let earlier = collected.first_runs.get(&combination);
+        if self.keeps_first_runs && earlier.is_none_or(|first| run < first.number) {
             // Next to a longer run, the time after the clients stopped would look like an outage.
             let mut report = report.clone();
             report
                 .timeline
                 .retain(|entry| entry.from_ms * 1_000_000 < scenario.duration.ns());
-            collected
-                .courses
-                .insert(combination, (run, scenario.duration, report));
+            let first = FirstRun {
+                number: run,
+                duration: scenario.duration,
+                report,
+            };
+            collected.first_runs.insert(combination, first);
         }
         Some(report)
     }
@@ -117,13 +129,9 @@ impl Samples {
             .collect()
     }
 
-    /// Returns the `duration` and report of the first run of each combination.
-    pub fn courses(&self) -> Vec<(Span, Report)> {
-        self.collected()
-            .courses
-            .values()
-            .map(|(_, duration, report)| (*duration, report.clone()))
-            .collect()
+    /// Returns the first run of each combination.
+    pub fn first_runs(&self) -> Vec<FirstRun> {
+        self.collected().first_runs.values().cloned().collect()
     }
 
     fn collected(&self) -> MutexGuard<'_, Collected> {

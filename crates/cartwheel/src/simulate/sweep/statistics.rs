@@ -43,6 +43,7 @@ impl fmt::Display for Estimate {
                 0.0
             }
         });
+
         let last_place = margin
             .filter(|margin| *margin > 0.0)
             .unwrap_or(self.mean.abs() / 100.0);
@@ -52,12 +53,16 @@ impl fmt::Display for Estimate {
         } else {
             (1.0 - last_place.log10().floor()).clamp(0.0, 9.0) as usize
         };
+
         if f.sign_plus() {
-            write!(f, "{:+.decimals$}", self.mean)
+            write!(f, "{:+.decimals$}", self.mean)?;
         } else {
-            write!(f, "{:.decimals$}", self.mean)
-        }?;
-        margin.map_or(Ok(()), |margin| write!(f, " ± {margin:.decimals$}"))
+            write!(f, "{:.decimals$}", self.mean)?;
+        }
+        if let Some(margin) = margin {
+            write!(f, " ± {margin:.decimals$}")?;
+        }
+        Ok(())
     }
 }
 

@@ -1,3 +1,5 @@
+//! The printed summary of a sweep, with one line for each combination of settings.
+
 use std::collections::BTreeMap;
 
 use super::comparison::Combinations;
@@ -22,44 +24,63 @@ pub fn summary(frame: &Frame) -> Option<String> {
         "lost writes",
         "stale reads",
         "stale",
+        "get p99 ms",
+        "put p99 ms",
     ]);
-    header.extend(["get p99 ms", "put p99 ms"]);
+
     let mut table = Table::new(header);
     for rows in runs {
-        let numbers = |name: &str| -> Option<Vec<f64>> {
-            let column = frame.position(name)?;
-            Some(rows.iter().filter_map(|row| row[column].as_f64()).collect())
-        };
-        let sum = |name: &str| Some(numbers(name)?.iter().sum::<f64>());
-        // Runs with data types do not count stale reads or lost writes.
-        let known_sum = |name: &str| {
-            numbers(name)
-                .filter(|numbers| !numbers.is_empty())
-                .and_then(|_| sum(name))
-        };
-        let stale = known_sum("stale_reads");
-        // The mean includes only the runs that have a value.
-        let mean = |name: &str| {
-            let numbers = numbers(name).filter(|numbers| !numbers.is_empty())?;
-            Some(numbers.iter().sum::<f64>() / numbers.len() as f64)
-        };
-        let verdict = frame.position("verdict");
-        let is_green = |row: &&Vec<Cell>| verdict.is_some_and(|column| row[column] == "green");
-        let gets = sum("gets_succeeded")?;
         let mut cells: Vec<String> = rows[0][settings.clone()].iter().map(text).collect();
-        cells.extend([
-            rows.len().to_string(),
-            rows.iter().filter(is_green).count().to_string(),
-            percent(mean("availability")),
-            known_sum("lost_writes").map_or("-".into(), |lost| lost.to_string()),
-            stale.map_or("-".into(), |stale| stale.to_string()),
-            percent(stale.filter(|_| gets > 0.0).map(|stale| stale / gets)),
-            ms(mean("get_p99_us")),
-            ms(mean("put_p99_us")),
-        ]);
+        cells.extend(summarize(frame, rows)?);
         table.push(cells);
     }
     Some(table.fitted(settings.len()))
+}
+
+/// Returns the cells that summarize the runs of one combination, or `None` if the table has no count of gets.
+fn summarize(frame: &Frame, rows: &[Vec<Cell>]) -> Option<[String; 8]> {
+    let gets: f64 = numbers(frame, rows, "gets_succeeded")?.iter().sum();
+    let green = match frame.position("verdict") {
+        Some(verdict) => rows.iter().filter(|row| row[verdict] == "green").count(),
+        None => 0,
+    };
+
+    // Runs with data types do not count stale reads or lost writes.
+    let lost = sum(frame, rows, "lost_writes");
+    let stale = sum(frame, rows, "stale_reads");
+    let stale_share = match stale {
+        Some(stale) if gets > 0.0 => Some(stale / gets),
+        _ => None,
+    };
+
+    Some([
+        rows.len().to_string(),
+        green.to_string(),
+        percent(mean(frame, rows, "availability")),
+        lost.map_or("-".into(), |lost| lost.to_string()),
+        stale.map_or("-".into(), |stale| stale.to_string()),
+        percent(stale_share),
+        ms(mean(frame, rows, "get_p99_us")),
+        ms(mean(frame, rows, "put_p99_us")),
+    ])
+}
+
+/// Returns the numbers that `rows` have in a column, or `None` if there is no such column.
+fn numbers(frame: &Frame, rows: &[Vec<Cell>], name: &str) -> Option<Vec<f64>> {
+    let column = frame.position(name)?;
+    Some(rows.iter().filter_map(|row| row[column].as_f64()).collect())
+}
+
+/// Returns the sum of a column, or `None` if no run has a value.
+fn sum(frame: &Frame, rows: &[Vec<Cell>], name: &str) -> Option<f64> {
+    let numbers = numbers(frame, rows, name).filter(|numbers| !numbers.is_empty())?;
+    Some(numbers.iter().sum())
+}
+
+/// Returns the mean of a column over the runs that have a value.
+fn mean(frame: &Frame, rows: &[Vec<Cell>], name: &str) -> Option<f64> {
+    let numbers = numbers(frame, rows, name).filter(|numbers| !numbers.is_empty())?;
+    Some(numbers.iter().sum::<f64>() / numbers.len() as f64)
 }
 
 /// Returns a line for each combination of settings and each fault that was not injected in some of its runs.
@@ -67,24 +88,22 @@ pub fn missed_faults(frame: &Frame) -> Vec<String> {
     let Some((combinations, missed)) = Combinations::of(frame).zip(frame.position(MISSED_FAULTS)) else {
         return Vec::new();
     };
+
     let mut lines = Vec::new();
     for rows in &combinations.runs {
         let settings = combinations.name(&rows[0]);
         let mut runs: BTreeMap<&str, usize> = BTreeMap::new();
-        for sentence in rows
-            .iter()
-            .filter_map(|row| row[missed].as_str())
-            .flat_map(|cell| cell.split(" | "))
-        {
+        let cells = rows.iter().filter_map(|row| row[missed].as_str());
+        for sentence in cells.flat_map(|cell| cell.split(" | ")) {
             *runs.entry(sentence).or_default() += 1;
         }
-        let line = |(sentence, runs)| {
-            format!(
-                "missed fault  in {runs} of {} runs{settings}: {sentence}",
-                rows.len()
-            )
-        };
-        lines.extend(runs.into_iter().map(line));
+
+        let total = rows.len();
+        for (sentence, runs) in runs {
+            lines.push(format!(
+                "missed fault  in {runs} of {total} runs{settings}: {sentence}"
+            ));
+        }
     }
     lines
 }
@@ -100,8 +119,10 @@ pub fn print_red_runs(frame: &Frame, plan: &super::plan::Plan) {
     let Some(first) = red.first().and_then(|row| row[run].as_i64()) else {
         return;
     };
+
     print_line(&"");
-    if let short @ 1.. = red.iter().filter(|row| row[settle].as_f64().is_some()).count() {
+    let short = red.iter().filter(|row| row[settle].as_f64().is_some()).count();
+    if short > 0 {
         print_row(
             "settle",
             format!(

@@ -1,10 +1,10 @@
 //! Parsing of `--vary PATH=VALUES`, the settings that differ between the runs of a sweep.
 
-use anyhow::{Context, Result};
-use cartwheel_sim::internal::sections_with;
 use std::fmt;
 use std::str::FromStr;
 
+use anyhow::{Context, Result};
+use cartwheel_sim::internal::sections_with;
 use toml::{Table, Value};
 
 use crate::common::output::quoted;
@@ -12,6 +12,7 @@ use crate::simulate::data_file::frame::{Cell, Column, Kind, count};
 
 const RANGE_MAX: i64 = 100_000;
 
+/// A setting of a scenario, and the values that it takes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct VariedSetting {
     path: Vec<Step>,
@@ -28,30 +29,38 @@ enum Step {
     Index(usize),
 }
 
+/// Whether a list may contain a value more than once.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Duplicates {
+    Allow,
+    Reject,
+}
+
 impl FromStr for VariedSetting {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        Self::parse(text, false)
+        Self::parse(text, Duplicates::Reject)
     }
 }
 
 impl VariedSetting {
     /// Parses a setting that varies together with another, so that its values need not differ.
     pub fn parse_follower(text: &str) -> Result<Self, String> {
-        Self::parse(text, true)
+        Self::parse(text, Duplicates::Allow)
     }
 
-    fn parse(text: &str, may_repeat: bool) -> Result<Self, String> {
+    fn parse(text: &str, duplicates: Duplicates) -> Result<Self, String> {
         let (path, values) = text
             .split_once('=')
             .ok_or("expected PATH=VALUE,VALUE,... such as r=1,2,3 or network.loss=0,0.01")?;
         let values = values.trim();
         let path = steps(path.trim())?;
         let text = values.to_owned();
+
         let (names, values) = match range(values)? {
             Some(range) => (vec![None; range.len()], range),
-            None => list(values, may_repeat)?,
+            None => list(values, duplicates)?,
         };
         Ok(Self {
             path,
@@ -60,6 +69,7 @@ impl VariedSetting {
             text,
         })
     }
+
     /// Returns the path in the format used by scenario error messages.
     pub fn path(&self) -> String {
         self.path.iter().fold(String::new(), |path, step| match step {
@@ -76,11 +86,13 @@ impl VariedSetting {
 
     /// Returns whether applying this setting would undo `earlier`.
     pub fn replaces(&self, earlier: &Self) -> bool {
-        self.contains(earlier)
-            || self
-                .workload_key()
-                .zip(earlier.workload_key())
-                .is_some_and(|(key, other)| alternatives(key).contains(&other))
+        if self.contains(earlier) {
+            return true;
+        }
+        match (self.workload_key(), earlier.workload_key()) {
+            (Some(key), Some(other)) => alternatives(key).contains(&other),
+            _ => false,
+        }
     }
 
     fn workload_key(&self) -> Option<&str> {
@@ -102,6 +114,7 @@ impl VariedSetting {
         } else {
             name.to_owned()
         };
+
         match self.durations() {
             Some((unit, _)) => Column::new(format!("{name}_{unit}"), Kind::Int),
             None => Column::new(name, self.kind()),
@@ -115,11 +128,8 @@ impl VariedSetting {
                 .map(|units| count(u64::try_from(units).unwrap_or(u64::MAX)))
                 .collect();
         }
-        let kind = self.kind();
-        let cell = |(value, name): (&Value, &Option<String>)| {
-            name.as_deref().map_or_else(|| cell(kind, value), Cell::from)
-        };
-        self.values.iter().zip(&self.names).map(cell).collect()
+
+        named_cells(self.kind(), &self.names, &self.values)
     }
 
     /// Applies value `index` to a scenario. Validating the result is left to the loader.
@@ -127,6 +137,7 @@ impl VariedSetting {
         if let Some(key) = self.workload_key() {
             remove_from_workload(scenario, key);
         }
+
         let mut place = scenario;
         for (depth, step) in (1..).zip(&self.path) {
             let is_last = depth == self.path.len();
@@ -141,6 +152,7 @@ impl VariedSetting {
     /// Returns the setting with only its value `index`.
     pub fn single(&self, index: usize) -> Self {
         let chosen = &self.values[index];
+        // A string is printed without quotes if it parses back to the same value.
         let word = chosen
             .as_str()
             .filter(|word| !word.contains([',', '=']) && value(word).as_ref() == Ok(chosen));
@@ -196,6 +208,15 @@ impl VariedSetting {
     }
 }
 
+/// Returns a cell for each value, which shows its name if it has one.
+fn named_cells(kind: Kind, names: &[Option<String>], values: &[Value]) -> Vec<Cell> {
+    let cells = names.iter().zip(values).map(|(name, value)| match name {
+        Some(name) => name.as_str().into(),
+        None => cell(kind, value),
+    });
+    cells.collect()
+}
+
 fn cell(kind: Kind, value: &Value) -> Cell {
     match (kind, value) {
         (Kind::Int, Value::Integer(value)) => (*value).into(),
@@ -219,7 +240,7 @@ impl fmt::Display for VariedSetting {
     }
 }
 
-/// Returns the keys of a workload that exclude each other with `key`.
+/// Returns `key` together with the workload key that is mutually exclusive with it, or `key` twice.
 fn alternatives(key: &str) -> [&str; 2] {
     [["think", "rate"], ["keys", "carts"]]
         .into_iter()
@@ -235,7 +256,9 @@ fn remove_from_workload(scenario: &mut Value, key: &str) {
     for key in alternatives(key) {
         workload.remove(key);
         for (_, value) in workload.iter_mut() {
-            value.as_table_mut().map(|kind| kind.remove(key));
+            if let Value::Table(kind) = value {
+                kind.remove(key);
+            }
         }
     }
 }
@@ -253,6 +276,7 @@ fn child<'a>(value: &'a mut Value, step: &Step) -> Option<&'a mut Value> {
     }
 }
 
+/// Parses a path. A bare name is looked up in the sections of a scenario.
 fn steps(path: &str) -> Result<Vec<Step>, String> {
     let invalid = || format!("`{path}` is not a path; use one such as r, network.loss, fault[0].crash.node");
     let mut steps = Vec::new();
@@ -271,6 +295,7 @@ fn steps(path: &str) -> Result<Vec<Step>, String> {
             steps.push(Step::Index(index));
         }
     }
+
     match &steps[..] {
         [Step::Key(key)] if key == "seed" => {
             Err("seed cannot be varied; use --seeds (or --seed for a single run)".into())
@@ -302,6 +327,7 @@ fn range(text: &str) -> Result<Option<Vec<Value>>, String> {
     let Ok(to) = to.parse::<i64>() else {
         return Ok(None);
     };
+
     let end = to.saturating_add(i64::from(is_inclusive));
     if !(1..=RANGE_MAX).contains(&end.saturating_sub(from)) {
         return Err(format!(
@@ -312,44 +338,42 @@ fn range(text: &str) -> Result<Option<Vec<Value>>, String> {
 }
 
 /// Parses comma-separated values. Each is a TOML value or a bare word, optionally prefixed with `NAME=`.
-fn list(text: &str, may_repeat: bool) -> Result<(Vec<Option<String>>, Vec<Value>), String> {
+fn list(text: &str, duplicates: Duplicates) -> Result<(Vec<Option<String>>, Vec<Value>), String> {
     let mut names = Vec::new();
     let mut values = Vec::new();
     for item in split(text) {
-        let is_name = |name: &str| {
-            !name.trim().is_empty()
-                && name
-                    .chars()
-                    .all(|letter| letter.is_alphanumeric() || " _-+%".contains(letter))
+        let (name, text) = match item.split_once('=') {
+            Some((name, text)) if is_name(name) => (Some(name.trim().to_owned()), text),
+            _ => (None, item),
         };
-        let named = item.split_once('=').filter(|(name, _)| is_name(name));
-        let name = named.map(|(name, _)| name.trim().to_owned());
-        let value = value(named.map_or(item, |(_, value)| value).trim())?;
-        if !may_repeat && values.contains(&value) {
+        let value = value(text.trim())?;
+        if duplicates == Duplicates::Reject && values.contains(&value) {
             return Err("a value occurs twice".into());
         }
         names.push(name);
         values.push(value);
     }
-    let shown = |(name, value): (&Option<String>, &Value)| {
-        name.as_deref()
-            .map_or_else(|| cell(Kind::Text, value), Cell::from)
-    };
-    let shown: Vec<Cell> = names.iter().zip(&values).map(shown).collect();
-    if names
-        .iter()
-        .zip(&shown)
-        .any(|(name, own)| name.is_some() && shown.iter().filter(|other| *other == own).count() > 1)
-    {
-        return Err("a name occurs twice".into());
+
+    // A name must also differ from the unnamed values, which appear in the same column.
+    let cells = named_cells(Kind::Text, &names, &values);
+    for (name, own) in names.iter().zip(&cells) {
+        if name.is_some() && cells.iter().filter(|other| *other == own).count() > 1 {
+            return Err("a name occurs twice".into());
+        }
     }
     Ok((names, values))
+}
+
+fn is_name(text: &str) -> bool {
+    let is_allowed = |letter: char| letter.is_alphanumeric() || " _-+%".contains(letter);
+    !text.trim().is_empty() && text.chars().all(is_allowed)
 }
 
 fn value(text: &str) -> Result<Value, String> {
     if text.is_empty() {
         return Err("a value is missing; expected PATH=VALUE,VALUE,...".into());
     }
+
     let parsed = format!("value = {text}")
         .parse::<Table>()
         .ok()

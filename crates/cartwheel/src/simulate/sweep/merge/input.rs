@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Error, Result, anyhow, bail};
+use anyhow::{Error, Result, bail};
 use cartwheel_tables::csv_file::unguarded;
 use cartwheel_tables::number::{EXACT_FLOAT_MAX, Notation, NumberError};
 use cartwheel_tables::{Place, Rows, Value};
@@ -30,6 +30,7 @@ impl Input {
             Vec::from_iter((0..file.names().len()).filter(|index| !is_index(&file.names()[*index])));
         file.select(&columns).map_err(Error::msg)?;
         let notation = file.notation(&columns);
+
         let mut rows = Vec::new();
         while file.advance().map_err(Error::msg)? {
             if file.is_short() {
@@ -38,29 +39,21 @@ impl Input {
                     file.place().within(path)
                 );
             }
-            let cell = |column: &usize| match file.value(*column) {
-                Value::Null => Cell::Null,
-                Value::Bool(value) => value.into(),
-                Value::Int(value) => {
-                    i64::try_from(value).map_or_else(|_| value.to_string().into(), Cell::from)
-                }
-                Value::Float(value) => value.into(),
-                Value::Text(text) if file.is_csv() => unguarded(text).into(),
-                other => other.to_string().into(),
-            };
-            rows.push((file.place(), columns.iter().map(cell).collect::<Vec<_>>()));
+            let cells = Vec::from_iter(columns.iter().map(|column| read_cell(&file, *column)));
+            rows.push((file.place(), cells));
         }
-        let has_values = |index: usize| rows.iter().any(|(_, row)| !row[index].is_null());
+
         let metadata = file.metadata();
-        let kind = |(index, column): (usize, &usize)| {
-            file.kind(*column)
-                .filter(|_| !metadata.is_empty() || has_values(index))
-        };
-        let kinds = columns.iter().enumerate().map(kind).collect();
+        let mut kinds = Vec::new();
+        for (index, column) in columns.iter().enumerate() {
+            let is_typed = !metadata.is_empty() || rows.iter().any(|(_, row)| !row[index].is_null());
+            kinds.push(if is_typed { file.kind(*column) } else { None });
+        }
         let names = columns
             .iter()
             .map(|index| unguarded(&file.names()[*index]).to_owned())
             .collect();
+
         Ok(Self {
             path: path.to_owned(),
             names,
@@ -98,22 +91,32 @@ impl Input {
 
     /// Converts the rows to the types of `columns`, all of which must be present.
     pub fn typed_rows(&self, columns: &[Column]) -> Result<Vec<Vec<Cell>>> {
-        let places = Vec::from_iter(columns.iter().filter_map(|column| self.position(&column.name)));
-        let row = |(place, row): &(Place, Vec<Cell>)| {
-            let cell = |(Column { name, kind }, index): (&Column, &usize)| {
-                let cell = self
-                    .convert(&row[*index], *kind)
-                    .map_err(|error| error.problem(kind.name()));
-                let cell = cell.and_then(|cell| match name.as_str() {
-                    DIGEST => intact_digest(cell),
-                    MISSED_FAULTS if value(&cell).is_missing() => Ok(Cell::Null),
-                    _ => Ok(cell),
-                });
-                cell.map_err(|problem| anyhow!(place.wrong(&self.path, name, value(&row[*index]), &problem)))
-            };
-            columns.iter().zip(&places).map(cell).collect()
-        };
-        self.rows.iter().map(row).collect()
+        let positions = Vec::from_iter(columns.iter().filter_map(|column| self.position(&column.name)));
+        let mut rows = Vec::new();
+        for (place, row) in &self.rows {
+            let mut cells = Vec::new();
+            for (column, &index) in columns.iter().zip(&positions) {
+                match self.typed_cell(&row[index], column) {
+                    Ok(cell) => cells.push(cell),
+                    Err(problem) => {
+                        bail!(place.wrong(&self.path, &column.name, value(&row[index]), &problem))
+                    }
+                }
+            }
+            rows.push(cells);
+        }
+        Ok(rows)
+    }
+
+    fn typed_cell(&self, cell: &Cell, column: &Column) -> Result<Cell, String> {
+        let cell = self
+            .convert(cell, column.kind)
+            .map_err(|error| error.problem(column.kind.name()))?;
+        match column.name.as_str() {
+            DIGEST => intact_digest(cell),
+            MISSED_FAULTS if value(&cell).is_missing() => Ok(Cell::Null),
+            _ => Ok(cell),
+        }
     }
 
     fn convert(&self, cell: &Cell, kind: Kind) -> Result<Cell, NumberError> {
@@ -140,6 +143,18 @@ impl Input {
     }
 }
 
+/// Returns a cell of the current row, typed as in the file.
+fn read_cell(file: &Rows, column: usize) -> Cell {
+    match file.value(column) {
+        Value::Null => Cell::Null,
+        Value::Bool(value) => value.into(),
+        Value::Int(value) => i64::try_from(value).map_or_else(|_| value.to_string().into(), Cell::from),
+        Value::Float(value) => value.into(),
+        Value::Text(text) if file.is_csv() => unguarded(text).into(),
+        other => other.to_string().into(),
+    }
+}
+
 /// Returns whether `name` is one that pandas or polars gives to a row index.
 fn is_index(name: &str) -> bool {
     ["", "index", "level_0", "row_nr"].contains(&name)
@@ -151,23 +166,24 @@ fn value(cell: &Cell) -> Value<'_> {
     match cell {
         Cell::Bool(value) => Value::Bool(*value),
         Cell::String(text) => Value::Text(text),
-        _ => (cell
-            .as_i64()
-            .map(|whole| Value::Int(whole.into()))
-            .or(cell.as_f64().map(Value::Float)))
-        .unwrap_or(Value::Null),
+        _ => match cell.as_i64() {
+            Some(whole) => Value::Int(whole.into()),
+            None => cell.as_f64().map_or(Value::Null, Value::Float),
+        },
     }
 }
 
 /// Rejects a mangled digest. A spreadsheet treats a digest with no letters, or only an `e`, as a number and
 /// keeps 15 digits of it.
 fn intact_digest(cell: Cell) -> Result<Cell, String> {
-    let is_intact = |digest: &str| {
-        let is_rounded =
-            digest.bytes().all(|byte| byte.is_ascii_digit()) && digest.ends_with("00000000000000000");
-        digest.len() == 32 && digest.bytes().all(|byte| byte.is_ascii_hexdigit()) && !is_rounded
+    let Some(digest) = cell.as_str() else {
+        return Ok(cell);
     };
-    if cell.as_str().is_none_or(is_intact) {
+
+    let is_hex = digest.len() == 32 && digest.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let is_rounded =
+        digest.bytes().all(|byte| byte.is_ascii_digit()) && digest.ends_with("00000000000000000");
+    if is_hex && !is_rounded {
         Ok(cell)
     } else {
         Err(
