@@ -32,10 +32,15 @@ pub fn lost<'a>(
             .is_some_and(|kept| kept.contains(&write.id))
     };
     let missing: Vec<&Operation> = history.acked().filter(|write| !is_kept(write)).collect();
+
+    // A missing write is not lost if it went with a reaped tombstone. Versions that may harmlessly return are
+    // no evidence against that.
+    for versions in held.values_mut() {
+        versions.retain(|write| !may_return(*write));
+    }
     let keys: BTreeSet<&str> = missing.iter().map(|write| write.key.as_str()).collect();
-    held.values_mut()
-        .for_each(|held| held.retain(|write| !may_return(*write)));
     let reaped_writes = reaped_writes(history, &held, &keys);
+
     missing
         .into_iter()
         .filter(|write| !reaped_writes.contains(&write.id))
@@ -49,18 +54,20 @@ fn reaped_writes(
     held: &BTreeMap<&str, BTreeSet<WriteId>>,
     keys: &BTreeSet<&str>,
 ) -> BTreeSet<WriteId> {
-    let mut reaped_writes = BTreeSet::new();
-    // Newest first: a later delete has usually seen the earlier ones, so if it was reaped, they can be
-    // skipped.
     let deletes: Vec<&Operation> = history
         .writes()
         .filter(|write| write.deletes && write.outcome != Outcome::Refused)
         .collect();
+
+    // Newest first: a later delete has usually seen the earlier ones, so if it was reaped, they can be
+    // skipped.
+    let mut reaped_writes = BTreeSet::new();
     for delete in deletes.into_iter().rev() {
         let key = delete.key.as_str();
         if reaped_writes.contains(&delete.id) || !keys.contains(key) {
             continue;
         }
+
         let had_seen = known_to(history, &delete.seen);
         if held.get(key).is_none_or(|held| held.is_disjoint(&had_seen)) {
             reaped_writes.insert(delete.id);

@@ -1,3 +1,5 @@
+//! The input of [`check_history`](crate::check_history): the clients' writes, and the replicas' final state.
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 

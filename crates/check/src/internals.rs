@@ -32,14 +32,19 @@ pub struct Internals {
 
 /// The longest duration observed in each time slice of a run. A slice is about 17 ms.
 #[derive(Clone, Debug, Default)]
-pub struct Peaks(Vec<(u64, u64)>);
+pub struct Peaks(
+    /// Pairs of a slice's number and its longest duration, in ascending order of slices.
+    Vec<(u64, u64)>,
+);
 
 impl Peaks {
+    /// The length of a slice.
     const STEP_NS: u64 = 1 << 24;
 
     /// Records a duration in every slice that it overlaps.
     pub fn note(&mut self, began_ns: u64, takes_ns: u64) {
         let steps = began_ns / Self::STEP_NS..=began_ns.saturating_add(takes_ns) / Self::STEP_NS;
+
         // Slices are sorted, and a duration is recorded when it starts or ends, so its slices are near the
         // end.
         let first = self
@@ -47,6 +52,7 @@ impl Peaks {
             .iter()
             .rposition(|(step, _)| step < steps.start())
             .map_or(0, |index| index + 1);
+
         for (index, step) in (first..).zip(steps) {
             match self.0.get_mut(index) {
                 Some((known, peak)) if *known == step => *peak = takes_ns.max(*peak),
@@ -60,12 +66,18 @@ impl Peaks {
         self.0.drain(..self.position(at_ns));
     }
 
+    /// Returns the longest duration in the slices that `attempt` overlaps, or 0 if none was recorded.
     pub(crate) fn during(&self, attempt: &Attempt) -> u64 {
-        let steps = self.0[self.position(attempt.began_ns)..].iter();
-        let steps = steps.take_while(|(step, _)| *step <= attempt.ended_ns / Self::STEP_NS);
-        steps.map(|(_, peak)| *peak).max().unwrap_or(0)
+        let last_step = attempt.ended_ns / Self::STEP_NS;
+        self.0[self.position(attempt.began_ns)..]
+            .iter()
+            .take_while(|(step, _)| *step <= last_step)
+            .map(|(_, peak)| *peak)
+            .max()
+            .unwrap_or(0)
     }
 
+    /// Returns the index of the first slice that ends after `at_ns`.
     fn position(&self, at_ns: u64) -> usize {
         self.0.partition_point(|(step, _)| *step < at_ns / Self::STEP_NS)
     }

@@ -177,10 +177,12 @@ impl Ruling {
         }
     }
 
+    /// Merges the verdict of the same check in another run.
     fn add(&mut self, other: &Self) {
         let cases = self.cases() + other.cases();
         let violations = self.violations() + other.violations();
         let examples = self.examples().iter().chain(other.examples());
+
         if violations > 0 {
             *self = Self::Broken {
                 cases,
@@ -220,7 +222,11 @@ macro_rules! excuses {
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
         #[non_exhaustive]
         pub enum $excuse {
-            $(#[doc = $text] #[serde(rename = $name)] $variant,)*
+            $(
+                #[doc = $text]
+                #[serde(rename = $name)]
+                $variant,
+            )*
         }
 
         impl $excuse {
@@ -229,12 +235,16 @@ macro_rules! excuses {
 
             /// Returns the name that reports use, in snake case.
             pub fn name(self) -> &'static str {
-                match self { $(Self::$variant => $name,)* }
+                match self {
+                    $(Self::$variant => $name,)*
+                }
             }
 
             /// Returns a description of one sentence, without a final period.
             pub fn $describe(self) -> &'static str {
-                match self { $(Self::$variant => $text,)* }
+                match self {
+                    $(Self::$variant => $text,)*
+                }
             }
         }
     };
@@ -244,7 +254,8 @@ excuses! {
     /// Why a check did not apply to a case. Unlike an [`Exemption`], it is no limit of a guarantee.
     Skip, reason;
     Unreachable = "unreachable": "A fault or the clients' load kept the needed nodes out of reach",
-    TooFewVoters = "too_few_voters": "Too few members were serving, or had the data for the request's options",
+    TooFewVoters = "too_few_voters": "Too few members were serving, or had the data for the request's \
+        options",
     NoResponse = "no_response": "A write's client crashed or could not connect, or its request could not \
         be met",
     DataLost = "data_lost": "A fault had destroyed what a node was to hold or remember",
@@ -266,7 +277,8 @@ excuses! {
     RolledBack = "rolled_back": "Restoring the whole cluster undoes the writes since the backups",
     OldDataKept = "old_data_kept": "Deleted keys may return from a stale disk that may hold the last \
         copy of a write",
-    CoordinatorFailed = "coordinator_failed": "A write may fail if its coordinator fails or is cut off during it",
+    CoordinatorFailed = "coordinator_failed": "A write may fail if its coordinator fails or is cut off \
+        during it",
     DetectionTime = "detection_time": "Nodes need time to notice that a failure has ended",
     ShortTimeout = "short_timeout": "A request fails if its timeout is too short for its messages, disks \
         and unreachable nodes",
@@ -333,7 +345,9 @@ impl PartialEq for Judgement {
             skipped,
             violations: _,
         } = self;
-        (guarantees, service, exemptions) == (&other.guarantees, &other.service, &other.exemptions)
+        *guarantees == other.guarantees
+            && *service == other.service
+            && *exemptions == other.exemptions
             && *skipped == other.skipped
     }
 }
@@ -341,11 +355,10 @@ impl PartialEq for Judgement {
 impl Judgement {
     /// Returns the broken guarantees, in README order.
     pub fn broken(&self) -> impl Iterator<Item = (Guarantee, &Ruling)> {
-        let broken = self
-            .guarantees
+        self.guarantees
             .iter()
-            .filter(|(_, ruling)| ruling.violations() > 0);
-        broken.map(|(guarantee, ruling)| (*guarantee, ruling))
+            .filter(|(_, ruling)| ruling.violations() > 0)
+            .map(|(guarantee, ruling)| (*guarantee, ruling))
     }
 
     /// Returns the verdicts for the guarantees, followed by those for the service guarantees.
@@ -354,11 +367,11 @@ impl Judgement {
             .guarantees
             .iter()
             .map(|(guarantee, ruling)| (Judge::Guarantee(*guarantee), ruling));
-        guarantees.chain(
-            self.service
-                .iter()
-                .map(|(service, ruling)| (Judge::Service(*service), ruling)),
-        )
+        let service = self
+            .service
+            .iter()
+            .map(|(service, ruling)| (Judge::Service(*service), ruling));
+        guarantees.chain(service)
     }
 
     /// Returns the [verdicts](Self::rulings) that have violations.
@@ -389,19 +402,16 @@ impl Judgement {
     pub fn add(&mut self, other: &Self) {
         add_rulings(&mut self.guarantees, &other.guarantees);
         add_rulings(&mut self.service, &other.service);
-        other
-            .exemptions
-            .iter()
-            .for_each(|(exemption, uses)| self.exempt(*exemption, *uses));
-        other
-            .skipped
-            .iter()
-            .for_each(|(reason, cases)| self.skip(*reason, *cases));
-        other
-            .violations
-            .iter()
-            .cloned()
-            .for_each(|violation| self.note(violation));
+
+        for (exemption, uses) in &other.exemptions {
+            self.exempt(*exemption, *uses);
+        }
+        for (reason, cases) in &other.skipped {
+            self.skip(*reason, *cases);
+        }
+        for violation in &other.violations {
+            self.note(violation.clone());
+        }
     }
 
     /// Stores `violation`, unless its check already has [`Ruling::EXAMPLES_MAX`] of them. Does not change any
@@ -439,6 +449,7 @@ impl fmt::Display for Judgement {
                 _ => writeln!(f, "{ruling}")?,
             }
         }
+
         for (exemption, uses) in &self.exemptions {
             writeln!(
                 f,

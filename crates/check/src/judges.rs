@@ -28,6 +28,7 @@ pub fn judge_guarantees(observations: &Observations) -> Judgement {
         tallies: Default::default(),
         judgement: Judgement::default(),
     };
+
     for key in &observations.keys {
         match key.kind {
             KeyKind::Siblings | KeyKind::OneValue(_) | KeyKind::Register => {
@@ -38,11 +39,11 @@ pub fn judge_guarantees(observations: &Observations) -> Judgement {
             KeyKind::Opaque => {}
         }
     }
-    observations
-        .final_listings
-        .iter()
-        .for_each(|listing| checker.check_listing(listing));
+    for listing in &observations.final_listings {
+        checker.check_listing(listing);
+    }
     writable::check(&mut checker);
+
     checker.finish()
 }
 
@@ -62,6 +63,7 @@ struct Tally {
 }
 
 impl Tally {
+    /// Counts a violation. Only the first few are kept as examples, so `sentence` is built on demand.
     fn report(&mut self, judge: impl std::fmt::Display, facts: Violation, sentence: impl FnOnce() -> String) {
         self.violations += 1;
         if self.examples.len() < Ruling::EXAMPLES_MAX {
@@ -69,9 +71,9 @@ impl Tally {
         }
     }
 
-    /// Returns the verdict, and moves the violation details into `judgement`. If `why` is given and there are
-    /// no violations, the verdict is `NotChecked` with that reason.
-    fn ruling(self, why: Option<&str>, judgement: &mut Judgement) -> Ruling {
+    /// Returns the verdict, and moves the violation details into `judgement`. If `why_unchecked` is given and
+    /// there are no violations, the verdict is `NotChecked` with that reason.
+    fn ruling(self, why_unchecked: Option<&str>, judgement: &mut Judgement) -> Ruling {
         let Self {
             cases,
             violations,
@@ -79,14 +81,17 @@ impl Tally {
         } = self;
         let examples = found.iter().map(|violation| violation.sentence.clone()).collect();
         judgement.violations.extend(found);
-        match why {
-            _ if violations > 0 => Ruling::Broken {
+
+        if violations > 0 {
+            Ruling::Broken {
                 cases: cases.max(violations),
                 violations,
                 examples,
-            },
-            Some(why) => Ruling::NotChecked { why: why.into() },
-            None => Ruling::Held { cases },
+            }
+        } else if let Some(why) = why_unchecked {
+            Ruling::NotChecked { why: why.into() }
+        } else {
+            Ruling::Held { cases }
         }
     }
 }
@@ -110,11 +115,12 @@ impl Checker<'_> {
             rollbacks, destroyed, ..
         } = self.observations;
         if rollbacks.iter().any(|period| write.overlaps(period)) {
-            return Some(Exemption::RolledBack);
+            Some(Exemption::RolledBack)
+        } else if destroyed.contains(&write.id) {
+            Some(Exemption::LastCopyDestroyed)
+        } else {
+            None
         }
-        destroyed
-            .contains(&write.id)
-            .then_some(Exemption::LastCopyDestroyed)
     }
 
     /// Returns the outcome of a data type update. One that may have expired counts as unknown, since it need
@@ -126,17 +132,17 @@ impl Checker<'_> {
         }
     }
 
-    fn check_listing(
-        &mut self,
-        Listing {
+    /// Checks that a final listing has exactly the keys that the final reads found.
+    fn check_listing(&mut self, listing: &Listing) {
+        let Listing {
             node,
             listed,
             found,
             deleted,
-        }: &Listing,
-    ) {
+        } = listing;
         self.count(Guarantee::Kept, found.len());
         self.count(Guarantee::StaysDeleted, *deleted as usize);
+
         let facts = |key| Violation::of(ViolationKind::Other).key(key).node(*node);
         for key in found.difference(listed) {
             self.report(Guarantee::Kept, facts(key), || {
@@ -150,14 +156,16 @@ impl Checker<'_> {
         }
     }
 
+    /// Turns the tallies into verdicts.
     fn finish(mut self) -> Judgement {
         let keys = &self.observations.keys;
         let is_written = keys.iter().any(|key| !key.writes.is_empty());
         let is_unread = keys
             .iter()
             .any(|key| key.kind != KeyKind::Opaque && !key.writes.is_empty() && key.final_reads.is_empty());
+
         for (guarantee, tally) in Guarantee::ALL.into_iter().zip(self.tallies) {
-            let why = match guarantee {
+            let why_unchecked = match guarantee {
                 _ if !is_written => Some("no client wrote"),
                 Guarantee::Writable => (tally.cases == 0).then_some("no write could reach W nodes"),
                 _ if is_unread => Some("the final state was not read"),
@@ -167,7 +175,7 @@ impl Checker<'_> {
                 Guarantee::AllShown => Some("no writes were concurrent where all versions are kept"),
                 Guarantee::StaysDeleted => Some("nothing was deleted or replaced"),
             };
-            let ruling = tally.ruling(why, &mut self.judgement);
+            let ruling = tally.ruling(why_unchecked, &mut self.judgement);
             self.judgement.guarantees.insert(guarantee, ruling);
         }
         self.judgement
@@ -176,7 +184,7 @@ impl Checker<'_> {
 
 /// Describes a write for a message, such as `w3 (c1 deletes carts/cart-0, acknowledged at 1.200 s)`.
 fn describe(key: &KeyHistory, write: &Write) -> String {
-    let does = match &write.change {
+    let action = match &write.change {
         Change::Put => "writes".into(),
         Change::Delete => "deletes".into(),
         Change::Increment(amount) => format!("adds {amount} to"),
@@ -188,5 +196,5 @@ fn describe(key: &KeyHistory, write: &Write) -> String {
         Outcome::Refused => format!("refused at {}", seconds(write.ended_ns())),
         Outcome::Unknown => format!("sent at {} and never acknowledged", seconds(write.began_ns())),
     };
-    format!("{} (c{} {does} {}, {result})", write.id, write.client, key.name)
+    format!("{} (c{} {action} {}, {result})", write.id, write.client, key.name)
 }

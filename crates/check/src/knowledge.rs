@@ -2,21 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::history::{Copies, History, WriteId};
+use crate::history::{Copies, Copy, History, WriteId};
 
 /// Returns, for each key, the writes whose version at least one replica holds.
 pub(crate) fn held_by_key(copies: &Copies) -> BTreeMap<&str, BTreeSet<WriteId>> {
     copies
         .iter()
-        .map(|(key, copies)| {
-            (
-                key.as_str(),
-                copies
-                    .iter()
-                    .flat_map(|copy| copy.versions.iter().copied())
-                    .collect(),
-            )
-        })
+        .map(|(key, copies)| (key.as_str(), held_by_any(copies)))
+        .collect()
+}
+
+/// Returns the writes whose version is in at least one of a key's `copies`.
+pub(crate) fn held_by_any(copies: &[Copy]) -> BTreeSet<WriteId> {
+    copies
+        .iter()
+        .flat_map(|copy| copy.versions.iter().copied())
         .collect()
 }
 
@@ -25,9 +25,10 @@ pub(crate) fn known_to(history: &History, writes: &BTreeSet<WriteId>) -> BTreeSe
     let mut known = BTreeSet::new();
     let mut pending: Vec<WriteId> = writes.iter().copied().collect();
     while let Some(id) = pending.pop() {
-        if known.insert(id)
-            && let Some(write) = history.write(id)
-        {
+        if !known.insert(id) {
+            continue;
+        }
+        if let Some(write) = history.write(id) {
             pending.extend(write.seen.iter().copied().filter(|seen| !known.contains(seen)));
         }
     }

@@ -105,27 +105,62 @@ struct Cluster {
     is_in_block: bool,
 }
 
-/// The earliest end and the latest start in a block, each as `(time, operation index)`.
+/// The start or the end of an operation.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Event {
+    time: u64,
+    /// The operation's index in the history.
+    operation: usize,
+}
+
+/// The earliest end and the latest start among the operations of a block, or of a part of one.
 #[derive(Clone, Copy)]
 struct Block {
-    first_end: (u64, usize),
-    last_begin: (u64, usize),
+    first_end: Event,
+    last_begin: Event,
+}
+
+impl Block {
+    /// Returns the block that consists of `operations`, or `None` if there are none.
+    fn of(history: &[Operation], operations: &[usize]) -> Option<Self> {
+        let ends = operations.iter().map(|&operation| Event {
+            time: history[operation].ended.unwrap_or(u64::MAX),
+            operation,
+        });
+        let begins = operations.iter().map(|&operation| Event {
+            time: history[operation].began,
+            operation,
+        });
+        Some(Self {
+            first_end: ends.min()?,
+            last_begin: begins.max()?,
+        })
+    }
+
+    /// Returns whether one of this block's operations ended before one of `other`'s began.
+    fn must_precede(self, other: Self) -> bool {
+        self.first_end.time < other.last_begin.time
+    }
 }
 
 /// Checks that `history` is linearizable, and returns one anomaly if it is not.
 pub fn check(history: &[Operation]) -> Result<(), Anomaly> {
     let mut clusters = clusters(history)?;
-    let initial = block(history, &mut clusters, None)?;
-    let is_write = |index: &usize| matches!(history[*index].access, Access::Write(_));
+
+    // A block starts with the initial value, or with an unconditional write.
+    let initial = check_block(history, &mut clusters, None)?;
     let heads: Vec<usize> = clusters
         .values()
         .filter_map(|cluster| cluster.write)
-        .filter(is_write)
+        .filter(|index| matches!(history[*index].access, Access::Write(_)))
         .collect();
     let mut blocks = Vec::new();
     for head in heads {
-        blocks.extend(block(history, &mut clusters, history[head].access.value())?);
+        if let Some(block) = check_block(history, &mut clusters, history[head].access.value())? {
+            blocks.push(block);
+        }
     }
+
     // Anything left is a cycle of compare-and-sets that expect each other's values.
     if let Some(index) = clusters
         .values()
@@ -134,26 +169,30 @@ pub fn check(history: &[Operation]) -> Result<(), Anomaly> {
     {
         return Err(Anomaly::Unwritten(index));
     }
+
+    // Nothing can come before the initial value.
     blocks.sort_by_key(|block| block.first_end);
-    if let Some((initial, first)) = initial.zip(blocks.first())
-        && first.first_end.0 < initial.last_begin.0
+    if let Some(initial) = initial
+        && let Some(first) = blocks.first()
+        && first.must_precede(initial)
     {
         return Err(Anomaly::Stale {
-            stale: initial.last_begin.1,
-            newer: first.first_end.1,
+            stale: initial.last_begin.operation,
+            newer: first.first_end.operation,
             proof: None,
         });
     }
+
     check_order(&blocks)
 }
 
 /// Groups the operations by value, omitting unanswered writes that nobody observed.
 fn clusters(history: &[Operation]) -> Result<BTreeMap<Value, Cluster>, Anomaly> {
-    let is_write = |index: &usize| !matches!(history[*index].access, Access::Read(_));
     let writes: BTreeMap<Value, usize> = (0..history.len())
-        .filter(is_write)
+        .filter(|index| !matches!(history[*index].access, Access::Read(_)))
         .map(|index| (history[index].access.value(), index))
         .collect();
+
     let mut clusters = BTreeMap::<Value, Cluster>::new();
     let mut effective: Vec<usize> = (0..history.len())
         .rev()
@@ -167,15 +206,23 @@ fn clusters(history: &[Operation]) -> Result<BTreeMap<Value, Cluster>, Anomaly> 
                 cluster.reads.push(index);
                 value
             }
-            _ if cluster.write.replace(index).is_some() => continue,
-            Access::Write(_) => continue,
+            Access::Write(_) => {
+                cluster.write = Some(index);
+                continue;
+            }
             Access::CompareAndSet { expected, .. } => {
+                let was_visited = cluster.write.replace(index).is_some();
+                if was_visited {
+                    continue;
+                }
                 if let Some(rival) = clusters.entry(expected).or_default().successor.replace(index) {
                     return Err(Anomaly::ReplacedTwice(rival, index));
                 }
                 expected
             }
         };
+
+        // The write whose value was observed took effect, even if it got no response.
         if seen.is_some() {
             effective.push(*writes.get(&seen).ok_or(Anomaly::Unwritten(index))?);
         }
@@ -185,7 +232,7 @@ fn clusters(history: &[Operation]) -> Result<BTreeMap<Value, Cluster>, Anomaly> 
 
 /// Checks the order within the block that starts with the value `head`. Returns `None` if it has no
 /// operations.
-fn block(
+fn check_block(
     history: &[Operation],
     clusters: &mut BTreeMap<Value, Cluster>,
     head: Value,
@@ -194,34 +241,32 @@ fn block(
     let mut value = Some(head);
     while let Some(cluster) = value.and_then(|value| clusters.get_mut(&value)) {
         cluster.is_in_block = true;
+
         for group in [cluster.write.as_slice(), &cluster.reads] {
-            let first_end = group
-                .iter()
-                .map(|index| (history[*index].ended.unwrap_or(u64::MAX), *index))
-                .min();
-            let last_begin = group.iter().map(|index| (history[*index].began, *index)).max();
-            let Some((first_end, last_begin)) = first_end.zip(last_begin) else {
+            let Some(later) = Block::of(history, group) else {
                 continue;
             };
-            if let Some((began, stale)) = block.map(|earlier| earlier.last_begin)
-                && first_end.0 < began
-            {
+            let Some(earlier) = &mut block else {
+                block = Some(later);
+                continue;
+            };
+
+            if later.must_precede(*earlier) {
+                let stale = earlier.last_begin.operation;
+                let newer = later.first_end.operation;
                 return Err(match history[stale].access {
                     Access::Read(_) => Anomaly::Stale {
                         stale,
-                        newer: first_end.1,
+                        newer,
                         proof: None,
                     },
-                    _ => Anomaly::Unwritten(first_end.1),
+                    _ => Anomaly::Unwritten(newer),
                 });
             }
-            let whole = block.get_or_insert(Block {
-                first_end,
-                last_begin,
-            });
-            whole.first_end = whole.first_end.min(first_end);
-            whole.last_begin = whole.last_begin.max(last_begin);
+            earlier.first_end = earlier.first_end.min(later.first_end);
+            earlier.last_begin = earlier.last_begin.max(later.last_begin);
         }
+
         value = cluster.successor.map(|index| history[index].access.value());
     }
     Ok(block)
@@ -232,29 +277,27 @@ fn check_order(blocks: &[Block]) -> Result<(), Anomaly> {
     // For each prefix of `blocks`, the block with the latest start.
     let mut latest: Vec<Block> = Vec::with_capacity(blocks.len());
     for (count, &block) in blocks.iter().enumerate() {
-        let predecessors = blocks[..count].partition_point(|other| other.first_end.0 < block.last_begin.0);
+        // If `block` must precede any of its predecessors, it must precede the one with the latest start.
+        let predecessors = blocks[..count].partition_point(|other| other.must_precede(block));
         if let Some(&other) = latest[..predecessors].last()
-            && block.first_end.0 < other.last_begin.0
+            && block.must_precede(other)
         {
-            let [new, old] = if block.last_begin < other.last_begin {
-                [block, other]
+            let (new, old) = if block.last_begin < other.last_begin {
+                (block, other)
             } else {
-                [other, block]
+                (other, block)
             };
-            let proof = Some((old.first_end.1, new.last_begin.1));
             return Err(Anomaly::Stale {
-                stale: old.last_begin.1,
-                newer: new.first_end.1,
-                proof,
+                stale: old.last_begin.operation,
+                newer: new.first_end.operation,
+                proof: Some((old.first_end.operation, new.last_begin.operation)),
             });
         }
-        latest.push(
-            latest
-                .last()
-                .copied()
-                .filter(|previous| previous.last_begin > block.last_begin)
-                .unwrap_or(block),
-        );
+
+        match latest.last() {
+            Some(&previous) if previous.last_begin > block.last_begin => latest.push(previous),
+            _ => latest.push(block),
+        }
     }
     Ok(())
 }

@@ -125,10 +125,13 @@ impl Write {
     /// Returns the combined outcome of all attempts.
     pub fn outcome(&self) -> Outcome {
         let has = |outcome| self.attempts.iter().any(|attempt| attempt.outcome == outcome);
-        [Outcome::Acked, Outcome::Unknown]
-            .into_iter()
-            .find(|outcome| has(*outcome))
-            .unwrap_or(Outcome::Refused)
+        if has(Outcome::Acked) {
+            Outcome::Acked
+        } else if has(Outcome::Unknown) {
+            Outcome::Unknown
+        } else {
+            Outcome::Refused
+        }
     }
 
     /// Returns whether more than one attempt may have been applied.

@@ -21,17 +21,16 @@ pub struct SupersededVersion {
 /// Returns the versions that are still held although an acknowledged write superseded them, each with the
 /// first such write.
 pub fn resurrected(history: &History, copies: &Copies) -> Vec<SupersededVersion> {
-    let is_acked = |id| {
-        history
-            .write(id)
-            .is_some_and(|write| write.outcome == Outcome::Acked)
-    };
     let mut first: BTreeMap<WriteId, WriteId> = BTreeMap::new();
     for SupersededVersion { old, successor } in find_superseded(history, copies) {
-        if is_acked(successor) {
+        let is_acked = history
+            .write(successor)
+            .is_some_and(|write| write.outcome == Outcome::Acked);
+        if is_acked {
             first.entry(old).or_insert(successor);
         }
     }
+
     first
         .into_iter()
         .map(|(old, successor)| SupersededVersion { old, successor })
@@ -52,18 +51,20 @@ pub fn false_siblings(history: &History, copies: &Copies) -> Vec<SupersededVersi
 /// those writes. Few held versions are superseded, so the result is small.
 fn find_superseded(history: &History, copies: &Copies) -> Vec<SupersededVersion> {
     let held: BTreeSet<WriteId> = held_by_key(copies).into_values().flatten().collect();
+
+    // For each write, the held versions that its client had seen. Passes repeat until one adds nothing.
     let mut knows: BTreeMap<WriteId, BTreeSet<WriteId>> = BTreeMap::new();
     loop {
         let before: usize = knows.values().map(BTreeSet::len).sum();
         for write in history.writes().filter(|write| !write.seen.is_empty()) {
-            let own = write.seen.intersection(&held).copied();
-            let through = write
+            let direct = write.seen.intersection(&held).copied();
+            let transitive = write
                 .seen
                 .iter()
                 .filter_map(|seen| knows.get(seen))
                 .flatten()
                 .copied();
-            let known: BTreeSet<WriteId> = own.chain(through).collect();
+            let known: BTreeSet<WriteId> = direct.chain(transitive).collect();
             if !known.is_empty() {
                 knows.entry(write.id).or_default().extend(known);
             }
@@ -72,11 +73,14 @@ fn find_superseded(history: &History, copies: &Copies) -> Vec<SupersededVersion>
             break;
         }
     }
-    let pairs = |(successor, olds): (WriteId, BTreeSet<WriteId>)| {
-        olds.into_iter()
-            .map(move |old| SupersededVersion { old, successor })
-    };
-    knows.into_iter().flat_map(pairs).collect()
+
+    knows
+        .into_iter()
+        .flat_map(|(successor, olds)| {
+            olds.into_iter()
+                .map(move |old| SupersededVersion { old, successor })
+        })
+        .collect()
 }
 
 /// Returns the writes that are held although their clients were told they had not been applied.

@@ -1,3 +1,5 @@
+//! Runs all checks of a history against the replicas' final state, and describes the violations.
+
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -6,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::convergence::diverged;
 use crate::durability::lost;
 use crate::history::{Copies, Copy, History, Operation, Outcome, WriteId};
+use crate::knowledge::held_by_any;
 use crate::supersession::{SupersededVersion, false_siblings, refused_but_done, resurrected};
 
 /// The result of [`check_history`]. All lists are empty if every invariant held.
@@ -99,20 +102,27 @@ pub fn check_history(history: &History, copies: &Copies, explanations: &Explanat
     let lost = lost(history, copies, explanations.may_return)
         .into_iter()
         .map(|write| explain_loss(write, copies, explanations.cause));
-    let mut explained = BTreeSet::new();
+
     // Sets aside the versions that are held for a harmless reason, and describes the rest.
-    let mut unexplained = |mut found: Vec<SupersededVersion>, state| {
-        let harmless = found.extract_if(.., |found| (explanations.may_return)(found.old));
-        explained.extend(harmless.map(|found| found.old));
-        found
-            .into_iter()
-            .map(|found| describe_superseded(history, found, state))
-            .collect()
+    let mut explained = BTreeSet::new();
+    let mut describe_unexplained = |versions: Vec<SupersededVersion>, state| {
+        let mut sentences = Vec::new();
+        for version in versions {
+            if (explanations.may_return)(version.old) {
+                explained.insert(version.old);
+            } else {
+                sentences.push(describe_superseded(history, version, state));
+            }
+        }
+        sentences
     };
+    let resurrected = describe_unexplained(resurrected(history, copies), "is shown again");
+    let false_siblings = describe_unexplained(false_siblings(history, copies), "is a sibling");
+
     Verdict {
         acked_writes: history.acked().count() as u64,
-        resurrected: unexplained(resurrected(history, copies), "is shown again"),
-        false_siblings: unexplained(false_siblings(history, copies), "is a sibling"),
+        resurrected,
+        false_siblings,
         explained: explained.len() as u64,
         lost: lost.collect(),
         diverged: diverged(copies),
@@ -128,6 +138,7 @@ fn describe_superseded(history: &History, found: SupersededVersion, state: &str)
     let Some(writer) = history.write(successor) else {
         return format!("{old} {state} beside {successor}");
     };
+
     let result = match writer.outcome {
         Outcome::Acked => format!("acknowledged at {}", seconds(writer.ended_ns)),
         Outcome::Refused | Outcome::Unknown => "never acknowledged".into(),
@@ -154,10 +165,7 @@ fn describe_refused(write: &Operation) -> String {
 
 fn explain_loss(write: &Operation, copies: &Copies, cause: &dyn Fn(WriteId) -> Option<String>) -> LostWrite {
     let copies = copies.get(&write.key).map_or(&[][..], Vec::as_slice);
-    let instead: BTreeSet<WriteId> = copies
-        .iter()
-        .flat_map(|copy| copy.versions.iter().copied())
-        .collect();
+    let instead = held_by_any(copies);
     let cause = cause(write.id).unwrap_or_else(|| {
         let names: Vec<String> = instead.iter().map(ToString::to_string).collect();
         format!(
@@ -165,6 +173,7 @@ fn explain_loss(write: &Operation, copies: &Copies, cause: &dyn Fn(WriteId) -> O
             names.join(", ")
         )
     });
+
     let by = if write.acked_by.is_empty() {
         String::new()
     } else {
@@ -179,6 +188,7 @@ fn explain_loss(write: &Operation, copies: &Copies, cause: &dyn Fn(WriteId) -> O
     } = write;
     let at = seconds(write.ended_ns);
     let why = format!("{id} of client c{client} ({what} in {key}), acknowledged at {at}{by}, {cause}");
+
     LostWrite {
         write: write.clone(),
         instead,

@@ -1,5 +1,15 @@
 //! Decides whether a failed attempt could reach enough nodes to succeed, and if so, whether an exemption
 //! applies.
+//!
+//! Requests may fail during faults, so a failure alone is no violation, and a node's own error message proves
+//! nothing. The checker decides from the record of the faults, in two steps:
+//!
+//! 1. If the contacted node could not reach a quorum throughout the attempt, the attempt is skipped.
+//! 2. Otherwise it is a [`Case`], and a violation unless a documented limit [excuses](Case::excuse) it.
+//!
+//! For example, a write with W = 2 times out, and one of its three homes (primary replicas) crashed in the
+//! meantime. A quorum was reachable, so this is a case. If the crashed node was the coordinator, the failure
+//! is exempt. If not, and the timeout left time to try other nodes, it is a violation.
 
 #[cfg(test)]
 mod tests;
@@ -21,9 +31,11 @@ const WRITE_ROUND_TRIPS: u64 = 5;
 /// rounds.
 const GET_ROUND_TRIPS: u64 = 3;
 
+/// The faults of a run, indexed by time.
 pub(super) struct Timetables<'a> {
     /// Process and link faults, but not disk-only faults.
     any: Timetable,
+    /// Those faults in `any` during which nothing got through.
     total: Timetable,
     disk_faults: Timetable,
     long_queues: Timetable,
@@ -33,14 +45,13 @@ pub(super) struct Timetables<'a> {
 }
 
 impl<'a> Timetables<'a> {
-    pub fn of(
-        Observations {
+    pub fn of(observations: &'a Observations) -> Self {
+        let Observations {
             outages,
             delays,
             internals,
             ..
-        }: &'a Observations,
-    ) -> Self {
+        } = observations;
         let of_internals = |list: fn(&Internals) -> &[Outage]| Timetable::of(internals.iter().flat_map(list));
         Self {
             any: Timetable::of(outages.iter()),
@@ -62,6 +73,7 @@ pub(super) struct Case<'a> {
     failure: &'a Failure,
     /// The start of the first attempt, whose work a retry may join.
     first_ns: u64,
+    /// `None` if the attempt is a write.
     get: Option<&'a FailedGet>,
 }
 
@@ -76,6 +88,7 @@ fn path(from: u32, to: u32) -> [Part; 4] {
 }
 
 impl<'a> Case<'a> {
+    /// Returns the case for an attempt of `write`, or the reason why it is not checked.
     pub fn of_write(run: &'a Timetables<'a>, write: &Write, attempt: &'a Attempt) -> Result<Self, Skip> {
         let case = Self {
             run,
@@ -87,6 +100,7 @@ impl<'a> Case<'a> {
         case.with_enough_nodes()
     }
 
+    /// Returns the case for a failed get, or the reason why it is not checked.
     pub fn of_get(run: &'a Timetables<'a>, get: &'a FailedGet) -> Result<Self, Skip> {
         let attempt = &get.attempt;
         let case = Self {
@@ -96,29 +110,36 @@ impl<'a> Case<'a> {
             first_ns: attempt.began_ns,
             get: Some(get),
         };
-        if case.talks(attempt.node, attempt.node, attempt.began_ns) {
-            case.with_enough_nodes()
-        } else {
-            Err(Skip::Unreachable)
+
+        if !case.is_connected(attempt.node, attempt.node, attempt.began_ns) {
+            return Err(Skip::Unreachable);
         }
+        case.with_enough_nodes()
     }
 
+    /// Returns the first exemption that explains the failure, or `None` if the failure is a violation.
     pub fn excuse(&self) -> Option<Exemption> {
+        if let Some(limit) = self.failure.limit {
+            return Some(limit);
+        }
+
         let coordinators = self.coordinators();
-        let any = |is_so: fn(&Self, u32) -> bool| coordinators.iter().any(|node| is_so(self, *node));
-        if self.failure.limit.is_some() {
-            self.failure.limit
-        } else if any(Self::has_failed) {
+        let any_coordinator =
+            |test: fn(&Self, u32) -> bool| coordinators.iter().any(|node| test(self, *node));
+        if any_coordinator(Self::has_failed) {
             Some(Exemption::CoordinatorFailed)
-        } else if any(Self::lacks_room) || any(Self::is_overloaded) {
+        } else if any_coordinator(Self::lacks_room) || any_coordinator(Self::is_overloaded) {
             Some(Exemption::Overloaded)
-        } else if any(Self::lacks_time) {
+        } else if any_coordinator(Self::lacks_time) {
             Some(Exemption::ShortTimeout)
+        } else if any_coordinator(Self::may_not_have_detected_recovery) {
+            Some(Exemption::DetectionTime)
         } else {
-            any(Self::may_not_have_detected_recovery).then_some(Exemption::DetectionTime)
+            None
         }
     }
 
+    /// Describes the failure as a violation.
     pub fn explain(&self) -> String {
         let Attempt {
             node,
@@ -129,11 +150,15 @@ impl<'a> Case<'a> {
         let Failure {
             error, w, members, ..
         } = self.failure;
-        let reached = members.iter().filter(|to| self.reaches(*node, **to));
-        let reached: Vec<String> = reached.map(|node| format!("n{node}")).collect();
+
+        let reached = members
+            .iter()
+            .filter(|to| self.reaches(*node, **to))
+            .map(|node| format!("n{node}"))
+            .collect::<Vec<_>>()
+            .join("+");
         let began = seconds(*began_ns);
         let ended = seconds(*ended_ns);
-        let reached = reached.join("+");
         let quorum = if self.get.is_some() { 'R' } else { 'W' };
         format!(
             "the attempt at n{node} from {began} to {ended} failed ({error}), although {quorum} is {w} \
@@ -141,18 +166,20 @@ impl<'a> Case<'a> {
         )
     }
 
+    /// Keeps the case only if a quorum existed, and the contacted node could reach it.
     fn with_enough_nodes(self) -> Result<Self, Skip> {
         let asked = self.attempt.node;
         if !self.failure.members.contains(&asked) || !self.has_quorum(|_| true) {
             return Err(Skip::TooFewVoters);
         }
-        if self.has_quorum(|to| self.reaches(asked, to)) {
-            Ok(self)
-        } else {
-            Err(Skip::Unreachable)
+        if !self.has_quorum(|to| self.reaches(asked, to)) {
+            return Err(Skip::Unreachable);
         }
+        Ok(self)
     }
 
+    /// Returns whether the nodes that satisfy `is_usable` meet W and PW, or for a get R and PR. A get also
+    /// needs one authoritative reply.
     fn has_quorum(&self, is_usable: impl Fn(u32) -> bool) -> bool {
         let Failure {
             w,
@@ -161,32 +188,42 @@ impl<'a> Case<'a> {
             homes,
             ..
         } = self.failure;
-        let votes = |node: &u32| {
-            self.get
-                .is_none_or(|get| get.witnesses.contains(node) || get.fillers.contains(node))
-        };
         let usable = |nodes: &[u32]| {
             nodes
                 .iter()
-                .filter(|to| members.contains(to) && votes(to) && is_usable(**to))
+                .filter(|to| self.can_vote(**to) && is_usable(**to))
                 .count()
         };
-        let has_homes = match &homes[..] {
-            _ if *pw == 0 => true,
-            [] => usable(members) == members.len(),
-            homes => homes.iter().all(|homes| usable(homes) >= *pw),
+
+        let has_homes = if *pw == 0 {
+            true
+        } else if homes.is_empty() {
+            // The homes are unknown, so any member could be one.
+            usable(members) == members.len()
+        } else {
+            homes.iter().all(|homes| usable(homes) >= *pw)
         };
         usable(members) >= *w && has_homes && self.get.is_none_or(|get| usable(&get.witnesses) > 0)
     }
 
-    fn talks(&self, from: u32, to: u32, since_ns: u64) -> bool {
+    /// Returns whether a reply from `node` would count towards the quorum.
+    fn can_vote(&self, node: u32) -> bool {
+        self.failure.members.contains(&node)
+            && self
+                .get
+                .is_none_or(|get| get.witnesses.contains(&node) || get.fillers.contains(&node))
+    }
+
+    /// Returns whether the process of `to`, and the links between the two nodes, had no fault at all.
+    fn is_connected(&self, from: u32, to: u32, since_ns: u64) -> bool {
         path(from, to)
             .into_iter()
             .all(|part| !self.run.any.touches(part, since_ns, self.attempt.ended_ns))
     }
 
+    /// Returns whether the nodes were connected, and the disk of `to` had no fault either.
     fn reaches_since(&self, from: u32, to: u32, since_ns: u64) -> bool {
-        self.talks(from, to, since_ns)
+        self.is_connected(from, to, since_ns)
             && !self
                 .run
                 .disk_faults
@@ -197,12 +234,14 @@ impl<'a> Case<'a> {
         self.reaches_since(from, to, self.attempt.began_ns)
     }
 
+    /// Returns whether one part of the path was completely down for the whole period.
     fn is_cut_off(&self, from: u32, to: u32, since_ns: u64) -> bool {
         path(from, to)
             .into_iter()
             .any(|part| self.run.total.covers(part, since_ns, self.attempt.ended_ns))
     }
 
+    /// Returns whether `from` suspected `to` at any time during the attempt.
     fn suspects(&self, from: u32, to: u32) -> bool {
         self.run
             .suspicions
@@ -214,17 +253,16 @@ impl<'a> Case<'a> {
     fn relies_on(&self, from: u32, to: u32) -> bool {
         let recently_ns = self.attempt.began_ns.saturating_sub(self.run.delays.recovery_ns);
         let may_suspect = self.run.internals.is_none() || self.suspects(from, to);
-        self.reaches_since(
-            from,
-            to,
-            if may_suspect {
-                recently_ns
-            } else {
-                recently_ns.max(self.first_ns)
-            },
-        )
+        let since_ns = if may_suspect {
+            recently_ns
+        } else {
+            recently_ns.max(self.first_ns)
+        };
+        self.reaches_since(from, to, since_ns)
     }
 
+    /// Returns whether `node` is known to be a home of the key. During a ring change, it must be one in both
+    /// rings.
     fn is_home(&self, node: u32) -> bool {
         !self.failure.homes.is_empty() && self.failure.homes.iter().all(|homes| homes.contains(&node))
     }
@@ -239,6 +277,7 @@ impl<'a> Case<'a> {
             offered_to,
             ..
         } = self.failure;
+
         let mut nodes = Vec::new();
         if self.run.internals.is_some() {
             nodes.extend(offered_to);
@@ -254,11 +293,14 @@ impl<'a> Case<'a> {
         nodes
     }
 
-    /// A get, or a write that was definitely not applied, could have used other nodes' disks instead.
+    /// Returns whether the attempt depended on its coordinator's disk. A get, or a write that was definitely
+    /// not applied, could have used other nodes' disks instead.
     fn needs_disk_of_coordinator(&self) -> bool {
         self.get.is_none() && self.attempt.outcome != Outcome::Refused
     }
 
+    /// Returns whether `coordinator` was not a member, had a fault that matters to the attempt, or could not
+    /// reach a quorum.
     fn has_failed(&self, coordinator: u32) -> bool {
         let Attempt {
             node: asked,
@@ -266,16 +308,18 @@ impl<'a> Case<'a> {
             ..
         } = *self.attempt;
         !self.failure.members.contains(&coordinator)
-            || !self.talks(asked, coordinator, began_ns)
+            || !self.is_connected(asked, coordinator, began_ns)
             || (self.needs_disk_of_coordinator() && !self.reaches(asked, coordinator))
             || !self.has_quorum(|to| self.reaches(coordinator, to))
     }
 
+    /// Returns whether the attempt needed a node whose fault had ended too recently to rely on it.
     fn may_not_have_detected_recovery(&self, coordinator: u32) -> bool {
         !self.has_quorum(|to| self.relies_on(coordinator, to))
             || (self.run.internals.is_none() && !self.relies_on(self.attempt.node, coordinator))
     }
 
+    /// Returns whether `coordinator` had no quorum without the fallbacks that were full.
     fn lacks_room(&self, coordinator: u32) -> bool {
         !self.has_quorum(|to| self.reaches(coordinator, to) && !self.failure.full_fallbacks.contains(&to))
     }
@@ -290,24 +334,23 @@ impl<'a> Case<'a> {
             && strains.any(|strain| *strain.start() <= ended_ns && *strain.end() >= began_ns)
     }
 
-    /// Fallbacks must stand in for one busy home, but not for several, which would spread the overload.
+    /// Returns whether the attempt needed a busy disk.
     fn is_overloaded(&self, coordinator: u32) -> bool {
+        if self.needs_disk_of_coordinator() && self.is_busy(coordinator) {
+            return true;
+        }
+
         let is_free = |to| self.reaches(coordinator, to) && !self.is_busy(to);
-        let busy = self
-            .failure
-            .members
-            .iter()
-            .filter(|node| self.is_busy(**node))
-            .count();
-        let has_busy_home = self
-            .failure
-            .homes
-            .iter()
-            .flatten()
-            .any(|home| self.is_busy(*home));
-        (self.needs_disk_of_coordinator() && self.is_busy(coordinator))
-            || !self.has_quorum(is_free)
-            || (busy > 1 && has_busy_home && !self.has_quorum(|to| is_free(to) && self.is_home(to)))
+        if !self.has_quorum(is_free) {
+            return true;
+        }
+
+        // Fallbacks must stand in for one busy home, but not if several nodes are busy, which would spread
+        // the overload.
+        let Failure { members, homes, .. } = self.failure;
+        let busy_nodes = members.iter().filter(|node| self.is_busy(**node)).count();
+        let has_busy_home = homes.iter().flatten().any(|home| self.is_busy(*home));
+        busy_nodes > 1 && has_busy_home && !self.has_quorum(|to| is_free(to) && self.is_home(to))
     }
 
     /// Returns whether the attempt timed out, and the timeout was too short for the work plus the unusable
@@ -316,17 +359,17 @@ impl<'a> Case<'a> {
         let Attempt {
             began_ns, ended_ns, ..
         } = *self.attempt;
-        let has_run_out = ended_ns.saturating_sub(began_ns) >= self.failure.timeout_ns / 2;
+        let has_timed_out = ended_ns.saturating_sub(began_ns) >= self.failure.timeout_ns / 2;
+
         // A fallback gets a write only after the contacted node has tried the homes, and then tries them
         // again itself.
-        let is_second = from != self.attempt.node && self.run.internals.is_some() && !self.is_home(from);
-        let tries = self.tries(from)
-            + if is_second {
-                self.tries(self.attempt.node)
-            } else {
-                0
-            };
-        has_run_out && self.work_ns(from) + tries * self.run.delays.try_ns > self.failure.timeout_ns
+        let is_fallback = from != self.attempt.node && self.run.internals.is_some() && !self.is_home(from);
+        let mut tries = self.tries(from);
+        if is_fallback {
+            tries += self.tries(self.attempt.node);
+        }
+
+        has_timed_out && self.work_ns(from) + tries * self.run.delays.try_ns > self.failure.timeout_ns
     }
 
     /// Returns how long the attempt takes if every step is as slow as the slowest one at that time.
@@ -339,6 +382,7 @@ impl<'a> Case<'a> {
         else {
             return self.run.delays.write_ns;
         };
+
         let round_trips = match self.get {
             None => WRITE_ROUND_TRIPS + self.failure.full_fallbacks.len() as u64,
             Some(_) if self.has_quorum(|to| self.is_home(to) && self.relies_on(from, to)) => GET_ROUND_TRIPS,
@@ -351,32 +395,36 @@ impl<'a> Case<'a> {
     /// Counts the unusable nodes that `from` may wait for. All those it knows to be unreachable count as a
     /// single try.
     fn tries(&self, from: u32) -> u64 {
-        let &Attempt {
-            began_ns, ended_ns, ..
-        } = self.attempt;
-        let members = &self.failure.members;
-        let known_ns = began_ns.saturating_sub(self.run.delays.detection_ns);
-        let has_watched = !self.run.total.touches(Part::Node(from), known_ns, ended_ns);
-        let needs_suspects = !self.has_quorum(|to| self.reaches(from, to) && !self.suspects(from, to));
-        let is_known = |to: &u32| {
-            (has_watched && self.is_cut_off(from, *to, known_ns))
-                || (!needs_suspects
-                    && self
-                        .run
-                        .suspicions
-                        .covers(Part::Link(from, *to), began_ns, ended_ns))
-        };
-        let homes = self
-            .failure
-            .homes
-            .iter()
-            .flatten()
-            .filter(|home| !members.contains(home));
-        let unusable = members
+        let Failure { members, homes, .. } = self.failure;
+        let unusable_members = members
             .iter()
             .filter(|to| !self.relies_on(from, **to) || self.is_busy(**to));
+        let absent_homes = homes.iter().flatten().filter(|home| !members.contains(home));
+
+        // A suspected node can only be passed over if there is a quorum without the suspects.
+        let can_skip_suspects = self.has_quorum(|to| self.reaches(from, to) && !self.suspects(from, to));
         let (known, unknown): (BTreeSet<u32>, BTreeSet<u32>) =
-            unusable.chain(homes).copied().partition(is_known);
+            unusable_members.chain(absent_homes).copied().partition(|&to| {
+                self.must_have_detected(from, to) || (can_skip_suspects && self.suspects_throughout(from, to))
+            });
+
         unknown.len() as u64 + u64::from(self.run.internals.is_some() && !known.is_empty())
+    }
+
+    /// Returns whether `from` had been up, and cut off from `to`, for long enough to detect the failure
+    /// before the attempt.
+    fn must_have_detected(&self, from: u32, to: u32) -> bool {
+        let since_ns = self.attempt.began_ns.saturating_sub(self.run.delays.detection_ns);
+        let was_up = !self
+            .run
+            .total
+            .touches(Part::Node(from), since_ns, self.attempt.ended_ns);
+        was_up && self.is_cut_off(from, to, since_ns)
+    }
+
+    fn suspects_throughout(&self, from: u32, to: u32) -> bool {
+        self.run
+            .suspicions
+            .covers(Part::Link(from, to), self.attempt.began_ns, self.attempt.ended_ns)
     }
 }

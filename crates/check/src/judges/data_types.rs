@@ -13,63 +13,82 @@ use crate::violation::ViolationKind::{Lost, Other, Returned};
 const UNKNOWN_MAX: usize = 12;
 
 /// A counter is guaranteed to recognise a retry within this many other updates.
-const NAMES_REMEMBERED: usize = 256;
+const REQUEST_IDS_REMEMBERED: usize = 256;
 
-/// A counter contains each acknowledged increment exactly once, no refused one, and any other at most once.
-/// This also holds for retried increments, unless [`NAMES_REMEMBERED`] others came in between.
-pub(super) fn check_counter(checker: &mut Checker<'_>, key: &KeyHistory) {
-    let mut acked = Vec::new();
-    let mut unknown = Vec::new();
-    let mut undone = Vec::new();
-    for write in &key.writes {
-        let Change::Increment(amount) = write.change else {
-            continue;
-        };
-        match (checker.lasting_outcome(write), checker.undo_exemption(write)) {
-            (Outcome::Acked, None) => acked.push(i128::from(amount)),
-            (Outcome::Acked, Some(exemption)) => undone.push((i128::from(amount), exemption)),
-            (Outcome::Unknown, _) => unknown.push(i128::from(amount)),
-            (Outcome::Refused, _) => {}
+/// The amounts of a counter's increments that were not refused.
+#[derive(Default)]
+struct Increments {
+    acked: Vec<i128>,
+    unknown: Vec<i128>,
+    /// Acknowledged, but a fault or a restore may have undone them.
+    undone: Vec<i128>,
+    /// The exemption for the first of `undone`.
+    undo_exemption: Option<Exemption>,
+}
+
+impl Increments {
+    fn of(checker: &Checker<'_>, key: &KeyHistory) -> Self {
+        let mut increments = Self::default();
+        for write in &key.writes {
+            let Some(amount) = increment_of(write) else {
+                continue;
+            };
+            match (checker.lasting_outcome(write), checker.undo_exemption(write)) {
+                (Outcome::Acked, None) => increments.acked.push(amount),
+                (Outcome::Acked, Some(exemption)) => {
+                    increments.undone.push(amount);
+                    increments.undo_exemption.get_or_insert(exemption);
+                }
+                (Outcome::Unknown, _) => increments.unknown.push(amount),
+                (Outcome::Refused, _) => {}
+            }
         }
+        increments
     }
-    let optional: Vec<i128> = unknown
-        .iter()
-        .copied()
-        .chain(undone.iter().map(|(amount, _)| *amount))
-        .collect();
-    let required = acked.iter().sum::<i128>();
-    let undone_sum = undone.iter().map(|(amount, _)| amount).sum::<i128>();
+}
+
+/// Checks that a counter contains each acknowledged increment exactly once, no refused one, and any other at
+/// most once. This also holds for retried increments, unless [`REQUEST_IDS_REMEMBERED`] others came in
+/// between.
+pub(super) fn check_counter(checker: &mut Checker<'_>, key: &KeyHistory) {
+    let Increments {
+        acked,
+        unknown,
+        undone,
+        undo_exemption,
+    } = Increments::of(checker, key);
+    let required: i128 = acked.iter().sum();
+    let undone_sum: i128 = undone.iter().sum();
+    let optional = [&unknown[..], &undone].concat();
+    let is_concurrent = acked.len() > 1;
+
     for read in &key.final_reads {
         let Reading::Sum(sum) = read.value else { continue };
-        let is_concurrent = acked.len() > 1;
         checker.count(Guarantee::Kept, acked.len());
-        checker.count(Guarantee::AllShown, if is_concurrent { acked.len() } else { 0 });
         checker.count(Guarantee::Once, key.writes.len());
-        let sentence = || {
-            let node = read.node;
-            let name = &key.name;
-            let others = optional.len();
-            let unknown = match others {
-                0 => String::new(),
-                1 => ", with or without the increment of unknown outcome".into(),
-                _ => format!(" plus some of the {others} increments of unknown outcome"),
-            };
-            format!(
-                "at the end n{node} shows {sum} for {name}, which is not the acknowledged {required}{unknown}"
-            )
-        };
-        if is_subset_sum(sum - required, &optional) {
-            if let Some((_, exemption)) = undone.first()
-                && !is_subset_sum(sum - required - undone_sum, &unknown)
+        if is_concurrent {
+            checker.count(Guarantee::AllShown, acked.len());
+        }
+
+        let surplus = sum - required;
+        if is_subset_sum(surplus, &optional) {
+            // The exemption only counts as used if the sum cannot be explained without it.
+            if let Some(exemption) = undo_exemption
+                && !is_subset_sum(surplus - undone_sum, &unknown)
             {
-                checker.exempt(*exemption);
+                checker.exempt(exemption);
             }
-        } else if is_subset_sum(
-            sum - required,
-            &[&optional[..], &late_retries(checker, key)].concat(),
-        ) {
+            continue;
+        }
+
+        let with_retries = [&optional[..], &late_retries(checker, key)].concat();
+        if is_subset_sum(surplus, &with_retries) {
             checker.exempt(Exemption::RepeatedByClient);
-        } else if sum > required {
+            continue;
+        }
+
+        let sentence = || describe_wrong_sum(key, read.node, sum, required, optional.len());
+        if surplus > 0 {
             checker.report(Guarantee::Once, key.violation(Other).node(read.node), sentence);
         } else {
             let facts = key.violation(Lost).node(read.node);
@@ -81,34 +100,57 @@ pub(super) fn check_counter(checker: &mut Checker<'_>, key: &KeyHistory) {
     }
 }
 
-fn late_retries(checker: &Checker<'_>, key: &KeyHistory) -> Vec<i128> {
-    let is_late = |write: &&Write| {
-        let overlaps =
-            |other: &&Write| other.ended_ns() >= write.began_ns() && other.began_ns() <= write.ended_ns();
-        write.is_repeated() && key.writes.iter().filter(overlaps).count() > NAMES_REMEMBERED
+fn describe_wrong_sum(key: &KeyHistory, node: u32, sum: i128, required: i128, optional: usize) -> String {
+    let name = &key.name;
+    let unknown = match optional {
+        0 => String::new(),
+        1 => ", with or without the increment of unknown outcome".into(),
+        _ => format!(" plus some of the {optional} increments of unknown outcome"),
     };
-    let amount = |write: &Write| {
-        if let Change::Increment(amount) = write.change {
-            Some(i128::from(amount))
-        } else {
-            None
-        }
-    };
-    let Some(internals) = &checker.observations.internals else {
-        return key.writes.iter().filter(is_late).filter_map(amount).collect();
-    };
-    let recounted = internals
-        .recounted
-        .iter()
-        .filter_map(|id| key.writes.iter().find(|write| write.id == *id));
-    recounted.filter_map(amount).collect()
+    format!("at the end n{node} shows {sum} for {name}, which is not the acknowledged {required}{unknown}")
 }
 
+fn increment_of(write: &Write) -> Option<i128> {
+    match write.change {
+        Change::Increment(amount) => Some(amount.into()),
+        _ => None,
+    }
+}
+
+/// Returns the amounts that may count twice, because the counter may have forgotten their request IDs before
+/// they were retried. A simulator names these increments; otherwise they are inferred from the history.
+fn late_retries(checker: &Checker<'_>, key: &KeyHistory) -> Vec<i128> {
+    match &checker.observations.internals {
+        Some(internals) => internals
+            .recounted
+            .iter()
+            .filter_map(|id| key.writes.iter().find(|write| write.id == *id))
+            .filter_map(increment_of)
+            .collect(),
+        None => key
+            .writes
+            .iter()
+            .filter(|write| is_late_retry(key, write))
+            .filter_map(increment_of)
+            .collect(),
+    }
+}
+
+/// Returns whether `write` was retried, and overlaps more updates than a counter has to remember.
+fn is_late_retry(key: &KeyHistory, write: &Write) -> bool {
+    let period = write.began_ns()..=write.ended_ns();
+    let overlapping = key.writes.iter().filter(|other| other.overlaps(&period));
+    write.is_repeated() && overlapping.count() > REQUEST_IDS_REMEMBERED
+}
+
+/// Returns whether some of `amounts` add up to `sum`. Only exact for up to [`UNKNOWN_MAX`] amounts.
 fn is_subset_sum(sum: i128, amounts: &[i128]) -> bool {
     if amounts.len() > UNKNOWN_MAX {
-        let bound = |keeps: fn(&&i128) -> bool| amounts.iter().filter(keeps).sum::<i128>();
-        return (bound(|amount| **amount < 0)..=bound(|amount| **amount > 0)).contains(&sum);
+        let lowest: i128 = amounts.iter().filter(|amount| **amount < 0).sum();
+        let highest: i128 = amounts.iter().filter(|amount| **amount > 0).sum();
+        return (lowest..=highest).contains(&sum);
     }
+
     let Some((first, rest)) = amounts.split_first() else {
         return sum == 0;
     };
@@ -124,15 +166,13 @@ struct ElementHistory<'a> {
     last_read_ns: Option<u64>,
 }
 
-/// A set must contain an element if no remove can have seen an acknowledged add of it, and must not if an
-/// acknowledged remove saw its only add. With several adds, a client cannot tell which ones it saw.
-pub(super) fn check_set(checker: &mut Checker<'_>, key: &KeyHistory) {
+/// Groups the updates of a set by element.
+fn element_histories(key: &KeyHistory) -> BTreeMap<&str, ElementHistory<'_>> {
     let mut elements: BTreeMap<&str, ElementHistory<'_>> = BTreeMap::new();
-    for write in key
-        .writes
-        .iter()
-        .filter(|write| write.outcome() != Outcome::Refused)
-    {
+    for write in &key.writes {
+        if write.outcome() == Outcome::Refused {
+            continue;
+        }
         match &write.change {
             Change::Add(element) => elements.entry(element).or_default().adds.push(write),
             Change::Remove {
@@ -148,18 +188,32 @@ pub(super) fn check_set(checker: &mut Checker<'_>, key: &KeyHistory) {
             _ => {}
         }
     }
+    elements
+}
+
+/// Checks that a set contains an element if no remove can have seen an acknowledged add of it, and does not
+/// if an acknowledged remove saw its only add. With several adds, a client cannot tell which ones it saw.
+pub(super) fn check_set(checker: &mut Checker<'_>, key: &KeyHistory) {
+    let elements = element_histories(key);
+    let refused = key
+        .writes
+        .iter()
+        .filter(|write| write.outcome() == Outcome::Refused)
+        .count();
+
     for read in &key.final_reads {
         let Reading::Elements(shown) = &read.value else {
             continue;
         };
-        let is_added = |element: &str| {
-            elements
-                .get(element)
-                .is_some_and(|history| !history.adds.is_empty())
-        };
-        let is_refused = |write: &&Write| write.outcome() == Outcome::Refused;
-        checker.count(Guarantee::Once, key.writes.iter().filter(is_refused).count());
-        for element in shown.iter().filter(|element| !is_added(element)) {
+
+        checker.count(Guarantee::Once, refused);
+        for element in shown {
+            let was_added = elements
+                .get(element.as_str())
+                .is_some_and(|history| !history.adds.is_empty());
+            if was_added {
+                continue;
+            }
             let node = read.node;
             let name = &key.name;
             let why = "but it was never added, or every add was refused";
@@ -167,18 +221,31 @@ pub(super) fn check_set(checker: &mut Checker<'_>, key: &KeyHistory) {
                 format!("at the end n{node} shows {element} in {name}, {why}")
             });
         }
+
         for (element, history) in &elements {
-            check_adds(checker, key, history, shown.contains(*element));
+            check_adds(checker, key, history, shown, element);
             check_removes(checker, key, history, shown, element);
         }
     }
 }
 
-fn check_adds(checker: &mut Checker<'_>, key: &KeyHistory, history: &ElementHistory<'_>, is_shown: bool) {
-    let is_unseen = |add: &&&Write| {
-        checker.lasting_outcome(add) == Outcome::Acked && Some(add.began_ns()) > history.last_read_ns
-    };
-    for add in Vec::from_iter(history.adds.iter().filter(is_unseen)) {
+/// Checks that `element` is shown if it has an acknowledged add that no remove can have seen.
+fn check_adds(
+    checker: &mut Checker<'_>,
+    key: &KeyHistory,
+    history: &ElementHistory<'_>,
+    shown: &BTreeSet<String>,
+    element: &str,
+) {
+    let is_shown = shown.contains(element);
+    for add in &history.adds {
+        let may_be_removed = history
+            .last_read_ns
+            .is_some_and(|read_ns| add.began_ns() <= read_ns);
+        if may_be_removed || checker.lasting_outcome(add) != Outcome::Acked {
+            continue;
+        }
+
         // The add is concurrent with every remove, because none of their clients had seen it.
         let is_concurrent = !history.removes.is_empty();
         checker.count(Guarantee::Kept, 1);
@@ -190,6 +257,7 @@ fn check_adds(checker: &mut Checker<'_>, key: &KeyHistory, history: &ElementHist
             checker.exempt(exemption);
             continue;
         }
+
         let sentence = || {
             format!(
                 "{} is gone at the end, although no remove had seen it",
@@ -204,6 +272,7 @@ fn check_adds(checker: &mut Checker<'_>, key: &KeyHistory, history: &ElementHist
     }
 }
 
+/// Checks that `element` is not shown if an acknowledged remove had seen its only add.
 fn check_removes(
     checker: &mut Checker<'_>,
     key: &KeyHistory,
@@ -211,32 +280,37 @@ fn check_removes(
     shown: &BTreeSet<String>,
     element: &str,
 ) {
-    let acked = history
-        .removes
-        .iter()
-        .filter(|remove| checker.lasting_outcome(remove) == Outcome::Acked);
-    let ([add], Some(remove)) = (
-        &history.adds[..],
-        acked.min_by_key(|remove| checker.undo_exemption(remove)),
-    ) else {
+    let [add] = history.adds[..] else {
         return;
     };
+
+    // Prefer a remove that cannot have been undone: `None` sorts first.
+    let remove = history
+        .removes
+        .iter()
+        .filter(|remove| checker.lasting_outcome(remove) == Outcome::Acked)
+        .min_by_key(|remove| checker.undo_exemption(remove));
+    let Some(remove) = remove else {
+        return;
+    };
+
     checker.count(Guarantee::StaysDeleted, 1);
-    checker.count(Guarantee::Once, (!add.is_repeated()).into());
+    if !add.is_repeated() {
+        checker.count(Guarantee::Once, 1);
+    }
     if !shown.contains(element) {
         return;
     }
-    let facts = key.violation(Returned).write(add.id).successor(remove.id);
-    match checker
-        .undo_exemption(remove)
-        .or(add.is_repeated().then_some(Exemption::RepeatedByClient))
-    {
-        Some(exemption) => checker.exempt(exemption),
-        None => checker.report(Guarantee::StaysDeleted, facts, || {
-            format!(
-                "{element} is back at the end, although {} had seen its only add",
-                describe(key, remove)
-            )
-        }),
+
+    if let Some(exemption) = checker.undo_exemption(remove) {
+        checker.exempt(exemption);
+    } else if add.is_repeated() {
+        checker.exempt(Exemption::RepeatedByClient);
+    } else {
+        let facts = key.violation(Returned).write(add.id).successor(remove.id);
+        checker.report(Guarantee::StaysDeleted, facts, || {
+            let remove = describe(key, remove);
+            format!("{element} is back at the end, although {remove} had seen its only add")
+        });
     }
 }

@@ -4,24 +4,33 @@ use std::collections::BTreeMap;
 
 use crate::observations::{Outage, Part};
 
-/// The outages of each part, as sorted, non-overlapping `(start, end)` pairs.
-pub(super) struct Timetable(BTreeMap<Part, Vec<(u64, u64)>>);
+/// The outages of each part, as sorted periods that do not overlap.
+pub(super) struct Timetable(BTreeMap<Part, Vec<Period>>);
+
+/// A period that includes both its ends.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Period {
+    from_ns: u64,
+    until_ns: u64,
+}
 
 impl Timetable {
     pub fn of<'a>(outages: impl Iterator<Item = &'a Outage>) -> Self {
-        let mut parts: BTreeMap<Part, Vec<(u64, u64)>> = BTreeMap::new();
+        let mut parts: BTreeMap<Part, Vec<Period>> = BTreeMap::new();
         for Outage { part, period, .. } in outages {
-            parts
-                .entry(*part)
-                .or_default()
-                .push((*period.start(), *period.end()));
+            parts.entry(*part).or_default().push(Period {
+                from_ns: *period.start(),
+                until_ns: *period.end(),
+            });
         }
+
+        // Merge overlapping periods, so that a query needs to look at only one.
         for periods in parts.values_mut() {
             periods.sort_unstable();
             periods.dedup_by(|later, earlier| {
-                let overlaps = later.0 <= earlier.1;
+                let overlaps = later.from_ns <= earlier.until_ns;
                 if overlaps {
-                    earlier.1 = earlier.1.max(later.1);
+                    earlier.until_ns = earlier.until_ns.max(later.until_ns);
                 }
                 overlaps
             });
@@ -30,20 +39,21 @@ impl Timetable {
     }
 
     /// Returns the last outage of `part` that started at or before `ns`.
-    fn last(&self, part: Part, ns: u64) -> Option<(u64, u64)> {
+    fn last(&self, part: Part, ns: u64) -> Option<&Period> {
         let periods = self.0.get(&part)?;
-        periods[..periods.partition_point(|(from, _)| *from <= ns)]
-            .last()
-            .copied()
+        let started = periods.partition_point(|period| period.from_ns <= ns);
+        periods[..started].last()
     }
 
+    /// Returns whether `part` was down at any time in the period.
     pub fn touches(&self, part: Part, from_ns: u64, until_ns: u64) -> bool {
         self.last(part, until_ns)
-            .is_some_and(|(_, until)| until >= from_ns)
+            .is_some_and(|outage| outage.until_ns >= from_ns)
     }
 
+    /// Returns whether `part` was down for the whole period.
     pub fn covers(&self, part: Part, from_ns: u64, until_ns: u64) -> bool {
         self.last(part, from_ns)
-            .is_some_and(|(_, until)| until >= until_ns)
+            .is_some_and(|outage| outage.until_ns >= until_ns)
     }
 }

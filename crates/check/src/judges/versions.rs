@@ -4,6 +4,10 @@
 //! A read during the run may be stale, so it proves little: only that a write was applied twice or despite
 //! being refused, or that a version is a sibling of one that superseded it. The final reads must show exactly
 //! what is left.
+//!
+//! For example, two clients read `w1`, and then write `w2` and `w3`. If both writes are acknowledged, the
+//! final reads must show them as siblings. A missing one breaks `Kept` and `AllShown`, and a `w1` that is
+//! still there breaks `StaysDeleted`.
 
 use super::{Checker, describe};
 use crate::history::{Outcome, WriteId};
@@ -17,13 +21,21 @@ struct Lineage<'a> {
     key: &'a KeyHistory,
     /// For each write, the writes its client had seen. They all have lower indices.
     parents: Vec<Vec<usize>>,
+    /// For each write, whether the client of a later one had seen it.
     has_child: Vec<bool>,
     /// The tag with which each write was first read.
     tags: Vec<Option<u64>>,
+    /// For each write, whether it was also read with another tag.
     is_applied_twice: Vec<bool>,
-    /// For each superseded write that reappeared, its successor and the read that returned it: either next to
-    /// that successor, or at the end.
-    returns: Vec<Option<(usize, &'a Read)>>,
+    /// For each write, the evidence that it reappeared after being superseded.
+    reappearances: Vec<Option<Reappearance<'a>>>,
+}
+
+/// A read that returned a superseded write, either next to its successor or at the end of the run.
+#[derive(Clone, Copy)]
+struct Reappearance<'a> {
+    successor: usize,
+    read: &'a Read,
 }
 
 pub(super) fn check(checker: &mut Checker<'_>, key: &KeyHistory) {
@@ -31,13 +43,15 @@ pub(super) fn check(checker: &mut Checker<'_>, key: &KeyHistory) {
     for read in key.reads.iter().chain(&key.final_reads) {
         lineage.examine(checker, read);
     }
+
     lineage.check_once(checker);
     lineage.check_stays_deleted(checker);
+
     for (number, read) in key.final_reads.iter().enumerate() {
-        if key.final_reads[..number]
+        let is_duplicate = key.final_reads[..number]
             .iter()
-            .all(|earlier| earlier.value != read.value)
-        {
+            .any(|earlier| earlier.value == read.value);
+        if !is_duplicate {
             lineage.check_kept(checker, read);
         }
     }
@@ -70,33 +84,33 @@ fn index_of(key: &KeyHistory, id: WriteId) -> Option<usize> {
     key.writes.binary_search_by_key(&id, |write| write.id).ok()
 }
 
+/// Returns the earlier writes that the client of write `index` had seen.
+fn parents_of(key: &KeyHistory, index: usize) -> Vec<usize> {
+    key.writes[index]
+        .seen
+        .iter()
+        .filter_map(|id| index_of(key, *id))
+        .filter(|parent| *parent < index)
+        .collect()
+}
+
 impl<'a> Lineage<'a> {
     fn new(key: &'a KeyHistory) -> Self {
         let count = key.writes.len();
-        let parents_of = |(index, write): (usize, &Write)| {
-            write
-                .seen
-                .iter()
-                .filter_map(|id| index_of(key, *id))
-                .filter(|parent| *parent < index)
-                .collect()
-        };
-        let parents: Vec<Vec<usize>> = key.writes.iter().enumerate().map(parents_of).collect();
+        let parents: Vec<Vec<usize>> = (0..count).map(|index| parents_of(key, index)).collect();
+
         let mut has_child = vec![false; count];
-        parents
-            .iter()
-            .flatten()
-            .for_each(|parent| has_child[*parent] = true);
-        let tags = vec![None; count];
-        let is_applied_twice = vec![false; count];
-        let returns = vec![None; count];
+        for &parent in parents.iter().flatten() {
+            has_child[parent] = true;
+        }
+
         Self {
             key,
             parents,
             has_child,
-            tags,
-            is_applied_twice,
-            returns,
+            tags: vec![None; count],
+            is_applied_twice: vec![false; count],
+            reappearances: vec![None; count],
         }
     }
 
@@ -104,6 +118,7 @@ impl<'a> Lineage<'a> {
         describe(self.key, &self.key.writes[write])
     }
 
+    /// Returns the writes whose versions `read` returned.
     fn shown(&self, read: &Read) -> Vec<usize> {
         versions(read)
             .iter()
@@ -113,64 +128,82 @@ impl<'a> Lineage<'a> {
 
     /// Records what `read` proves even if it is stale.
     fn examine(&mut self, checker: &mut Checker<'_>, read: &'a Read) {
-        let mut oldest_replaced = usize::MAX;
-        for (id, tag) in versions(read) {
-            let Some(index) = index_of(self.key, *id) else {
-                let node = read.node;
-                let name = &self.key.name;
-                let when = seconds(read.ended_ns);
-                let facts = self
-                    .key
-                    .violation(Other)
-                    .write(*id)
-                    .node(node)
-                    .at_ns(read.ended_ns);
-                checker.report(Guarantee::Once, facts, || {
-                    format!("at {when} n{node} shows {id} in {name}, where nobody wrote it")
-                });
+        let mut oldest_replaced = None;
+        for &(id, tag) in versions(read) {
+            let Some(index) = index_of(self.key, id) else {
+                self.report_unwritten(checker, read, id);
                 continue;
             };
-            self.is_applied_twice[index] |= *self.tags[index].get_or_insert(*tag) != *tag;
-            if self.has_child[index] && self.returns[index].is_none() {
-                oldest_replaced = oldest_replaced.min(index);
+
+            let first_tag = *self.tags[index].get_or_insert(tag);
+            if tag != first_tag {
+                self.is_applied_twice[index] = true;
+            }
+
+            let may_be_replaced = self.has_child[index] && self.reappearances[index].is_none();
+            if may_be_replaced && oldest_replaced.is_none_or(|oldest| index < oldest) {
+                oldest_replaced = Some(index);
             }
         }
-        if versions(read).len() < 2 || oldest_replaced == usize::MAX {
-            return;
+
+        if let Some(oldest) = oldest_replaced
+            && versions(read).len() > 1
+        {
+            self.note_superseded_siblings(read, oldest);
         }
+    }
+
+    fn report_unwritten(&self, checker: &mut Checker<'_>, read: &Read, id: WriteId) {
+        let node = read.node;
+        let name = &self.key.name;
+        let when = seconds(read.ended_ns);
+        let facts = self
+            .key
+            .violation(Other)
+            .write(id)
+            .node(node)
+            .at_ns(read.ended_ns);
+        checker.report(Guarantee::Once, facts, || {
+            format!("at {when} n{node} shows {id} in {name}, where nobody wrote it")
+        });
+    }
+
+    /// Records the versions in `read`, from write `oldest` on, that are ancestors of another of its versions.
+    fn note_superseded_siblings(&mut self, read: &'a Read, oldest: usize) {
         let shown = self.shown(read);
-        let Some(span) = shown.iter().max().map(|newest| newest - oldest_replaced) else {
+        let Some(newest) = shown.iter().max() else {
             return;
         };
+
         // Only writes between the oldest and the newest version can link the two.
-        let mut is_reached = vec![false; span + 1];
+        let mut is_visited = vec![false; newest - oldest + 1];
         let mut pending: Vec<(usize, usize)> = shown.iter().map(|version| (*version, *version)).collect();
         while let Some((write, successor)) = pending.pop() {
-            for &parent in self.parents[write]
-                .iter()
-                .filter(|parent| **parent >= oldest_replaced)
-            {
-                if !std::mem::replace(&mut is_reached[parent - oldest_replaced], true) {
-                    pending.push((parent, successor));
-                    if shown.contains(&parent) {
-                        self.returns[parent].get_or_insert((successor, read));
-                    }
+            for &parent in &self.parents[write] {
+                if parent < oldest || is_visited[parent - oldest] {
+                    continue;
+                }
+                is_visited[parent - oldest] = true;
+                pending.push((parent, successor));
+                if shown.contains(&parent) {
+                    self.reappearances[parent].get_or_insert(Reappearance { successor, read });
                 }
             }
         }
     }
 
+    /// Checks that a write that was sent once has at most one version, and that a refused write has none.
     fn check_once(&self, checker: &mut Checker<'_>) {
         for (index, write) in self.key.writes.iter().enumerate() {
             if write.is_repeated() {
-                checker
-                    .judgement
-                    .exempt(Exemption::RepeatedByClient, self.is_applied_twice[index].into());
-                checker
-                    .judgement
-                    .skip(Skip::Retried, (!self.is_applied_twice[index]).into());
+                if self.is_applied_twice[index] {
+                    checker.exempt(Exemption::RepeatedByClient);
+                } else {
+                    checker.judgement.skip(Skip::Retried, 1);
+                }
                 continue;
             }
+
             checker.count(Guarantee::Once, 1);
             let facts = || self.key.violation(Other).write(write.id);
             if self.is_applied_twice[index] {
@@ -189,11 +222,17 @@ impl<'a> Lineage<'a> {
     /// Returns, for each write, a later write that had seen it and satisfies `counts`.
     fn successors(&self, counts: impl Fn(usize) -> bool) -> Vec<Option<usize>> {
         let mut successors = vec![None; self.parents.len()];
+        // Newest first, so that a write that does not count can pass its own successor on to its parents.
         for (index, parents) in self.parents.iter().enumerate().rev() {
-            if let Some(successor) = counts(index).then_some(index).or(successors[index]) {
-                parents
-                    .iter()
-                    .for_each(|parent| successors[*parent] = Some(successor));
+            let successor = if counts(index) {
+                Some(index)
+            } else {
+                successors[index]
+            };
+            if successor.is_some() {
+                for &parent in parents {
+                    successors[parent] = successor;
+                }
             }
         }
         successors
@@ -206,69 +245,80 @@ impl<'a> Lineage<'a> {
         if may_be_applied_twice && self.key.writes[write].is_repeated() {
             return Some(Exemption::RepeatedByClient);
         }
+
         let Observations {
             forgotten, revived, ..
         } = checker.observations;
         let id = &self.key.writes[write].id;
         if revived.contains(id) {
             Some(Exemption::OldDataKept)
+        } else if forgotten.contains(id) {
+            Some(Exemption::PrunedPast)
         } else {
-            forgotten.contains(id).then_some(Exemption::PrunedPast)
+            None
         }
     }
 
+    /// Checks that no final read shows a version that an acknowledged write superseded. Also reports the
+    /// superseded siblings that [`Self::examine`] has found.
     fn check_stays_deleted(&mut self, checker: &mut Checker<'_>) {
         let writes = &self.key.writes;
         let is_acked = |index: usize| match self.key.kind {
             KeyKind::Register => checker.lasting_outcome(&writes[index]) == Outcome::Acked,
             _ => writes[index].outcome() == Outcome::Acked,
         };
-        let acked = self.successors(is_acked);
-        let lasting =
+        let acked_successors = self.successors(is_acked);
+        let lasting_successors =
             self.successors(|index| is_acked(index) && checker.undo_exemption(&writes[index]).is_none());
-        checker.count(Guarantee::StaysDeleted, lasting.iter().flatten().count());
+        checker.count(
+            Guarantee::StaysDeleted,
+            lasting_successors.iter().flatten().count(),
+        );
+
         for read in &self.key.final_reads {
             for index in self.shown(read) {
-                if let Some(successor) = lasting[index] {
-                    self.returns[index] = Some((successor, read));
-                } else if let Some(exemption) =
-                    acked[index].and_then(|by| checker.undo_exemption(&writes[by]))
+                if let Some(successor) = lasting_successors[index] {
+                    self.reappearances[index] = Some(Reappearance { successor, read });
+                } else if let Some(successor) = acked_successors[index]
+                    && let Some(exemption) = checker.undo_exemption(&writes[successor])
                 {
                     checker.exempt(exemption);
                 }
             }
         }
-        for (index, found) in self.returns.iter().enumerate() {
-            // A tombstone that reappears is invisible to clients.
-            let Some((successor, read)) = found.filter(|_| writes[index].change != Change::Delete) else {
+
+        for (index, reappearance) in self.reappearances.iter().enumerate() {
+            let Some(reappearance) = *reappearance else {
                 continue;
             };
-            let facts = self
-                .key
-                .violation(Returned)
-                .write(writes[index].id)
-                .successor(writes[successor].id);
+            // A tombstone that reappears is invisible to clients.
+            if writes[index].change == Change::Delete {
+                continue;
+            }
             match self.excuse_return(checker, index) {
                 // Already counted by `check_once`.
                 Some(Exemption::RepeatedByClient) if self.is_applied_twice[index] => {}
                 Some(exemption) => checker.exempt(exemption),
-                None => {
-                    checker.report(
-                        Guarantee::StaysDeleted,
-                        facts.node(read.node).at_ns(read.ended_ns),
-                        || {
-                            let node = read.node;
-                            let when = seconds(read.ended_ns);
-                            let id = writes[index].id;
-                            format!(
-                                "at {when} n{node} shows {id}, although the client of {} had seen it",
-                                self.describe(successor)
-                            )
-                        },
-                    );
-                }
+                None => self.report_reappearance(checker, writes[index].id, reappearance),
             }
         }
+    }
+
+    fn report_reappearance(&self, checker: &mut Checker<'_>, id: WriteId, reappearance: Reappearance<'_>) {
+        let Reappearance { successor, read } = reappearance;
+        let node = read.node;
+        let facts = self
+            .key
+            .violation(Returned)
+            .write(id)
+            .successor(self.key.writes[successor].id)
+            .node(node)
+            .at_ns(read.ended_ns);
+        checker.report(Guarantee::StaysDeleted, facts, || {
+            let when = seconds(read.ended_ns);
+            let successor = self.describe(successor);
+            format!("at {when} n{node} shows {id}, although the client of {successor} had seen it")
+        });
     }
 
     /// Returns which writes are accounted for by `read`: its versions, the deletes that may have been
@@ -277,9 +327,12 @@ impl<'a> Lineage<'a> {
     fn survivors(&self, checker: &Checker<'_>, read: &Read) -> Vec<bool> {
         let writes = &self.key.writes;
         let mut survives = vec![false; writes.len()];
-        self.shown(read)
-            .into_iter()
-            .for_each(|index| survives[index] = true);
+        for index in self.shown(read) {
+            survives[index] = true;
+        }
+
+        // Add the deletes. A version with an excuse for returning is no evidence that a delete was not
+        // applied.
         let mut is_shown_or_later = vec![false; writes.len()];
         for (index, write) in writes.iter().enumerate() {
             let has_seen_shown = self.parents[index]
@@ -287,13 +340,17 @@ impl<'a> Lineage<'a> {
                 .any(|parent| is_shown_or_later[*parent]);
             is_shown_or_later[index] =
                 has_seen_shown || (survives[index] && self.excuse_return(checker, index).is_none());
+
             let is_applied = match write.outcome() {
                 Outcome::Acked if checker.undo_exemption(write).is_none() => true,
                 Outcome::Acked | Outcome::Unknown => !has_seen_shown,
                 Outcome::Refused => false,
             };
-            survives[index] |= deletes(checker, write) && is_applied;
+            if deletes(checker, write) && is_applied {
+                survives[index] = true;
+            }
         }
+
         let successors = self.successors(|index| survives[index]);
         survives
             .iter()
@@ -307,12 +364,15 @@ impl<'a> Lineage<'a> {
     fn concurrent(&self) -> Vec<bool> {
         let mut is_concurrent = vec![false; self.parents.len()];
         let mut is_replaced = vec![false; self.parents.len()];
+
+        // A stack of acknowledged writes. Replaced ones are only removed once they are on top.
         let mut heads: Vec<usize> = Vec::new();
         for (index, write) in self.key.writes.iter().enumerate() {
-            self.parents[index]
-                .iter()
-                .for_each(|parent| is_replaced[*parent] = true);
+            for &parent in &self.parents[index] {
+                is_replaced[parent] = true;
+            }
             while heads.pop_if(|head| is_replaced[*head]).is_some() {}
+
             if write.outcome() == Outcome::Acked {
                 if let Some(head) = heads.last() {
                     is_concurrent[*head] = true;
@@ -324,6 +384,8 @@ impl<'a> Lineage<'a> {
         is_concurrent
     }
 
+    /// Returns whether `write` may be dropped in favour of a concurrent write, instead of becoming its
+    /// sibling.
     fn keeps_one_value(&self, write: &Write) -> bool {
         match &self.key.kind {
             KeyKind::OneValue(period) => write.began_ns() <= *period.end(),
@@ -335,24 +397,34 @@ impl<'a> Lineage<'a> {
     /// started after a returned value had been applied has lost to that value, and so displaces nothing.
     fn possible_winners(&self, checker: &Checker<'_>, read: &Read, survives: &[bool]) -> Vec<&'a Write> {
         let writes = &self.key.writes;
-        let has_one_value = matches!(&self.key.kind, KeyKind::OneValue(period) if *period.end() == u64::MAX);
-        let shown = self
-            .shown(read)
-            .into_iter()
-            .filter(|index| self.excuse_return(checker, *index).is_none());
-        let values = shown
-            .map(|index| &writes[index])
-            .filter(|write| !deletes(checker, write));
-        let shown_ns = values.map(applied_by_ns).max().filter(|_| has_one_value);
-        let has_lost =
-            |write: &Write| deletes(checker, write) && shown_ns.is_some_and(|ns| ns < write.began_ns());
-        let survivors = writes.iter().zip(survives).filter(|(_, survives)| **survives);
-        survivors
+        let mut winners: Vec<&Write> = writes
+            .iter()
+            .zip(survives)
+            .filter(|(_, survives)| **survives)
             .map(|(write, _)| write)
-            .filter(|write| !has_lost(write))
-            .collect()
+            .collect();
+
+        let ends_with_one_value =
+            matches!(&self.key.kind, KeyKind::OneValue(period) if *period.end() == u64::MAX);
+        if ends_with_one_value && let Some(applied_ns) = self.values_applied_by_ns(checker, read) {
+            winners.retain(|write| !deletes(checker, write) || write.began_ns() <= applied_ns);
+        }
+        winners
     }
 
+    /// Returns the time by which all values in `read` had been applied. Ignores tombstones, and versions that
+    /// have an excuse for returning.
+    fn values_applied_by_ns(&self, checker: &Checker<'_>, read: &Read) -> Option<u64> {
+        self.shown(read)
+            .into_iter()
+            .filter(|index| self.excuse_return(checker, *index).is_none())
+            .map(|index| &self.key.writes[index])
+            .filter(|write| !deletes(checker, write))
+            .map(applied_by_ns)
+            .max()
+    }
+
+    /// Checks that the final `read` accounts for every acknowledged value.
     fn check_kept(&self, checker: &mut Checker<'_>, read: &Read) {
         let writes = &self.key.writes;
         let survives = self.survivors(checker, read);
@@ -361,10 +433,12 @@ impl<'a> Lineage<'a> {
         let last_begin_ns = winners.iter().copied().map(Write::began_ns).max();
         let last_effect_ns = winners.iter().copied().map(applied_by_ns).max();
         let has_true_order = checker.observations.has_exact_clocks && self.key.kind != KeyKind::Register;
+
         for (index, write) in writes.iter().enumerate() {
             if write.outcome() != Outcome::Acked || write.change == Change::Delete {
                 continue;
             }
+
             let keeps_one_value = self.keeps_one_value(write);
             let must_be_sibling = is_concurrent[index] && !keeps_one_value;
             checker.count(Guarantee::Kept, 1);
@@ -372,24 +446,20 @@ impl<'a> Lineage<'a> {
             if survives[index] {
                 continue;
             }
-            if keeps_one_value && last_effect_ns.is_some_and(|ns| !has_true_order || ns >= write.began_ns()) {
+
+            // With exact clocks, a plain write cannot lose to one that was applied before it began.
+            let may_have_lost = last_effect_ns.is_some_and(|ns| !has_true_order || ns >= write.began_ns());
+            if keeps_one_value && may_have_lost {
+                // Losing to a later write, or in a register, is normal and needs no exemption.
                 let is_overwritten =
                     self.key.kind == KeyKind::Register || last_begin_ns >= Some(write.ended_ns());
-                checker
-                    .judgement
-                    .exempt(Exemption::OneValueBucket, (!is_overwritten).into());
+                if !is_overwritten {
+                    checker.exempt(Exemption::OneValueBucket);
+                }
             } else if let Some(exemption) = checker.undo_exemption(write) {
                 checker.exempt(exemption);
             } else {
-                let sentence = || {
-                    let shown: Vec<String> = versions(read).iter().map(|(id, _)| id.to_string()).collect();
-                    let write = self.describe(index);
-                    let node = read.node;
-                    let shown = shown.join(" ");
-                    format!(
-                        "{write} is gone: at the end n{node} shows [{shown}], and no write that had seen it"
-                    )
-                };
+                let sentence = || self.describe_loss(index, read);
                 let facts = self.key.violation(Lost).write(write.id).node(read.node);
                 checker.report(Guarantee::Kept, facts.clone(), sentence);
                 if must_be_sibling && !versions(read).is_empty() {
@@ -397,5 +467,13 @@ impl<'a> Lineage<'a> {
                 }
             }
         }
+    }
+
+    fn describe_loss(&self, write: usize, read: &Read) -> String {
+        let write = self.describe(write);
+        let node = read.node;
+        let shown: Vec<String> = versions(read).iter().map(|(id, _)| id.to_string()).collect();
+        let shown = shown.join(" ");
+        format!("{write} is gone: at the end n{node} shows [{shown}], and no write that had seen it")
     }
 }

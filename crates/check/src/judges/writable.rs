@@ -5,38 +5,46 @@ use super::availability::{Case, Timetables};
 use super::{Checker, describe};
 use crate::history::Outcome;
 use crate::judgement::Guarantee;
+use crate::observations::{KeyHistory, Write};
 use crate::violation::ViolationKind::FailedRequest;
 
 pub(super) fn check(checker: &mut Checker<'_>) {
     let observations = checker.observations;
     let timetables = Timetables::of(observations);
     for key in &observations.keys {
-        for (write, attempt) in key
-            .writes
-            .iter()
-            .flat_map(|write| write.attempts.iter().map(move |attempt| (write, attempt)))
-        {
-            let case = match Case::of_write(&timetables, write, attempt) {
-                Ok(case) => case,
-                Err(_) if attempt.outcome == Outcome::Acked => {
-                    checker.count(Guarantee::Writable, 1);
-                    continue;
-                }
-                Err(reason) => {
-                    checker.judgement.skip(reason, 1);
-                    continue;
-                }
-            };
-            checker.count(Guarantee::Writable, 1);
-            match case.excuse() {
-                Some(exemption) => checker.exempt(exemption),
-                None => {
-                    let facts = key.violation(FailedRequest).write(write.id).client(write.client);
-                    let facts = facts.node(attempt.node).at_ns(attempt.ended_ns);
-                    checker.report(Guarantee::Writable, facts, || {
-                        format!("{}: {}", describe(key, write), case.explain())
-                    });
-                }
+        for write in &key.writes {
+            check_write(checker, &timetables, key, write);
+        }
+    }
+}
+
+fn check_write(checker: &mut Checker<'_>, timetables: &Timetables<'_>, key: &KeyHistory, write: &Write) {
+    for attempt in &write.attempts {
+        let case = match Case::of_write(timetables, write, attempt) {
+            Ok(case) => case,
+            Err(_) if attempt.outcome == Outcome::Acked => {
+                checker.count(Guarantee::Writable, 1);
+                continue;
+            }
+            Err(reason) => {
+                checker.judgement.skip(reason, 1);
+                continue;
+            }
+        };
+
+        checker.count(Guarantee::Writable, 1);
+        match case.excuse() {
+            Some(exemption) => checker.exempt(exemption),
+            None => {
+                let facts = key
+                    .violation(FailedRequest)
+                    .write(write.id)
+                    .client(write.client)
+                    .node(attempt.node)
+                    .at_ns(attempt.ended_ns);
+                checker.report(Guarantee::Writable, facts, || {
+                    format!("{}: {}", describe(key, write), case.explain())
+                });
             }
         }
     }
