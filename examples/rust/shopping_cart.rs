@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use cartwheel_client::{Bucket, Client, Content, Context, Error, Object};
+use cartwheel_client::{Bucket, Client, Context, Error, Object};
 
 type Cart = BTreeSet<String>;
 
@@ -17,15 +17,15 @@ async fn main() -> Result<(), Error> {
     if nodes.is_empty() {
         nodes = vec!["127.0.0.1:8087".to_owned(), "127.0.0.1:8097".to_owned()];
     }
+
     // Each device has its own client, which connects to its own node.
     let phone = Client::connect([nodes[0].clone()]).await?;
     let laptop = Client::connect([nodes[nodes.len() - 1].clone()]).await?;
+
     if options.iter().any(|option| option == "--set") {
-        let sets = [
-            phone.bucket_type("sets").bucket("carts"),
-            laptop.bucket_type("sets").bucket("carts"),
-        ];
-        with_a_set(&sets[0], &sets[1]).await
+        let phone_carts = phone.bucket_type("sets").bucket("carts");
+        let laptop_carts = laptop.bucket_type("sets").bucket("carts");
+        with_a_set(&phone_carts, &laptop_carts).await
     } else {
         with_siblings(&phone.bucket("carts"), &laptop.bucket("carts")).await
     }
@@ -34,6 +34,7 @@ async fn main() -> Result<(), Error> {
 /// The store does not interpret the cart. Each reader has to merge the versions that others have written.
 async fn with_siblings(phone: &Bucket, laptop: &Bucket) -> Result<(), Error> {
     phone.delete("alice").await?;
+
     // Milk and bread are in the cart, and both devices see them.
     write(phone, &Cart::from(["milk".to_owned(), "bread".to_owned()]), None).await?;
     let on_phone = phone.get("alice").await?;
@@ -72,9 +73,9 @@ fn merged(object: &Object) -> Result<Cart, Error> {
 }
 
 fn show(what: &str, object: &Object) -> Result<(), Error> {
-    let carts: Result<Vec<Cart>, Error> = object.values().map(Content::parse_json).collect();
-    for cart in carts? {
-        println!("{what:18} {}", cart.into_iter().collect::<Vec<_>>().join(", "));
+    for cart in object.parse_json::<Cart>()? {
+        let items: Vec<String> = cart.into_iter().collect();
+        println!("{what:18} {}", items.join(", "));
     }
     Ok(())
 }

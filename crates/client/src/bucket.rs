@@ -70,6 +70,7 @@ impl Bucket {
         }
     }
 
+    /// Returns a handle whose requests share one deadline. See [`Client::within`].
     pub(crate) fn within(&self, timeout: Option<Duration>) -> Self {
         Self {
             client: self.client.within(timeout),

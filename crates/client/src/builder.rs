@@ -7,9 +7,10 @@ use crate::error::Error;
 use crate::node::Node;
 use crate::tls::Tls;
 
-/// These defaults only apply while there is another node left to try.
+/// The default connect timeout. It only applies while there is another node left to try.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The settings of a client. The setters of [`Builder`] document them.
 #[derive(Clone, Debug)]
 pub(crate) struct Limits {
     pub connections_max: usize,
@@ -174,18 +175,19 @@ impl Builder {
         if self.limits.attempts == 0 || self.limits.connections_max == 0 {
             return setup("attempts and connections_max must be at least 1");
         }
+
         let limits = self.limits;
-        let node = |address: N| Arc::new(Node::new(address.into(), credentials.clone(), &limits));
-        let nodes: Vec<_> = nodes.into_iter().map(node).collect();
+        let nodes: Vec<_> = nodes
+            .into_iter()
+            .map(|address| Arc::new(Node::new(address.into(), credentials.clone(), &limits)))
+            .collect();
         if nodes.is_empty() {
             return setup("nodes: at least one is needed");
         }
         if let Some(node) = nodes.iter().find(|node| !node.address.contains(':')) {
-            return Err(Error::Setup(format!(
-                "node {:?}: expected host:port",
-                node.address
-            )));
+            return setup(&format!("node {:?}: expected host:port", node.address));
         }
+
         Ok(Client::new(ClientInner {
             nodes,
             limits,

@@ -14,16 +14,19 @@ use cartwheel_core::internal::retry::{ATTEMPT_TIMEOUT, FailureKind, NextAttempt}
 use cartwheel_riak::ErrorCode;
 use cartwheel_riak::pb::code;
 use cartwheel_riak::pb::frame::{self, Frame};
-use cartwheel_riak::pb::message::CodedMessage;
+use cartwheel_riak::pb::message::{CodedMessage, RpbErrorResp};
 use tokio::time::sleep;
 
 use crate::builder::CONNECT_TIMEOUT;
 use crate::client::ClientInner;
 use crate::connection::{ConnectError, decode_error, encode_empty};
-use crate::deadline::{Deadline, Patience, instant_after};
+use crate::deadline::{Deadline, Timeouts, instant_after};
 use crate::error::{Error, Fate};
 use crate::node::{Lease, Node};
 use crate::simulation::random_bytes;
+
+/// How often the delay between attempts doubles at most.
+const BACKOFF_DOUBLINGS_MAX: u32 = 8;
 
 /// Encodes a retry, given the number of earlier attempts that are in doubt.
 type EncodeRetry = Box<dyn Fn(u32) -> Bytes + Send + Sync>;
@@ -34,6 +37,7 @@ fn encode(message: &impl CodedMessage) -> Bytes {
     frame.freeze()
 }
 
+/// An encoded request, and the rules for retrying it.
 pub(crate) struct Call {
     frame: Bytes,
     /// `None` if all attempts are identical.
@@ -62,6 +66,7 @@ impl Call {
         self.encode_retry = Some(Box::new(move |in_doubt| encode(&message(in_doubt))));
     }
 
+    /// Returns the frame to send after `in_doubt` attempts that may have been applied.
     fn frame(&self, in_doubt: u32) -> Bytes {
         match &self.encode_retry {
             Some(encode_retry) if in_doubt > 0 => encode_retry(in_doubt),
@@ -88,6 +93,7 @@ impl Call {
     }
 }
 
+/// A failed attempt: the error for the caller, and its classification for the retry policy.
 type Failure = (Error, FailureKind);
 
 impl ClientInner {
@@ -102,6 +108,7 @@ impl ClientInner {
         if deadline.has_passed() {
             return Err(deadline.error(Fate::NotDone));
         }
+
         let mut pinned_node: Option<usize> = None;
         let mut in_doubt = 0;
         let mut silences = 0;
@@ -111,28 +118,27 @@ impl ClientInner {
             attempt += 1;
             let index = pinned_node.unwrap_or_else(|| self.choose_node(last_node));
             last_node = Some(index);
+
             let node = &self.nodes[index];
             let request = node.begin_request();
-            let result = send_once(
-                node,
-                call,
-                in_doubt,
-                self.patience(deadline, attempt, silences),
-                &read,
-            )
-            .await;
+            let timeouts = self.attempt_timeouts(deadline, attempt, silences);
+            let result = send_once(node, call, in_doubt, timeouts, &read).await;
             request.end();
             let (error, kind) = match result {
                 Ok(response) => return Ok(response),
                 Err(failure) => failure,
             };
-            silences += usize::from(matches!(
+
+            if matches!(
                 error,
                 Error::TimedOut { after: Some(_), .. } | Error::Unreachable { .. }
-            ));
+            ) {
+                silences += 1;
+            }
             let next = call.retry.after(kind, &mut in_doubt);
             let must_stay = next == NextAttempt::SameNode;
             pinned_node = must_stay.then_some(index);
+
             // Give the nodes some time to recover, unless another one is available.
             let has_other_node = !must_stay
                 && (attempt as usize) < self.nodes.len()
@@ -142,6 +148,7 @@ impl ClientInner {
             } else {
                 self.pause(attempt)
             };
+
             let is_exhausted = attempt >= self.limits.attempts || instant_after(pause) >= deadline.at;
             if next == NextAttempt::None || is_exhausted {
                 return Err(if in_doubt > 0 {
@@ -150,6 +157,7 @@ impl ClientInner {
                     error
                 });
             }
+
             if !has_other_node {
                 sleep(pause).await;
             }
@@ -158,18 +166,16 @@ impl ClientInner {
 
     /// Returns the timeouts for an attempt. `silences` counts the earlier attempts whose node was silent or
     /// unreachable.
-    fn patience(&self, deadline: Deadline, attempt: u32, silences: usize) -> Patience {
+    fn attempt_timeouts(&self, deadline: Deadline, attempt: u32, silences: usize) -> Timeouts {
+        // Giving up on a node early only helps if another one can be tried.
         let has_other_node = |tried: usize| attempt < self.limits.attempts && tried < self.nodes.len();
-        Patience {
+        let default_connect = has_other_node(attempt as usize).then_some(CONNECT_TIMEOUT);
+        let default_silence = has_other_node(silences + 1).then_some(ATTEMPT_TIMEOUT);
+
+        Timeouts {
             deadline,
-            connect: self
-                .limits
-                .connect_timeout
-                .or(has_other_node(attempt as usize).then_some(CONNECT_TIMEOUT)),
-            silence: self
-                .limits
-                .attempt_timeout
-                .or(has_other_node(silences + 1).then_some(ATTEMPT_TIMEOUT)),
+            connect: self.limits.connect_timeout.or(default_connect),
+            silence: self.limits.attempt_timeout.or(default_silence),
         }
     }
 
@@ -183,44 +189,52 @@ impl ClientInner {
         let rank = |index: &usize| {
             let node = &self.nodes[*index];
             let backoff = node.backoff();
-            (!backoff.is_zero(), avoid == Some(*index), backoff, node.load())
+            let has_failed = !backoff.is_zero();
+            let is_avoided = avoid == Some(*index);
+            (has_failed, is_avoided, backoff, node.load())
         };
         let chosen = candidates.min_by_key(rank).unwrap_or(0);
-        (0..count)
-            .filter(|index| *index != chosen)
-            .for_each(|index| self.nodes[index].ping_if_due());
+
+        for (index, node) in self.nodes.iter().enumerate() {
+            if index != chosen {
+                node.ping_if_due();
+            }
+        }
         chosen
     }
 
     /// Returns the delay after an attempt: exponential backoff with jitter, so that clients that failed
     /// together do not all retry together.
     fn pause(&self, attempt: u32) -> Duration {
-        let longest = self
-            .limits
-            .backoff
-            .saturating_mul(1 << attempt.saturating_sub(1).min(8));
+        let doublings = attempt.saturating_sub(1).min(BACKOFF_DOUBLINGS_MAX);
+        let longest = self.limits.backoff.saturating_mul(1 << doublings);
+
         let [random] = random_bytes();
-        longest / 2 + longest / 2 / u32::from(u8::MAX) * u32::from(random)
+        let jitter = longest / 2 / u32::from(u8::MAX) * u32::from(random);
+        longest / 2 + jitter
     }
 }
 
+/// Makes one attempt on `node`, and marks the node as failed if it does not respond properly.
 async fn send_once<T>(
     node: &Arc<Node>,
     call: &Call,
     in_doubt: u32,
-    patience: Patience,
+    timeouts: Timeouts,
     read: &impl Fn(Frame) -> Result<T, String>,
 ) -> Result<(T, Lease), Failure> {
-    let name = || node.address.clone();
-    let unreachable = |why| (Error::Unreachable { node: name(), why }, FailureKind::NotExecuted);
-    let mut lease = node.lease(patience).await.map_err(|error| match error {
-        ConnectError::Unreachable(error) => unreachable(error.to_string()),
-        ConnectError::AllInUse => unreachable("all connections to it are in use".to_owned()),
-        ConnectError::Rejected(why) => (Error::NotLetIn { node: name(), why }, FailureKind::Permanent),
-        ConnectError::Overloaded(text) => (Error::Overloaded(text), FailureKind::NotExecuted),
-    })?;
+    let mut lease = node
+        .lease(timeouts)
+        .await
+        .map_err(|error| connect_failure(node, error))?;
+
     let fate = call.fate();
-    let error = match lease.connection.exchange(&call.frame(in_doubt), patience).await {
+    let broken = |source| Error::Broken {
+        node: node.address.clone(),
+        source,
+        fate,
+    };
+    let error = match lease.connection.exchange(&call.frame(in_doubt), timeouts).await {
         Ok(Frame {
             code: code::ERROR_RESP,
             body,
@@ -235,31 +249,38 @@ async fn send_once<T>(
             Ok(response) => return Ok((response, lease)),
             Err(what) => Error::Protocol { what, fate },
         },
-        Err(source) if source.kind() == io::ErrorKind::TimedOut => patience.error(fate),
-        Err(source) if source.kind() == io::ErrorKind::InvalidData => Error::Broken {
-            node: name(),
-            source,
-            fate,
-        },
+        Err(source) if source.kind() == io::ErrorKind::TimedOut => timeouts.error(fate),
+        Err(source) if source.kind() == io::ErrorKind::InvalidData => broken(source),
         Err(source) => {
+            // A healthy node may have closed a pooled connection while it was idle.
             if !lease.is_reused {
                 node.mark_failed();
             }
-            return Err((
-                Error::Broken {
-                    node: name(),
-                    source,
-                    fate,
-                },
-                FailureKind::MaybeExecuted,
-            ));
+            return Err((broken(source), FailureKind::MaybeExecuted));
         }
     };
+
     node.mark_failed();
     Err((error, FailureKind::NoResponse))
 }
 
-fn failure_kind(message: &cartwheel_riak::pb::message::RpbErrorResp) -> FailureKind {
+fn connect_failure(node: &Node, error: ConnectError) -> Failure {
+    let node = node.address.clone();
+    match error {
+        ConnectError::Unreachable(error) => {
+            let why = error.to_string();
+            (Error::Unreachable { node, why }, FailureKind::NotExecuted)
+        }
+        ConnectError::AllInUse => {
+            let why = "all connections to it are in use".to_owned();
+            (Error::Unreachable { node, why }, FailureKind::NotExecuted)
+        }
+        ConnectError::Rejected(why) => (Error::NotLetIn { node, why }, FailureKind::Permanent),
+        ConnectError::Overloaded(text) => (Error::Overloaded(text), FailureKind::NotExecuted),
+    }
+}
+
+fn failure_kind(message: &RpbErrorResp) -> FailureKind {
     use ErrorCode::{
         NotServing, Overloaded, QuorumUnmet, Starting, Stopping, StorageFailed, Timeout, Uncovered,
     };

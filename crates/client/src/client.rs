@@ -17,6 +17,10 @@ use crate::deadline::Deadline;
 use crate::error::Error;
 use crate::node::{Lease, Node};
 use crate::request_id::RequestId;
+use crate::{escapes, simulation};
+
+/// The shortest interval between two checks for idle connections.
+const IDLE_CHECK_INTERVAL_MIN: Duration = Duration::from_millis(10);
 
 /// A pool of connections to the nodes of one cluster. Cloning it is cheap, because all clones share the
 /// connections.
@@ -28,7 +32,10 @@ use crate::request_id::RequestId;
 /// # let address = cluster.addresses()[0].to_string();
 /// use std::time::Duration;
 ///
-/// let client = cartwheel_client::Client::builder().timeout(Duration::from_secs(30)).connect([address]).await?;
+/// let client = cartwheel_client::Client::builder()
+///     .timeout(Duration::from_secs(30))
+///     .connect([address])
+///     .await?;
 /// client.ping().await?;
 /// # Ok(())
 /// # }
@@ -40,6 +47,7 @@ pub struct Client {
     deadline: Option<Deadline>,
 }
 
+/// The state that all clones of a [`Client`] share.
 pub(crate) struct ClientInner {
     pub nodes: Vec<Arc<Node>>,
     pub limits: Limits,
@@ -76,7 +84,7 @@ impl Client {
 
     pub(crate) fn new(inner: ClientInner) -> Self {
         let inner = Arc::new(inner);
-        if tokio::runtime::Handle::try_current().is_ok() && !crate::simulation::is_running() {
+        if tokio::runtime::Handle::try_current().is_ok() && !simulation::is_running() {
             tokio::spawn(close_idle(Arc::downgrade(&inner)));
         }
         Self {
@@ -122,6 +130,7 @@ impl Client {
             attempts: 1,
             ..limits.clone()
         };
+
         Self {
             inner: Arc::new(ClientInner {
                 nodes,
@@ -163,26 +172,30 @@ impl Client {
         }
     }
 
+    /// Returns the shared deadline if there is one, and otherwise a new one.
     pub(crate) fn deadline(&self, timeout: Option<Duration>) -> Deadline {
         self.deadline
             .unwrap_or_else(|| Deadline::after(timeout.unwrap_or(self.inner.limits.timeout)))
     }
 
+    /// Sends a request with retries, to the simulated nodes if this thread runs a simulation. Returns what
+    /// `read` made of the first frame, and the connection, on which more frames may follow.
     pub(crate) async fn call<T>(
         &self,
         call: &Call,
         read: impl Fn(Frame) -> Result<T, String>,
     ) -> Result<(T, Lease), Error> {
-        if !crate::simulation::is_running() && !self.inner.limits.allows_real_nodes {
-            crate::escapes::check()?;
+        if !simulation::is_running() && !self.inner.limits.allows_real_nodes {
+            escapes::check()?;
         }
-        let stand_in = crate::simulation::stand_in(&self.inner);
-        let result = stand_in
-            .as_ref()
-            .unwrap_or(&self.inner)
-            .call(call, self.deadline(call.timeout), read)
-            .await;
-        result.inspect_err(crate::simulation::note_error)
+
+        let stand_in = simulation::stand_in(&self.inner);
+        let inner = stand_in.as_ref().unwrap_or(&self.inner);
+        let result = inner.call(call, self.deadline(call.timeout), read).await;
+        if let Err(error) = &result {
+            simulation::note_error(error);
+        }
+        result
     }
 
     /// Sends a request whose response is a single frame.
@@ -248,8 +261,12 @@ pub(crate) fn written_key(asked: Option<&Bytes>, generated: Option<&Bytes>) -> R
 async fn close_idle(client: Weak<ClientInner>) {
     while let Some(inner) = client.upgrade() {
         let pause = inner.limits.idle_timeout / 2;
-        inner.nodes.iter().for_each(|node| node.close_idle());
+        for node in &inner.nodes {
+            node.close_idle();
+        }
+
+        // Do not keep the client alive while sleeping.
         drop(inner);
-        tokio::time::sleep(pause.max(Duration::from_millis(10))).await;
+        tokio::time::sleep(pause.max(IDLE_CHECK_INTERVAL_MIN)).await;
     }
 }

@@ -21,12 +21,13 @@ use tokio::runtime::{self, Handle};
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
-use crate::deadline::Patience;
+use crate::deadline::Timeouts;
 use crate::simulation;
 
 /// A longer response violates the protocol.
 const FRAME_BYTES_MAX: usize = 1 << 30;
-/// If the kernel buffered megabytes at once, a slow link would look like a silent node.
+/// The limit on unsent data in a socket. If the kernel buffered megabytes at once, a slow link would look
+/// like a silent node.
 #[cfg(target_os = "linux")]
 const UNSENT_BYTES_MAX: u32 = 32 << 10;
 
@@ -97,15 +98,16 @@ impl Connection {
     pub async fn open(
         address: &str,
         credentials: Option<&Credentials>,
-        patience: Patience,
+        timeouts: Timeouts,
     ) -> Result<Self, ConnectError> {
         if let Some(connecting) = simulation::connect(address) {
-            return Ok(Self::new(patience.for_connect().wait(connecting).await??));
+            return Ok(Self::new(timeouts.for_connect().wait(connecting).await??));
         }
-        let resolved: Vec<_> = patience.for_lookup().wait(lookup_host(address)).await??.collect();
-        patience
+
+        let resolved: Vec<_> = timeouts.for_lookup().wait(lookup_host(address)).await??.collect();
+        timeouts
             .for_connect()
-            .wait(Self::connect(address, &resolved, credentials, patience))
+            .wait(Self::connect(address, &resolved, credentials, timeouts))
             .await?
     }
 
@@ -113,16 +115,17 @@ impl Connection {
         address: &str,
         resolved: &[SocketAddr],
         credentials: Option<&Credentials>,
-        patience: Patience,
+        timeouts: Timeouts,
     ) -> Result<Self, ConnectError> {
         let tcp = TcpStream::connect(resolved).await?;
         tcp.set_nodelay(true)?;
         #[cfg(target_os = "linux")]
         let _ = socket2::SockRef::from(&tcp).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
+
         let plain = Self::new(Box::new(tcp));
         match credentials {
             None => Ok(plain),
-            Some(credentials) => plain.authenticate(address, credentials, patience).await,
+            Some(credentials) => plain.authenticate(address, credentials, timeouts).await,
         }
     }
 
@@ -138,53 +141,47 @@ impl Connection {
         std::mem::replace(&mut self.stream, Box::new(tokio::io::empty()))
     }
 
+    /// Upgrades the connection to TLS, and logs in.
     async fn authenticate(
         mut self,
         address: &str,
         credentials: &Credentials,
-        patience: Patience,
+        timeouts: Timeouts,
     ) -> Result<Self, ConnectError> {
-        self.expect(&encode_empty(code::START_TLS), code::START_TLS, patience)
+        self.expect(&encode_empty(code::START_TLS), code::START_TLS, timeouts)
             .await?;
+
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-        let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
-        let name = name
+        let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())
             .map_err(|error| ConnectError::Rejected(format!("{host:?} is not a valid host name: {error}")))?;
         let tls = TlsConnector::from(Arc::clone(&credentials.tls))
             .connect(name, self.take_stream())
-            .await;
-        let tls = tls.map_err(|error| {
-            if error.get_ref().is_some_and(|inner| inner.is::<rustls::Error>()) {
-                ConnectError::Rejected(format!("TLS: {error}"))
-            } else {
-                ConnectError::Unreachable(error)
-            }
-        })?;
+            .await
+            .map_err(handshake_error)?;
+
         let mut encrypted = Self::new(Box::new(tls));
+        let request = RpbAuthReq {
+            user: credentials.user.clone().into(),
+            password: credentials.password.clone().into(),
+        };
         let mut auth = BytesMut::new();
-        let user = credentials.user.clone();
-        let password = credentials.password.clone();
-        frame::put_request(
-            &mut auth,
-            &RpbAuthReq {
-                user: user.into(),
-                password: password.into(),
-            },
-        );
-        encrypted.expect(&auth, code::AUTH_RESP, patience).await?;
+        frame::put_request(&mut auth, &request);
+        encrypted.expect(&auth, code::AUTH_RESP, timeouts).await?;
         Ok(encrypted)
     }
 
-    async fn expect(&mut self, request: &[u8], expected: u8, patience: Patience) -> Result<(), ConnectError> {
-        let Frame { code, body } =
-            self.exchange(request, patience)
-                .await
-                .map_err(|error| match error.kind() {
-                    // With TLS 1.3, this is the first point at which a node can report that it rejected the
-                    // client's certificate.
-                    io::ErrorKind::InvalidData => ConnectError::Rejected(format!("TLS: {error}")),
-                    _ => ConnectError::Unreachable(error),
-                })?;
+    /// Sends one step of the login, and fails unless the response has the message code `expected`.
+    async fn expect(&mut self, request: &[u8], expected: u8, timeouts: Timeouts) -> Result<(), ConnectError> {
+        let Frame { code, body } = match self.exchange(request, timeouts).await {
+            Ok(response) => response,
+            // With TLS 1.3, this is the first point at which a node can report that it rejected the client's
+            // certificate.
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                return Err(ConnectError::Rejected(format!("TLS: {error}")));
+            }
+            Err(error) => return Err(ConnectError::Unreachable(error)),
+        };
+
         if code == expected {
             return Ok(());
         }
@@ -192,6 +189,7 @@ impl Connection {
             let reason = format!("it answered with message {code} instead of {expected}");
             return Err(ConnectError::Rejected(reason));
         }
+
         let message = decode_error(body);
         Err(match message.error_code() {
             ErrorCode::Overloaded => ConnectError::Overloaded(message.text()),
@@ -200,45 +198,46 @@ impl Connection {
     }
 
     /// Sends a frame, and returns the first frame of the response.
-    pub async fn exchange(&mut self, request: &[u8], patience: Patience) -> io::Result<Frame> {
+    pub async fn exchange(&mut self, request: &[u8], timeouts: Timeouts) -> io::Result<Frame> {
         let began = Instant::now();
-        match self.send(request, patience).await {
+        match self.send(request, timeouts).await {
             // The slower the link, the longer the tail of the request stays in its buffers.
             Ok(()) => {
-                let silence = patience
+                let silence = timeouts
                     .silence
                     .map(|limit| limit.saturating_add(began.elapsed()));
-                self.receive(Patience { silence, ..patience }).await
+                self.receive(Timeouts { silence, ..timeouts }).await
             }
             Err(error) if error.kind() == io::ErrorKind::TimedOut => Err(error),
             // A node may reject a request and close the connection before it has received all of it.
-            Err(error) => self
-                .receive(patience)
-                .await
-                .ok()
-                .filter(|response| response.code == code::ERROR_RESP)
-                .ok_or(error),
+            Err(error) => match self.receive(timeouts).await {
+                Ok(response) if response.code == code::ERROR_RESP => Ok(response),
+                _ => Err(error),
+            },
         }
     }
 
-    async fn send(&mut self, mut request: &[u8], patience: Patience) -> io::Result<()> {
+    async fn send(&mut self, mut request: &[u8], timeouts: Timeouts) -> io::Result<()> {
         while !request.is_empty() {
-            if patience.wait(self.stream.write_buf(&mut request)).await?? == 0 {
+            let written = timeouts.wait(self.stream.write_buf(&mut request)).await??;
+            if written == 0 {
                 return Err(io::ErrorKind::WriteZero.into());
             }
         }
-        patience.wait(self.stream.flush()).await?
+        timeouts.wait(self.stream.flush()).await?
     }
 
-    pub async fn receive(&mut self, patience: Patience) -> io::Result<Frame> {
+    pub async fn receive(&mut self, timeouts: Timeouts) -> io::Result<Frame> {
         loop {
-            let frame = frame::take(&mut self.buffer, FRAME_BYTES_MAX);
-            match frame.map_err(|error| describe_frame_error(&self.buffer, error))? {
-                Some(frame) => return Ok(frame),
-                None if patience.wait(self.stream.read_buf(&mut self.buffer)).await?? == 0 => {
-                    return Err(io::ErrorKind::UnexpectedEof.into());
-                }
-                None => {}
+            let frame = frame::take(&mut self.buffer, FRAME_BYTES_MAX)
+                .map_err(|error| describe_frame_error(&self.buffer, error))?;
+            if let Some(frame) = frame {
+                return Ok(frame);
+            }
+
+            let received = timeouts.wait(self.stream.read_buf(&mut self.buffer)).await??;
+            if received == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
             }
         }
     }
@@ -249,12 +248,23 @@ impl Connection {
         if self.buffer.has_remaining() {
             return true;
         }
-        let mut room = [0; 1];
+
+        // Poll once, without waiting: the read is ready if there is data, an error, or the end of the stream.
+        let mut byte = [0; 1];
         poll_fn(|cx| {
-            let mut room = ReadBuf::new(&mut room);
-            Poll::Ready(Pin::new(&mut self.stream).poll_read(cx, &mut room).is_ready())
+            let mut buffer = ReadBuf::new(&mut byte);
+            Poll::Ready(Pin::new(&mut self.stream).poll_read(cx, &mut buffer).is_ready())
         })
         .await
+    }
+}
+
+/// Distinguishes an error of TLS itself, such as a bad certificate, from a failure of the network.
+fn handshake_error(error: io::Error) -> ConnectError {
+    if error.get_ref().is_some_and(|inner| inner.is::<rustls::Error>()) {
+        ConnectError::Rejected(format!("TLS: {error}"))
+    } else {
+        ConnectError::Unreachable(error)
     }
 }
 

@@ -203,7 +203,7 @@ impl Content {
         self
     }
 
-    /// Omits the fields that the server sets.
+    /// Returns the content to send in a put, without the fields that the server sets.
     pub(crate) fn to_request(&self) -> RpbContent {
         RpbContent {
             vtag: None,
@@ -247,17 +247,20 @@ impl From<Bytes> for Content {
     }
 }
 
+impl fmt::Display for Content {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.to_text())
+    }
+}
+
 impl fmt::Debug for Content {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut debug = f.debug_struct("Content");
-        debug
+        f.debug_struct("Content")
             .field("value", self.value())
-            .field("content_type", &self.content_type());
-        debug
+            .field("content_type", &self.content_type())
             .field("vtag", &self.vtag())
-            .field("deleted", &self.is_deleted());
-        debug.field("metas", &self.metas().collect::<Vec<_>>());
-        debug
+            .field("deleted", &self.is_deleted())
+            .field("metas", &self.metas().collect::<Vec<_>>())
             .field("indexes", &self.indexes().collect::<Vec<_>>())
             .finish_non_exhaustive()
     }

@@ -66,6 +66,7 @@ pub struct DataType<K: Kind> {
     last_value: Option<K::Value>,
     context: Option<Bytes>,
     homes: Option<u32>,
+    /// Whether a call to [`fetch`](Self::fetch) has succeeded.
     is_fetched: bool,
     pending: K::Ops,
     pending_id: Option<RequestId>,
@@ -92,10 +93,12 @@ struct Options {
     ttl: Option<u32>,
 }
 
+/// Defines two methods of [`Bucket`] for each data type: one for a given key, and one for a generated key.
 macro_rules! constructors {
     ($($(#[$doc:meta])* $name:ident, $new_name:ident: $handle:ty;)+) => {
         impl Bucket {
-            $($(#[$doc])*
+            $(
+                $(#[$doc])*
             pub fn $name(&self, key: impl Into<Bytes>) -> $handle {
                 DataType::new(self.clone(), Some(key.into()))
             }
@@ -181,8 +184,8 @@ impl<K: Kind> DataType<K> {
 
     /// Sends operations without a context, which saves the read before a removal.
     ///
-    /// A removal then affects whatever the node finds, including other clients' additions that this handle has
-    /// not seen. It fails with [`Error::NotPresent`] if there is nothing to remove.
+    /// A removal then affects whatever the node finds, including other clients' additions that this handle
+    /// has not seen. It fails with [`Error::NotPresent`] if there is nothing to remove.
     #[must_use]
     pub fn without_context(self) -> Self {
         Self {
@@ -232,6 +235,7 @@ impl<K: Kind> DataType<K> {
         let Some(key) = self.key.clone() else {
             return Ok(());
         };
+
         let message = DtFetchReq {
             bucket: self.bucket.name.clone(),
             bucket_type: Bytes::copy_from_slice(self.bucket.bucket_type()),
@@ -245,6 +249,7 @@ impl<K: Kind> DataType<K> {
         };
         let call = Call::new(&message, RetryPolicy::Read, self.timeout);
         let response: DtFetchResp = client.request(&call).await?;
+
         let kind = response.data_type;
         if kind != K::TYPE as i32 {
             let wanted = K::TYPE;
@@ -252,6 +257,7 @@ impl<K: Kind> DataType<K> {
                 "the bucket has data type {kind}, not {wanted:?}"
             )));
         }
+
         self.context = response.context;
         self.homes = response.homes;
         self.last_value = response.value.map(K::value);
@@ -288,11 +294,13 @@ impl<K: Kind> DataType<K> {
                 sent => sent.map_err(Error::with_unknown_fate)?,
             }
         }
+
         if let Some(sum) = K::oversized_sum(&self.pending) {
             return Err(Error::Refused(format!(
                 "the increments of a counter add up to {sum}, which does not fit into 64 bits"
             )));
         }
+
         match K::op(&self.pending) {
             Some(op) => self.send_pending(&client, op).await?,
             None if self.last_value.is_none() => self.read(&client, Fill::Default).await?,
@@ -301,6 +309,8 @@ impl<K: Kind> DataType<K> {
         Ok(self.last_value.as_ref())
     }
 
+    /// Returns the context to send with the pending operations. Reads the value first if a removal needs
+    /// that.
     async fn context_for_pending(&mut self, client: &Client) -> Result<Option<Bytes>, Error> {
         if !self.sends_context {
             return Ok(None);
@@ -310,6 +320,7 @@ impl<K: Kind> DataType<K> {
         {
             return Ok(context.clone());
         }
+
         let needs_read = match self.context {
             None => K::removes(&self.pending),
             Some(_) => !self.is_fetched && K::removes_unseen(&self.pending, self.last_value.as_ref()),
@@ -317,12 +328,15 @@ impl<K: Kind> DataType<K> {
         if needs_read {
             self.read(client, Fill::Never).await?;
         }
+
         if let Some(id) = self.pending_id {
             self.last_named = Some((id, self.context.clone()));
         }
         Ok(self.context.clone())
     }
 
+    /// Sends `op`, the encoding of the pending operations. They become pending again if the update definitely
+    /// had no effect.
     async fn send_pending(&mut self, client: &Client, op: DtOp) -> Result<(), Error> {
         // A node would treat 0 as an unset quorum.
         if self.message.w == Some(0) {
@@ -331,6 +345,7 @@ impl<K: Kind> DataType<K> {
             ));
         }
         let context = self.context_for_pending(client).await?;
+
         // Nodes that do not remember write IDs would count an increment once per attempt, and generate a new
         // key each time.
         let remembers_ids = self.bucket.client.inner.named_writes;
@@ -340,6 +355,7 @@ impl<K: Kind> DataType<K> {
         } else {
             RetryPolicy::Never
         };
+
         let message = DtUpdateReq {
             bucket: self.bucket.name.clone(),
             bucket_type: Bytes::copy_from_slice(self.bucket.bucket_type()),
@@ -356,6 +372,7 @@ impl<K: Kind> DataType<K> {
             request_id: client.write_id(self.pending_id),
             ..DtUpdateReq::default()
         };
+
         let pending = std::mem::take(&mut self.pending);
         let id = self.pending_id.take();
         // Set this before sending, because the caller may drop this future before the response arrives.
@@ -363,14 +380,17 @@ impl<K: Kind> DataType<K> {
             attempt: message.request_id.is_some().then_some(1),
             ..message.clone()
         };
-        self.unconfirmed = (retry != RetryPolicy::Never).then_some((resend, retry));
-        self.send(client, &message, retry).await.inspect_err(|error| {
-            if error.fate() == Fate::NotDone {
-                self.pending = pending;
-                self.pending_id = id;
-                self.unconfirmed = None;
-            }
-        })
+        self.unconfirmed = is_repeatable.then_some((resend, retry));
+
+        let result = self.send(client, &message, retry).await;
+        if let Err(error) = &result
+            && error.fate() == Fate::NotDone
+        {
+            self.pending = pending;
+            self.pending_id = id;
+            self.unconfirmed = None;
+        }
+        result
     }
 
     /// Sends an update, and marks it as confirmed if it succeeds.
@@ -388,19 +408,20 @@ impl<K: Kind> DataType<K> {
                 ..first.clone()
             });
         }
+
         let read = |frame| {
             let response: DtUpdateResp = decode(frame)?;
-            Ok((
-                written_key(message.key.as_ref(), response.key.as_ref())?,
-                response,
-            ))
+            let key = written_key(message.key.as_ref(), response.key.as_ref())?;
+            Ok((key, response))
         };
         let response = client.request_with(&call, read).await;
         if matches!(response, Err(Error::CounterTooLarge(_))) {
+            // The update was applied, although the node cannot return the value.
             self.unconfirmed = None;
             self.last_value = None;
         }
         let (key, response) = response?;
+
         self.unconfirmed = None;
         self.key = Some(key);
         if message.return_body == Some(true) {
@@ -424,9 +445,9 @@ impl<K: Kind> DataType<K> {
 
 impl<K: Kind> fmt::Debug for DataType<K> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut debug = f.debug_struct("DataType");
-        debug.field("bucket", &self.bucket.name).field("key", &self.key);
-        debug
+        f.debug_struct("DataType")
+            .field("bucket", &self.bucket.name)
+            .field("key", &self.key)
             .field("value", &self.last_value)
             .field("pending", &self.pending)
             .finish_non_exhaustive()

@@ -44,14 +44,14 @@ impl Deadline {
 
 /// The timeouts of one attempt. Where one is `None`, only the deadline applies.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Patience {
+pub(crate) struct Timeouts {
     pub deadline: Deadline,
     pub connect: Option<Duration>,
     /// How long a node may go without accepting or sending a byte.
     pub silence: Option<Duration>,
 }
 
-impl Patience {
+impl Timeouts {
     pub fn until(deadline: Deadline) -> Self {
         Self {
             deadline,
@@ -60,6 +60,7 @@ impl Patience {
         }
     }
 
+    /// Returns the timeouts for opening a connection, where the shorter of the two limits applies.
     pub fn for_connect(self) -> Self {
         Self {
             silence: self.connect.into_iter().chain(self.silence).min(),
@@ -79,17 +80,21 @@ impl Patience {
 
     /// Awaits `progress`, or fails with [`io::ErrorKind::TimedOut`].
     pub async fn wait<T>(&self, progress: impl Future<Output = T>) -> io::Result<T> {
-        let until = self.silence.map_or(self.deadline.at, |limit| {
-            instant_after(limit).min(self.deadline.at)
-        });
+        let until = match self.silence {
+            Some(limit) => instant_after(limit).min(self.deadline.at),
+            None => self.deadline.at,
+        };
         Ok(timeout_at(until, progress).await?)
     }
 
     /// Returns the error for whichever timeout expired.
     pub fn error(&self, fate: Fate) -> Error {
-        match self.silence {
-            after @ Some(_) if !self.deadline.has_passed() => Error::TimedOut { after, fate },
-            _ => self.deadline.error(fate),
+        if self.silence.is_none() || self.deadline.has_passed() {
+            return self.deadline.error(fate);
+        }
+        Error::TimedOut {
+            after: self.silence,
+            fate,
         }
     }
 }

@@ -93,9 +93,11 @@ impl Delete {
     /// reports whether the key may have been deleted. Deleting a missing key is not an error.
     pub async fn send(mut self) -> Result<(), Error> {
         if self.message.vclock.is_none() {
+            // The caller's read found no key, so there is nothing to delete.
             if self.follows_read {
                 return Ok(());
             }
+
             self.bucket = self.bucket.within(self.timeout);
             self.message.vclock = match self.read_context().await {
                 Ok(None) => return Ok(()),
@@ -106,6 +108,7 @@ impl Delete {
                 Err(error) => return Err(error),
             };
         }
+
         let Self {
             bucket,
             mut message,
@@ -120,18 +123,21 @@ impl Delete {
         } else {
             RetryPolicy::Never
         };
+
         message.request_id = bucket.client.write_id(id);
         let mut call = Call::new(&message, retry, timeout);
+        // A caller's own ID may also be used by other requests, which numbered attempts would supersede.
         if id.is_none() && message.request_id.is_some() {
             call.number_attempts(move |earlier| RpbDelReq {
                 attempt: Some(earlier),
                 ..message.clone()
             });
         }
+
         bucket.client.request_ack(&call, code::DEL_RESP).await
     }
 
-    /// Returns `None` if the key has no value.
+    /// Reads the key's current context. Returns `None` if the key has no value.
     async fn read_context(&self) -> Result<Option<Bytes>, Error> {
         let delete = self.message.clone();
         let message = RpbGetReq {
@@ -147,6 +153,7 @@ impl Delete {
             fill: Some(Fill::Never.into()),
             ..RpbGetReq::default()
         };
+
         match self.read(&message).await {
             // A delete is a write, so one replica is enough if R nodes are unreachable, unless the caller set
             // R explicitly.

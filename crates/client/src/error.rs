@@ -179,6 +179,7 @@ impl Error {
         } else {
             Fate::NotDone
         };
+
         match message.error_code() {
             ErrorCode::Invalid | ErrorCode::TooManySiblings => Self::Refused(text),
             ErrorCode::Denied => Self::Denied(text),
@@ -192,14 +193,7 @@ impl Error {
             ErrorCode::NotServing | ErrorCode::Starting => Self::NotServing(text),
             ErrorCode::CounterTooLarge => Self::CounterTooLarge(text),
             ErrorCode::Timeout => Self::TimedOut { after: None, fate },
-            ErrorCode::QuorumUnmet if let Some((quorum, needed, got)) = unmet_quorum(&text) => {
-                Self::QuorumUnmet {
-                    quorum,
-                    needed,
-                    got,
-                    fate,
-                }
-            }
+            ErrorCode::QuorumUnmet if let Some(error) = parse_unmet_quorum(&text, fate) => error,
             _ => Self::Failed { text, fate },
         }
     }
@@ -238,19 +232,19 @@ impl Error {
     }
 }
 
-/// Splits an Erlang term such as `{pr_val_unsatisfied,2,1}` into the quorum, the required number and the
-/// actual number.
-fn unmet_quorum(term: &str) -> Option<(String, u32, u32)> {
+/// Converts an Erlang term such as `{pr_val_unsatisfied,2,1}` to an [`Error::QuorumUnmet`].
+fn parse_unmet_quorum(term: &str, fate: Fate) -> Option<Error> {
     let (name, numbers) = term
         .strip_prefix('{')?
         .strip_suffix('}')?
         .split_once("_val_unsatisfied,")?;
     let (needed, got) = numbers.split_once(',')?;
-    Some((
-        name.to_owned(),
-        needed.trim().parse().ok()?,
-        got.trim().parse().ok()?,
-    ))
+    Some(Error::QuorumUnmet {
+        quorum: name.to_owned(),
+        needed: needed.trim().parse().ok()?,
+        got: got.trim().parse().ok()?,
+        fate,
+    })
 }
 
 fn format_timeout(after: Option<Duration>) -> String {

@@ -16,7 +16,8 @@ use crate::error::Error;
 pub const RUN_THREAD: &str = "cartwheel-run";
 /// Set by a Python test for its subprocesses. Holds the path of a file in which they report blocked requests.
 const SIMULATING: &str = "CARTWHEEL_SIMULATING";
-/// There may be a shell or a wrapper between a run and the program that it starts.
+/// How many ancestors to search for a run. There may be a shell or a wrapper between a run and the program
+/// that it starts.
 const ANCESTORS_MAX: usize = 3;
 
 const REFUSAL: &str = "this request would reach real nodes during a simulation, because its thread or \
@@ -63,48 +64,70 @@ impl Drop for Campaign {
 
 /// Fails if this thread must not send a request to real nodes.
 pub(crate) fn check() -> Result<(), Error> {
-    let is_in_doubt = || CAMPAIGNS.load(Ordering::SeqCst) > 0 && !IS_TEST.with(|is_test| *is_test);
-    if !*IS_CHILD_OF_RUN && !IS_STARTED_BY_RUN.with(|is_started| *is_started) && !is_in_doubt() {
+    if !may_belong_to_simulation() {
         return Ok(());
     }
+
     REFUSALS.fetch_add(1, Ordering::SeqCst);
-    if let Some(Ok(mut file)) =
-        std::env::var_os(SIMULATING).map(|file| fs::File::options().append(true).open(file))
+    if let Some(path) = std::env::var_os(SIMULATING)
+        && let Ok(mut file) = fs::File::options().append(true).open(path)
     {
         _ = writeln!(file, "a Rust program");
     }
     Err(Error::Setup(REFUSAL.into()))
 }
 
+/// Returns whether a run may have started this thread or process. During a campaign, that is assumed of every
+/// thread that is not a test's own.
+fn may_belong_to_simulation() -> bool {
+    if *IS_CHILD_OF_RUN || IS_STARTED_BY_RUN.with(|is_started| *is_started) {
+        return true;
+    }
+    CAMPAIGNS.load(Ordering::SeqCst) > 0 && !IS_TEST.with(|is_test| *is_test)
+}
+
 fn is_run_thread(thread: &Path) -> bool {
     fs::read_to_string(thread.join("comm")).is_ok_and(|name| name.trim_end() == RUN_THREAD)
 }
 
+/// Returns whether a run started this process, directly or through others.
+///
 /// Safe Rust cannot set an environment variable for a run's subprocesses, so they look for the thread that
 /// started them instead.
 fn has_run_as_ancestor() -> bool {
-    let parent_of = |process: &String| {
-        let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
-        status
-            .lines()
-            .find_map(|line| Some(line.strip_prefix("PPid:")?.trim().to_owned()))
-    };
-    let chain: Vec<String> = std::iter::successors(Some(std::process::id().to_string()), parent_of)
+    let own_pid = std::process::id().to_string();
+    let chain: Vec<String> = std::iter::successors(Some(own_pid), |pid| parent_of(pid))
         .take(ANCESTORS_MAX + 1)
         .collect();
-    chain.iter().zip(&chain[1..]).any(|(child, parent)| {
-        let threads = fs::read_dir(format!("/proc/{parent}/task"))
-            .into_iter()
-            .flatten()
-            .flatten();
-        threads
-            .map(|thread| thread.path())
-            .filter(|thread| is_run_thread(thread))
-            .any(|thread| {
-                // If the kernel does not provide this file, assume the worst.
-                fs::read_to_string(thread.join("children")).map_or(true, |children| {
-                    children.split_whitespace().any(|other| other == child)
-                })
-            })
-    })
+    chain
+        .iter()
+        .zip(&chain[1..])
+        .any(|(child, parent)| is_child_of_run_thread(child, parent))
+}
+
+fn parent_of(pid: &str) -> Option<String> {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    let parent = status.lines().find_map(|line| line.strip_prefix("PPid:"))?;
+    Some(parent.trim().to_owned())
+}
+
+/// Returns whether a run's thread in the process `parent` started the process `child`.
+fn is_child_of_run_thread(child: &str, parent: &str) -> bool {
+    let Ok(threads) = fs::read_dir(format!("/proc/{parent}/task")) else {
+        return false;
+    };
+
+    for thread in threads.flatten().map(|entry| entry.path()) {
+        if !is_run_thread(&thread) {
+            continue;
+        }
+        // If the kernel does not provide this file, assume the worst.
+        let Ok(children) = fs::read_to_string(thread.join("children")) else {
+            return true;
+        };
+        if children.split_whitespace().any(|pid| pid == child) {
+            return true;
+        }
+    }
+    false
 }

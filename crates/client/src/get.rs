@@ -80,6 +80,7 @@ impl Get {
         self
     }
 
+    /// Keeps fallbacks that do not have the key from counting towards the quorum, in any bucket.
     pub(crate) fn without_sloppy_read(mut self) -> Self {
         self.message.set_fill(Fill::Never);
         self
@@ -98,10 +99,9 @@ impl Get {
             timeout,
         } = self;
         let known_context = message.if_modified.clone();
-        let response: RpbGetResp = bucket
-            .client
-            .request(&Call::new(&message, RetryPolicy::Read, timeout))
-            .await?;
+        let call = Call::new(&message, RetryPolicy::Read, timeout);
+        let response: RpbGetResp = bucket.client.request(&call).await?;
+
         let mut object = Object::new(response.content, response.vclock);
         object.homes = response.homes;
         if response.unchanged == Some(true) {

@@ -18,7 +18,7 @@ use crate::bucket::{Bucket, BucketType};
 use crate::call::{Call, RetryPolicy};
 use crate::client::{Client, decode};
 use crate::connection::decode_error;
-use crate::deadline::{Deadline, Patience};
+use crate::deadline::{Deadline, Timeouts};
 use crate::error::{Error, Fate};
 use crate::node::Lease;
 use crate::options::to_milliseconds;
@@ -37,6 +37,16 @@ const NODE_TIMEOUT: Duration = Duration::from_mins(1);
 pub struct Listing<T> {
     items: Pin<Box<dyn Stream<Item = Result<T, Error>> + Send>>,
     timeout: Duration,
+}
+
+/// The state of a listing between two messages of its response.
+struct Progress<F> {
+    client: Client,
+    call: Call,
+    /// Splits a message into its items and whether it is the last one.
+    part: F,
+    /// The connection on which the response arrives, or `None` before the request is sent.
+    lease: Option<Lease>,
 }
 
 impl<T: Send + Sync + 'static> Listing<T> {
@@ -58,32 +68,38 @@ impl<T: Send + Sync + 'static> Listing<T> {
         part: impl Fn(A) -> (Vec<T>, bool) + Send + Sync + 'static,
     ) -> Self {
         let timeout = call.timeout.unwrap_or(client.inner.limits.timeout);
-        // The state becomes `None` after the last message. It has no lease before the first one.
-        let parts = try_unfold(Some((client, call, part, None)), async |state| {
-            let Some((client, call, part, lease)) = state else {
+        let start = Progress {
+            client,
+            call,
+            part,
+            lease: None,
+        };
+
+        // The state becomes `None` after the last message.
+        let parts = try_unfold(Some(start), async |state| {
+            let Some(mut progress) = state else {
                 return Ok(None);
             };
-            let deadline = client.deadline(call.timeout);
-            let silence = client.inner.limits.attempt_timeout;
-            let (message, lease) = match lease {
-                None => client.call(&call, decode).await?,
-                Some(lease) => {
-                    next_message(
-                        lease,
-                        Patience {
-                            silence,
-                            ..Patience::until(deadline)
-                        },
-                    )
-                    .await?
-                }
+
+            let Progress {
+                client, call, lease, ..
+            } = &mut progress;
+            let timeouts = Timeouts {
+                silence: client.inner.limits.attempt_timeout,
+                ..Timeouts::until(client.deadline(call.timeout))
             };
-            let (items, is_last) = part(message);
+            let (message, lease) = match lease.take() {
+                None => client.call(call, decode).await?,
+                Some(lease) => next_message(lease, timeouts).await?,
+            };
+
+            let (items, is_last) = (progress.part)(message);
             if is_last {
                 lease.release();
                 return Ok(Some((items, None)));
             }
-            Ok(Some((items, Some((client, call, part, Some(lease))))))
+            progress.lease = Some(lease);
+            Ok(Some((items, Some(progress))))
         });
         Self::from_parts(timeout, parts)
     }
@@ -119,11 +135,11 @@ impl<T> Stream for Listing<T> {
 /// start from the beginning.
 async fn next_message<A: CodedMessage + Default>(
     mut lease: Lease,
-    patience: Patience,
+    timeouts: Timeouts,
 ) -> Result<(A, Lease), Error> {
     let fate = Fate::NotDone;
-    match lease.connection.receive(patience).await {
-        Err(source) if source.kind() == ErrorKind::TimedOut => Err(patience.error(fate)),
+    match lease.connection.receive(timeouts).await {
+        Err(source) if source.kind() == ErrorKind::TimedOut => Err(timeouts.error(fate)),
         Err(source) => Err(Error::Broken {
             node: lease.node().to_owned(),
             source,
@@ -133,18 +149,17 @@ async fn next_message<A: CodedMessage + Default>(
             code: code::ERROR_RESP,
             body,
         }) => Err(Error::of_message(&decode_error(body), fate)),
-        Ok(frame) => Ok((
-            decode(frame).map_err(|what| Error::Protocol { what, fate })?,
-            lease,
-        )),
+        Ok(frame) => {
+            let message = decode(frame).map_err(|what| Error::Protocol { what, fate })?;
+            Ok((message, lease))
+        }
     }
 }
 
 /// Returns the timeout to send with a listing, so that the node does not time out before the client does.
 pub(crate) fn node_timeout_ms(client: &Client) -> Option<u32> {
-    Some(client.inner.limits.timeout)
-        .filter(|timeout| *timeout > NODE_TIMEOUT)
-        .map(to_milliseconds)
+    let timeout = client.inner.limits.timeout;
+    (timeout > NODE_TIMEOUT).then(|| to_milliseconds(timeout))
 }
 
 impl Bucket {

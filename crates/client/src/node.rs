@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use crate::builder::{CONNECT_TIMEOUT, Limits};
 use crate::connection::{ConnectError, Connection, Credentials, Owner, encode_empty};
-use crate::deadline::{Deadline, Patience, instant_after};
+use crate::deadline::{Deadline, Timeouts, instant_after};
 
 #[cfg(test)]
 mod tests;
@@ -74,12 +74,13 @@ impl Node {
 
     /// Leases an idle connection from the pool, or opens a new one. Waits if the maximum number of
     /// connections is in use.
-    pub async fn lease(self: &Arc<Self>, patience: Patience) -> Result<Lease, ConnectError> {
-        let permit = patience.wait(Arc::clone(&self.permits).acquire_owned()).await;
+    pub async fn lease(self: &Arc<Self>, timeouts: Timeouts) -> Result<Lease, ConnectError> {
+        let permit = timeouts.wait(Arc::clone(&self.permits).acquire_owned()).await;
         // The semaphore is never closed, so the second error cannot occur.
         let permit = permit
             .map_err(|_| ConnectError::AllInUse)?
             .map_err(std::io::Error::other)?;
+
         while let Some(mut connection) = self.take_idle() {
             if !connection.is_stale().await {
                 return Ok(Lease {
@@ -90,15 +91,18 @@ impl Node {
                 });
             }
         }
-        let opened = Connection::open(&self.address, self.credentials.as_ref(), patience).await;
-        // A connection does not prove that the node is available: the kernel accepts it even if the process
+
+        let opened = Connection::open(&self.address, self.credentials.as_ref(), timeouts).await;
+        // An overloaded node still serves the connections that it has accepted, so they stay in the pool.
+        if let Err(error) = &opened
+            && !matches!(error, ConnectError::Overloaded(_))
+        {
+            self.mark_failed();
+        }
+
+        // A new connection does not mark the node as available: the kernel accepts it even if the process
         // hangs.
-        let connection = opened.inspect_err(|error| {
-            // An overloaded node still serves the connections that it has accepted, so they stay in the pool.
-            if !matches!(error, ConnectError::Overloaded(_)) {
-                self.mark_failed();
-            }
-        })?;
+        let connection = opened?;
         Ok(Lease {
             connection,
             is_reused: false,
@@ -107,18 +111,25 @@ impl Node {
         })
     }
 
+    /// Takes the most recently used connection that this process and runtime have opened.
     fn take_idle(&self) -> Option<Connection> {
         self.close_idle();
+
         let owner = Owner::current();
         let idle = &mut self.state().idle;
-        let own = idle.iter().rposition(|(connection, _)| connection.owner == owner);
+        if let Some(index) = idle.iter().rposition(|(connection, _)| connection.owner == owner) {
+            let (connection, _) = idle.remove(index);
+            return Some(connection);
+        }
+
         // Other owners' connections count towards the limit, so close the oldest to make room.
-        if own.is_none() && idle.len() > self.permits.available_permits() {
+        if idle.len() > self.permits.available_permits() {
             idle.remove(0);
         }
-        Some(idle.remove(own?).0)
+        None
     }
 
+    /// Closes the connections that have reached the idle timeout.
     pub fn close_idle(&self) {
         let now = Instant::now();
         self.state()
@@ -134,11 +145,12 @@ impl Node {
         }
     }
 
+    /// Returns the number of requests in progress.
     pub fn load(&self) -> usize {
         self.requests.load(Ordering::Relaxed)
     }
 
-    /// Returns zero if the node is available.
+    /// Returns the current delay between pings, or zero if the node is available.
     pub fn backoff(&self) -> Duration {
         self.state().backoff
     }
@@ -148,9 +160,8 @@ impl Node {
         let mut state = self.state();
         if state.ping_at.is_some_and(|at| at <= Instant::now()) {
             // The task may be dropped along with its runtime, so schedule the next ping now.
-            state.ping_at = Some(instant_after(
-                self.ping_timeout().saturating_mul(2).min(BACKOFF_MAX),
-            ));
+            let delay = self.ping_timeout().saturating_mul(2).min(BACKOFF_MAX);
+            state.ping_at = Some(instant_after(delay));
             drop(state);
             tokio::spawn(Arc::clone(self).ping());
         }
@@ -169,7 +180,7 @@ impl Node {
 
     async fn ping(self: Arc<Self>) {
         let deadline = Deadline::after(self.ping_timeout().max(PING_OPEN_TIMEOUT));
-        let opening = Patience {
+        let opening = Timeouts {
             deadline,
             connect: None,
             silence: Some(self.ping_timeout()),
@@ -177,12 +188,10 @@ impl Node {
         let Ok(mut lease) = self.lease(opening).await else {
             return;
         };
-        let patience = Patience::until(Deadline::after(self.ping_timeout()));
-        match lease
-            .connection
-            .exchange(&encode_empty(code::PING_REQ), patience)
-            .await
-        {
+
+        let timeouts = Timeouts::until(Deadline::after(self.ping_timeout()));
+        let request = encode_empty(code::PING_REQ);
+        match lease.connection.exchange(&request, timeouts).await {
             Ok(response) if response.code == code::PING_RESP => lease.release(),
             _ => self.mark_failed(),
         }
@@ -197,6 +206,7 @@ impl Node {
         state.idle.clear();
     }
 
+    /// Returns the number of connections in the pool.
     pub fn idle(&self) -> usize {
         self.state().idle.len()
     }
@@ -212,7 +222,8 @@ impl Lease {
         &self.node.address
     }
 
-    /// Returns the connection to the pool. The caller must have read the whole response.
+    /// Returns the connection to the pool, and marks the node as available. The caller must have read the
+    /// whole response.
     pub fn release(self) {
         let Self { connection, node, .. } = self;
         let mut state = node.state();
@@ -223,6 +234,7 @@ impl Lease {
 }
 
 impl RequestGuard<'_> {
+    /// Ends a request that ran to completion, with or without success, instead of being cancelled.
     pub fn end(mut self) {
         self.has_ended = true;
     }
@@ -231,6 +243,7 @@ impl RequestGuard<'_> {
 impl Drop for RequestGuard<'_> {
     fn drop(&mut self) {
         self.node.requests.fetch_sub(1, Ordering::Relaxed);
+
         // If the program always drops its requests before they time out, this is the only sign that the node
         // is silent.
         if !self.has_ended {

@@ -1,6 +1,7 @@
 //! Objects: the siblings of a key and their context.
 
 use bytes::Bytes;
+use cartwheel_riak::pb::message::RpbContent;
 use serde::de::DeserializeOwned;
 
 use crate::content::Content;
@@ -43,7 +44,7 @@ impl PartialEq for Object {
 }
 
 impl Object {
-    pub(crate) fn new(content: Vec<cartwheel_riak::pb::message::RpbContent>, vclock: Option<Bytes>) -> Self {
+    pub(crate) fn new(content: Vec<RpbContent>, vclock: Option<Bytes>) -> Self {
         let siblings = content.into_iter().map(Content).collect();
         Self {
             siblings,

@@ -117,25 +117,40 @@ impl Put {
     /// Returns [`Error::QuorumUnmet`] or [`Error::TimedOut`] if too few replicas respond, and
     /// [`Error::Condition`] if a condition does not hold. [`Error::fate`] reports whether the value may have
     /// been written.
-    pub async fn send(mut self) -> Result<PutResponse, Error> {
-        if !(self.message.if_not_modified() && self.follows_read) {
-            return self.write().await;
+    pub async fn send(self) -> Result<PutResponse, Error> {
+        if self.message.if_not_modified() && self.follows_read {
+            self.write_if_not_modified().await
+        } else {
+            self.write().await
         }
+    }
+
+    /// Writes if the key is as the caller read it, even if that read found no value.
+    ///
+    /// Nodes never consider a key without a value to be "not modified". So if the key was missing, or still
+    /// has the tombstone that was read, the condition becomes `if_none_match`.
+    async fn write_if_not_modified(mut self) -> Result<PutResponse, Error> {
         self.bucket = self.bucket.within(self.timeout);
+
         let mut is_in_doubt = false;
         if self.message.vclock.is_some() {
-            match self.clone().write().await {
-                Err(Error::Condition(UnmetCondition::NotFound)) if self.is_still_deleted().await? => {}
-                // The same rejection, after an attempt without a response.
+            let result = self.clone().write().await;
+            let is_still_deleted = match &result {
+                Err(Error::Condition(UnmetCondition::NotFound)) => self.is_still_deleted().await?,
+                // Possibly the same rejection, after an attempt without a response.
                 Err(Error::Failed {
                     fate: Fate::Unknown, ..
-                }) if matches!(self.is_still_deleted().await, Ok(true)) => {
+                }) => {
                     is_in_doubt = true;
+                    self.is_still_deleted().await.unwrap_or(false)
                 }
-                result => return result,
+                _ => false,
+            };
+            if !is_still_deleted {
+                return result;
             }
         }
-        // Nodes never consider a key without a value to be "not modified".
+
         self.message.if_not_modified = None;
         self.if_none_match().write().await.map_err(|error| match error {
             _ if is_in_doubt => error.with_unknown_fate(),
@@ -144,6 +159,7 @@ impl Put {
         })
     }
 
+    /// Reads the key, and returns whether it has no value and the same context as this put.
     async fn is_still_deleted(&self) -> Result<bool, Error> {
         let Some(key) = self.message.key.clone() else {
             return Ok(false);
@@ -170,16 +186,19 @@ impl Put {
             None if !bucket.client.inner.named_writes => RetryPolicy::Never,
             _ => RetryPolicy::Named,
         };
+
         message.request_id = bucket.client.write_id(id);
-        let returns_object = [message.return_body, message.return_head].contains(&Some(true));
+        let returns_object = message.return_body == Some(true) || message.return_head == Some(true);
         let key = message.key.clone();
         let mut call = Call::new(&message, retry, timeout);
+        // A caller's own ID may also be used by other requests, which numbered attempts would supersede.
         if id.is_none() && message.request_id.is_some() {
             call.number_attempts(move |earlier| RpbPutReq {
                 attempt: Some(earlier),
                 ..message.clone()
             });
         }
+
         let read = |frame| {
             let response: RpbPutResp = decode(frame)?;
             Ok(PutResponse {

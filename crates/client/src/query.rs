@@ -140,6 +140,7 @@ impl Query {
         };
         let call = Call::new(&message, RetryPolicy::Read, self.timeout);
         let response: RpbIndexResp = self.bucket.client.request(&call).await?;
+
         let continuation = response
             .continuation
             .clone()
@@ -156,6 +157,7 @@ impl Query {
         if self.message.max_results.is_some() {
             return self.read_pages();
         }
+
         let message = RpbIndexReq {
             stream: Some(true),
             ..self.message
@@ -169,25 +171,35 @@ impl Query {
 
     fn read_pages(self) -> Listing<IndexEntry> {
         let timeout = self.timeout.unwrap_or(self.bucket.client.inner.limits.timeout);
-        // `next` is `Some(None)` before the first page, `Some(continuation)` if there is another page, and
-        // `None` after the last one.
-        let pages = try_unfold((self, Some(None)), async |(query, next)| {
-            let Some(continuation) = next else { return Ok(None) };
-            let page = query.page(continuation).await?;
-            Ok(Some((page.entries, (query, page.continuation.map(Some)))))
+
+        let pages = try_unfold((self, NextPage::First), async |(query, next)| {
+            let page = match next {
+                NextPage::First => query.page(None).await?,
+                NextPage::After(continuation) => query.page(Some(continuation)).await?,
+                NextPage::End => return Ok(None),
+            };
+            let next = page.continuation.map_or(NextPage::End, NextPage::After);
+            Ok(Some((page.entries, (query, next))))
         });
         Listing::from_parts(timeout, pages)
     }
 }
 
+/// The page that a paged listing reads next.
+enum NextPage {
+    First,
+    After(Continuation),
+    End,
+}
+
+/// Returns the entries of a response, which lists bare keys or pairs of a term and a key. The term of a bare
+/// key is known only if the request asked for an exact match.
 fn entries(request: &RpbIndexReq, response: RpbIndexResp) -> Vec<IndexEntry> {
-    let found = |key| IndexEntry {
+    let keys = response.keys.into_iter().map(|key| IndexEntry {
         key,
         term: request.key.clone(),
-    };
-    let keys = response.keys.into_iter().map(found);
-    let results = response.results.into_iter();
-    let pairs = results.map(|pair| IndexEntry {
+    });
+    let pairs = response.results.into_iter().map(|pair| IndexEntry {
         key: pair.value.unwrap_or_default(),
         term: Some(pair.key),
     });

@@ -15,6 +15,7 @@ pub enum Quorum {
 }
 
 impl Quorum {
+    // Riak's protocol encodes the symbolic quorums as these numbers.
     const ONE: u32 = u32::MAX - 1;
     const MAJORITY: u32 = u32::MAX - 2;
     const ALL: u32 = u32::MAX - 3;

@@ -17,8 +17,10 @@ pub use crate::escapes::{Campaign, RUN_THREAD};
 use crate::node::Node;
 use crate::props::Props;
 
+/// A simulated connection that is being opened.
 pub type Connecting = Pin<Box<dyn Future<Output = io::Result<Box<dyn Transport>>> + Send>>;
 
+/// The network, randomness and clock of a simulation.
 pub trait World {
     fn connect(&self, address: &str) -> Connecting;
 
@@ -39,9 +41,15 @@ pub trait World {
     }
 }
 
+/// A simulated client, and the application's client for which it sends requests.
+struct StandIn {
+    original: Weak<ClientInner>,
+    simulated: Arc<ClientInner>,
+}
+
 thread_local! {
     static WORLD: RefCell<Option<Rc<dyn World>>> = const { RefCell::new(None) };
-    static STAND_INS: RefCell<Vec<(Weak<ClientInner>, Arc<ClientInner>)>> = const { RefCell::new(Vec::new()) };
+    static STAND_INS: RefCell<Vec<StandIn>> = const { RefCell::new(Vec::new()) };
 }
 
 /// Sets this thread's world. With `None`, clients use the real world again.
@@ -63,30 +71,40 @@ pub(crate) fn is_running() -> bool {
 pub(crate) fn stand_in(client: &Arc<ClientInner>) -> Option<Arc<ClientInner>> {
     let world = WORLD.with_borrow(Clone::clone)?;
     let addresses = world.nodes_instead_of(&client.nodes[0].address)?;
-    STAND_INS.with_borrow_mut(|all| {
-        all.retain(|(of, _)| of.strong_count() > 0);
-        let mut own = all.iter().filter(|(of, _)| of.as_ptr() == Arc::as_ptr(client));
-        if let Some((_, known)) = own.find(|(_, candidate)| candidate.nodes[0].address == addresses[0]) {
-            return Some(Arc::clone(known));
+
+    STAND_INS.with_borrow_mut(|stand_ins| {
+        stand_ins.retain(|stand_in| stand_in.original.strong_count() > 0);
+        for StandIn { original, simulated } in stand_ins.iter() {
+            if original.as_ptr() == Arc::as_ptr(client) && simulated.nodes[0].address == addresses[0] {
+                return Some(Arc::clone(simulated));
+            }
         }
+
         let limits = client.limits.clone();
         let nodes = addresses
             .iter()
             .map(|address| Arc::new(Node::new(address.clone(), None, &limits)))
             .collect();
-        let new = Arc::new(ClientInner {
+        let simulated = Arc::new(ClientInner {
             nodes,
             limits,
             named_writes: client.named_writes,
             selections: 0.into(),
         });
-        all.push((Arc::downgrade(client), Arc::clone(&new)));
-        Some(new)
+        stand_ins.push(StandIn {
+            original: Arc::downgrade(client),
+            simulated: Arc::clone(&simulated),
+        });
+        Some(simulated)
     })
 }
 
 pub(crate) fn note_error(error: &Error) {
-    WORLD.with_borrow(|world| world.as_ref().map(|world| world.on_error(error)));
+    WORLD.with_borrow(|world| {
+        if let Some(world) = world {
+            world.on_error(error);
+        }
+    });
 }
 
 pub(crate) fn now() -> SystemTime {
@@ -102,6 +120,7 @@ pub(crate) fn random_bytes<const N: usize>() -> [u8; N] {
         if let Some(world) = world {
             return std::array::from_fn(|_| world.random_bits() as u8);
         }
+
         let mut bytes = [0; N];
         // Without randomness from the system, TLS and hash maps do not work either.
         getrandom::fill(&mut bytes)

@@ -125,18 +125,16 @@ impl TestClusterBuilder {
     pub async fn start(self) -> Result<TestCluster, TestError> {
         cartwheel_node::raise_open_file_limit();
 
-        let mut attempts = 1..START_ATTEMPTS_MAX;
+        let mut attempt = 1;
         loop {
             let mut cluster = self.stopped_cluster()?;
             match cluster.launch_all().await {
-                Ok(()) => return cluster.wait_until_all_ready().await.map(|()| cluster),
-                Err((_, failure)) if failure.is_port_taken && attempts.next().is_some() => {}
-                Err((node, failure)) => {
-                    return Err(TestError::Node {
-                        node,
-                        why: failure.why,
-                    });
+                Ok(()) => {
+                    cluster.wait_until_all_ready().await?;
+                    return Ok(cluster);
                 }
+                Err((_, failure)) if failure.is_port_taken && attempt < START_ATTEMPTS_MAX => attempt += 1,
+                Err((node, failure)) => return Err(failure.into_error(node)),
             }
         }
     }
@@ -152,6 +150,7 @@ impl TestClusterBuilder {
             .clone()
             .build(addresses)
             .map_err(|error| TestError::Config(error.to_string()))?;
+
         let nodes = configs.iter().map(|_| None).collect();
         Ok(TestCluster {
             nodes,
@@ -162,39 +161,64 @@ impl TestClusterBuilder {
         })
     }
 
+    /// Returns a configuration for each node, with ports that are free at the moment.
     fn configs(&self) -> Result<Vec<ConfigFile>, TestError> {
-        // The listeners stay open until all ports are known, so that no port is used twice.
-        let mut listeners = Vec::new();
-        let mut free_address = || -> std::io::Result<SocketAddr> {
-            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-            let address = listener.local_addr()?;
-            listeners.push(listener);
-            Ok(address)
-        };
-        let mut addresses = Vec::new();
-        for _ in 0..self.nodes {
-            addresses.push((free_address()?, free_address()?, free_address()?));
-        }
-        let name = |index: usize| format!("n{}", index + 1);
-        let members = addresses
+        let addresses = free_addresses(self.nodes)?;
+        let members: Vec<_> = addresses
             .iter()
             .enumerate()
-            .map(|(index, (.., peer))| Member::new(name(index), *peer));
-        let members: Vec<_> = members.collect();
+            .map(|(index, addresses)| Member::new(node_name(index), addresses.peer))
+            .collect();
         let n = u8::try_from(self.nodes).unwrap_or(u8::MAX).min(3);
-        let config = |(index, (http, pb, peer)): (usize, &(SocketAddr, SocketAddr, SocketAddr))| ConfigFile {
-            n,
-            partitions: PARTITIONS,
-            founding_wait_ms: (n == 1).then_some(0),
-            pb: Some(*pb),
-            connections_max: 1_000,
-            flight_bytes_max: Some(0),
-            security: self.security.clone(),
-            client_tls: self.client_tls.clone(),
-            ..ConfigFile::new("test".to_owned(), name(index), *http, *peer, members.clone())
-        };
-        Ok(addresses.iter().enumerate().map(config).collect())
+
+        let mut configs = Vec::new();
+        for (index, Addresses { http, pb, peer }) in addresses.into_iter().enumerate() {
+            configs.push(ConfigFile {
+                n,
+                partitions: PARTITIONS,
+                founding_wait_ms: (n == 1).then_some(0),
+                pb: Some(pb),
+                connections_max: 1_000,
+                flight_bytes_max: Some(0),
+                security: self.security.clone(),
+                client_tls: self.client_tls.clone(),
+                ..ConfigFile::new("test".to_owned(), node_name(index), http, peer, members.clone())
+            });
+        }
+        Ok(configs)
     }
+}
+
+/// The addresses on which one node listens.
+struct Addresses {
+    http: SocketAddr,
+    pb: SocketAddr,
+    peer: SocketAddr,
+}
+
+fn free_addresses(nodes: usize) -> std::io::Result<Vec<Addresses>> {
+    // The listeners stay open until all ports are known, so that no port is used twice.
+    let mut listeners = Vec::new();
+    let mut free_address = || -> std::io::Result<SocketAddr> {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        let address = listener.local_addr()?;
+        listeners.push(listener);
+        Ok(address)
+    };
+
+    let mut addresses = Vec::new();
+    for _ in 0..nodes {
+        addresses.push(Addresses {
+            http: free_address()?,
+            pb: free_address()?,
+            peer: free_address()?,
+        });
+    }
+    Ok(addresses)
+}
+
+fn node_name(index: usize) -> String {
+    format!("n{}", index + 1)
 }
 
 impl TestCluster {
@@ -259,10 +283,7 @@ impl TestCluster {
     pub async fn start_node(&mut self, index: usize) -> Result<(), TestError> {
         if self.nodes[index].is_none() {
             let started = TestNode::start(self.config(index)).await;
-            self.nodes[index] = Some(started.map_err(|failure| TestError::Node {
-                node: index,
-                why: failure.why,
-            })?);
+            self.nodes[index] = Some(started.map_err(|failure| failure.into_error(index))?);
         }
         self.wait_until_ready(index, Quorum::Default).await
     }
@@ -282,6 +303,7 @@ impl TestCluster {
         types::create(self.configs[first].http, name, props)
             .await
             .map_err(TestError::BucketType)?;
+
         let running = (0..self.nodes.len()).filter(|index| self.nodes[*index].is_some());
         for index in running {
             let client = self.client.with_single_node(index);
@@ -312,15 +334,14 @@ impl TestCluster {
             // A node that panicked has stopped too.
             _ = node.await;
         }
+
         let old = self.data_dir();
         self.wipe_count += 1;
         drop(tokio::task::spawn_blocking(move || std::fs::remove_dir_all(old)));
+
         self.launch_all()
             .await
-            .map_err(|(node, failure)| TestError::Node {
-                node,
-                why: failure.why,
-            })?;
+            .map_err(|(node, failure)| failure.into_error(node))?;
         self.wait_until_all_ready().await
     }
 
@@ -328,11 +349,12 @@ impl TestCluster {
         self.dir.path().join(self.wipe_count.to_string())
     }
 
-    /// On failure, returns the index of the node that did not start.
+    /// Starts all nodes concurrently. On failure, returns the index of the first node that did not start.
     async fn launch_all(&mut self) -> Result<(), (usize, StartFailure)> {
         let starting: Vec<_> = (0..self.configs.len())
             .map(|index| tokio::spawn(TestNode::start(self.config(index))))
             .collect();
+
         for (index, starting) in starting.into_iter().enumerate() {
             let started = starting
                 .await

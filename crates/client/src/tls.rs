@@ -25,7 +25,7 @@ impl Tls {
     /// Returns [`Error::Setup`] if the file cannot be read, or contains no certificate authority.
     pub fn with_ca_file(ca: impl AsRef<Path>) -> Result<Self, Error> {
         let mut roots = RootCertStore::empty();
-        for certificate in chain(ca.as_ref())? {
+        for certificate in read_certificates(ca.as_ref())? {
             roots
                 .add(certificate)
                 .map_err(|error| file_error(ca.as_ref(), &error))?;
@@ -47,9 +47,10 @@ impl Tls {
         certificate: impl AsRef<Path>,
         key: impl AsRef<Path>,
     ) -> Result<Self, Error> {
+        let key_path = key.as_ref();
         let key =
-            PrivateKeyDer::from_pem_slice(&read(key.as_ref())?).map_err(|e| file_error(key.as_ref(), &e))?;
-        self.identity = Some((chain(certificate.as_ref())?, Arc::new(key)));
+            PrivateKeyDer::from_pem_slice(&read(key_path)?).map_err(|error| file_error(key_path, &error))?;
+        self.identity = Some((read_certificates(certificate.as_ref())?, Arc::new(key)));
         Ok(self)
     }
 
@@ -59,19 +60,21 @@ impl Tls {
             .with_safe_default_protocol_versions()
             .map_err(fail)?
             .with_root_certificates(self.roots.clone());
-        Ok(Arc::new(match &self.identity {
+
+        let config = match &self.identity {
             None => builder.with_no_client_auth(),
             Some((chain, key)) => builder
                 .with_client_auth_cert(chain.clone(), key.clone_key())
                 .map_err(fail)?,
-        }))
+        };
+        Ok(Arc::new(config))
     }
 }
 
-fn chain(path: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
+fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
     let pem = read(path)?;
-    let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
-    match read {
+    let parsed: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
+    match parsed {
         Ok(chain) if chain.is_empty() => Err(file_error(path, &"contains no PEM certificate")),
         Ok(chain) => Ok(chain),
         Err(error) => Err(file_error(path, &error)),

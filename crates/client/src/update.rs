@@ -1,7 +1,7 @@
-use std::fmt;
+//! Read-modify-write: reads the siblings of a key, and replaces them with the value that the caller computes.
+
 use std::io::{self, Write};
 use std::sync::Once;
-
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,13 +15,14 @@ use crate::object::Object;
 use crate::put::{Put, PutResponse};
 use crate::simulation;
 
+/// How often [`Bucket::update_if_unchanged`] reads and writes before it gives up.
 const ATTEMPTS_MAX: u32 = 32;
 
 impl Bucket {
     /// Sets whether updates through this handle keep a key's index entries, metadata, links and expiry.
     ///
-    /// If they do, the new value gets the latest expiry of the siblings, and their entries under each name that it
-    /// does not set itself. By default, they are dropped, with one warning on standard error.
+    /// If they do, the new value gets the latest expiry of the siblings, and their entries under each name
+    /// that it does not set itself. By default, they are dropped, with one warning on standard error.
     #[must_use]
     pub fn keep_metadata(self, keep: bool) -> Self {
         Self {
@@ -52,6 +53,7 @@ impl Bucket {
         let bucket = self.within(None);
         let object = bucket.get(key.clone()).for_update().await?;
         let content = change(&values(&object)).into();
+
         bucket
             .put_replacing(key, content, &object)
             .await?
@@ -79,9 +81,11 @@ impl Bucket {
     {
         let key = key.into();
         let bucket = self.within(None);
+
         for _ in 0..ATTEMPTS_MAX {
             let object = bucket.get(key.clone()).await?;
             let content = change(&values(&object)).into();
+
             let put = bucket
                 .put_replacing(key.clone(), content, &object)
                 .await?
@@ -96,6 +100,7 @@ impl Bucket {
                 result => return result,
             }
         }
+
         Err(Error::Overtaken {
             attempts: ATTEMPTS_MAX,
         })
@@ -116,6 +121,7 @@ impl Bucket {
         let bucket = self.within(None);
         let object = bucket.get(key.clone()).for_update().await?;
         let value = change(object.parse_json()?);
+
         bucket
             .put_replacing(key, Content::json(&value)?, &object)
             .await?
@@ -126,39 +132,51 @@ impl Bucket {
 
     /// Creates the put of an update that has read `old`.
     async fn put_replacing(&self, key: Bytes, content: Content, old: &Object) -> Result<Put, Error> {
-        static WARNING: Once = Once::new();
         let kept = with_metadata_of(old, &content);
-        if self.keeps_metadata.is_none() {
-            let [new, kept] = [&content.0, &kept.0];
-            let drops_all = |new: usize, kept: usize| new == 0 && kept > 0;
-            let is_dropping = drops_all(new.indexes.len(), kept.indexes.len())
-                || drops_all(new.usermeta.len(), kept.usermeta.len())
-                || drops_all(new.links.len(), kept.links.len())
-                || new.expires_at != kept.expires_at && self.has_ttl().await.is_ok_and(|has_ttl| !has_ttl);
-            if is_dropping {
-                WARNING.call_once(|| {
-                    _ = writeln!(
-                        io::stderr(),
-                        "warning: an update in the bucket {:?} drops index entries, metadata, links or an \
-                     expiry; choose with `Bucket::keep_metadata`",
-                        String::from_utf8_lossy(&self.name)
-                    );
-                });
-            }
+        if self.keeps_metadata.is_none() && self.drops_metadata(&content, &kept).await {
+            self.warn_of_dropped_metadata();
         }
-        self.put_keeping_expiry(
-            key,
-            if self.keeps_metadata == Some(true) {
-                kept
-            } else {
-                content
-            },
-        )
-        .await
+
+        let content = if self.keeps_metadata == Some(true) {
+            kept
+        } else {
+            content
+        };
+        self.put_keeping_expiry(key, content).await
+    }
+
+    /// Returns whether writing `new` instead of `kept` loses all index entries, all user metadata, all links,
+    /// or the expiry.
+    async fn drops_metadata(&self, Content(new): &Content, Content(kept): &Content) -> bool {
+        let drops_indexes = new.indexes.is_empty() && !kept.indexes.is_empty();
+        let drops_user_metadata = new.usermeta.is_empty() && !kept.usermeta.is_empty();
+        let drops_links = new.links.is_empty() && !kept.links.is_empty();
+        if drops_indexes || drops_user_metadata || drops_links {
+            return true;
+        }
+        if new.expires_at == kept.expires_at {
+            return false;
+        }
+
+        // In a bucket with a time to live, each write gets a new expiry anyway.
+        matches!(self.has_ttl().await, Ok(false))
+    }
+
+    /// Prints a warning, at most once per process.
+    fn warn_of_dropped_metadata(&self) {
+        static WARNING: Once = Once::new();
+        WARNING.call_once(|| {
+            let bucket = String::from_utf8_lossy(&self.name);
+            _ = writeln!(
+                io::stderr(),
+                "warning: an update in the bucket {bucket:?} drops index entries, metadata, links or an \
+                 expiry; choose with `Bucket::keep_metadata`"
+            );
+        });
     }
 
     async fn has_ttl(&self) -> Result<bool, Error> {
-        Ok(self.props().await?.ttl > Some(0))
+        Ok(self.props().await?.ttl.is_some_and(|ttl| ttl > 0))
     }
 
     /// Creates a put that preserves the expiry of previously read content, unless the bucket has a time to
@@ -170,7 +188,9 @@ impl Bucket {
         if self.has_ttl().await? {
             return Ok(put);
         }
-        // Rounding up would let a frequently updated value live forever.
+
+        // Round to the nearest second: rounding up would let a frequently updated value live forever. Zero
+        // would mean no expiry.
         let seconds = expires
             .duration_since(simulation::now())
             .map_or(0, |left| (left + Duration::from_millis(500)).as_secs());
@@ -178,11 +198,14 @@ impl Bucket {
     }
 }
 
+/// Returns `own` with the index entries, user metadata, links and expiry of the values in `old`, except where
+/// it sets its own.
 fn with_metadata_of(old: &Object, Content(own): &Content) -> Content {
     let mut kept = own.clone();
     for Content(sibling) in old.values() {
         for pair in &sibling.indexes {
-            if own.indexes.iter().all(|other| other.key != pair.key) && !kept.indexes.contains(pair) {
+            let is_overridden = own.indexes.iter().any(|other| other.key == pair.key);
+            if !is_overridden && !kept.indexes.contains(pair) {
                 kept.indexes.push(pair.clone());
             }
         }
@@ -197,6 +220,7 @@ fn with_metadata_of(old: &Object, Content(own): &Content) -> Content {
             }
         }
     }
+
     // The new value stands for all siblings, so it must last as long as any of them.
     let expiries: Option<Vec<u64>> = old.values().map(|sibling| sibling.0.expires_at).collect();
     kept.expires_at = own.expires_at.or(expiries.into_iter().flatten().max());
@@ -205,10 +229,4 @@ fn with_metadata_of(old: &Object, Content(own): &Content) -> Content {
 
 fn values(object: &Object) -> Vec<Content> {
     object.values().cloned().collect()
-}
-
-impl fmt::Display for Content {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.to_text())
-    }
 }

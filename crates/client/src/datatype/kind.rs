@@ -18,32 +18,42 @@ mod sealed {
 pub trait Kind: sealed::Seal {
     /// The result of [`fetch`](super::DataType::fetch) and [`store`](super::DataType::store).
     type Value: Clone + Debug + Send + Sync;
+
     /// The changes that [`edit`](super::DataType::edit) collects until the next `store`.
     type Ops: Clone + Debug + Default + Send + Sync;
+
     #[doc(hidden)]
     const TYPE: DtType;
+
+    /// Whether Riak can return the value in its response to an update.
     #[doc(hidden)]
     const SHOWN_BY_RIAK: bool = true;
+
     #[doc(hidden)]
     fn value(value: DtValue) -> Self::Value;
+
     /// Returns `None` if there are no operations.
     #[doc(hidden)]
     fn op(ops: &Self::Ops) -> Option<DtOp>;
+
     /// Returns whether the operations remove anything, which requires a context.
     #[doc(hidden)]
     fn removes(ops: &Self::Ops) -> bool {
         Self::removes_unseen(ops, None)
     }
+
     /// Returns whether the operations remove something that is not in the given value.
     #[doc(hidden)]
     fn removes_unseen(_: &Self::Ops, _: Option<&Self::Value>) -> bool {
         false
     }
+
     /// Returns a sum of increments that is too large for the protocol, if there is one.
     #[doc(hidden)]
     fn oversized_sum(_: &Self::Ops) -> Option<i128> {
         None
     }
+
     /// Returns whether applying the operations twice would change the result.
     #[doc(hidden)]
     fn adds_up(_: &Self::Ops) -> bool {
@@ -54,15 +64,19 @@ pub trait Kind: sealed::Seal {
 /// The [`Kind`] of a [`Counter`](super::Counter), whose value is an `i64`.
 #[derive(Clone, Copy, Debug)]
 pub enum CounterKind {}
+
 /// The [`Kind`] of a [`Set`](super::Set), whose value is a `BTreeSet<Bytes>`.
 #[derive(Clone, Copy, Debug)]
 pub enum SetKind {}
+
 /// The [`Kind`] of a [`Map`](super::Map), whose value is a [`MapValue`].
 #[derive(Clone, Copy, Debug)]
 pub enum MapKind {}
+
 /// The [`Kind`] of a [`GSet`](super::GSet), whose value is a `BTreeSet<Bytes>`.
 #[derive(Clone, Copy, Debug)]
 pub enum GSetKind {}
+
 /// The [`Kind`] of an [`Hll`](super::Hll), whose value is the estimated number of elements as a `u64`.
 #[derive(Clone, Copy, Debug)]
 pub enum HllKind {}

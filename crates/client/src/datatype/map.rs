@@ -128,6 +128,7 @@ impl MapOps {
             field: kind.field(name),
             ..MapUpdate::default()
         };
+
         let counters = self.counters.iter().filter_map(|(name, ops)| {
             Some(MapUpdate {
                 counter_op: Some(ops.op()?),
@@ -159,6 +160,7 @@ impl MapOps {
                 ..update(FieldType::Map, name)
             })
         });
+
         counters
             .chain(sets)
             .chain(registers)
@@ -167,31 +169,29 @@ impl MapOps {
             .collect()
     }
 
+    /// Returns whether the operations remove a field, an element or an enabled flag that `seen` does not
+    /// have, at any depth.
     pub(super) fn removes_unseen(&self, seen: Option<&MapValue>) -> bool {
         let empty = MapValue::default();
         let seen = seen.unwrap_or(&empty);
-        self.removes
-            .iter()
-            .any(|(name, kind)| !seen.has_field(*kind, name))
-            || self
-                .sets
-                .iter()
-                .any(|(name, ops)| ops.removes_unseen(seen.sets.get(name)))
-            || self
-                .flags
-                .iter()
-                .any(|(name, ops)| ops.on == Some(false) && seen.flags.get(name) != Some(&true))
-            || self
-                .maps
-                .iter()
-                .any(|(name, ops)| ops.removes_unseen(seen.maps.get(name)))
+
+        let mut fields = self.removes.iter();
+        let mut sets = self.sets.iter();
+        let mut disabled_flags = self.flags.iter().filter(|(_, ops)| ops.on == Some(false));
+        let mut maps = self.maps.iter();
+        fields.any(|(name, kind)| !seen.has_field(*kind, name))
+            || sets.any(|(name, ops)| ops.removes_unseen(seen.sets.get(name)))
+            || disabled_flags.any(|(name, _)| seen.flags.get(name) != Some(&true))
+            || maps.any(|(name, ops)| ops.removes_unseen(seen.maps.get(name)))
     }
 
+    /// Returns a sum of increments that overflows `i64`, if a counter at any depth has one.
     pub(super) fn oversized_sum(&self) -> Option<i128> {
         let own = self.counters.values().find_map(CounterOps::oversized_sum);
         own.or_else(|| self.maps.values().find_map(Self::oversized_sum))
     }
 
+    /// Returns whether the operations increment a counter, and so are not idempotent.
     pub(super) fn adds_up(&self) -> bool {
         self.counters.values().any(|ops| ops.op().is_some()) || self.maps.values().any(Self::adds_up)
     }

@@ -13,12 +13,12 @@ use crate::error::Error;
 
 const HOUR: Duration = Duration::from_hours(1);
 
-fn soon() -> Patience {
-    Patience::until(Deadline::after(Duration::from_millis(10)))
+fn soon() -> Timeouts {
+    Timeouts::until(Deadline::after(Duration::from_millis(10)))
 }
 
-fn late() -> Patience {
-    Patience::until(Deadline::after(HOUR))
+fn late() -> Timeouts {
+    Timeouts::until(Deadline::after(HOUR))
 }
 
 /// Returns a listener that never serves its connections. The kernel accepts them, as it does for a stopped
@@ -155,7 +155,7 @@ fn a_slow_lookup_does_not_count_as_connecting() {
         tokio::task::spawn_blocking(move || std::thread::sleep(2 * limit));
         let node = Arc::new(Node::new(address, None, &LIMITS));
         assert!(
-            node.lease(Patience {
+            node.lease(Timeouts {
                 connect: Some(limit),
                 ..late()
             })

@@ -7,6 +7,8 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, spawn_blocking};
 
+use super::TestError;
+
 /// How long to wait for a killed node's threads to exit.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -20,6 +22,12 @@ pub(super) struct TestNode {
 pub(super) struct StartFailure {
     pub why: String,
     pub is_port_taken: bool,
+}
+
+impl StartFailure {
+    pub fn into_error(self, node: usize) -> TestError {
+        TestError::Node { node, why: self.why }
+    }
 }
 
 impl From<String> for StartFailure {
@@ -39,8 +47,9 @@ impl TestNode {
             .worker_threads(1)
             .thread_name(name)
             .enable_all()
-            .build();
-        let runtime = runtime.map_err(|error| error.to_string())?;
+            .build()
+            .map_err(|error| error.to_string())?;
+
         let (stop, stopped) = oneshot::channel();
         let (started, starting) = oneshot::channel();
         let running = runtime.spawn(async move {
@@ -61,6 +70,8 @@ impl TestNode {
                 }
             }
         });
+
+        // Build the node before waiting, so that its `Drop` shuts the runtime down if the start fails.
         let node = Self {
             runtime: Some(runtime),
             running,
@@ -72,11 +83,12 @@ impl TestNode {
         Ok(node)
     }
 
+    /// Stops the node cleanly, and then shuts its runtime down.
     pub async fn stop(mut self) {
+        // A field cannot be moved out of a type that implements `Drop`.
         let stop = std::mem::replace(&mut self.stop, oneshot::channel().0);
-        let running = &mut self.running;
         _ = stop.send(());
-        _ = running.await;
+        _ = (&mut self.running).await;
         self.kill().await;
     }
 

@@ -11,19 +11,17 @@ use crate::props::Props;
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 pub(super) async fn create(http: SocketAddr, name: &str, props: &Props) -> Result<(), String> {
-    post(
-        http,
-        "create",
-        &json!({ "name": name, "props": from_message(&props.message()) }),
-    )
-    .await?;
+    let props = from_message(&props.message());
+    post(http, "create", &json!({ "name": name, "props": props })).await?;
     post(http, "activate", &json!({ "name": name })).await
 }
 
-async fn post(http: SocketAddr, what: &str, body: &Value) -> Result<(), String> {
-    let path = format!("/cartwheel/types/{what}");
-    let response = cartwheel_http::post_json(http, &path, body.to_string(), RESPONSE_BYTES_MAX).await;
-    let response = response.map_err(|error| error.to_string())?;
+async fn post(http: SocketAddr, action: &str, body: &Value) -> Result<(), String> {
+    let path = format!("/cartwheel/types/{action}");
+    let response = cartwheel_http::post_json(http, &path, body.to_string(), RESPONSE_BYTES_MAX)
+        .await
+        .map_err(|error| error.to_string())?;
+
     if response.status().is_success() {
         Ok(())
     } else {
