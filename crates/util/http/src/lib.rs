@@ -43,6 +43,7 @@ impl Connection {
             .max_buf_size(HEAD_BYTES_MAX)
             .handshake(TokioIo::new(stream));
         let (sender, connection) = handshake.await.map_err(Error::NoResponse)?;
+
         // The task ends with the connection. If it fails, the request fails too.
         tokio::spawn(connection);
         Ok(Self(sender))
@@ -64,6 +65,7 @@ impl Connection {
             .send_request(request.map(Full::new))
             .await
             .map_err(Error::NoResponse)?;
+
         let (head, body) = response.into_parts();
         let body = Limited::new(body, body_bytes_max)
             .collect()
@@ -85,13 +87,8 @@ pub async fn post_json(
     json: String,
     body_bytes_max: usize,
 ) -> io::Result<Response<Bytes>> {
-    send_once(
-        node,
-        Request::post(path).header(CONTENT_TYPE, "application/json"),
-        json.into(),
-        body_bytes_max,
-    )
-    .await
+    let head = Request::post(path).header(CONTENT_TYPE, "application/json");
+    send_once(node, head, json.into(), body_bytes_max).await
 }
 
 async fn send_once(
@@ -100,11 +97,13 @@ async fn send_once(
     body: Bytes,
     body_bytes_max: usize,
 ) -> io::Result<Response<Bytes>> {
-    let request = head.header(HOST, node.to_string()).body(body);
-    let request = request.map_err(io::Error::other)?;
-    let mut connection = Connection::new(TcpStream::connect(node).await?)
-        .await
+    let request = head
+        .header(HOST, node.to_string())
+        .body(body)
         .map_err(io::Error::other)?;
+
+    let stream = TcpStream::connect(node).await?;
+    let mut connection = Connection::new(stream).await.map_err(io::Error::other)?;
     connection
         .send(request, body_bytes_max)
         .await

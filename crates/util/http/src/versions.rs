@@ -4,6 +4,9 @@ use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderName, HeaderValue, Response};
 
+/// The empty line between the headers of a part and its value.
+const HEADERS_END: &[u8] = b"\r\n\r\n";
+
 /// One version of a key. In a multipart response, each version has its own headers.
 #[derive(Debug)]
 pub struct Version {
@@ -32,14 +35,17 @@ fn parts(headers: &HeaderMap, body: &Bytes) -> Result<Vec<Version>, String> {
         .and_then(|value| value.split_once("boundary="))
         .map(|(_, boundary)| format!("\r\n--{boundary}"))
         .ok_or_else(|| format!("multiple versions in {content_type:?}, expected multipart/mixed"))?;
+
     let mut parts = Vec::new();
     // The text before the first boundary is not a part.
     let mut offset = find(body, boundary.as_bytes()).ok_or("multipart body has no boundary")?;
     loop {
         let rest = body.slice(offset + boundary.len()..);
+        // Two more hyphens mark the closing boundary.
         if rest.starts_with(b"--") {
             return Ok(parts);
         }
+
         let length = find(&rest, boundary.as_bytes()).ok_or("multipart body is not terminated")?;
         parts.push(part(&rest.slice(..length))?);
         offset += boundary.len() + length;
@@ -47,23 +53,19 @@ fn parts(headers: &HeaderMap, body: &Bytes) -> Result<Vec<Version>, String> {
 }
 
 fn part(part: &Bytes) -> Result<Version, String> {
-    let head = find(part, b"\r\n\r\n").ok_or("headers of a part are not terminated")?;
-    let text = String::from_utf8_lossy(&part[..head]);
-    let field = |(name, value): (&str, &str)| {
-        Some((
-            HeaderName::try_from(name).ok()?,
-            HeaderValue::try_from(value.trim()).ok()?,
-        ))
-    };
-    let headers = text
-        .lines()
-        .filter_map(|line| line.split_once(':'))
-        .filter_map(field)
-        .collect();
+    let head_bytes = find(part, HEADERS_END).ok_or("headers of a part are not terminated")?;
+    let head = String::from_utf8_lossy(&part[..head_bytes]);
     Ok(Version {
-        headers,
-        value: part.slice(head + 4..),
+        headers: head.lines().filter_map(parse_header).collect(),
+        value: part.slice(head_bytes + HEADERS_END.len()..),
     })
+}
+
+fn parse_header(line: &str) -> Option<(HeaderName, HeaderValue)> {
+    let (name, value) = line.split_once(':')?;
+    let name = HeaderName::try_from(name).ok()?;
+    let value = HeaderValue::try_from(value.trim()).ok()?;
+    Some((name, value))
 }
 
 fn find(bytes: &[u8], needle: &[u8]) -> Option<usize> {

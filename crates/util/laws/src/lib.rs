@@ -6,15 +6,16 @@ use quickcheck::{Gen, QuickCheck};
 /// quickcheck's default.
 const SIZE: usize = 100;
 
+/// Returns a seeded generator of values up to `size`.
 pub fn generator(size: usize) -> Gen {
-    let seed = std::env::var("CARTWHEEL_LAW_SEED").map(|seed| seed.parse());
-    Gen::from_size_and_seed(
-        size,
-        seed.unwrap_or(Ok(0))
-            .expect("CARTWHEEL_LAW_SEED must be a number"),
-    )
+    let seed = match std::env::var("CARTWHEEL_LAW_SEED") {
+        Ok(seed) => seed.parse().expect("CARTWHEEL_LAW_SEED must be a number"),
+        Err(_) => 0,
+    };
+    Gen::from_size_and_seed(size, seed)
 }
 
+/// Returns a test runner with a seeded generator.
 #[expect(clippy::disallowed_methods, reason = "the generator is replaced immediately")]
 pub fn checker() -> QuickCheck {
     QuickCheck::new().rng(generator(SIZE))
@@ -23,7 +24,10 @@ pub fn checker() -> QuickCheck {
 /// Turns each function into a test, like `quickcheck!`.
 #[macro_export]
 macro_rules! laws {
-    ($($(#[$attribute:meta])* fn $name:ident($($argument:ident: $kind:ty),* $(,)?) -> $result:ty $body:block)*) => {$(
+    ($(
+        $(#[$attribute:meta])*
+        fn $name:ident($($argument:ident: $kind:ty),* $(,)?) -> $result:ty $body:block
+    )*) => {$(
         #[test]
         $(#[$attribute])*
         fn $name() {

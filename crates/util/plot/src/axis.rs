@@ -7,11 +7,26 @@ use plotters::coord::ranged1d::{KeyPointHint, NoDefaultFormatting, Ranged, Value
 
 use crate::Scale;
 
+/// The room that a linear axis leaves beyond its values, as a fraction of its length without that room.
+const LINEAR_PADDING: f64 = 0.05;
+/// The factor by which a logarithmic axis extends beyond its values.
+const LOGARITHMIC_PADDING: f64 = 1.2;
+/// The smallest distance between ticks at given values, as a fraction of the axis.
+const TICK_GAP_MIN: f64 = 0.08;
+/// The most steps between ticks that the values of a linear axis may span.
+const LINEAR_STEPS_MAX: u8 = 6;
+/// A logarithmic axis whose ends differ by more than this factor has ticks only at powers of ten.
+const FINE_TICKS_RATIO_MAX: f64 = 300.0;
+/// The most powers of ten that get a tick.
+const DECADES_MAX: usize = 10;
+
 #[derive(Clone, Debug)]
 pub struct Axis {
+    /// Maps values to a space in which the axis is linear.
     scale: fn(f64) -> f64,
     from: f64,
     to: f64,
+    /// The value and the label of each tick.
     ticks: Vec<(f64, String)>,
 }
 
@@ -22,19 +37,7 @@ impl Axis {
             Scale::Linear => Self::linear(&Vec::from_iter(values)),
             Scale::Logarithmic => Self::logarithmic(&Vec::from_iter(values.filter(|value| *value > 0.0))),
             Scale::Nines => Self::nines(values.fold(1.0, f64::max)),
-            Scale::Names(names) => {
-                let ticks = names
-                    .iter()
-                    .zip(0..)
-                    .map(|(name, index)| (f64::from(index), name.clone()))
-                    .collect();
-                Self {
-                    scale: identity,
-                    from: -0.5,
-                    to: names.len() as f64 - 0.5,
-                    ticks,
-                }
-            }
+            Scale::Names(names) => Self::names(names),
         }
     }
 
@@ -42,14 +45,19 @@ impl Axis {
     pub fn with_ticks_at(mut self, mut values: Vec<f64>) -> Self {
         values.sort_by(f64::total_cmp);
         values.dedup();
-        let have_room = values.is_sorted_by(|one, next| self.fraction(*next) - self.fraction(*one) >= 0.08);
-        if have_room && values.iter().all(|value| value.is_finite()) {
-            // A linear axis then does not have to include 0.
-            if let ([first, .., last], 0.0) = (&values[..], self.from) {
-                self.from = first - (last - first) * 0.05;
-            }
-            self.ticks = values.into_iter().map(labelled).collect();
+        let have_room =
+            values.is_sorted_by(|one, next| self.fraction(*next) - self.fraction(*one) >= TICK_GAP_MIN);
+        if !have_room || values.iter().any(|value| !value.is_finite()) {
+            return self;
         }
+
+        // A linear axis then does not have to include 0.
+        if self.from == 0.0
+            && let [first, .., last] = values[..]
+        {
+            self.from = first - (last - first) * LINEAR_PADDING;
+        }
+        self.ticks = values.into_iter().map(labelled).collect();
         self
     }
 
@@ -57,19 +65,24 @@ impl Axis {
         let (min, max) = extremes(values)
             .filter(|(_, max)| *max > 0.0)
             .unwrap_or((0.0, 1.0));
-        let from = if min > 0.9 * max && min < max {
-            min - (max - min) * 0.05
+        let is_far_from_zero = min > 0.9 * max && min < max;
+        let from = if is_far_from_zero {
+            min - (max - min) * LINEAR_PADDING
         } else {
             0.0
         };
-        let to = max + (max - from) * 0.05;
+        let to = max + (max - from) * LINEAR_PADDING;
+
+        // Use the smallest round step that does not give too many ticks.
         let decade = 10_f64.powf((max - from).log10().floor());
         let step = [0.2, 0.5, 1.0, 2.0]
             .into_iter()
             .map(|factor| factor * decade)
-            .find(|step| (max - from) / step <= 6.0);
-        let step = step.unwrap_or(max);
-        let ticks = (0..=7).map(|number| ((from / step).ceil() + f64::from(number)) * step);
+            .find(|step| (max - from) / step <= f64::from(LINEAR_STEPS_MAX))
+            .unwrap_or(max);
+        let ticks =
+            (0..=LINEAR_STEPS_MAX + 1).map(|number| ((from / step).ceil() + f64::from(number)) * step);
+
         Self {
             scale: identity,
             from,
@@ -79,16 +92,24 @@ impl Axis {
     }
 
     fn logarithmic(values: &[f64]) -> Self {
-        let (from, to) = extremes(values).map_or((0.1, 10.0), |(min, max)| (min / 1.2, max * 1.2));
-        let steps: &[f64] = if to / from > 300.0 {
+        let (from, to) = match extremes(values) {
+            Some((min, max)) => (min / LOGARITHMIC_PADDING, max * LOGARITHMIC_PADDING),
+            None => (0.1, 10.0),
+        };
+
+        let steps: &[f64] = if to / from > FINE_TICKS_RATIO_MAX {
             &[1.0]
         } else {
             &[1.0, 2.0, 5.0]
         };
         let decades = from.log10().floor() as i32..=to.log10().ceil() as i32;
-        let decades = decades.clone().step_by(decades.count().div_ceil(10));
-        let ticks = decades.flat_map(|decade| steps.iter().map(move |step| step * 10_f64.powi(decade)));
-        let ticks = ticks.filter(|tick| (from..=to).contains(tick)).map(labelled);
+        let stride = decades.clone().count().div_ceil(DECADES_MAX);
+        let ticks = decades
+            .step_by(stride)
+            .flat_map(|decade| steps.iter().map(move |step| step * 10_f64.powi(decade)))
+            .filter(|tick| (from..=to).contains(tick))
+            .map(labelled);
+
         Self {
             scale: f64::log10,
             from,
@@ -108,6 +129,20 @@ impl Axis {
         }
     }
 
+    fn names(names: &[String]) -> Self {
+        let ticks = names
+            .iter()
+            .zip(0..)
+            .map(|(name, index)| (f64::from(index), name.clone()))
+            .collect();
+        Self {
+            scale: identity,
+            from: -0.5,
+            to: names.len() as f64 - 0.5,
+            ticks,
+        }
+    }
+
     /// Returns the position of a value, from 0 to 1.
     fn fraction(&self, value: f64) -> f64 {
         let [value, from, to] = [value.max(self.from), self.from, self.to].map(self.scale);
@@ -124,11 +159,11 @@ impl Ranged for Axis {
     }
 
     fn key_points<Hint: KeyPointHint>(&self, hint: Hint) -> Vec<f64> {
-        self.ticks
-            .iter()
-            .map(|(value, _)| *value)
-            .filter(|_| !hint.weight().allow_light_points())
-            .collect()
+        // `plotters` asks separately for the minor grid lines, of which there are none.
+        if hint.weight().allow_light_points() {
+            return Vec::new();
+        }
+        self.ticks.iter().map(|(value, _)| *value).collect()
     }
 
     fn range(&self) -> Range<f64> {
@@ -147,19 +182,20 @@ impl ValueFormatter<f64> for Axis {
 }
 
 fn extremes(values: &[f64]) -> Option<(f64, f64)> {
-    values
-        .iter()
-        .copied()
-        .reduce(f64::min)
-        .zip(values.iter().copied().reduce(f64::max))
+    let min = values.iter().copied().reduce(f64::min)?;
+    let max = values.iter().copied().reduce(f64::max)?;
+    Some((min, max))
 }
 
+/// Returns a tick at `value`, with a label such as `2000` or `1.5 M`.
 fn labelled(value: f64) -> (f64, String) {
-    let units = [(1e9, 1e9, " G"), (1e6, 1e6, " M"), (1e5, 1e3, " k")];
-    let (_, unit, suffix) = units
-        .into_iter()
-        .find(|(from, ..)| value >= *from)
-        .unwrap_or((0.0, 1.0, ""));
+    let (unit, suffix) = match value {
+        1e9.. => (1e9, " G"),
+        1e6.. => (1e6, " M"),
+        1e5.. => (1e3, " k"),
+        _ => (1.0, ""),
+    };
+
     // Rounding to six digits hides floating-point error, as in 0.1 + 0.2.
     let rounded: f64 = format!("{:.5e}", value / unit).parse().unwrap_or(value);
     (value, format!("{rounded}{suffix}"))

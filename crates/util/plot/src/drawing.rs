@@ -3,6 +3,7 @@
 use std::fmt;
 
 use plotters::coord::Shift;
+use plotters::element::DashedPathElement;
 use plotters::prelude::*;
 
 use crate::axis::Axis;
@@ -14,9 +15,25 @@ const LEFT_OF_CHART: i32 = 76;
 const LEFT_OF_PERCENTILES: i32 = 104;
 const RIGHT_OF_CHART: i32 = 30;
 const CHART_WIDTH: i32 = WIDTH - LEFT_OF_CHART - RIGHT_OF_CHART;
+const SINGLE_PANEL_HEIGHT: i32 = 340;
+const STACKED_PANEL_HEIGHT: i32 = 250;
+const TITLE_FONT_SIZE: u32 = 22;
+const FONT_SIZE: u32 = 19;
+const FONT_SIZE_MIN: u32 = 8;
 const LINE_HEIGHT: i32 = 22;
 /// The width of a wide letter. Text cannot be measured, because the viewer chooses the font.
 const LETTER_WIDTH: i32 = 9;
+/// The width of the sample of a series in the legend.
+const SAMPLE_WIDTH: i32 = 26;
+/// The distance from the start of a legend entry to its name.
+const LEGEND_NAME_OFFSET: i32 = 32;
+const LEGEND_GAP: i32 = 14;
+const DASH_LENGTH: i32 = 6;
+const DASH_GAP: i32 = 4;
+const DOT_RADIUS: i32 = 5;
+const RING_RADIUS: i32 = 6;
+const MARKER_RADIUS: u32 = 4;
+const ERROR_BAR_WIDTH: u32 = 8;
 /// Lines with more points than this get no markers.
 const DOTS_MAX: usize = 24;
 
@@ -37,21 +54,37 @@ const PALETTE: [(u32, u32); COLOURS] = [
 ];
 
 type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
+type Chart<'a, 'b> = ChartContext<'a, SVGBackend<'b>, Cartesian2d<Axis, Axis>>;
 type Drawn = Result<(), DrawingAreaErrorKind<std::io::Error>>;
+
+/// A series in the legend, and the middle of the entry's left edge.
+struct LegendEntry<'a> {
+    series: &'a Series,
+    x: i32,
+    y: i32,
+}
 
 impl fmt::Display for Figure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let legend = self.legend();
-        let head = legend
+        let legend_bottom = legend
             .last()
-            .map_or(LINE_HEIGHT, |(_, (_, y))| y + LINE_HEIGHT / 2)
-            + MARGIN;
-        let panel_height = if self.panels.len() == 1 { 340 } else { 250 };
-        let height = head + panel_height * self.panels.len() as i32;
+            .map_or(LINE_HEIGHT, |entry| entry.y + LINE_HEIGHT / 2);
+        let header_height = legend_bottom + MARGIN;
+        let panel_height = if self.panels.len() == 1 {
+            SINGLE_PANEL_HEIGHT
+        } else {
+            STACKED_PANEL_HEIGHT
+        };
+        let height = header_height + panel_height * self.panels.len() as i32;
+
         let mut svg = String::new();
         let page = SVGBackend::with_string(&mut svg, (WIDTH as u32, height as u32)).into_drawing_area();
-        self.draw(&page, &legend, head).map_err(|_| fmt::Error)?;
+        self.draw(&page, &legend, header_height).map_err(|_| fmt::Error)?;
         drop(page);
+
+        // The figure is drawn in the colours of light mode. A style sheet after the opening tag replaces them
+        // in dark mode.
         let (start, rest) = svg.split_once('>').ok_or(fmt::Error)?;
         write!(
             f,
@@ -70,58 +103,63 @@ impl fmt::Display for Figure {
 
 impl Figure {
     /// Returns one legend entry per distinct name, with its position.
-    fn legend(&self) -> Vec<(&Series, (i32, i32))> {
-        let mut entries: Vec<(&Series, (i32, i32))> = Vec::new();
+    fn legend(&self) -> Vec<LegendEntry<'_>> {
+        let mut entries: Vec<LegendEntry<'_>> = Vec::new();
         let mut x = MARGIN;
-        let mut y = MARGIN + LINE_HEIGHT + 14;
+        let mut y = MARGIN + LINE_HEIGHT + LEGEND_GAP;
         for series in self.panels.iter().flat_map(|panel| &panel.series) {
-            if series.name.is_empty() || entries.iter().any(|(other, _)| other.name == series.name) {
+            if series.name.is_empty() || entries.iter().any(|entry| entry.series.name == series.name) {
                 continue;
             }
-            let width = 46 + LETTER_WIDTH * series.name.chars().count() as i32;
+
+            let width = LEGEND_NAME_OFFSET + LETTER_WIDTH * series.name.chars().count() as i32 + LEGEND_GAP;
             if x > MARGIN && x + width > WIDTH {
                 x = MARGIN;
                 y += LINE_HEIGHT;
             }
-            entries.push((series, (x, y)));
+            entries.push(LegendEntry { series, x, y });
             x += width;
         }
         entries
     }
 
-    fn draw(&self, page: &Area<'_>, legend: &[(&Series, (i32, i32))], head: i32) -> Drawn {
+    fn draw(&self, page: &Area<'_>, legend: &[LegendEntry<'_>], header_height: i32) -> Drawn {
         page.fill(&light(PAGE))?;
-        page.draw(&Text::new(
-            plain(&self.title),
-            (MARGIN, MARGIN - 2),
-            fitted(&self.title, WIDTH - 2 * MARGIN, 22, FontStyle::Bold),
-        ))?;
-        for &(series, (x, y)) in legend {
-            let pen = pen(series);
-            let ends = [(x, y), (x + 26, y)];
-            match series.style {
-                Style::Line => page.draw(&PathElement::new(ends, pen))?,
-                Style::Dashed => page.draw(&plotters::element::DashedPathElement::new(ends, 6, 4, pen))?,
-                Style::Rings => page.draw(&Circle::new((x + 13, y), 5, pen))?,
-                Style::Dots => page.draw(&Circle::new((x + 13, y), 5, pen.filled()))?,
-                Style::Band => {
-                    page.draw(&Rectangle::new(
-                        [(x, y - 8), (x + 26, y + 8)],
-                        light(BAND).filled(),
-                    ))?;
-                }
-            }
-            let font = fitted(&series.name, WIDTH - x - 32, 19, FontStyle::Normal);
-            page.draw(&Text::new(plain(&series.name), (x + 32, y - 6), font))?;
+        let font = fitted(&self.title, WIDTH - 2 * MARGIN, TITLE_FONT_SIZE, FontStyle::Bold);
+        page.draw(&Text::new(plain(&self.title), (MARGIN, MARGIN - 2), font))?;
+        for entry in legend {
+            entry.draw(page)?;
         }
-        let areas = page
-            .split_vertically(head)
-            .1
-            .split_evenly((self.panels.len().max(1), 1));
-        self.panels
-            .iter()
-            .zip(&areas)
-            .try_for_each(|(panel, area)| panel.draw(area))
+
+        let (_, body) = page.split_vertically(header_height);
+        let areas = body.split_evenly((self.panels.len().max(1), 1));
+        for (panel, area) in self.panels.iter().zip(&areas) {
+            panel.draw(area)?;
+        }
+        Ok(())
+    }
+}
+
+impl LegendEntry<'_> {
+    fn draw(&self, page: &Area<'_>) -> Drawn {
+        let Self { series, x, y } = *self;
+        let pen = pen(series);
+        let ends = [(x, y), (x + SAMPLE_WIDTH, y)];
+        let centre = (x + SAMPLE_WIDTH / 2, y);
+        match series.style {
+            Style::Line => page.draw(&PathElement::new(ends, pen))?,
+            Style::Dashed => page.draw(&DashedPathElement::new(ends, DASH_LENGTH, DASH_GAP, pen))?,
+            Style::Rings => page.draw(&Circle::new(centre, DOT_RADIUS, pen))?,
+            Style::Dots => page.draw(&Circle::new(centre, DOT_RADIUS, pen.filled()))?,
+            Style::Band => {
+                let corners = [(x, y - 8), (x + SAMPLE_WIDTH, y + 8)];
+                page.draw(&Rectangle::new(corners, light(BAND).filled()))?;
+            }
+        }
+
+        let left = x + LEGEND_NAME_OFFSET;
+        let font = fitted(&series.name, WIDTH - left, FONT_SIZE, FontStyle::Normal);
+        page.draw(&Text::new(plain(&series.name), (left, y - 6), font))
     }
 }
 
@@ -133,17 +171,14 @@ impl Panel {
                 .filter(|series| series.style != Style::Band)
                 .flat_map(|series| &series.points)
         };
+
         let mut x = Axis::new(&self.x, points().map(|point| point.x));
         if matches!(self.x, Scale::Linear | Scale::Logarithmic) {
             x = x.with_ticks_at(points().map(|point| point.x).collect());
         }
-        (
-            x,
-            Axis::new(
-                &self.y,
-                points().flat_map(|point| [point.y - point.margin, point.y + point.margin]),
-            ),
-        )
+
+        let error_bar_ends = points().flat_map(|point| [point.y - point.margin, point.y + point.margin]);
+        (x, Axis::new(&self.y, error_bar_ends))
     }
 
     /// Returns the horizontal offset of a series, which keeps dots in one category from overlapping.
@@ -155,6 +190,7 @@ impl Panel {
         }
     }
 
+    /// Returns the font for the horizontal axis, which shrinks so that the longest category name fits.
     fn tick_font(&self) -> TextStyle<'static> {
         let names = if let Scale::Names(names) = &self.x {
             &names[..]
@@ -165,71 +201,86 @@ impl Panel {
             .iter()
             .max_by_key(|name| name.chars().count())
             .map_or("", String::as_str);
-        fitted(
-            longest,
-            CHART_WIDTH / names.len().max(1) as i32,
-            19,
-            FontStyle::Normal,
-        )
+        let width = CHART_WIDTH / names.len().max(1) as i32;
+        fitted(longest, width, FONT_SIZE, FontStyle::Normal)
     }
 
     fn draw(&self, area: &Area<'_>) -> Drawn {
-        let title_font = fitted(&self.title, WIDTH - 2 * MARGIN, 19, FontStyle::Bold);
+        let title_font = fitted(&self.title, WIDTH - 2 * MARGIN, FONT_SIZE, FontStyle::Bold);
         area.draw(&Text::new(plain(&self.title), (MARGIN, 6), title_font))?;
+
         let (x, y) = self.axes();
+        let left = if matches!(self.y, Scale::Nines) {
+            LEFT_OF_PERCENTILES
+        } else {
+            LEFT_OF_CHART
+        };
         let mut chart = ChartBuilder::on(area)
             .margin_top(34)
             .margin_right(RIGHT_OF_CHART)
             .margin_bottom(6)
             .x_label_area_size(48)
-            .y_label_area_size(if matches!(self.y, Scale::Nines) {
-                LEFT_OF_PERCENTILES
-            } else {
-                LEFT_OF_CHART
-            })
+            .y_label_area_size(left)
             .build_cartesian_2d(x, y)?;
+
+        // Bands come first, so that they lie behind the grid and the other series.
         for band in self.series.iter().filter(|series| series.style == Style::Band) {
-            let corners = band.points.first().zip(band.points.last());
-            let corners = corners.map(|(first, last)| [(first.x, f64::MAX), (last.x, f64::MIN)]);
-            chart.draw_series(corners.map(|corners| Rectangle::new(corners, light(BAND).filled())))?;
+            if let (Some(first), Some(last)) = (band.points.first(), band.points.last()) {
+                let corners = [(first.x, f64::MAX), (last.x, f64::MIN)];
+                chart.draw_series([Rectangle::new(corners, light(BAND).filled())])?;
+            }
         }
+
         chart
             .configure_mesh()
             .disable_x_mesh()
             .bold_line_style(light(GRID))
             .axis_style(light(GRID))
-            .label_style(font(19, FontStyle::Normal))
+            .label_style(font(FONT_SIZE, FontStyle::Normal))
             .x_label_style(self.tick_font())
-            .axis_desc_style(fitted(&self.x_label, CHART_WIDTH, 19, FontStyle::Normal))
+            .axis_desc_style(fitted(&self.x_label, CHART_WIDTH, FONT_SIZE, FontStyle::Normal))
             .x_desc(plain(&self.x_label))
             .draw()?;
+
         for (index, series) in self.series.iter().enumerate() {
-            let shift = self.shift(index);
-            let pen = pen(series);
-            let is_known = |point: &Point| point.x.is_finite() && point.y.is_finite();
-            for points in series.points.split(|point| !is_known(point)) {
-                let line = points.iter().map(|point| (point.x + shift, point.y));
-                let dot_size = if series.points.len() <= DOTS_MAX || points.len() == 1 {
-                    4
-                } else {
-                    0
-                };
-                match series.style {
-                    Style::Line => {
-                        chart.draw_series(LineSeries::new(line, pen.filled()).point_size(dot_size))?
-                    }
-                    Style::Dashed => chart.draw_series(DashedLineSeries::new(line, 6, 4, pen))?,
-                    Style::Rings => chart.draw_series(line.map(|centre| Circle::new(centre, 6, pen)))?,
-                    Style::Dots => {
-                        chart.draw_series(line.map(|centre| Circle::new(centre, 5, pen.filled())))?
-                    }
-                    Style::Band => continue,
-                };
-                let bar = |&Point { x, y, margin }: &Point| {
-                    ErrorBar::new_vertical(x + shift, y - margin, y, y + margin, pen.stroke_width(1), 8)
-                };
-                chart.draw_series(points.iter().filter(|point| point.margin > 0.0).map(bar))?;
-            }
+            series.draw(&mut chart, self.shift(index))?;
+        }
+        Ok(())
+    }
+}
+
+impl Series {
+    /// Draws the points and their error bars, moved right by `shift`. A point that is not finite leaves a
+    /// gap.
+    fn draw(&self, chart: &mut Chart<'_, '_>, shift: f64) -> Drawn {
+        let pen = pen(self);
+        let is_gap = |point: &Point| !point.x.is_finite() || !point.y.is_finite();
+        for points in self.points.split(is_gap) {
+            let line = points.iter().map(|point| (point.x + shift, point.y));
+            match self.style {
+                Style::Line => {
+                    // An isolated point would be invisible without a marker.
+                    let has_markers = self.points.len() <= DOTS_MAX || points.len() == 1;
+                    let radius = if has_markers { MARKER_RADIUS } else { 0 };
+                    chart.draw_series(LineSeries::new(line, pen.filled()).point_size(radius))?
+                }
+                Style::Dashed => {
+                    chart.draw_series(DashedLineSeries::new(line, DASH_LENGTH, DASH_GAP, pen))?
+                }
+                Style::Rings => {
+                    chart.draw_series(line.map(|centre| Circle::new(centre, RING_RADIUS, pen)))?
+                }
+                Style::Dots => {
+                    chart.draw_series(line.map(|centre| Circle::new(centre, DOT_RADIUS, pen.filled())))?
+                }
+                Style::Band => continue,
+            };
+
+            let thin_pen = pen.stroke_width(1);
+            let error_bar = |&Point { x, y, margin }: &Point| {
+                ErrorBar::new_vertical(x + shift, y - margin, y, y + margin, thin_pen, ERROR_BAR_WIDTH)
+            };
+            chart.draw_series(points.iter().filter(|point| point.margin > 0.0).map(error_bar))?;
         }
         Ok(())
     }
@@ -259,7 +310,7 @@ fn fitted(text: &str, width: i32, size: u32, style: FontStyle) -> TextStyle<'sta
         0.42
     };
     let fitting = f64::from(width) / (letter_width * text.chars().count() as f64);
-    font((fitting as u32).clamp(8, size), style)
+    font((fitting as u32).clamp(FONT_SIZE_MIN, size), style)
 }
 
 /// Replaces control characters, which XML cannot contain. `plotters` escapes everything else.

@@ -1,3 +1,5 @@
+//! Tables in memory, with typed columns.
+
 /// The name of the column with the run number. Numbers start at 0, and all shards of a sweep use the same
 /// numbering.
 pub const RUN: &str = "run";
@@ -71,12 +73,17 @@ impl Frame {
     }
 }
 
+/// Formats a row as a JSON object, with its keys in column order.
 pub fn json(columns: &[Column], row: &[Cell]) -> String {
-    let cells = columns
+    let members: Vec<String> = columns
         .iter()
         .zip(row)
-        .map(|(column, cell)| format!("{}:{cell}", Cell::from(column.name.as_str())));
-    format!("{{{}}}", cells.collect::<Vec<_>>().join(","))
+        .map(|(column, cell)| {
+            let name = Cell::from(column.name.as_str());
+            format!("{name}:{cell}")
+        })
+        .collect();
+    format!("{{{}}}", members.join(","))
 }
 
 #[cfg(test)]

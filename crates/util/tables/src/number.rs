@@ -1,4 +1,7 @@
 //! Exact parsing of numbers with a decimal point or comma, thousands separators, and an exponent.
+//!
+//! `1,200` is twelve hundred in English and 1.2 in German. So a file's [`Notation`] is taken from a number
+//! that is valid in only one of them, such as `0,5`. If there is none, `1,200` is rejected as ambiguous.
 
 use crate::Value;
 
@@ -7,6 +10,11 @@ const ROUNDED_MIN: i128 = 100_000_000_000;
 
 /// An `f64` represents every integer up to this size exactly.
 pub const EXACT_FLOAT_MAX: f64 = (1_u64 << 53) as f64;
+
+/// Commas, points, two kinds of apostrophes, and three kinds of spaces.
+const THOUSANDS_SEPARATORS: [char; 7] = [',', '.', '\'', '\u{2019}', ' ', '\u{a0}', '\u{202f}'];
+
+const UNICODE_MINUS: char = '\u{2212}';
 
 /// A file's decimal mark. `1,200` and `1.200` are ambiguous without it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,6 +72,7 @@ impl Notation {
         }
     }
 
+    /// Reads a cell as a number in this notation.
     pub fn read(self, value: Value<'_>) -> Result<Decimal, NumberError> {
         match value {
             Value::Int(digits) => Ok(Decimal { digits, exponent: 0 }),
@@ -71,13 +80,10 @@ impl Notation {
             Value::Float(float) => Decimal::parse(&format!("{float:e}"), '.').ok_or(NumberError::NoNumber),
             Value::Text(text) => {
                 let number = self.read_text(text.trim())?;
-                let is_large = || number.times(1).is_none_or(|whole| whole.abs() >= ROUNDED_MIN);
-                let is_rounded = number.exponent > 0 && text.contains('E') && is_large();
-                if is_rounded {
-                    Err(NumberError::Rounded)
-                } else {
-                    Ok(number)
+                if is_rounded_by_spreadsheet(text, number) {
+                    return Err(NumberError::Rounded);
                 }
+                Ok(number)
             }
             _ => Err(NumberError::NoNumber),
         }
@@ -90,11 +96,13 @@ impl Notation {
             ('.', ',')
         };
         let is_known = matches!(self, Self::Point | Self::Comma);
-        let is_certain = || is_known || (self == Self::ProbablyPoint && !text.contains(','));
+        let is_certain = is_known || (self == Self::ProbablyPoint && !text.contains(','));
+
         let number = Decimal::parse(text, mark);
-        if let Some(number) = number.filter(|_| is_certain()) {
+        if is_certain && let Some(number) = number {
             return Ok(number);
         }
+
         match (number, Decimal::parse(text, other_mark)) {
             (Some(number), Some(other)) if number != other => Err(NumberError::Ambiguous),
             (None, Some(_)) if is_known => Err(NumberError::OtherNotation),
@@ -104,33 +112,28 @@ impl Notation {
 }
 
 impl Decimal {
+    /// Parses a number whose decimal mark is `mark`.
     fn parse(text: &str, mark: char) -> Option<Self> {
         let (text, exponent) = match text.split_once(['e', 'E']) {
             Some((text, exponent)) => (text, i32::from(exponent.parse::<i16>().ok()?)),
             None => (text, 0),
         };
-        let (sign, text) = match text.strip_prefix(['-', '\u{2212}']) {
+        let (sign, text) = match text.strip_prefix(['-', UNICODE_MINUS]) {
             Some(rest) => (-1, rest),
             None => (1, text.strip_prefix('+').unwrap_or(text)),
         };
+
         let (whole, decimals) = text.split_once(mark).unwrap_or((text, ""));
-        let are_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
-        let has_thousands = || {
-            let mut groups = whole.split([',', '.', '\'', '\u{2019}', ' ', '\u{a0}', '\u{202f}']);
-            let is_first =
-                |group: &str| (1..=3).contains(&group.len()) && are_digits(group) && !group.starts_with('0');
-            groups.next().is_some_and(is_first) && groups.all(|group| group.len() == 3 && are_digits(group))
-        };
-        if whole.len() + decimals.len() == 0
-            || !are_digits(decimals)
-            || !(are_digits(whole) || has_thousands())
-        {
+        let is_empty = whole.is_empty() && decimals.is_empty();
+        let is_well_formed = are_digits(decimals) && (are_digits(whole) || is_grouped_in_thousands(whole));
+        if is_empty || !is_well_formed {
             return None;
         }
-        let mut digits = text.bytes().filter(u8::is_ascii_digit);
-        let digits = digits.try_fold(0_i128, |sum, digit| {
-            sum.checked_mul(10)?.checked_add((digit - b'0').into())
-        })?;
+
+        let mut digits: i128 = 0;
+        for digit in text.bytes().filter(u8::is_ascii_digit) {
+            digits = digits.checked_mul(10)?.checked_add((digit - b'0').into())?;
+        }
         Some(Self {
             digits: sign * digits,
             exponent: exponent - i32::try_from(decimals.len()).ok()?,
@@ -144,15 +147,22 @@ impl Decimal {
         if self.exponent >= 0 {
             return product.checked_mul(power?);
         }
-        power.map_or(Some(0), |power| {
-            Some(product.checked_add(product.signum() * power / 2)? / power)
-        })
+
+        // A divisor that overflows is so large that the quotient rounds to zero.
+        let Some(divisor) = power else {
+            return Some(0);
+        };
+        let half_away_from_zero = product.signum() * divisor / 2;
+        Some(product.checked_add(half_away_from_zero)? / divisor)
     }
 
     /// Returns the number as an integer, or `None` if it has a fractional part.
     pub fn whole(self) -> Option<i128> {
         let power = 10_i128.checked_pow(self.exponent.min(0).unsigned_abs())?;
-        self.times(1).filter(|_| self.digits % power == 0)
+        if self.digits % power != 0 {
+            return None;
+        }
+        self.times(1)
     }
 
     pub fn to_f64(self) -> f64 {
@@ -160,6 +170,26 @@ impl Decimal {
             .parse()
             .expect("digits and an exponent make a number")
     }
+}
+
+fn are_digits(text: &str) -> bool {
+    text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+/// Returns whether `text` has the form `12,345,678`, with any of the [`THOUSANDS_SEPARATORS`].
+fn is_grouped_in_thousands(text: &str) -> bool {
+    let mut groups = text.split(THOUSANDS_SEPARATORS);
+    let first = groups.next().unwrap_or_default();
+    let is_first_valid = (1..=3).contains(&first.len()) && are_digits(first) && !first.starts_with('0');
+    is_first_valid && groups.all(|group| group.len() == 3 && are_digits(group))
+}
+
+/// Returns whether `text`, which was parsed as `number`, looks like a large integer that has lost its last
+/// digits, such as `1.23457E+11`.
+fn is_rounded_by_spreadsheet(text: &str, number: Decimal) -> bool {
+    number.exponent > 0
+        && text.contains('E')
+        && number.times(1).is_none_or(|whole| whole.abs() >= ROUNDED_MIN)
 }
 
 /// Splits `1.5 ms` into `1.5` and `ms`. The unit can be empty.

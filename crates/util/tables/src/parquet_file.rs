@@ -40,6 +40,7 @@ impl Writer {
             .set_compression(Compression::SNAPPY)
             .set_key_value_metadata(Some(metadata))
             .build();
+
         Ok(Self {
             file: SerializedFileWriter::new(file, schema(columns)?, Arc::new(properties))?,
             rows: Vec::new(),
@@ -49,17 +50,17 @@ impl Writer {
     pub fn push(&mut self, row: Vec<Cell>) -> io::Result<()> {
         self.rows.push(row);
         if self.rows.len() == ROW_GROUP_ROWS {
-            self.write_group()
-        } else {
-            Ok(())
+            self.write_group()?;
         }
+        Ok(())
     }
 
     pub fn finish(mut self) -> io::Result<()> {
         if !self.rows.is_empty() {
             self.write_group()?;
         }
-        Ok(self.file.close().map(drop)?)
+        self.file.close()?;
+        Ok(())
     }
 
     fn write_group(&mut self) -> io::Result<()> {
@@ -69,6 +70,7 @@ impl Writer {
             write_column(column, self.rows.iter().map(|row| &row[index]))?;
             index += 1;
         }
+
         group.close()?;
         self.rows.clear();
         Ok(())
@@ -76,22 +78,23 @@ impl Writer {
 }
 
 fn schema(columns: &[Column]) -> Result<TypePtr, ParquetError> {
-    let field = |column: &Column| {
-        let (physical, logical) = match column.kind {
-            Kind::Int => (PhysicalType::INT64, None),
-            Kind::Float => (PhysicalType::DOUBLE, None),
-            Kind::Bool => (PhysicalType::BOOLEAN, None),
-            Kind::Text => (PhysicalType::BYTE_ARRAY, Some(LogicalType::String)),
-        };
-        let field = Type::primitive_type_builder(&column.name, physical)
-            .with_repetition(Repetition::OPTIONAL)
-            .with_logical_type(logical)
-            .build()?;
-        Ok(Arc::new(field))
-    };
     let fields = columns.iter().map(field).collect::<Result<_, ParquetError>>()?;
     Type::group_type_builder("sweep")
         .with_fields(fields)
+        .build()
+        .map(Arc::new)
+}
+
+fn field(column: &Column) -> Result<TypePtr, ParquetError> {
+    let (physical, logical) = match column.kind {
+        Kind::Int => (PhysicalType::INT64, None),
+        Kind::Float => (PhysicalType::DOUBLE, None),
+        Kind::Bool => (PhysicalType::BOOLEAN, None),
+        Kind::Text => (PhysicalType::BYTE_ARRAY, Some(LogicalType::String)),
+    };
+    Type::primitive_type_builder(&column.name, physical)
+        .with_repetition(Repetition::OPTIONAL)
+        .with_logical_type(logical)
         .build()
         .map(Arc::new)
 }
@@ -100,8 +103,10 @@ fn write_column<'a>(
     mut column: SerializedColumnWriter<'_>,
     cells: impl Iterator<Item = &'a Cell> + Clone,
 ) -> Result<(), ParquetError> {
+    // Parquet stores no value for a null, only a definition level of 0.
     let levels: Vec<i16> = cells.clone().map(|cell| i16::from(*cell != Cell::Null)).collect();
     let levels = Some(&levels[..]);
+
     match column.untyped() {
         ColumnWriter::Int64ColumnWriter(writer) => {
             let values: Vec<i64> = cells.filter_map(Cell::as_i64).collect();

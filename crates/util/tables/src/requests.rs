@@ -3,9 +3,10 @@
 mod header;
 mod time;
 
+use std::ops::RangeInclusive;
 use std::path::Path;
 
-use self::header::{Header, SIZE_UNITS, unit_named};
+use self::header::{Column, Header, SIZE_UNITS, unit_named};
 use self::time::Clock;
 use crate::number::{EXACT_FLOAT_MAX, Notation, NumberError, split_unit};
 use crate::rows::excerpt;
@@ -17,6 +18,9 @@ const DISORDER_ROWS_MAX: usize = 10_000;
 
 /// The simulator's limit, also checked here because the first rows are all kept in memory.
 const KEY_BYTES_MAX: usize = 30_000;
+
+const NO_BREAK_SPACE: char = '\u{a0}';
+const COMBINING_ACCENTS: RangeInclusive<char> = '\u{300}'..='\u{36f}';
 
 const VERBS: [(&str, Verb); 10] = [
     ("get", Verb::Get),
@@ -53,21 +57,19 @@ impl Request {
     /// Returns a warning if another program may have altered the key.
     pub fn doubt(&self) -> Option<String> {
         let is_integer = |digits: &str| digits.bytes().all(|byte| byte.is_ascii_digit());
-        let trace = if self.key.strip_suffix(".0").is_some_and(is_integer) {
+        let oddity = if self.key.strip_suffix(".0").is_some_and(is_integer) {
             "`.0`"
-        } else if self.key.contains('\u{a0}') {
+        } else if self.key.contains(NO_BREAK_SPACE) {
             "no-break space"
-        } else if self
-            .key
-            .contains(|letter| ('\u{300}'..='\u{36f}').contains(&letter))
-        {
+        } else if self.key.contains(|letter| COMBINING_ACCENTS.contains(&letter)) {
             "accent as a separate character"
         } else {
             return None;
         };
+
+        let key = excerpt(&self.key);
         Some(format!(
-            "the key `{}` keeps its {trace}, so it differs from the usual spelling",
-            excerpt(&self.key)
+            "the key `{key}` keeps its {oddity}, so it differs from the usual spelling"
         ))
     }
 }
@@ -77,6 +79,7 @@ pub struct Requests {
     parser: Parser,
     /// The rows that were read ahead to find the start of the run.
     first_rows: std::vec::IntoIter<Request>,
+    /// The start of the run, on the file's clock.
     origin_ns: i128,
 }
 
@@ -93,17 +96,22 @@ impl Requests {
         let mut parser = Parser::open(path)?;
         let mut first_rows = Vec::new();
         while first_rows.len() <= DISORDER_ROWS_MAX && parser.rows.advance()? {
-            first_rows.push(parser.request()?);
+            first_rows.push(parser.row()?);
         }
-        let earliest_ns = first_rows.iter().map(|(ns, _)| *ns).min();
-        let origin_ns = earliest_ns
-            .filter(|_| parser.clock.as_ref().is_some_and(|clock| clock.is_absolute))
-            .unwrap_or(0);
-        let first_rows = Vec::from_iter(
-            first_rows
-                .into_iter()
-                .filter_map(|row| counted_from(origin_ns, row)),
-        );
+
+        // With dates or Unix timestamps, the run starts at the earliest one. Other times already count from
+        // its start.
+        let is_absolute = parser.clock.as_ref().is_some_and(|clock| clock.is_absolute);
+        let origin_ns = if is_absolute {
+            first_rows.iter().map(|row| row.time_ns).min().unwrap_or(0)
+        } else {
+            0
+        };
+
+        let first_rows: Vec<Request> = first_rows
+            .into_iter()
+            .filter_map(|row| row.into_request(origin_ns))
+            .collect();
         Ok(Self {
             parser,
             first_rows: first_rows.into_iter(),
@@ -128,10 +136,11 @@ impl Requests {
         if !parser.rows.advance()? {
             return Ok(None);
         }
-        let request = counted_from(self.origin_ns, parser.request()?);
-        request
-            .map(Some)
-            .ok_or_else(|| parser.rows.wrong(parser.header.time.column, time::TOO_EARLY))
+
+        match parser.row()?.into_request(self.origin_ns) {
+            Some(request) => Ok(Some(request)),
+            None => Err(parser.rows.wrong(parser.header.time.column, time::TOO_EARLY)),
+        }
     }
 }
 
@@ -139,77 +148,86 @@ impl Iterator for Requests {
     type Item = Result<Request, String>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.first_rows
-            .next()
-            .map(Ok)
-            .or_else(|| self.later_row().transpose())
+        match self.first_rows.next() {
+            Some(request) => Some(Ok(request)),
+            None => self.later_row().transpose(),
+        }
     }
 }
 
-/// Makes the request's time relative to `origin_ns`. Returns `None` if it is before the origin.
-fn counted_from(origin_ns: i128, (ns, request): (i128, Request)) -> Option<Request> {
-    Some(Request {
-        at_ns: u64::try_from(ns - origin_ns).ok()?,
-        ..request
-    })
+/// A [`Request`] whose time is still on the file's clock.
+struct Row {
+    time_ns: i128,
+    key: String,
+    verb: Verb,
+    size_bytes: Option<u32>,
+    line: u64,
+}
+
+impl Row {
+    /// Makes the time relative to `origin_ns`. Returns `None` if it is before the origin.
+    fn into_request(self, origin_ns: i128) -> Option<Request> {
+        Some(Request {
+            at_ns: u64::try_from(self.time_ns - origin_ns).ok()?,
+            key: self.key,
+            verb: self.verb,
+            size_bytes: self.size_bytes,
+            line: self.line,
+        })
+    }
 }
 
 impl Parser {
     fn open(path: &Path) -> Result<Self, String> {
         let mut rows = Rows::open(path, header::is_known)?;
         let header = Header::find(rows.names()).map_err(|error| format!("{}: {error}", path.display()))?;
-        let numbers = Vec::from_iter(
-            [header.time]
-                .into_iter()
-                .chain(header.size)
-                .map(|field| field.column),
-        );
-        rows.select(&[&numbers[..], &[header.key, header.kind]].concat())?;
+
+        let mut numeric_columns = vec![header.time.column];
+        if let Some(size) = header.size {
+            numeric_columns.push(size.column);
+        }
+        rows.select(&[&numeric_columns[..], &[header.key, header.kind]].concat())?;
+
         Ok(Self {
-            notation: rows.notation(&numbers),
+            notation: rows.notation(&numeric_columns),
             rows,
             header,
             clock: None,
         })
     }
 
-    /// Parses the current row. Returns its time on the file's clock, and its request with `at_ns` unset.
-    fn request(&mut self) -> Result<(i128, Request), String> {
-        let Self {
-            rows,
-            header,
-            notation,
-            clock,
-        } = self;
-        let time = time::read(rows.value(header.time.column), header.time.unit, *notation);
-        let ns = time.and_then(|time| match clock {
-            Some(clock) => clock.in_ns(time),
-            None => clock.insert(Clock::starting_with(time)?).in_ns(time),
-        });
-        let ns = ns.map_err(|problem| rows.wrong(header.time.column, &problem))?;
-        let key = key(rows, header.key).map_err(|problem| rows.wrong(header.key, problem))?;
-        let verb = verb(rows.value(header.kind)).map_err(|problem| rows.wrong(header.kind, &problem))?;
-        let size_bytes = match header.size {
-            Some(size) => {
-                size_bytes(rows.value(size.column), size.unit.unwrap_or(1), *notation).map_err(|error| {
-                    rows.wrong(
-                        size.column,
-                        &error.problem("a whole number of bytes up to 16 MiB, or nothing"),
-                    )
-                })?
-            }
-            None => None,
+    /// Parses the current row.
+    fn row(&mut self) -> Result<Row, String> {
+        let time_ns = self.time_ns();
+        let Self { rows, header, .. } = &*self;
+        Ok(Row {
+            time_ns: time_ns.map_err(|problem| rows.wrong(header.time.column, &problem))?,
+            key: key(rows, header.key).map_err(|problem| rows.wrong(header.key, problem))?,
+            verb: verb(rows.value(header.kind)).map_err(|problem| rows.wrong(header.kind, &problem))?,
+            size_bytes: self.size_bytes()?,
+            line: rows.place().number(),
+        })
+    }
+
+    /// Parses the time of the current row. The first row also sets up the clock.
+    fn time_ns(&mut self) -> Result<i128, String> {
+        let Column { column, unit } = self.header.time;
+        let time = time::read(self.rows.value(column), unit, self.notation)?;
+        let clock = match &mut self.clock {
+            Some(clock) => clock,
+            None => self.clock.insert(Clock::starting_with(time)?),
         };
-        Ok((
-            ns,
-            Request {
-                at_ns: 0,
-                key,
-                verb,
-                size_bytes,
-                line: rows.place().number(),
-            },
-        ))
+        clock.in_ns(time)
+    }
+
+    fn size_bytes(&self) -> Result<Option<u32>, String> {
+        let Some(Column { column, unit }) = self.header.size else {
+            return Ok(None);
+        };
+        parse_size(self.rows.value(column), unit.unwrap_or(1), self.notation).map_err(|error| {
+            let problem = error.problem("a whole number of bytes up to 16 MiB, or nothing");
+            self.rows.wrong(column, &problem)
+        })
     }
 }
 
@@ -236,20 +254,25 @@ fn is_rounded(text: &str) -> bool {
 }
 
 fn verb(value: Value<'_>) -> Result<Verb, String> {
-    let text = if let Value::Text(text) = value {
-        text.trim()
-    } else {
-        ""
-    };
-    let found = VERBS.iter().find(|(name, _)| name.eq_ignore_ascii_case(text));
-    found
-        .map(|(_, verb)| *verb)
-        .ok_or_else(|| format!("allowed: {}", VERBS.map(|(name, _)| name).join(", ")))
+    if let Value::Text(text) = value
+        && let Some((_, verb)) = VERBS
+            .iter()
+            .find(|(name, _)| name.eq_ignore_ascii_case(text.trim()))
+    {
+        return Ok(*verb);
+    }
+
+    let names = VERBS.map(|(name, _)| name).join(", ");
+    Err(format!("allowed: {names}"))
 }
 
-fn size_bytes(value: Value<'_>, column_unit: i128, notation: Notation) -> Result<Option<u32>, NumberError> {
+/// Converts a size cell to bytes. A unit in the cell overrides that of the column.
+fn parse_size(value: Value<'_>, column_unit: i128, notation: Notation) -> Result<Option<u32>, NumberError> {
+    if value.is_missing() || value == Value::Text("-") {
+        return Ok(None);
+    }
+
     let (number, unit) = match value {
-        _ if value.is_missing() || value == Value::Text("-") => return Ok(None),
         Value::Text(text) => match split_unit(text) {
             (number, "") => (Value::Text(number), column_unit),
             (number, unit) => (
@@ -259,6 +282,8 @@ fn size_bytes(value: Value<'_>, column_unit: i128, notation: Notation) -> Result
         },
         _ => (value, column_unit),
     };
+
+    // A fraction of a larger unit is rounded to bytes, but a number of bytes must be whole.
     let number = notation.read(number)?;
     let bytes = if unit == 1 {
         number.whole()

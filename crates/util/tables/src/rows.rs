@@ -17,6 +17,15 @@ const MISSING: [&str; 12] = [
     "", "NA", "N/A", "n/a", "#N/A", "<NA>", "NaN", "nan", "null", "NULL", "None", "\\N",
 ];
 
+// The first bytes of files in other formats than CSV.
+const PARQUET: &[u8] = b"PAR1";
+/// Also the container of `.xlsx` and `.ods` workbooks.
+const ZIP: &[u8] = b"PK\x03\x04";
+const XLS: &[u8] = b"\xd0\xcf\x11\xe0";
+const ZSTD: &[u8] = b"\x28\xb5\x2f\xfd";
+const XZ: &[u8] = b"\xfd7zX";
+const GZIP: &[u8] = b"\x1f\x8b";
+
 /// A raw cell. CSV cells are always text, or null if empty.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Value<'a> {
@@ -53,8 +62,8 @@ impl Rows {
     /// Opens a file. For CSV, the header is whichever of the first rows has the most names that `is_expected`
     /// accepts.
     pub fn open(path: &Path, is_expected: fn(&str) -> bool) -> Result<Self, String> {
-        let source = Source::open(path, is_expected);
-        let source = source.map_err(|error| format!("{}: cannot read it: {error}", path.display()))?;
+        let source = Source::open(path, is_expected)
+            .map_err(|error| format!("{}: cannot read it: {error}", path.display()))?;
         Ok(Self {
             path: path.to_owned(),
             source,
@@ -104,19 +113,20 @@ impl Rows {
         } else {
             Notation::Unknown
         };
+
         // Errors are ignored here, and reported when the rows are actually read.
         let Ok(mut ahead) = csv.reopen(&self.path) else {
             return unknown;
         };
-        let rows = (0..NOTATION_ROWS_MAX).map_while(|_| {
-            ahead.advance().ok().filter(|has_row| *has_row)?;
-            Some(
-                columns
-                    .iter()
-                    .find_map(|column| Notation::shown_by(ahead.field(*column))),
-            )
-        });
-        rows.flatten().next().unwrap_or(unknown)
+        for _ in 0..NOTATION_ROWS_MAX {
+            let Ok(true) = ahead.advance() else { break };
+            for &column in columns {
+                if let Some(notation) = Notation::shown_by(ahead.field(column)) {
+                    return notation;
+                }
+            }
+        }
+        unknown
     }
 
     /// Moves to the next row that is not empty, and returns whether there is one.
@@ -166,25 +176,27 @@ impl Source {
         if !std::fs::metadata(path)?.is_file() {
             return Err("not a regular file".into());
         }
+
         let mut file = File::open(path)?;
         let mut start = Vec::new();
         file.by_ref().take(4).read_to_end(&mut start)?;
         file.rewind()?;
+
         let has_extension = |name| {
             path.extension()
                 .is_some_and(|extension| extension.eq_ignore_ascii_case(name))
         };
-        match &start[..] {
-            b"PK\x03\x04" | b"\xd0\xcf\x11\xe0" if !has_extension("zip") => {
-                Err("it is a spreadsheet workbook; save the sheet as \"CSV UTF-8\"".into())
-            }
-            b"PK\x03\x04" | b"\x28\xb5\x2f\xfd" | b"\xfd7zX" | [0x1f, 0x8b, ..] => {
-                Err("the file is compressed; unpack it first".into())
-            }
-            start if start == b"PAR1" || has_extension("parquet") => {
-                Ok(Self::Parquet(Box::new(parquet_file::Reader::new(file)?)))
-            }
-            _ => Ok(Self::Csv(Box::new(csv_file::Reader::open(path, is_expected)?))),
+        if matches!(&start[..], ZIP | XLS) && !has_extension("zip") {
+            return Err("it is a spreadsheet workbook; save the sheet as \"CSV UTF-8\"".into());
+        }
+        if [ZIP, ZSTD, XZ, GZIP].iter().any(|magic| start.starts_with(magic)) {
+            return Err("the file is compressed; unpack it first".into());
+        }
+
+        if start == PARQUET || has_extension("parquet") {
+            Ok(Self::Parquet(Box::new(parquet_file::Reader::new(file)?)))
+        } else {
+            Ok(Self::Csv(Box::new(csv_file::Reader::open(path, is_expected)?)))
         }
     }
 }
@@ -222,6 +234,7 @@ impl Place {
         number
     }
 
+    /// Formats the position with the file's path, as the start of an error message.
     pub fn within(self, path: &Path) -> String {
         match self {
             Self::Line(line) => format!("{}:{line}", path.display()),

@@ -9,6 +9,7 @@ use toml::de::{DeTable, DeValue};
 use self::source::Source;
 pub use self::source::{Problem, ValueError};
 
+/// An error in a TOML file, with its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Mistake {
     /// The file is not valid TOML. Lines are numbered from 1.
@@ -18,6 +19,7 @@ pub enum Mistake {
     Value { path: String, message: String },
 }
 
+/// Parses and deserializes a document.
 pub fn parse<T: DeserializeOwned>(text: &str) -> Result<T, Mistake> {
     deserialize(document(text)?)
 }
@@ -29,20 +31,26 @@ pub fn split<A: DeserializeOwned, B: DeserializeOwned>(
     paths: &[(&str, &str)],
 ) -> Result<(A, B), ValueError> {
     let mut second = DeTable::new();
-    let keys_of =
-        |section: &str| Vec::from_iter(paths.iter().filter(|path| path.0 == section).map(|path| path.1));
     for (name, section) in first.iter_mut() {
         let span = section.span();
-        if let DeValue::Table(values) = section.get_mut() {
-            let taken: DeTable<'_> = keys_of(name.get_ref())
-                .into_iter()
-                .filter_map(|key| values.remove_entry(key))
-                .collect();
-            if !taken.is_empty() {
-                second.insert(name.clone(), Spanned::new(span, DeValue::Table(taken)));
+        let DeValue::Table(values) = section.get_mut() else {
+            continue;
+        };
+
+        let mut taken = DeTable::new();
+        for &(section_name, key) in paths {
+            if section_name != name.get_ref() {
+                continue;
+            }
+            if let Some((key, value)) = values.remove_entry(key) {
+                taken.insert(key, value);
             }
         }
+        if !taken.is_empty() {
+            second.insert(name.clone(), Spanned::new(span, DeValue::Table(taken)));
+        }
     }
+
     Ok((
         A::deserialize(Source(&DeValue::Table(first)))?,
         B::deserialize(Source(&DeValue::Table(second)))?,
@@ -52,11 +60,12 @@ pub fn split<A: DeserializeOwned, B: DeserializeOwned>(
 /// Returns the value at a path such as `fault[1].crash.node`.
 pub fn value_at<'t, 'i>(table: &'t mut DeTable<'i>, path: &str) -> Option<&'t mut DeValue<'i>> {
     let (part, rest) = path.split_once('.').unwrap_or((path, ""));
-    let (name, index) = part.trim_end_matches(']').split_once('[').unwrap_or((part, ""));
-    let value = match (table.get_mut(name)?.get_mut(), index.parse::<usize>()) {
-        (DeValue::Array(items), Ok(index)) => items.get_mut(index)?.get_mut(),
+    let (name, index) = split_index(part);
+    let value = match (table.get_mut(name)?.get_mut(), index) {
+        (DeValue::Array(items), Some(index)) => items.get_mut(index)?.get_mut(),
         (value, _) => value,
     };
+
     match (value, rest) {
         (value, "") => Some(value),
         (DeValue::Table(inner), _) => value_at(inner, rest),
@@ -64,6 +73,15 @@ pub fn value_at<'t, 'i>(table: &'t mut DeTable<'i>, path: &str) -> Option<&'t mu
     }
 }
 
+/// Splits a part of a path, such as `fault[1]`, into its key and its index.
+fn split_index(part: &str) -> (&str, Option<usize>) {
+    match part.trim_end_matches(']').split_once('[') {
+        Some((name, index)) => (name, index.parse().ok()),
+        None => (part, None),
+    }
+}
+
+/// Parses a document without deserializing it.
 pub fn document(text: &str) -> Result<DeTable<'_>, Mistake> {
     let document = DeTable::parse(text).map_err(|error| {
         let start = error.span().map_or(0, |span| span.start);
@@ -87,27 +105,27 @@ pub fn find_line(text: &str, path: &str) -> Option<usize> {
     let document = DeTable::parse(text).ok()?;
     let mut table = document.get_ref();
     let mut found = None;
+
     for part in path.split('.') {
-        let (name, index) = part.trim_end_matches(']').split_once('[').unwrap_or((part, ""));
+        let (name, index) = split_index(part);
         let Some(mut value) = table.get(name) else { break };
-        if let (DeValue::Array(items), Ok(index)) = (value.get_ref(), index.parse::<usize>()) {
+        if let (DeValue::Array(items), Some(index)) = (value.get_ref(), index) {
             value = items.get(index).unwrap_or(value);
         }
         found = Some(value.span().start);
+
         let DeValue::Table(inner) = value.get_ref() else {
             break;
         };
         table = inner;
     }
+
     found.map(|offset| line_of(text, offset))
 }
 
 fn line_of(text: &str, offset: usize) -> usize {
-    text.as_bytes()[..offset.min(text.len())]
-        .iter()
-        .filter(|byte| **byte == b'\n')
-        .count()
-        + 1
+    let before = &text.as_bytes()[..offset.min(text.len())];
+    before.iter().filter(|byte| **byte == b'\n').count() + 1
 }
 
 fn one_line(message: &str) -> String {

@@ -17,6 +17,7 @@ use serde::forward_to_deserialize_any;
 use toml::Spanned;
 use toml::de::DeValue;
 
+/// A value that could not be deserialized, and the path to it.
 #[derive(Debug)]
 pub struct ValueError {
     /// The keys and indexes that lead to the value, in reverse order: `.node`, `.crash`, `[1]`, `.fault`.
@@ -25,6 +26,7 @@ pub struct ValueError {
     pub problem: Problem,
 }
 
+/// The cause of a [`ValueError`], for callers that word their own message.
 #[derive(Debug)]
 pub enum Problem {
     MissingKey(&'static str),
@@ -89,6 +91,7 @@ impl Display for ValueError {
     }
 }
 
+/// A deserializer for one value of a document.
 #[derive(Clone, Copy)]
 pub struct Source<'a>(pub &'a DeValue<'a>);
 
@@ -148,27 +151,29 @@ impl<'de> Deserializer<'de> for Source<'_> {
                         name: name.get_ref(),
                         content: Some(content.get_ref()),
                     }),
-                    (None, _) => Err(ValueError::custom(format!(
-                        "empty; expected one of `{}`",
-                        variants.join("`, `")
-                    ))),
+                    (None, _) => {
+                        let expected = expected_one_of(variants);
+                        Err(ValueError::custom(format!("empty; {expected}")))
+                    }
                     _ => Err(several_variants(table, variants)),
                 }
             }
+            // An enum with a `fixed` variant is taken to be a scenario's distribution of durations.
             _ if variants.contains(&"fixed") => Err(ValueError::custom(
                 "expected a duration such as \"50ms\", or a distribution",
             )),
-            _ => Err(ValueError::custom(format!(
-                "expected one of `{}`",
-                variants.join("`, `")
-            ))),
+            _ => Err(ValueError::custom(expected_one_of(variants))),
         }
     }
 
     forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf unit unit_struct seq tuple
-        tuple_struct map struct identifier ignored_any
+        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf unit unit_struct
+        seq tuple tuple_struct map struct identifier ignored_any
     }
+}
+
+fn expected_one_of(variants: &[&str]) -> String {
+    format!("expected one of `{}`", variants.join("`, `"))
 }
 
 /// Returns the error for a table with several entries where an enum is expected.
@@ -177,6 +182,7 @@ fn several_variants(table: &toml::de::DeTable<'_>, variants: &'static [&'static 
         .keys()
         .map(|key| key.get_ref().as_ref())
         .partition(|key| variants.contains(key));
+
     match (&known[..], &unknown[..]) {
         (_, []) => ValueError::custom("several kinds; allowed: one of them"),
         ([kind, ..], [key, ..]) => {
@@ -308,6 +314,7 @@ impl<'de> VariantAccess<'de> for Variant<'_> {
                 .within_key(key)
                 .within_key(self.name));
         }
+
         Source(content)
             .deserialize_any(visitor)
             .map_err(|error| error.within_key(self.name))

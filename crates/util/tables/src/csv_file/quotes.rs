@@ -5,13 +5,16 @@ enum State {
     CellStart,
     Unquoted,
     Quoted,
+    /// After a quote in a quoted cell, which closes the cell unless a second quote follows.
     AfterQuote,
 }
 
+/// A scanner that follows the quoting of a CSV stream.
 pub struct Quotes {
     separator: u8,
     state: State,
     offset: u64,
+    /// The offsets at which text followed a closing quote.
     strays: Vec<u64>,
 }
 
@@ -41,7 +44,7 @@ impl Quotes {
         }
     }
 
-    /// Returns whether there was any between the last call's offset and this one.
+    /// Forgets the stray text before `offset`, and returns whether there was any.
     pub fn take_strays_before(&mut self, offset: u64) -> bool {
         self.strays.extract_if(.., |stray| *stray < offset).count() > 0
     }

@@ -1,5 +1,6 @@
 //! A CSV reader that detects the separator and the header row.
 
+use std::cmp::Reverse;
 use std::fs::File;
 use std::path::Path;
 
@@ -21,6 +22,7 @@ pub struct Reader {
     pub names: Vec<String>,
     /// Whether the header has a space after each separator, in which case spaces around cells are trimmed.
     is_padded: bool,
+    /// The first line of the current record, counted from 1.
     pub line: u64,
     /// Whether all records so far were valid Unicode. Others are read as Latin-1.
     pub is_unicode: bool,
@@ -28,7 +30,17 @@ pub struct Reader {
     pub has_stray_quote: bool,
 }
 
+/// How much a row looks like the header. Fields are compared in order, and the greatest score wins.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct HeaderScore {
+    expected_names: usize,
+    rows_above: Reverse<usize>,
+    cells: usize,
+}
+
 impl Reader {
+    /// Opens a file, positioned before the first row. Tries each separator on each of the first rows, and
+    /// takes the row with the most names that `is_expected` accepts as the header.
     pub fn open(path: &Path, is_expected: impl Fn(&str) -> bool) -> Result<Self, String> {
         let mut best = None;
         for separator in SEPARATORS {
@@ -39,15 +51,20 @@ impl Reader {
                     Err(error) if best.is_none() => return Err(format!("line {}: {error}", reader.line)),
                     _ => break,
                 }
-                let expected = reader.fields().filter(|name| is_expected(name.trim())).count();
-                let score = (expected, std::cmp::Reverse(rows_above), reader.fields().count());
+
+                let score = HeaderScore {
+                    expected_names: reader.fields().filter(|name| is_expected(name.trim())).count(),
+                    rows_above: Reverse(rows_above),
+                    cells: reader.fields().count(),
+                };
                 if best.is_none_or(|(best, _)| score > best) {
                     best = Some((score, separator));
                 }
             }
         }
-        let ((_, rows_above, _), separator) = best.ok_or("the file is empty")?;
-        Self::below_header(path, separator, rows_above.0)
+
+        let (score, separator) = best.ok_or("the file is empty")?;
+        Self::below_header(path, separator, score.rows_above.0)
     }
 
     /// Returns another reader for the same file, positioned before the first row.
@@ -64,6 +81,7 @@ impl Reader {
             .has_headers(false)
             .flexible(true)
             .from_reader(stream);
+
         Ok(Self {
             csv,
             record: None,
@@ -82,18 +100,17 @@ impl Reader {
         for _ in 0..=rows_above_header {
             reader.read_record()?;
         }
+
         let mut names: Vec<String> = reader.fields().map(|name| name.trim().to_owned()).collect();
-        names.truncate(
-            names
-                .iter()
-                .rposition(|name| !name.is_empty())
-                .map_or(0, |last| last + 1),
-        );
+        while names.last().is_some_and(String::is_empty) {
+            names.pop();
+        }
         let is_padded = reader
             .fields()
             .take(names.len())
             .skip(1)
             .all(|name| name.starts_with(' '));
+
         Ok(Self {
             rows_above_header,
             names,
@@ -102,19 +119,17 @@ impl Reader {
         })
     }
 
+    /// Moves to the next row that is neither blank nor a comment, and returns whether there is one.
     pub fn advance(&mut self) -> Result<bool, String> {
         while self.read_record()? {
             let cells = self.record.as_ref().map_or(0, StringRecord::len);
             if cells == 1 && self.field(0).starts_with('#') {
                 continue;
             }
-            if cells > self.names.len()
-                && self
-                    .fields()
-                    .skip(self.names.len())
-                    .any(|cell| !cell.trim().is_empty())
-            {
-                let columns = self.names.len();
+
+            // Surplus cells are tolerated if they are blank.
+            let columns = self.names.len();
+            if cells > columns && self.fields().skip(columns).any(|cell| !cell.trim().is_empty()) {
                 let separator = char::from(self.separator);
                 return Err(format!(
                     "the row has {cells} cells, but the header has {columns}; a cell that contains \
@@ -126,6 +141,7 @@ impl Reader {
         Ok(false)
     }
 
+    /// Returns a cell of the current row, or an empty string if the row ends before it.
     pub fn field(&self, column: usize) -> &str {
         let field = self
             .record
@@ -135,6 +151,7 @@ impl Reader {
         if !self.is_padded {
             return field;
         }
+
         // The parser does not recognize a quote after a space.
         let field = field.trim_matches(' ');
         field
@@ -151,6 +168,7 @@ impl Reader {
         self.csv.position().byte()
     }
 
+    /// Returns whether the current row has fewer cells than the header.
     pub fn is_short(&self) -> bool {
         self.fields().count() < self.names.len()
     }
@@ -167,13 +185,14 @@ impl Reader {
                 .take()
                 .map_or_else(ByteRecord::new, StringRecord::into_byte_record);
             self.csv.get_mut().begin_row();
-            if !self
+            let has_record = self
                 .csv
                 .read_byte_record(&mut bytes)
-                .map_err(|error| error.to_string())?
-            {
+                .map_err(|error| error.to_string())?;
+            if !has_record {
                 return Ok(false);
             }
+
             // A record's position includes the empty lines before it, so count back from its end instead.
             let inner_line_feeds = bytes.as_slice().iter().filter(|byte| **byte == b'\n').count();
             self.line = self.csv.position().line() - inner_line_feeds as u64;
@@ -183,13 +202,22 @@ impl Reader {
                     "a quote is not closed, or the row has more than {limit} bytes"
                 ));
             }
+            // The parser has also passed the line feed that ends a complete record.
+            self.line -= 1;
+
             let end = self.bytes_read();
             self.has_stray_quote = self.csv.get_mut().quotes.take_strays_before(end);
-            self.line -= 1;
-            let record = StringRecord::from_byte_record(bytes);
-            self.is_unicode &= record.is_ok();
-            let record = record.unwrap_or_else(|error| error.into_byte_record().iter().map(decode).collect());
-            if !self.record.insert(record).as_slice().trim_start().is_empty() {
+
+            let record = match StringRecord::from_byte_record(bytes) {
+                Ok(record) => record,
+                Err(error) => {
+                    self.is_unicode = false;
+                    error.into_byte_record().iter().map(decode).collect()
+                }
+            };
+            let is_blank = record.as_slice().trim_start().is_empty();
+            self.record = Some(record);
+            if !is_blank {
                 return Ok(true);
             }
         }
@@ -199,5 +227,8 @@ impl Reader {
 /// Decodes UTF-8, falling back to Latin-1. Excel's plain CSV uses a Windows code page. Latin-1 is right for
 /// most of western Europe, and keeps distinct strings distinct everywhere else.
 fn decode(bytes: &[u8]) -> String {
-    str::from_utf8(bytes).map_or_else(|_| bytes.iter().copied().map(char::from).collect(), str::to_owned)
+    match str::from_utf8(bytes) {
+        Ok(text) => text.to_owned(),
+        Err(_) => bytes.iter().copied().map(char::from).collect(),
+    }
 }

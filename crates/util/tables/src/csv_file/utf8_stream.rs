@@ -2,19 +2,27 @@
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
+use std::ops::Range;
 
 use super::quotes::Quotes;
 
 /// Keeps an unclosed quote from pulling the rest of the file into memory.
 const ROW_BYTES_MAX: usize = 4 << 20;
 
+const CHUNK_BYTES: u64 = 8 << 10;
+
+/// The UTF-16 code units that begin a surrogate pair.
+const HIGH_SURROGATES: Range<u16> = 0xd800..0xdc00;
+
+/// Decodes a UTF-16 code unit.
 type ByteOrder = fn([u8; 2]) -> u16;
 
 pub struct Utf8Stream {
     file: BufReader<File>,
     /// `None` unless the file is UTF-16.
-    unit_of: Option<ByteOrder>,
+    byte_order: Option<ByteOrder>,
     converted: Vec<u8>,
+    /// The number of bytes in `converted` that have been read.
     position: usize,
     follows_carriage_return: bool,
     has_last_line_feed: bool,
@@ -27,8 +35,9 @@ pub struct Utf8Stream {
 
 impl Utf8Stream {
     pub fn new(file: File, separator: u8) -> io::Result<Self> {
+        // Without a byte order mark, UTF-16 shows in the zero bytes of its ASCII characters.
         let mut file = BufReader::new(file);
-        let (mark_bytes, unit_of): (_, Option<ByteOrder>) = match file.fill_buf()? {
+        let (mark_bytes, byte_order): (_, Option<ByteOrder>) = match file.fill_buf()? {
             [0xef, 0xbb, 0xbf, ..] => (3, None),
             [0xff, 0xfe, ..] => (2, Some(u16::from_le_bytes)),
             [0xfe, 0xff, ..] => (2, Some(u16::from_be_bytes)),
@@ -37,9 +46,10 @@ impl Utf8Stream {
             _ => (0, None),
         };
         file.consume(mark_bytes);
+
         Ok(Self {
             file,
-            unit_of,
+            byte_order,
             converted: Vec::new(),
             position: 0,
             follows_carriage_return: false,
@@ -55,42 +65,57 @@ impl Utf8Stream {
         self.row_bytes = 0;
     }
 
+    /// Replaces `converted` with the next chunk of the file, or with a last line feed at its end.
     fn convert_more(&mut self) -> io::Result<()> {
-        const CHUNK_BYTES: u64 = 8 << 10;
         self.converted.clear();
         self.position = 0;
-        if self
-            .file
-            .by_ref()
-            .take(CHUNK_BYTES)
-            .read_to_end(&mut self.converted)?
-            == 0
-        {
+
+        if self.append_from_file(CHUNK_BYTES)? == 0 {
             self.converted.push(b'\n');
             self.has_last_line_feed = true;
-        } else if let Some(unit_of) = self.unit_of {
-            // The two units of a surrogate pair must be decoded together.
-            if self
-                .converted
-                .last_chunk()
-                .is_some_and(|last| (0xd800..0xdc00).contains(&unit_of(*last)))
-            {
-                self.file.by_ref().take(2).read_to_end(&mut self.converted)?;
-            }
-            let units = Vec::from_iter(self.converted.as_chunks().0.iter().copied().map(unit_of));
-            self.converted = String::from_utf16_lossy(&units).into_bytes();
+        } else if let Some(byte_order) = self.byte_order {
+            self.decode_utf16(byte_order)?;
         }
-        if self.follows_carriage_return || self.converted.contains(&b'\r') {
-            self.converted.retain_mut(|byte| {
-                let is_second_half =
-                    std::mem::replace(&mut self.follows_carriage_return, *byte == b'\r') && *byte == b'\n';
-                if *byte == b'\r' {
-                    *byte = b'\n';
-                }
-                !is_second_half
-            });
-        }
+
+        self.normalize_line_endings();
         Ok(())
+    }
+
+    fn append_from_file(&mut self, bytes_max: u64) -> io::Result<usize> {
+        self.file
+            .by_ref()
+            .take(bytes_max)
+            .read_to_end(&mut self.converted)
+    }
+
+    fn decode_utf16(&mut self, byte_order: ByteOrder) -> io::Result<()> {
+        // The two units of a surrogate pair must be decoded together.
+        if let Some(last) = self.converted.last_chunk()
+            && HIGH_SURROGATES.contains(&byte_order(*last))
+        {
+            self.append_from_file(2)?;
+        }
+
+        let (pairs, _) = self.converted.as_chunks();
+        let units: Vec<u16> = pairs.iter().copied().map(byte_order).collect();
+        self.converted = String::from_utf16_lossy(&units).into_bytes();
+        Ok(())
+    }
+
+    /// Replaces `\r` and `\r\n` with `\n`, even if a pair is split between two chunks.
+    fn normalize_line_endings(&mut self) {
+        if !self.follows_carriage_return && !self.converted.contains(&b'\r') {
+            return;
+        }
+
+        self.converted.retain_mut(|byte| {
+            let is_second_half = self.follows_carriage_return && *byte == b'\n';
+            self.follows_carriage_return = *byte == b'\r';
+            if *byte == b'\r' {
+                *byte = b'\n';
+            }
+            !is_second_half
+        });
     }
 }
 
@@ -99,11 +124,14 @@ impl Read for Utf8Stream {
         while self.position == self.converted.len() && !self.has_last_line_feed {
             self.convert_more()?;
         }
+
+        // To the parser, a row that is too long looks like the end of the file.
         let bytes = if self.row_bytes > self.row_bytes_max {
             0
         } else {
             (&self.converted[self.position..]).read(buffer)?
         };
+
         self.quotes.scan(&buffer[..bytes]);
         self.position += bytes;
         self.row_bytes += bytes;

@@ -8,36 +8,47 @@ use base64::Engine;
 /// The key of the schema in the metadata.
 pub const KEY: &str = "ARROW:schema";
 
+// The indices of members in their FlatBuffer tables.
 const MESSAGE_HEADER: usize = 2;
 const SCHEMA_FIELDS: usize = 1;
 const FIELD_TYPE_TAG: usize = 2;
 const FIELD_TYPE: usize = 3;
 const DURATION_UNIT: usize = 0;
+
+/// The tag of `Duration` in Arrow's `Type` union.
 const DURATION_TAG: u8 = 18;
+/// The nanoseconds in each variant of Arrow's `TimeUnit`.
+const UNITS_NS: [i128; 4] = [1_000_000_000, 1_000_000, 1_000, 1];
+/// Milliseconds. FlatBuffers omit a member that has its default value.
+const DEFAULT_UNIT: usize = 1;
 
 /// Returns the unit of `column` in nanoseconds, if it is a duration column.
 pub fn duration_unit_ns(schema: &str, column: usize) -> Option<i128> {
     let bytes = base64::engine::general_purpose::STANDARD.decode(schema).ok()?;
     // A marker and a length can precede the message.
-    let buffer = Buffer(
-        bytes
-            .strip_prefix(&[0xff; 4])
-            .map_or(Some(&bytes[..]), |rest| rest.get(4..))?,
-    );
-    let schema = buffer.follow(buffer.member(buffer.follow(0)?, MESSAGE_HEADER)?)?;
-    let fields = buffer.follow(buffer.member(schema, SCHEMA_FIELDS)?)?;
+    let buffer = match bytes.strip_prefix(&[0xff; 4]) {
+        Some(rest) => Buffer(rest.get(4..)?),
+        None => Buffer(&bytes),
+    };
+
+    let message = buffer.follow(0)?;
+    let schema = buffer.child(message, MESSAGE_HEADER)?;
+    let fields = buffer.child(schema, SCHEMA_FIELDS)?;
+    // A vector of tables is a length and an offset for each table, all of four bytes.
     let field = buffer.follow(fields + 4 + 4 * column)?;
     if buffer.bytes(buffer.member(field, FIELD_TYPE_TAG)?)? != [DURATION_TAG] {
         return None;
     }
-    let duration = buffer.follow(buffer.member(field, FIELD_TYPE)?)?;
-    // The default unit, milliseconds, is not stored.
-    let unit = buffer
-        .member(duration, DURATION_UNIT)
-        .map_or(Some(1), |position| buffer.short(position))?;
-    [1_000_000_000, 1_000_000, 1_000, 1].get(unit).copied()
+
+    let duration = buffer.child(field, FIELD_TYPE)?;
+    let unit = match buffer.member(duration, DURATION_UNIT) {
+        Some(position) => buffer.short(position)?,
+        None => DEFAULT_UNIT,
+    };
+    UNITS_NS.get(unit).copied()
 }
 
+/// A FlatBuffer. All reads return `None` if they are out of bounds.
 struct Buffer<'a>(&'a [u8]);
 
 impl Buffer<'_> {
@@ -54,10 +65,24 @@ impl Buffer<'_> {
         position.checked_add(u32::from_le_bytes(self.bytes(position)?) as usize)
     }
 
+    /// Returns the position of the table or vector that a table's member refers to.
+    fn child(&self, table: usize, index: usize) -> Option<usize> {
+        self.follow(self.member(table, index)?)
+    }
+
     /// Returns the position of a table's member, or `None` if it is absent.
     fn member(&self, table: usize, index: usize) -> Option<usize> {
-        let offsets = table.checked_add_signed(-(i32::from_le_bytes(self.bytes(table)?) as isize))?;
-        let entry = Some(4 + 2 * index).filter(|entry| Some(*entry) < self.short(offsets))?;
-        Some(table + self.short(offsets + entry).filter(|offset| *offset > 0)?)
+        let distance = i32::from_le_bytes(self.bytes(table)?) as isize;
+        let vtable = table.checked_add_signed(-distance)?;
+
+        // A vtable holds its own size, the table's size, and the offset of each member, all of two bytes.
+        let entry = 4 + 2 * index;
+        if entry >= self.short(vtable)? {
+            return None;
+        }
+        match self.short(vtable + entry)? {
+            0 => None,
+            offset => Some(table + offset),
+        }
     }
 }

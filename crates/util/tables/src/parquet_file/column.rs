@@ -12,7 +12,10 @@ use crate::frame::Kind;
 /// Kept small, because a batch keeps its values' pages in memory and copies the values that it converts.
 const BATCH_ROWS: usize = 64;
 const DAY_NS: i128 = 86_400_000_000_000;
+/// The positions of the hyphens in the text of a UUID.
+const UUID_HYPHENS: [usize; 4] = [8, 13, 18, 23];
 
+/// How the stored values of a column are interpreted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Meaning {
     /// All values of the column are null.
@@ -41,43 +44,39 @@ impl Meaning {
     /// use.
     pub fn of(column: &ColumnDescriptor) -> Option<Self> {
         use ConvertedType as Converted;
-        let in_ns = |unit: &TimeUnit| match unit {
-            TimeUnit::MILLIS => 1_000_000,
-            TimeUnit::MICROS => 1_000,
-            TimeUnit::NANOS => 1,
-        };
-        Some(
-            match (
-                column.logical_type_ref(),
-                column.converted_type(),
-                column.physical_type(),
-            ) {
-                (Some(LogicalType::Unknown), ..) => Self::Null,
-                (Some(LogicalType::Uuid), ..) => Self::Uuid,
-                (Some(LogicalType::Timestamp(timestamp)), ..) => Self::Timestamp {
-                    unit_ns: in_ns(&timestamp.unit),
-                },
-                (Some(LogicalType::Time(time)), ..) => Self::Duration {
-                    unit_ns: in_ns(&time.unit),
-                },
-                (_, Converted::TIMESTAMP_MILLIS, _) => Self::Timestamp { unit_ns: 1_000_000 },
-                (_, Converted::TIMESTAMP_MICROS, _) => Self::Timestamp { unit_ns: 1_000 },
-                (_, Converted::TIME_MILLIS, _) => Self::Duration { unit_ns: 1_000_000 },
-                (_, Converted::TIME_MICROS, _) => Self::Duration { unit_ns: 1_000 },
-                (_, Converted::DATE, _) => Self::Timestamp { unit_ns: DAY_NS },
-                (_, Converted::DECIMAL, _) => Self::Decimal {
-                    scale: column.type_scale(),
-                },
-                (_, Converted::UINT_32, _) => Self::Unsigned { bits: 32 },
-                (_, Converted::UINT_64, _) => Self::Unsigned { bits: 64 },
-                (.., Type::BOOLEAN) => Self::Bool,
-                (.., Type::INT32 | Type::INT64) => Self::Signed,
-                (.., Type::INT96) => Self::Timestamp { unit_ns: 1 },
-                (.., Type::FLOAT | Type::DOUBLE) => Self::Float,
-                (.., Type::BYTE_ARRAY) => Self::Text,
-                (.., Type::FIXED_LEN_BYTE_ARRAY) => return None,
+
+        let types = (
+            column.logical_type_ref(),
+            column.converted_type(),
+            column.physical_type(),
+        );
+        let meaning = match types {
+            (Some(LogicalType::Unknown), ..) => Self::Null,
+            (Some(LogicalType::Uuid), ..) => Self::Uuid,
+            (Some(LogicalType::Timestamp(timestamp)), ..) => Self::Timestamp {
+                unit_ns: in_ns(&timestamp.unit),
             },
-        )
+            (Some(LogicalType::Time(time)), ..) => Self::Duration {
+                unit_ns: in_ns(&time.unit),
+            },
+            (_, Converted::TIMESTAMP_MILLIS, _) => Self::Timestamp { unit_ns: 1_000_000 },
+            (_, Converted::TIMESTAMP_MICROS, _) => Self::Timestamp { unit_ns: 1_000 },
+            (_, Converted::TIME_MILLIS, _) => Self::Duration { unit_ns: 1_000_000 },
+            (_, Converted::TIME_MICROS, _) => Self::Duration { unit_ns: 1_000 },
+            (_, Converted::DATE, _) => Self::Timestamp { unit_ns: DAY_NS },
+            (_, Converted::DECIMAL, _) => Self::Decimal {
+                scale: column.type_scale(),
+            },
+            (_, Converted::UINT_32, _) => Self::Unsigned { bits: 32 },
+            (_, Converted::UINT_64, _) => Self::Unsigned { bits: 64 },
+            (.., Type::BOOLEAN) => Self::Bool,
+            (.., Type::INT32 | Type::INT64) => Self::Signed,
+            (.., Type::INT96) => Self::Timestamp { unit_ns: 1 },
+            (.., Type::FLOAT | Type::DOUBLE) => Self::Float,
+            (.., Type::BYTE_ARRAY) => Self::Text,
+            (.., Type::FIXED_LEN_BYTE_ARRAY) => return None,
+        };
+        Some(meaning)
     }
 
     pub const fn kind(self) -> Option<Kind> {
@@ -92,6 +91,7 @@ impl Meaning {
 
     fn of_integer(self, integer: i128) -> Stored {
         Stored::Plain(match self {
+            // Parquet stores unsigned integers in signed types, so the sign extension must be undone.
             Self::Unsigned { bits } => Value::Int(integer & ((1 << bits) - 1)),
             Self::Decimal { scale: scale @ 1.. } => return Stored::Text(format!("{integer}e-{scale}")),
             Self::Timestamp { unit_ns } => Value::Timestamp(integer * unit_ns),
@@ -103,22 +103,36 @@ impl Meaning {
     fn of_bytes(self, bytes: &[u8]) -> Stored {
         let big_endian = |start: i128| bytes.iter().fold(start, |sum, byte| sum << 8 | i128::from(*byte));
         match self {
-            Self::Decimal { .. } => self.of_integer(big_endian(-i128::from(bytes.first() >= Some(&0x80)))),
+            Self::Decimal { .. } => {
+                // The bytes are in two's complement, so a negative number is extended with ones.
+                let is_negative = bytes.first().is_some_and(|byte| *byte >= 0x80);
+                self.of_integer(big_endian(if is_negative { -1 } else { 0 }))
+            }
             Self::Uuid => {
                 let mut text = format!("{:032x}", big_endian(0));
-                [8, 13, 18, 23]
-                    .into_iter()
-                    .for_each(|index| text.insert(index, '-'));
+                for index in UUID_HYPHENS {
+                    text.insert(index, '-');
+                }
                 Stored::Text(text)
             }
-            // Escaping keeps distinct binary keys distinct.
-            _ => Stored::Text(
-                str::from_utf8(bytes).map_or_else(|_| bytes.escape_ascii().to_string(), str::to_owned),
-            ),
+            _ => match str::from_utf8(bytes) {
+                Ok(text) => Stored::Text(text.to_owned()),
+                // Escaping keeps distinct binary keys distinct.
+                Err(_) => Stored::Text(bytes.escape_ascii().to_string()),
+            },
         }
     }
 }
 
+fn in_ns(unit: &TimeUnit) -> i128 {
+    match unit {
+        TimeUnit::MILLIS => 1_000_000,
+        TimeUnit::MICROS => 1_000,
+        TimeUnit::NANOS => 1,
+    }
+}
+
+/// A [`Value`] that owns its text.
 enum Stored {
     Plain(Value<'static>),
     Text(String),
@@ -126,6 +140,19 @@ enum Stored {
     Utf8(ByteArray),
 }
 
+impl Stored {
+    const NULL: Self = Self::Plain(Value::Null);
+
+    fn of_float(float: f64) -> Self {
+        if float.is_nan() {
+            Self::NULL
+        } else {
+            Self::Plain(Value::Float(float))
+        }
+    }
+}
+
+/// A position in one column of a row group. It starts before the first row.
 pub struct Cursor {
     reader: ColumnReader,
     meaning: Meaning,
@@ -169,13 +196,6 @@ impl Cursor {
 
     fn read_batch(&mut self) -> Result<Vec<Stored>, ParquetError> {
         let meaning = self.meaning;
-        let float = |float: f64| {
-            Stored::Plain(if float.is_nan() {
-                Value::Null
-            } else {
-                Value::Float(float)
-            })
-        };
         match &mut self.reader {
             ColumnReader::BoolColumnReader(reader) => read(reader, |value| Stored::Plain(Value::Bool(value))),
             ColumnReader::Int32ColumnReader(reader) => read(reader, |value| meaning.of_integer(value.into())),
@@ -185,9 +205,9 @@ impl Cursor {
             }
             // Convert through decimal digits, so that 0.1 stays 0.1.
             ColumnReader::FloatColumnReader(reader) => read(reader, |value| {
-                float(value.to_string().parse().unwrap_or(f64::NAN))
+                Stored::of_float(value.to_string().parse().unwrap_or(f64::NAN))
             }),
-            ColumnReader::DoubleColumnReader(reader) => read(reader, float),
+            ColumnReader::DoubleColumnReader(reader) => read(reader, Stored::of_float),
             ColumnReader::ByteArrayColumnReader(reader) => read(reader, |bytes| {
                 if meaning == Meaning::Text && bytes.as_utf8().is_ok() {
                     Stored::Utf8(bytes)
@@ -202,6 +222,7 @@ impl Cursor {
     }
 }
 
+/// Reads the next batch, with one entry for each row, including the null ones.
 fn read<T: DataType>(
     reader: &mut ColumnReaderImpl<T>,
     store: impl Fn(T::T) -> Stored,
@@ -209,16 +230,14 @@ fn read<T: DataType>(
     let mut levels = Vec::new();
     let mut values = Vec::new();
     let (rows, ..) = reader.read_records(BATCH_ROWS, Some(&mut levels), None, &mut values)?;
+
     let mut values = values.into_iter().map(store);
-    // A non-nullable column has no definition levels.
-    let present = (0..rows).map(|row| {
-        if levels.get(row) == Some(&0) {
-            None
-        } else {
-            values.next()
-        }
-    });
-    Ok(present
-        .map(|value| value.unwrap_or(Stored::Plain(Value::Null)))
-        .collect())
+    let mut batch = Vec::with_capacity(rows);
+    for row in 0..rows {
+        // A non-nullable column has no definition levels.
+        let is_null = levels.get(row) == Some(&0);
+        let value = if is_null { None } else { values.next() };
+        batch.push(value.unwrap_or(Stored::NULL));
+    }
+    Ok(batch)
 }

@@ -15,6 +15,12 @@ use parquet::file::reader::SerializedFileReader;
 const SCHEMA_ELEMENTS_MAX: u64 = 2_000;
 /// Enough for that depth, even in an unoptimized build.
 const STACK_BYTES: usize = 64 << 20;
+/// A file ends with the length of its footer and `PAR1`, four bytes each.
+const TRAILER_BYTES: i64 = 8;
+/// Enough of the footer for the version and the length of the schema list.
+const FOOTER_START_BYTES: u64 = 32;
+/// The longest varint that always fits into a `u64`.
+const VARINT_BYTES_MAX: usize = 9;
 
 thread_local! {
     static IS_QUIET: Cell<bool> = const { Cell::new(false) };
@@ -31,17 +37,22 @@ pub fn catch<T>(read: impl FnOnce() -> Result<T, ParquetError>) -> Result<T, Par
             }
         }));
     });
+
     IS_QUIET.set(true);
     let result = panic::catch_unwind(AssertUnwindSafe(read));
     IS_QUIET.set(false);
     result.unwrap_or_else(|_| Err(ParquetError::General("the file is damaged".into())))
 }
 
+/// Parses the footer on a thread with a large stack, unless the schema could be too deep even for that.
 pub fn open(mut file: File) -> Result<SerializedFileReader<File>, ParquetError> {
-    if let Some(count) = schema_elements(&mut file).filter(|count| *count > SCHEMA_ELEMENTS_MAX) {
+    if let Some(count) = schema_elements(&mut file)
+        && count > SCHEMA_ELEMENTS_MAX
+    {
         let message = format!("the schema has {count} columns and groups; allowed: {SCHEMA_ELEMENTS_MAX}");
         return Err(ParquetError::General(message));
     }
+
     let thread = std::thread::Builder::new()
         .stack_size(STACK_BYTES)
         .spawn(|| catch(|| SerializedFileReader::new(file)))?;
@@ -52,14 +63,16 @@ pub fn open(mut file: File) -> Result<SerializedFileReader<File>, ParquetError> 
 /// footer is left to the library.
 fn schema_elements(file: &mut File) -> Option<u64> {
     let mut length = [0; 4];
-    file.seek(SeekFrom::End(-8))
-        .and_then(|_| file.read_exact(&mut length))
-        .ok()?;
+    file.seek(SeekFrom::End(-TRAILER_BYTES)).ok()?;
+    file.read_exact(&mut length).ok()?;
+    let footer_bytes = i64::from(u32::from_le_bytes(length));
+
     let mut footer = Vec::new();
-    file.seek(SeekFrom::End(-8 - i64::from(u32::from_le_bytes(length))))
-        .ok()?;
-    file.take(32).read_to_end(&mut footer).ok()?;
+    file.seek(SeekFrom::End(-TRAILER_BYTES - footer_bytes)).ok()?;
+    file.take(FOOTER_START_BYTES).read_to_end(&mut footer).ok()?;
+
     // In Thrift's compact protocol, 0x15 introduces the integer in field 1, and 0x19 the list in field 2.
+    // A long list starts with four set bits, and its length follows as a varint.
     let (_, rest) = varint(footer.strip_prefix(&[0x15])?)?;
     match rest {
         [0x19, 0xf0..=0xff, rest @ ..] => Some(varint(rest)?.0),
@@ -67,13 +80,16 @@ fn schema_elements(file: &mut File) -> Option<u64> {
     }
 }
 
+/// Decodes a varint, and returns it with the remaining bytes.
 fn varint(bytes: &[u8]) -> Option<(u64, &[u8])> {
-    let (digits, rest) = bytes.split_at(bytes.iter().take(9).position(|byte| *byte < 0x80)? + 1);
-    Some((
-        digits
-            .iter()
-            .rev()
-            .fold(0, |number, byte| number << 7 | u64::from(byte & 0x7f)),
-        rest,
-    ))
+    let last = bytes
+        .iter()
+        .take(VARINT_BYTES_MAX)
+        .position(|byte| *byte < 0x80)?;
+    let (digits, rest) = bytes.split_at(last + 1);
+    let number = digits
+        .iter()
+        .rev()
+        .fold(0, |number, byte| number << 7 | u64::from(byte & 0x7f));
+    Some((number, rest))
 }

@@ -22,6 +22,7 @@ pub struct Reader {
     range_index: Option<RangeIndex>,
     next_group: usize,
     rows_left_in_group: i64,
+    /// The number of the current row, counted from 1.
     pub row: u64,
 }
 
@@ -45,29 +46,28 @@ impl Reader {
         let fields = file.metadata().file_metadata().schema().get_fields();
         let names: Vec<String> = fields.iter().map(|field| field.name().to_owned()).collect();
         let cursors = names.iter().map(|_| None).collect();
-        let selected = Vec::new();
         let mut reader = Self {
             file,
             names,
-            selected,
+            selected: Vec::new(),
             cursors,
             range_index: None,
             next_group: 0,
             rows_left_in_group: 0,
             row: 0,
         };
-        reader.range_index = reader.find_range_index();
-        reader
-            .names
-            .extend(reader.range_index.as_ref().map(|index| index.name.clone()));
+
+        if let Some(index) = reader.find_range_index() {
+            reader.names.push(index.name.clone());
+            reader.range_index = Some(index);
+        }
         Ok(reader)
     }
 
     pub fn metadata(&self) -> Metadata {
-        let ours = self
-            .key_values()
-            .filter(|pair| pair.key.starts_with("cartwheel."));
-        ours.map(|pair| (pair.key.clone(), pair.value.clone().unwrap_or_default()))
+        self.key_values()
+            .filter(|pair| pair.key.starts_with("cartwheel."))
+            .map(|pair| (pair.key.clone(), pair.value.clone().unwrap_or_default()))
             .collect()
     }
 
@@ -75,8 +75,14 @@ impl Reader {
         self.describe(column)?.meaning.kind()
     }
 
+    /// Selects the columns to read. Fails if one has an unsupported type or compression.
     pub fn select(&mut self, columns: &[usize]) -> Result<(), String> {
-        for &column in columns.iter().filter(|column| **column < self.cursors.len()) {
+        for &column in columns {
+            // The range index is not stored, so it needs no cursor.
+            if column >= self.cursors.len() {
+                continue;
+            }
+
             let name = &self.names[column];
             let selected = self.describe(column).ok_or_else(|| {
                 format!(
@@ -84,19 +90,21 @@ impl Reader {
                      timestamps, durations"
                 )
             })?;
-            for group in self.file.metadata().row_groups() {
-                let codec = group
-                    .columns()
-                    .get(selected.leaf)
-                    .map(|chunk| chunk.compression_codec());
-                if let Some(codec @ (CompressionCodec::BROTLI | CompressionCodec::LZO)) = codec {
-                    let codec = format!("{codec:?}").to_lowercase();
-                    return Err(format!(
-                        "the file is compressed with {codec}; allowed: zstd, snappy, gzip, lz4, none"
-                    ));
-                }
-            }
+            self.check_compression(selected.leaf)?;
             self.selected.push(selected);
+        }
+        Ok(())
+    }
+
+    fn check_compression(&self, leaf: usize) -> Result<(), String> {
+        for group in self.file.metadata().row_groups() {
+            let codec = group.columns().get(leaf).map(|chunk| chunk.compression_codec());
+            if let Some(codec @ (CompressionCodec::BROTLI | CompressionCodec::LZO)) = codec {
+                let codec = format!("{codec:?}").to_lowercase();
+                return Err(format!(
+                    "the file is compressed with {codec}; allowed: zstd, snappy, gzip, lz4, none"
+                ));
+            }
         }
         Ok(())
     }
@@ -116,14 +124,18 @@ impl Reader {
                 }
                 self.begin_group()?;
             }
+
             self.rows_left_in_group -= 1;
-            self.cursors.iter_mut().flatten().try_for_each(Cursor::advance)?;
-            if self
+            for cursor in self.cursors.iter_mut().flatten() {
+                cursor.advance()?;
+            }
+
+            let has_value = self
                 .cursors
                 .iter()
                 .flatten()
-                .any(|cursor| cursor.value() != Value::Null)
-            {
+                .any(|cursor| cursor.value() != Value::Null);
+            if has_value {
                 return Ok(true);
             }
         }
@@ -139,24 +151,19 @@ impl Reader {
         }
     }
 
-    /// Another program may have removed rows but kept the metadata, so the range's length must match the row
-    /// count.
+    /// Returns the range index in pandas's metadata, if it has a name that no column has.
     fn find_range_index(&self) -> Option<RangeIndex> {
-        let pandas = self
-            .key_values()
-            .find(|pair| pair.key == "pandas")?
-            .value
-            .as_ref()?;
-        let index = serde_json::from_str::<serde_json::Value>(pandas)
-            .ok()?
-            .pointer_mut("/index_columns/0")?
-            .take();
+        let pandas: serde_json::Value = serde_json::from_str(self.metadata_value("pandas")?).ok()?;
+        let index = pandas.pointer("/index_columns/0")?;
+
         let name = index["name"]
             .as_str()
             .filter(|name| self.names.iter().all(|other| other != name))?;
         let start = index["start"].as_i64()?;
         let stop = index["stop"].as_i64()?;
         let step = index["step"].as_i64()?;
+
+        // Another program may have removed rows but kept the metadata.
         let rows = stop.abs_diff(start).div_ceil(step.unsigned_abs().max(1));
         let covers_all_rows = i64::try_from(rows) == Ok(self.file.metadata().file_metadata().num_rows());
         covers_all_rows.then(|| RangeIndex {
@@ -168,14 +175,11 @@ impl Reader {
 
     fn begin_group(&mut self) -> Result<(), ParquetError> {
         let group = self.file.get_row_group(self.next_group)?;
-        for Selected {
-            column,
-            leaf,
-            meaning,
-        } in &self.selected
-        {
-            self.cursors[*column] = Some(Cursor::new(group.get_column_reader(*leaf)?, *meaning));
+        for selected in &self.selected {
+            let reader = group.get_column_reader(selected.leaf)?;
+            self.cursors[selected.column] = Some(Cursor::new(reader, selected.meaning));
         }
+
         self.rows_left_in_group = group.metadata().num_rows();
         self.next_group += 1;
         Ok(())
@@ -190,7 +194,12 @@ impl Reader {
             .flatten()
     }
 
-    /// Returns `None` for lists, structs and unsupported types.
+    fn metadata_value(&self, key: &str) -> Option<&str> {
+        self.key_values().find(|pair| pair.key == key)?.value.as_deref()
+    }
+
+    /// Finds out where a column is stored and what its values mean. Returns `None` for lists, structs and
+    /// unsupported types.
     fn describe(&self, column: usize) -> Option<Selected> {
         let schema = self.file.metadata().file_metadata().schema_descr();
         let leaf = (0..schema.num_columns()).find(|leaf| schema.get_column_root_idx(*leaf) == column)?;
@@ -198,15 +207,16 @@ impl Reader {
         if stored.max_rep_level() > 0 || !schema.get_column_root(leaf).is_primitive() {
             return None;
         }
-        let meaning = match Meaning::of(&stored)? {
-            Meaning::Signed => {
-                let arrow = self.key_values().find(|pair| pair.key == arrow_schema::KEY);
-                let unit_ns =
-                    arrow.and_then(|pair| arrow_schema::duration_unit_ns(pair.value.as_ref()?, column));
-                unit_ns.map_or(Meaning::Signed, |unit_ns| Meaning::Duration { unit_ns })
-            }
-            other => other,
-        };
+
+        // Only the Arrow schema distinguishes durations from plain integers.
+        let mut meaning = Meaning::of(&stored)?;
+        if meaning == Meaning::Signed
+            && let Some(arrow) = self.metadata_value(arrow_schema::KEY)
+            && let Some(unit_ns) = arrow_schema::duration_unit_ns(arrow, column)
+        {
+            meaning = Meaning::Duration { unit_ns };
+        }
+
         Some(Selected {
             column,
             leaf,

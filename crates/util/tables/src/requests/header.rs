@@ -80,6 +80,7 @@ const SIZE: Role = Role {
     units: SIZE_UNITS,
 };
 
+/// The positions of the columns of a request file.
 pub struct Header {
     pub time: Column,
     pub key: usize,
@@ -87,44 +88,59 @@ pub struct Header {
     pub size: Option<Column>,
 }
 
+/// A numeric column.
 #[derive(Clone, Copy)]
 pub struct Column {
     pub column: usize,
+    /// The unit in the column's name, in nanoseconds or bytes.
     pub unit: Option<i128>,
+}
+
+/// How a column's name matches a [`Role`].
+struct NameMatch {
+    /// Whether it is the role's first name.
+    is_preferred: bool,
+    unit: Option<i128>,
 }
 
 impl Header {
     pub fn find(names: &[String]) -> Result<Self, String> {
-        let required = |role: &Role| {
-            role.find(names)?.ok_or_else(|| {
-                let header = excerpt(&names.join(", "));
-                let allowed = role.names.join(", ");
-                format!(
-                    "no {} column: the header is `{header}`; allowed names: {allowed}",
-                    role.names[0]
-                )
-            })
-        };
         Ok(Self {
-            time: required(&TIME)?,
-            key: required(&KEY)?.column,
-            kind: required(&KIND)?.column,
+            time: TIME.require(names)?,
+            key: KEY.require(names)?.column,
+            kind: KIND.require(names)?.column,
             size: SIZE.find(names)?,
         })
     }
 }
 
 impl Role {
+    fn require(&self, names: &[String]) -> Result<Column, String> {
+        self.find(names)?.ok_or_else(|| {
+            let role = self.names[0];
+            let header = excerpt(&names.join(", "));
+            let allowed = self.names.join(", ");
+            format!("no {role} column: the header is `{header}`; allowed names: {allowed}")
+        })
+    }
+
+    /// Returns the column that has this role, if any. Fails if several have an equal claim.
     fn find(&self, names: &[String]) -> Result<Option<Column>, String> {
-        let found = |(column, name): (usize, &String)| {
-            self.read(name)
-                .map(|(rank, unit)| (rank, Column { column, unit }))
-        };
-        let mut found: Vec<(usize, Column)> = names.iter().enumerate().filter_map(found).collect();
-        if found.iter().any(|(rank, _)| *rank == 0) {
-            found.retain(|(rank, _)| *rank == 0);
+        let mut preferred = Vec::new();
+        let mut others = Vec::new();
+        for (column, name) in names.iter().enumerate() {
+            let Some(NameMatch { is_preferred, unit }) = self.match_name(name) else {
+                continue;
+            };
+            if is_preferred {
+                preferred.push(Column { column, unit });
+            } else {
+                others.push(Column { column, unit });
+            }
         }
-        if let [(_, one), (_, other), ..] = found[..] {
+
+        let found = if preferred.is_empty() { others } else { preferred };
+        if let [one, other, ..] = found[..] {
             let one = &names[one.column];
             let other = &names[other.column];
             let role = self.names[0];
@@ -132,23 +148,25 @@ impl Role {
                 "both `{one}` and `{other}` could be the {role} column; rename or remove one of them"
             ));
         }
-        Ok(found.first().map(|(_, found)| *found))
+        Ok(found.first().copied())
     }
 
-    /// Matches a column name, and returns its index in `names` and its unit suffix. Only letters and digits
-    /// count, so `time_ms`, `timeMs` and `Time (in ms)` are equivalent.
-    fn read(&self, column: &str) -> Option<(usize, Option<i128>)> {
+    /// Matches a column name, which may end in a unit. Only letters and digits count, so `time_ms`, `timeMs`
+    /// and `Time (in ms)` are equivalent.
+    fn match_name(&self, column: &str) -> Option<NameMatch> {
         let column = column
             .to_lowercase()
             .replace(|letter: char| !letter.is_alphanumeric(), "");
+
         self.names.iter().enumerate().find_map(|(rank, name)| {
-            match column.strip_prefix(&name.replace('_', ""))? {
-                "" | "utc" => Some((rank, None)),
-                rest => Some((
-                    rank,
-                    Some(unit_named(self.units, rest.strip_prefix("in").unwrap_or(rest))?),
-                )),
-            }
+            let unit = match column.strip_prefix(&name.replace('_', ""))? {
+                "" | "utc" => None,
+                rest => Some(unit_named(self.units, rest.strip_prefix("in").unwrap_or(rest))?),
+            };
+            Some(NameMatch {
+                is_preferred: rank == 0,
+                unit,
+            })
         })
     }
 }
@@ -156,7 +174,7 @@ impl Role {
 pub fn is_known(name: &str) -> bool {
     [TIME, KEY, KIND, SIZE]
         .iter()
-        .any(|role| role.read(name).is_some())
+        .any(|role| role.match_name(name).is_some())
 }
 
 pub fn unit_named(units: Units, name: &str) -> Option<i128> {

@@ -1,4 +1,7 @@
 //! Converts a file's times into nanoseconds. The first row determines how all of them are interpreted.
+//!
+//! For example, if the first time is `0.5`, numbers are seconds since the start of the run. If it is
+//! `1709287200000`, they are milliseconds since 1970, because no other unit gives a plausible date.
 
 use std::ops::Range;
 
@@ -9,12 +12,13 @@ use crate::Value;
 use crate::number::{Decimal, Notation, NumberError, split_unit};
 
 const SECOND_NS: i128 = 1_000_000_000;
+const DAY_NS: i128 = 86_400 * SECOND_NS;
 
 /// A larger first time is more likely a time of day, an uptime, or a spreadsheet's date serial number, which
 /// is at least 25,569.
 const START_NS_MAX: i128 = 6 * 3_600 * SECOND_NS;
 
-const RUN_NS_MAX: i128 = 366 * 86_400 * SECOND_NS;
+const RUN_NS_MAX: i128 = 366 * DAY_NS;
 
 /// The years 1990 to 2099, a range narrow enough that a number falls in it for at most one unit.
 const EPOCH_NS: Range<i128> = 631_152_000 * SECOND_NS..4_102_444_800 * SECOND_NS;
@@ -43,10 +47,20 @@ pub enum Time {
     },
 }
 
+/// The way in which a time is written, which must be the same in all rows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Format {
+    NumberOrDuration,
+    DateWithOffset,
+    DateWithoutOffset,
+}
+
+/// The interpretation of a file's times.
 pub struct Clock {
-    first: Time,
-    /// The unit of bare numbers, from `EPOCH_UNITS`.
-    unit: (&'static str, i128),
+    format: Format,
+    /// The name of the unit of bare numbers.
+    unit_name: &'static str,
+    unit_ns: i128,
     /// Whether the times are dates or Unix timestamps.
     pub is_absolute: bool,
     /// The times of later rows must lie in this range.
@@ -57,9 +71,10 @@ impl Clock {
     pub fn starting_with(first: Time) -> Result<Self, String> {
         let is_epoch = |unit_ns| first.in_ns(unit_ns).is_some_and(|ns| EPOCH_NS.contains(&ns));
         let epoch_unit = EPOCH_UNITS.into_iter().find(|(_, unit_ns)| is_epoch(*unit_ns));
-        let unit = epoch_unit.unwrap_or(EPOCH_UNITS[0]);
-        let is_absolute = epoch_unit.is_some() || first.has_offset().is_some();
-        let allowed_ns = match first.in_ns(unit.1) {
+        let (unit_name, unit_ns) = epoch_unit.unwrap_or(EPOCH_UNITS[0]);
+        let is_absolute = epoch_unit.is_some() || matches!(first, Time::Date { .. });
+
+        let allowed_ns = match first.in_ns(unit_ns) {
             // A much earlier time, such as a placeholder 0, must not become the start of the run.
             Some(ns) if is_absolute => ns - START_NS_MAX..ns + RUN_NS_MAX,
             Some(..START_NS_MAX) => 0..RUN_NS_MAX,
@@ -72,9 +87,11 @@ impl Clock {
                 );
             }
         };
+
         Ok(Self {
-            first,
-            unit,
+            format: first.format(),
+            unit_name,
+            unit_ns,
             is_absolute,
             allowed_ns,
         })
@@ -82,22 +99,26 @@ impl Clock {
 
     /// Returns the unit of bare numbers, unless it is seconds.
     pub fn assumed_unit(&self) -> Option<&'static str> {
-        Some(self.unit.0).filter(|_| self.unit.1 != SECOND_NS)
+        (self.unit_ns != SECOND_NS).then_some(self.unit_name)
     }
 
+    /// Converts a time to nanoseconds. Fails if it is written unlike the first one, or is out of range.
     pub fn in_ns(&self, time: Time) -> Result<i128, String> {
-        let problem = match (self.first.has_offset(), time.in_ns(self.unit.1)) {
-            (first, _) if first != time.has_offset() => match first {
-                None => "allowed: a number or a duration, as in the first row",
-                Some(true) => "allowed: a date with Z or an offset, as in the first row",
-                Some(false) => "allowed: a date without an offset, as in the first row",
-            },
-            (_, Some(ns)) if self.allowed_ns.contains(&ns) => return Ok(ns),
-            (_, Some(..0)) if !self.is_absolute => "allowed: a time of 0 or more",
-            (_, Some(ns)) if ns < self.allowed_ns.start => TOO_EARLY,
-            _ => "allowed: up to a year after the start",
-        };
-        Err(problem.into())
+        if time.format() != self.format {
+            let allowed = match self.format {
+                Format::NumberOrDuration => "a number or a duration",
+                Format::DateWithOffset => "a date with Z or an offset",
+                Format::DateWithoutOffset => "a date without an offset",
+            };
+            return Err(format!("allowed: {allowed}, as in the first row"));
+        }
+
+        match time.in_ns(self.unit_ns) {
+            Some(ns) if self.allowed_ns.contains(&ns) => Ok(ns),
+            Some(..0) if !self.is_absolute => Err("allowed: a time of 0 or more".into()),
+            Some(ns) if ns < self.allowed_ns.start => Err(TOO_EARLY.into()),
+            _ => Err("allowed: up to a year after the start".into()),
+        }
     }
 }
 
@@ -109,46 +130,58 @@ impl Time {
         }
     }
 
-    /// Returns `None` unless this is a date.
-    const fn has_offset(self) -> Option<bool> {
-        if let Self::Date { has_offset, .. } = self {
-            Some(has_offset)
-        } else {
-            None
+    const fn format(self) -> Format {
+        match self {
+            Self::Bare(_) | Self::Span { .. } => Format::NumberOrDuration,
+            Self::Date { has_offset: true, .. } => Format::DateWithOffset,
+            Self::Date {
+                has_offset: false, ..
+            } => Format::DateWithoutOffset,
         }
     }
 }
 
 /// Parses a time cell. The error says what is allowed.
 pub fn read(value: Value<'_>, column_unit_ns: Option<i128>, notation: Notation) -> Result<Time, String> {
-    let number = |value, unit_ns: Option<i128>| {
-        let number = notation.read(value)?;
-        let Some(unit_ns) = unit_ns else {
-            return Ok(Time::Bare(number));
-        };
-        Ok(Time::Span {
-            ns: number.times(unit_ns).ok_or(NumberError::NoNumber)?,
-        })
-    };
     let time = match value {
         Value::Timestamp(ns) => Ok(Time::Date { ns, has_offset: true }),
         Value::Duration(ns) => Ok(Time::Span { ns }),
-        Value::Text(text) if text.contains(':') => date(text.trim())
-            .or_else(|| stopwatch(text.trim()))
-            .ok_or(NumberError::NoNumber),
-        Value::Text(text) => match split_unit(text) {
-            (_, "") => number(value, column_unit_ns),
-            (digits, unit) => {
-                let unit_ns = unit_named(TIME_UNITS, unit).ok_or(NumberError::NoNumber);
-                match unit_ns.and_then(|unit_ns| number(Value::Text(digits), Some(unit_ns))) {
-                    Err(NumberError::NoNumber) => compound_duration(text).ok_or(NumberError::NoNumber),
-                    time => time,
-                }
-            }
-        },
-        _ => number(value, column_unit_ns),
+        Value::Text(text) => read_text(text, column_unit_ns, notation),
+        _ => read_number(value, column_unit_ns, notation),
     };
     time.map_err(|error| error.problem(ALLOWED))
+}
+
+fn read_text(text: &str, column_unit_ns: Option<i128>, notation: Notation) -> Result<Time, NumberError> {
+    if text.contains(':') {
+        let text = text.trim();
+        return date(text)
+            .or_else(|| stopwatch(text))
+            .ok_or(NumberError::NoNumber);
+    }
+
+    let (digits, unit) = split_unit(text);
+    if unit.is_empty() {
+        return read_number(Value::Text(text), column_unit_ns, notation);
+    }
+
+    if let Some(unit_ns) = unit_named(TIME_UNITS, unit) {
+        match read_number(Value::Text(digits), Some(unit_ns), notation) {
+            // The unit may be the last of several, as in `1m 30s`.
+            Err(NumberError::NoNumber) => {}
+            time => return time,
+        }
+    }
+    compound_duration(text).ok_or(NumberError::NoNumber)
+}
+
+fn read_number(value: Value<'_>, unit_ns: Option<i128>, notation: Notation) -> Result<Time, NumberError> {
+    let number = notation.read(value)?;
+    let Some(unit_ns) = unit_ns else {
+        return Ok(Time::Bare(number));
+    };
+    let ns = number.times(unit_ns).ok_or(NumberError::NoNumber)?;
+    Ok(Time::Span { ns })
 }
 
 /// Parses `1m 30s`, as in scenario files.
@@ -161,12 +194,13 @@ fn compound_duration(text: &str) -> Option<Time> {
 /// Parses `00:01:30.5`, and pandas's `0 days 00:01:30.5`.
 fn stopwatch(text: &str) -> Option<Time> {
     let (days, text) = text.split_once(" days ").unwrap_or(("0", text));
-    let time: NaiveTime = text
-        .replace(',', ".")
-        .parse()
-        .ok()
-        .filter(|_| text.matches(':').count() == 2)?;
-    let day_ns = i128::from(days.parse::<u32>().ok()?) * 86_400 * SECOND_NS;
+    // `01:30` could be hours and minutes, or minutes and seconds.
+    if text.matches(':').count() != 2 {
+        return None;
+    }
+
+    let time: NaiveTime = text.replace(',', ".").parse().ok()?;
+    let day_ns = i128::from(days.parse::<u32>().ok()?) * DAY_NS;
     Some(Time::Span {
         ns: day_ns + i128::from((time - NaiveTime::MIN).num_nanoseconds()?),
     })
@@ -177,22 +211,22 @@ fn stopwatch(text: &str) -> Option<Time> {
 fn date(text: &str) -> Option<Time> {
     let day = text.get(..10)?;
     let time = text.get(11..)?;
-    if !matches!(
-        text.as_bytes(),
-        [_, _, _, _, b'-' | b'/', _, _, _, _, _, b'T' | b't' | b' ', ..]
-    ) {
+    let starts_with_year = matches!(text.as_bytes()[4], b'-' | b'/');
+    let has_time = matches!(text.as_bytes()[10], b'T' | b't' | b' ');
+    if !starts_with_year || !has_time {
         return None;
     }
+
+    // Normalize the separators, and read a date without an offset as UTC.
     let has_offset = time.contains(['+', '-', 'Z', 'z', 'U']);
-    let text = format!(
-        "{}T{}{}",
-        day.replace('/', "-"),
-        time.replace(',', "."),
-        if has_offset { "" } else { "Z" }
-    );
+    let day = day.replace('/', "-");
+    let time = time.replace(',', ".");
+    let zone = if has_offset { "" } else { "Z" };
+    let text = format!("{day}T{time}{zone}");
+
     // The first parser is the fastest. The second also accepts `+0100` and `UTC`, and the third `+01`.
-    let date = DateTime::parse_from_rfc3339(&text).or_else(|_| text.parse());
-    let date = date
+    let date = DateTime::parse_from_rfc3339(&text)
+        .or_else(|_| text.parse())
         .or_else(|_| DateTime::parse_from_str(&text, "%Y-%m-%dT%H:%M:%S%.f%#z"))
         .ok()?;
     let ns = i128::from(date.timestamp()) * SECOND_NS + i128::from(date.timestamp_subsec_nanos());
