@@ -10,6 +10,9 @@ use rand_core::{Rng, SeedableRng};
 use crate::measure::Run;
 use crate::workload::{Clients, ClusterSize, MESSAGES_PER_OPERATION, Message, Node};
 
+const LATENCY_NS_MIN: u64 = 1_000_000;
+const LATENCY_NS_MAX: u64 = 10_000_000;
+
 /// A message in flight, ordered by arrival time and then by send order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Arrival {
@@ -28,17 +31,18 @@ struct Network {
 }
 
 impl Network {
-    /// Sends a message with a latency of 1 to 10 ms.
+    /// Sends a message with a uniformly random latency.
     fn send(&mut self, from: usize, to: usize, message: Message) {
-        let latency_ns = 1_000_000 + ((u128::from(self.random.next_u64()) * 9_000_000) >> 64) as u64;
+        // Multiplying and shifting scales the random number to the range without a division.
+        let range_ns = u128::from(LATENCY_NS_MAX - LATENCY_NS_MIN);
+        let latency_ns = LATENCY_NS_MIN + ((u128::from(self.random.next_u64()) * range_ns) >> 64) as u64;
+
         self.seq += 1;
-        let from = from as u32;
-        let to = to as u32;
         self.heap.push(Reverse(Arrival {
             at_ns: self.now_ns + latency_ns,
             seq: self.seq,
-            from,
-            to,
+            from: from as u32,
+            to: to as u32,
             message,
         }));
     }
@@ -57,32 +61,25 @@ pub fn run(size: ClusterSize, operations: u64, seed: u64) -> Run {
     for (to, message) in clients.begin() {
         network.send(clients_index, to, message);
     }
+
     let mut events = 0;
-    while let Some(Reverse(Arrival {
-        at_ns,
-        from,
-        to,
-        message,
-        ..
-    })) = network.heap.pop()
-    {
-        network.now_ns = at_ns;
+    while let Some(Reverse(arrival)) = network.heap.pop() {
+        network.now_ns = arrival.at_ns;
         events += 1;
-        let index = to as usize;
+
+        let index = arrival.to as usize;
         if index == clients_index {
-            if let Some((to, message)) = clients.on_response(message) {
+            if let Some((to, message)) = clients.on_response(arrival.message) {
                 network.send(clients_index, to, message);
             }
         } else {
-            for (to, message) in nodes[index]
-                .on_message(from as usize, message)
-                .into_iter()
-                .flatten()
-            {
+            let sends = nodes[index].on_message(arrival.from as usize, arrival.message);
+            for (to, message) in sends.into_iter().flatten() {
                 network.send(index, to, message);
             }
         }
     }
+
     assert!(clients.are_done());
     Run {
         messages: operations * MESSAGES_PER_OPERATION,

@@ -11,6 +11,8 @@ use crate::measure::Run;
 use crate::workload::ClusterSize;
 
 const CARTS_PER_CLIENT: u32 = 2;
+/// The time between two planned visits of one client.
+const VISIT_INTERVAL_NS: u64 = 50_000_000;
 /// Slack after the last planned visit, so that a busy client still makes it before the scenario ends.
 const LATE_NS: u64 = 600_000_000;
 
@@ -35,7 +37,8 @@ impl World {
         let nodes = size.nodes as u64;
         let clients = size.clients as u64;
         let visits = requests / 2;
-        let gap_ns = 50_000_000 / clients;
+        let gap_ns = VISIT_INTERVAL_NS / clients;
+
         let mut scenario = scenario(size, Span::from_ns(gap_ns * visits + LATE_NS));
         scenario.visit = (0..visits)
             .map(|visit| VisitSpec {
@@ -54,11 +57,13 @@ impl World {
                 write: None,
             })
             .collect();
+
         let report = scenario.run(seed);
         assert_eq!(report.gets.attempted + report.puts.attempted, requests);
         Self::new(scenario, seed)
     }
 
+    /// Runs the scenario once, to check it and to record its message count and digest.
     fn new(scenario: ScenarioFile, seed: u64) -> Self {
         let report = scenario.run(seed);
         assert_eq!(report.verdict, "green", "{:?}", report.explanations());
@@ -90,6 +95,7 @@ impl World {
 fn scenario(size: ClusterSize, duration: Span) -> ScenarioFile {
     let text = include_str!("cartwheel.toml");
     let mut scenario = ScenarioFile::parse("cartwheel.toml", text).expect("the scenario is valid");
+
     scenario.duration = duration;
     scenario.cluster.nodes = size.nodes as u32;
     scenario.cluster.partitions = (size.nodes as u32 * 8).next_power_of_two();

@@ -31,10 +31,8 @@ impl Socket for Endpoint {
 
     async fn receive(&self) -> (usize, Message) {
         let (payload, from) = self.recv_from_raw(TAG).await.expect("the network is up");
-        (
-            host_index(from),
-            *payload.downcast().expect("only messages are sent"),
-        )
+        let message: Message = *payload.downcast().expect("only messages are sent");
+        (host_index(from), message)
     }
 }
 
@@ -43,6 +41,8 @@ pub fn run(size: ClusterSize, operations: u64, seed: u64) -> Run {
     let simulated_ns = Runtime::with_seed_and_config(seed, Config::default()).block_on(async move {
         let began = Instant::now();
         let host = |index| Handle::current().create_node().ip(ip(index)).build();
+
+        // Wait until each node has bound its port, before the clients send anything.
         for index in 0..size.nodes {
             let bound: task::JoinHandle<_> = host(index).spawn(async move {
                 let endpoint = bind(index).await;
@@ -50,6 +50,7 @@ pub fn run(size: ClusterSize, operations: u64, seed: u64) -> Run {
             });
             bound.await.expect("the task is not cancelled");
         }
+
         let index = size.clients_index();
         let clients = async move { run_clients(&bind(index).await, size, operations).await };
         host(index)
@@ -58,6 +59,7 @@ pub fn run(size: ClusterSize, operations: u64, seed: u64) -> Run {
             .expect("the task is not cancelled");
         began.elapsed().as_nanos() as u64
     });
+
     Run {
         messages: operations * MESSAGES_PER_OPERATION,
         events: None,

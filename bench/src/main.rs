@@ -26,6 +26,10 @@ use self::measure::{ElapsedTime, Run, measure, median};
 use self::results::{FreshWorldSpeed, Results, Speed};
 use self::workload::ClusterSize;
 
+/// The name of the baseline.
+const BARE_LOOP: &str = "bare loop";
+/// The fraction of the usual work that `--quick` does.
+const QUICK_SHARE: f64 = 0.02;
 const FRESH_OPERATIONS: u64 = 1_000;
 const SMALL: ClusterSize = ClusterSize {
     nodes: 5,
@@ -90,23 +94,51 @@ impl Benchmark {
         self.samples.push((runs[0].0, took));
     }
 
+    /// Returns the median over all samples of `quantity` per CPU second.
     fn rate(&self, quantity: impl Fn(Run) -> f64) -> f64 {
-        median(
-            self.samples
-                .iter()
-                .map(|(run, took)| quantity(*run) / took.cpu.as_secs_f64())
-                .collect(),
-        )
+        let rates = self
+            .samples
+            .iter()
+            .map(|(run, took)| quantity(*run) / took.cpu.as_secs_f64());
+        median(rates.collect())
     }
 
     fn messages_rate(&self) -> f64 {
         self.rate(|run| run.messages as f64)
     }
 
+    /// Returns `None` if the simulator does not count events.
     fn events_rate(&self) -> Option<f64> {
-        self.samples[0].0.events?;
-        Some(self.rate(|run| run.events.unwrap_or(0) as f64))
+        let (first, _) = self.samples[0];
+        let counts_events = first.events.is_some();
+        counts_events.then(|| self.rate(|run| run.events.unwrap_or(0) as f64))
     }
+
+    /// Summarizes the samples, and compares them with those of the `bare` loop.
+    fn speed(&self, bare: &Self) -> Speed {
+        let messages = self.messages_rate();
+        let events = self.events_rate();
+        let wall_rates = self
+            .samples
+            .iter()
+            .map(|(run, took)| simulated_seconds(*run) / took.wall.as_secs_f64());
+
+        Speed {
+            world: self.world,
+            nodes: self.size.nodes,
+            clients: self.size.clients,
+            messages_per_cpu_second: messages,
+            events_per_cpu_second: events,
+            simulated_seconds_per_wall_second: median(wall_rates.collect()),
+            simulated_seconds_per_cpu_second: self.rate(simulated_seconds),
+            bare_by_messages: bare.messages_rate() / messages,
+            bare_by_events: bare.events_rate().zip(events).map(|(bare, own)| bare / own),
+        }
+    }
+}
+
+fn simulated_seconds(run: Run) -> f64 {
+    run.simulated_ns as f64 / 1e9
 }
 
 /// Sized so that each run takes at most about two seconds.
@@ -132,6 +164,7 @@ const LONG_RUNS: [LongRun; 3] = [
 ];
 const BARE_OPERATIONS: u64 = 1_000_000;
 
+/// The work for one cluster size: operations for madsim and turmoil, and simulated seconds for Cartwheel.
 struct LongRun {
     size: ClusterSize,
     madsim: u64,
@@ -139,21 +172,18 @@ struct LongRun {
     cartwheel_seconds: u64,
 }
 
+/// Returns the benchmarks of one long simulation each, with their work scaled by `share`.
 fn long_runs(share: f64) -> Vec<Benchmark> {
     let part = |of: u64| ((of as f64 * share) as u64).max(1);
     let mut benchmarks = Vec::new();
-    for LongRun {
-        size,
-        madsim,
-        turmoil,
-        cartwheel_seconds,
-    } in LONG_RUNS
-    {
+    for run in LONG_RUNS {
+        let size = run.size;
         let bare = part(BARE_OPERATIONS);
-        let madsim = part(madsim);
-        let turmoil = part(turmoil);
-        let world = cartwheel::World::steady(size, part(cartwheel_seconds), 1);
-        benchmarks.push(Benchmark::new("bare loop", size, 1, move |seed| {
+        let madsim = part(run.madsim);
+        let turmoil = part(run.turmoil);
+        let world = cartwheel::World::steady(size, part(run.cartwheel_seconds), 1);
+
+        benchmarks.push(Benchmark::new(BARE_LOOP, size, 1, move |seed| {
             bare::run(size, bare, seed)
         }));
         benchmarks.push(Benchmark::new("cartwheel", size, 1, move |_| world.run()));
@@ -167,11 +197,12 @@ fn long_runs(share: f64) -> Vec<Benchmark> {
     benchmarks
 }
 
+/// Returns the benchmarks of many short simulations each, with their number scaled by `share`.
 fn fresh_worlds(share: f64) -> Vec<Benchmark> {
     let part = |of: u32| ((f64::from(of) * share) as u32).max(1);
     let ours = cartwheel::World::of_requests(SMALL, FRESH_OPERATIONS, 1);
     vec![
-        Benchmark::new("bare loop", SMALL, part(200), |seed| {
+        Benchmark::new(BARE_LOOP, SMALL, part(200), |seed| {
             bare::run(SMALL, FRESH_OPERATIONS, seed)
         }),
         Benchmark::new("cartwheel", SMALL, part(10), move |_| ours.run()),
@@ -185,39 +216,25 @@ fn fresh_worlds(share: f64) -> Vec<Benchmark> {
 }
 
 fn speeds(benchmarks: &[Benchmark]) -> Vec<Speed> {
-    let simulated_seconds = |run: Run| run.simulated_ns as f64 / 1e9;
-    let simulated_rate = |(run, took): &(Run, ElapsedTime)| simulated_seconds(*run) / took.wall.as_secs_f64();
-    let speed = |benchmark: &Benchmark| {
-        let size = benchmark.size;
-        let is_bare = |other: &&Benchmark| other.world == "bare loop" && other.size == size;
+    let mut speeds = Vec::new();
+    for benchmark in benchmarks {
         let bare = benchmarks
             .iter()
-            .find(is_bare)
+            .find(|other| other.world == BARE_LOOP && other.size == benchmark.size)
             .expect("the bare loop runs with each size");
-        let messages = benchmark.messages_rate();
-        let events = benchmark.events_rate();
-        Speed {
-            world: benchmark.world,
-            nodes: size.nodes,
-            clients: size.clients,
-            messages_per_cpu_second: messages,
-            events_per_cpu_second: events,
-            simulated_seconds_per_wall_second: median(benchmark.samples.iter().map(simulated_rate).collect()),
-            simulated_seconds_per_cpu_second: benchmark.rate(simulated_seconds),
-            bare_by_messages: bare.messages_rate() / messages,
-            bare_by_events: events.and_then(|events| Some(bare.events_rate()? / events)),
-        }
-    };
-    benchmarks.iter().map(speed).collect()
+        speeds.push(benchmark.speed(bare));
+    }
+    speeds
 }
 
 fn main() {
     let arguments = Arguments::parse();
     let (share, rounds) = if arguments.quick {
-        (0.02, 1)
+        (QUICK_SHARE, 1)
     } else {
         (1.0, arguments.rounds.max(1))
     };
+
     let mut long = long_runs(share);
     let mut fresh = fresh_worlds(share);
     for round in 0..rounds as u64 {
@@ -225,6 +242,7 @@ fn main() {
             benchmark.measure(round);
         }
     }
+
     let fresh = fresh
         .iter()
         .map(|benchmark| FreshWorldSpeed {
@@ -237,11 +255,10 @@ fn main() {
         speed: speeds(&long),
         fresh,
     };
+
     if arguments.json {
-        println!(
-            "{}",
-            serde_json::to_string_pretty(&results).expect("the results serialize to JSON")
-        );
+        let json = serde_json::to_string_pretty(&results).expect("the results serialize to JSON");
+        println!("{json}");
     } else {
         print!("{results}");
     }

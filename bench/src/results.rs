@@ -1,5 +1,8 @@
+//! The results of the benchmark, as data.
+
 use serde::Serialize;
 
+/// The speed of one simulator in a long run at one cluster size.
 #[derive(Clone, Debug, Serialize)]
 pub struct Speed {
     pub world: &'static str,

@@ -1,3 +1,5 @@
+//! Prints the results as text tables.
+
 use std::fmt;
 
 use crate::results::{FreshWorldSpeed, Results, Speed};
@@ -23,6 +25,7 @@ impl fmt::Display for Results {
             self.rounds
         )?;
         write_columns(f, &SPEED, self.speed.iter().map(speed_cells))?;
+
         writeln!(f, "\nNew worlds of 1,000 operations each, per CPU second.\n")?;
         write_columns(f, &FRESH, self.fresh.iter().map(fresh_cells))
     }
@@ -56,6 +59,7 @@ fn millions(rate: f64) -> String {
     format!("{:.3} M", rate / 1e6)
 }
 
+/// Writes a table whose first column is aligned left, and the others right.
 fn write_columns(
     f: &mut fmt::Formatter<'_>,
     head: &[&str],
@@ -63,6 +67,7 @@ fn write_columns(
 ) -> fmt::Result {
     let mut lines = vec![head.iter().copied().map(str::to_owned).collect::<Vec<_>>()];
     lines.extend(rows);
+
     let width = |column: usize| {
         lines
             .iter()
@@ -71,6 +76,7 @@ fn write_columns(
             .unwrap_or(0)
     };
     let widths: Vec<usize> = (0..head.len()).map(width).collect();
+
     for line in &lines {
         write!(f, "{:<width$}", line[0], width = widths[0])?;
         for (cell, width) in line.iter().zip(&widths).skip(1) {

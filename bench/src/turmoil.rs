@@ -37,6 +37,7 @@ pub fn run(size: ClusterSize, operations: u64, seed: u64) -> Run {
         .max_message_latency(Duration::from_millis(10))
         .udp_capacity(size.clients * 2)
         .build();
+
     for index in 0..size.nodes {
         world.host(ip(index), move || async move {
             run_node(&bind().await?, size, index).await;
@@ -47,6 +48,7 @@ pub fn run(size: ClusterSize, operations: u64, seed: u64) -> Run {
         run_clients(&bind().await?, size, operations).await;
         Ok(())
     });
+
     world.run().expect("no message is lost");
     let simulated_ns = world.elapsed().as_nanos() as u64;
     Run {

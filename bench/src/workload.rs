@@ -57,6 +57,7 @@ impl Message {
     }
 }
 
+/// Up to two messages to send, each with the index of its receiver.
 pub type Sends = [Option<(usize, Message)>; 2];
 
 #[derive(Debug)]
@@ -86,13 +87,11 @@ impl Node {
             MessageKind::WriteReply => {
                 let has_one_reply = &mut self.has_one_reply[client as usize];
                 *has_one_reply = !*has_one_reply;
-                let is_done = !*has_one_reply;
-                [
-                    is_done
-                        .then_some(send(self.size.clients_index(), MessageKind::Response))
-                        .flatten(),
-                    None,
-                ]
+                if *has_one_reply {
+                    [None, None]
+                } else {
+                    [send(self.size.clients_index(), MessageKind::Response), None]
+                }
             }
             MessageKind::Response => unreachable!("only clients get responses"),
         }
@@ -117,34 +116,36 @@ impl Clients {
         }
     }
 
+    /// Starts the first operation of each client.
     pub fn begin(&mut self) -> Vec<(usize, Message)> {
-        (0..self.size.clients as u32)
-            .filter_map(|client| self.ask(client))
-            .collect()
+        let mut requests = Vec::new();
+        for client in 0..self.size.clients as u32 {
+            if let Some(request) = self.next_request(client) {
+                requests.push(request);
+            }
+        }
+        requests
     }
 
     /// Starts the client's next operation.
     pub fn on_response(&mut self, message: Message) -> Option<(usize, Message)> {
         assert_eq!(message.kind, MessageKind::Response);
         self.in_progress -= 1;
-        self.ask(message.client)
+        self.next_request(message.client)
     }
 
     pub const fn are_done(&self) -> bool {
         self.operations_left == 0 && self.in_progress == 0
     }
 
-    fn ask(&mut self, client: u32) -> Option<(usize, Message)> {
+    /// Starts an operation, unless none is left. Returns the node to ask, and the request.
+    fn next_request(&mut self, client: u32) -> Option<(usize, Message)> {
         self.operations_left = self.operations_left.checked_sub(1)?;
         self.in_progress += 1;
         self.next_node = (self.next_node + 1) % self.size.nodes;
-        Some((
-            self.next_node,
-            Message {
-                kind: MessageKind::Request,
-                client,
-            },
-        ))
+
+        let kind = MessageKind::Request;
+        Some((self.next_node, Message { kind, client }))
     }
 }
 
@@ -183,6 +184,7 @@ pub async fn run_clients(socket: &impl Socket, size: ClusterSize, operations: u6
     for (to, message) in clients.begin() {
         socket.send(to, message).await;
     }
+
     while !clients.are_done() {
         let (_, message) = socket.receive().await;
         if let Some((to, message)) = clients.on_response(message) {

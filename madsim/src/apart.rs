@@ -21,13 +21,12 @@ pub fn run(seed: u64, sabotage: Option<PlantedBug>) -> io::Result<Outcome> {
     if let Some(sabotage) = sabotage {
         command.arg("--sabotage").arg(sabotage.name());
     }
-    let done = command.stderr(std::process::Stdio::inherit()).output()?;
-    Ok(serde_json::from_slice(&done.stdout).unwrap_or_else(|_| {
-        let mut outcome = Outcome::default();
-        outcome
-            .told
-            .problems
-            .push(format!("its process exited abnormally: {}", done.status));
-        outcome
-    }))
+
+    let output = command.stderr(std::process::Stdio::inherit()).output()?;
+    if let Ok(outcome) = serde_json::from_slice(&output.stdout) {
+        return Ok(outcome);
+    }
+
+    let problem = format!("its process exited abnormally: {}", output.status);
+    Ok(Outcome::of_crash(problem))
 }

@@ -17,6 +17,8 @@ use crate::trace::Trace;
 
 pub const N: usize = 3;
 const PARTITIONS: u32 = 8;
+const HTTP_PORT: u16 = 8098;
+const PEER_PORT: u16 = 8099;
 /// If the coordinator of a put does not answer within this time, the node asks another one.
 pub const FORWARD_TIMEOUT: Duration = Duration::from_millis(250);
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -62,32 +64,30 @@ fn name(node: usize) -> String {
 fn settings(node: usize, nodes: usize, data: &Path, sabotage: Option<PlantedBug>) -> Settings {
     let address = |node: usize, port: u16| SocketAddr::new(ip(node), port);
     let members = (0..nodes)
-        .map(|node| Member::new(name(node), address(node, 8099)))
+        .map(|node| Member::new(name(node), address(node, PEER_PORT)))
         .collect();
     let mut file = ConfigFile::new(
         "shop".into(),
         name(node),
-        address(node, 8098),
-        address(node, 8099),
+        address(node, HTTP_PORT),
+        address(node, PEER_PORT),
         members,
     );
     file.data = data.join(name(node));
     file.partitions = PARTITIONS;
-    for (setting, ms) in [
-        (&mut file.request_timeout_ms, REQUEST_TIMEOUT.as_millis() as u64),
-        (&mut file.forward_timeout_ms, FORWARD_TIMEOUT.as_millis() as u64),
-        (&mut file.probe_interval_ms, 200),
-        (&mut file.hint_interval_ms, 300),
-        (&mut file.anti_entropy_interval_ms, 100),
-        (&mut file.gossip_interval_ms, 300),
-        (&mut file.swim_interval_ms, 300),
-        (&mut file.start_wait_ms, 300),
-        (&mut file.handoff_interval_ms, 300),
-    ] {
-        *setting = Some(ms);
-    }
+
+    file.request_timeout_ms = Some(REQUEST_TIMEOUT.as_millis() as u64);
+    file.forward_timeout_ms = Some(FORWARD_TIMEOUT.as_millis() as u64);
+    file.probe_interval_ms = Some(200);
+    file.hint_interval_ms = Some(300);
+    file.anti_entropy_interval_ms = Some(100);
+    file.gossip_interval_ms = Some(300);
+    file.swim_interval_ms = Some(300);
+    file.start_wait_ms = Some(300);
+    file.handoff_interval_ms = Some(300);
     // Nothing is pruned, so there is no valid reason for an old version to return.
     file.past_entries_max = Some(1_000);
+
     let mut settings = Settings::new(file).expect("valid settings");
     settings.planted_bug = sabotage;
     settings
@@ -96,44 +96,48 @@ fn settings(node: usize, nodes: usize, data: &Path, sabotage: Option<PlantedBug>
 impl Cluster {
     /// Creates the machines, without starting the nodes.
     pub fn new(plan: &Plan, sabotage: Option<PlantedBug>, trace: Trace, data: &Path) -> Self {
-        let hosts = (0..plan.nodes).map(|node| {
+        let mut hosts = Vec::new();
+        for node in 0..plan.nodes {
             let machine = Handle::current()
                 .create_node()
                 .name(name(node))
                 .ip(ip(node))
                 .build();
             let settings = settings(node, plan.nodes, data, sabotage);
-            let name = name(node);
-            let http = settings.file.http;
-            Host {
-                name,
-                http,
+            hosts.push(Host {
+                name: name(node),
+                http: settings.file.http,
                 settings,
                 machine: machine.id(),
                 is_up: false,
                 stop: None,
-            }
-        });
+            });
+        }
+
         Self {
-            hosts: hosts.collect(),
+            hosts,
             trace,
             latency: plan.latency.clone(),
         }
     }
 
+    /// Starts a node, unless it is already up.
     pub fn start(&mut self, node: usize) {
         let host = &mut self.hosts[node];
-        let trace = self.trace.clone();
         if host.is_up {
             return;
         }
+
         let handle = Handle::current();
         // Kill any previous process that is still shutting down.
         handle.kill(host.machine);
         handle.restart(host.machine);
+
         let (stop, stopped) = oneshot::channel();
         host.is_up = true;
         host.stop = Some(stop);
+
+        let trace = self.trace.clone();
         let settings = host.settings.clone();
         let name = host.name.clone();
         trace.log(format_args!("{name} starts"));
@@ -162,20 +166,36 @@ impl Cluster {
         Handle::current().kill(host.machine);
     }
 
+    /// Tells a node to stop cleanly, without waiting for it.
     pub fn stop(&mut self, node: usize) {
         let host = &mut self.hosts[node];
         host.is_up = false;
-        // The node may already have failed, in which case the trace has the error.
-        host.stop.take().map(|stop| stop.send(()));
+        if let Some(stop) = host.stop.take() {
+            // The node may already have failed, in which case the trace has the error.
+            _ = stop.send(());
+        }
+    }
+
+    pub(crate) fn start_all(&mut self) {
+        for node in 0..self.hosts.len() {
+            self.start(node);
+        }
+    }
+
+    pub(crate) fn kill_all(&mut self) {
+        for node in 0..self.hosts.len() {
+            self.kill(node);
+        }
     }
 
     pub fn inject(&mut self, kind: &Kind) {
         self.trace.log(kind);
+
         let net = NetSim::current();
         let machine = |node: &usize| self.hosts[*node].machine;
         match kind {
             Kind::Kill(node) => self.kill(*node),
-            Kind::KillAll => (0..self.hosts.len()).for_each(|node| self.kill(node)),
+            Kind::KillAll => self.kill_all(),
             Kind::Stop(node) => self.stop(*node),
             Kind::Pause(node) => Handle::current().pause(machine(node)),
             Kind::Partition(side) => self.across(side, |from, to| net.clog_link(from, to)),
@@ -191,11 +211,12 @@ impl Cluster {
 
     pub fn heal(&mut self, kind: &Kind) {
         self.trace.log(format_args!("no more: {kind}"));
+
         let net = NetSim::current();
         let machine = |node: &usize| self.hosts[*node].machine;
         match kind {
             Kind::Kill(node) | Kind::Stop(node) => self.start(*node),
-            Kind::KillAll => (0..self.hosts.len()).for_each(|node| self.start(node)),
+            Kind::KillAll => self.start_all(),
             Kind::Pause(node) => Handle::current().resume(machine(node)),
             Kind::Partition(side) => self.across(side, |from, to| net.unclog_link(from, to)),
             Kind::OneWay { from, to } => net.unclog_link(machine(from), machine(to)),
@@ -208,11 +229,12 @@ impl Cluster {
 
     /// Calls `act` for each link between a node in `side` and one outside, in both directions.
     fn across(&self, side: &[usize], act: impl Fn(NodeId, NodeId)) {
-        let is_inside = |(node, _): &(usize, &Host)| side.contains(node);
-        for (_, one) in self.hosts.iter().enumerate().filter(is_inside) {
-            for (_, other) in self.hosts.iter().enumerate().filter(|host| !is_inside(host)) {
-                act(one.machine, other.machine);
-                act(other.machine, one.machine);
+        for (inside, one) in self.hosts.iter().enumerate() {
+            for (outside, other) in self.hosts.iter().enumerate() {
+                if side.contains(&inside) && !side.contains(&outside) {
+                    act(one.machine, other.machine);
+                    act(other.machine, one.machine);
+                }
             }
         }
     }

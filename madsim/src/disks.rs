@@ -35,16 +35,17 @@ pub fn copies(cluster: &Cluster, shop: &Shop) -> Result<Copies, String> {
             });
         }
     }
-    match copies.iter().find(|(_, held)| held.len() != N) {
-        Some((cart, held)) => {
-            let by: Vec<&str> = held.iter().map(|copy| copy.node.as_str()).collect();
-            Err(format!(
-                "{cart} is stored by {}, but must be stored by its {N} homes",
-                by.join("+")
-            ))
+
+    for (cart, held) in &copies {
+        if held.len() != N {
+            let nodes: Vec<&str> = held.iter().map(|copy| copy.node.as_str()).collect();
+            let nodes = nodes.join("+");
+            return Err(format!(
+                "{cart} is stored by {nodes}, but must be stored by its {N} homes"
+            ));
         }
-        None => Ok(copies),
     }
+    Ok(copies)
 }
 
 /// Returns the last write in a cart value, or `None` if the value is not a cart.
@@ -57,6 +58,7 @@ fn last_write(cart: &str, value: &Value) -> Option<WriteId> {
         .map(WriteId)
 }
 
+/// Opens the store of a stopped node, and returns those of `carts` that it holds.
 fn read_carts(settings: &Settings, carts: &[String]) -> Result<BTreeMap<String, Siblings>, String> {
     let file = &settings.file;
     let identity = Identity {
@@ -67,12 +69,15 @@ fn read_carts(settings: &Settings, carts: &[String]) -> Result<BTreeMap<String, 
     if opened.number > 1 && opened.continuous_since == opened.number {
         return Err("its last stop was not clean".to_owned());
     }
+
     let done = Arc::new(Mutex::new(Vec::new()));
     let sink = Arc::clone(&done);
-    let take = move |new: Vec<StorageCompletion>| {
+    let on_completions = move |new: Vec<StorageCompletion>| {
         sink.lock().unwrap_or_else(PoisonError::into_inner).extend(new);
     };
-    let (store, workers) = opened.start_stepped(file.partitions, take, || {});
+    let (store, workers) = opened.start_stepped(file.partitions, on_completions, || {});
+
+    // Each read's ticket is the index of its cart.
     for (ticket, cart) in (0..).zip(carts) {
         let key = Key::new(BUCKET.as_bytes(), cart.as_bytes());
         store.submit(StorageRequest {
@@ -80,8 +85,10 @@ fn read_carts(settings: &Settings, carts: &[String]) -> Result<BTreeMap<String, 
             op: StorageOp::Read { key },
         });
     }
+    // Step the workers until none has anything left to do.
     while workers.iter().any(|worker| worker.step() == Step::Done) {}
     store.close().map_err(|error| error.to_string())?;
+
     let mut held = BTreeMap::new();
     for completion in std::mem::take(&mut *done.lock().unwrap_or_else(PoisonError::into_inner)) {
         let StorageCompletion::Read { ticket, result } = completion else {
@@ -89,10 +96,8 @@ fn read_carts(settings: &Settings, carts: &[String]) -> Result<BTreeMap<String, 
         };
         let siblings = result.map_err(|error| format!("{error:?}"))?;
         if !siblings.is_empty() {
-            held.insert(
-                carts[usize::try_from(ticket.0).unwrap_or_default()].clone(),
-                siblings,
-            );
+            let cart = &carts[usize::try_from(ticket.0).unwrap_or_default()];
+            held.insert(cart.clone(), siblings);
         }
     }
     Ok(held)

@@ -19,6 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const HEALTHY_WITHIN_ROUNDS: usize = 4;
 const STOPPED_WITHIN: Duration = Duration::from_secs(15);
 
+/// A client for the status reports of each node.
 pub struct Inspector(Vec<Client>);
 
 struct NodeReport {
@@ -59,10 +60,8 @@ impl Inspector {
                 return Ok(());
             };
             if began.elapsed() > SETTLED_WITHIN {
-                return Err(format!(
-                    "not settled after {} s: {unsettled}",
-                    SETTLED_WITHIN.as_secs()
-                ));
+                let seconds = SETTLED_WITHIN.as_secs();
+                return Err(format!("not settled after {seconds} s: {unsettled}"));
             }
         }
     }
@@ -101,38 +100,59 @@ impl DegradationCounters {
     }
 }
 
-fn check_reports(reports: &[NodeReport]) -> Result<(), String> {
-    for NodeReport { report, partitions } in reports {
+impl NodeReport {
+    /// Returns why the node has not settled, as the rest of a sentence that starts with its name.
+    fn why_unsettled(&self) -> Option<String> {
+        let Self { report, partitions } = self;
         let hinted: u64 = partitions.iter().map(|partition| partition.owed).sum();
-        let node = &report.about.node;
-        let wrong = match () {
-            () if !report.serves => "does not serve".to_owned(),
-            () if !report.suspected.is_empty() => format!("suspects {}", report.suspected.join("+")),
-            () if !report.down.is_empty() => format!("considers {} dead", report.down.join("+")),
-            () if report.requests_running > 0 => format!("still runs {} requests", report.requests_running),
-            () if !report.hints.is_empty() => format!("keeps hints: {:?}", report.hints),
-            () if !report.hints_idle => "has hints to deliver".to_owned(),
-            () if report.handoff_open > 0 => format!("has {} partitions to hand over", report.handoff_open),
-            () if hinted > 0 => format!("has hints: {hinted} records on its disk have hints for others"),
-            () => continue,
+
+        let why = if !report.serves {
+            "does not serve".to_owned()
+        } else if !report.suspected.is_empty() {
+            format!("suspects {}", report.suspected.join("+"))
+        } else if !report.down.is_empty() {
+            format!("considers {} dead", report.down.join("+"))
+        } else if report.requests_running > 0 {
+            format!("still runs {} requests", report.requests_running)
+        } else if !report.hints.is_empty() {
+            format!("keeps hints: {:?}", report.hints)
+        } else if !report.hints_idle {
+            "has hints to deliver".to_owned()
+        } else if report.handoff_open > 0 {
+            format!("has {} partitions to hand over", report.handoff_open)
+        } else if hinted > 0 {
+            format!("has hints: {hinted} records on its disk have hints for others")
+        } else {
+            return None;
         };
-        return Err(format!("{node} {wrong}"));
+        Some(why)
     }
+}
+
+/// Checks that every node has settled, and that each partition has [`N`] replicas of equal size.
+fn check_reports(reports: &[NodeReport]) -> Result<(), String> {
+    for node in reports {
+        if let Some(why) = node.why_unsettled() {
+            return Err(format!("{} {why}", node.report.about.node));
+        }
+    }
+
     let mut held: BTreeMap<u32, Vec<(u64, u64)>> = BTreeMap::new();
     for partition in reports.iter().flat_map(|node| &node.partitions) {
         held.entry(partition.partition)
             .or_default()
             .push((partition.records, partition.bytes));
     }
-    match held
-        .iter()
-        .find(|(_, held)| held.len() != N || held.iter().any(|one| *one != held[0]))
-    {
-        Some((partition, held)) => Err(format!(
-            "partition {partition} does not have exactly {N} equal replicas; their records and bytes are {held:?}"
-        )),
-        None => Ok(()),
+
+    for (partition, sizes) in &held {
+        if sizes.len() != N || sizes.iter().any(|size| *size != sizes[0]) {
+            return Err(format!(
+                "partition {partition} does not have exactly {N} equal replicas; their records and bytes \
+                 are {sizes:?}"
+            ));
+        }
     }
+    Ok(())
 }
 
 /// Checks that the cluster is healthy: each request succeeds on the first node asked, and no node acts as a
@@ -155,6 +175,7 @@ pub async fn check_healthy(
                 }
             }
         }
+
         inspector.wait_until_settled().await?;
         let after = inspector.degradation_counters().await?;
         if before == after {
@@ -162,28 +183,33 @@ pub async fn check_healthy(
         }
         before = after;
     }
+
     Err(format!(
-        "a healthy cluster used fallbacks, stored hints or suspected nodes in each of {HEALTHY_WITHIN_ROUNDS} rounds: {before:?}"
+        "a healthy cluster used fallbacks, stored hints or suspected nodes in each of \
+         {HEALTHY_WITHIN_ROUNDS} rounds: {before:?}"
     ))
 }
 
+/// Stops all nodes, and checks the clients' history against what their disks hold.
 pub async fn check_disks(cluster: &mut Cluster, shop: &Shop, trace: &Trace) -> Result<Verdict, String> {
-    (0..cluster.hosts.len()).for_each(|node| cluster.stop(node));
+    for node in 0..cluster.hosts.len() {
+        cluster.stop(node);
+    }
     tokio::time::sleep(STOPPED_WITHIN).await;
+
     // Kill any node that is still running. Its disk then shows an unclean stop.
-    (0..cluster.hosts.len()).for_each(|node| cluster.kill(node));
+    cluster.kill_all();
     tokio::time::sleep(POLL_INTERVAL).await;
+
     let copies = disks::copies(cluster, shop)?;
     for (cart, copies) in &copies {
         trace.log(format_args!("{cart}: {copies:?}"));
     }
+
     let may_return = |id| shop.is_repeated(id);
-    Ok(check_history(
-        &shop.history(),
-        &copies,
-        &Explanations {
-            may_return: &may_return,
-            ..Explanations::NONE
-        },
-    ))
+    let explanations = Explanations {
+        may_return: &may_return,
+        ..Explanations::NONE
+    };
+    Ok(check_history(&shop.history(), &copies, &explanations))
 }

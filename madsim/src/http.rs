@@ -37,10 +37,12 @@ impl Reply {
         String::from_utf8_lossy(self.0.body()).into_owned()
     }
 
+    /// Returns a hash of the status, the context, the media type and the body, for the trace.
     pub fn digest(&self) -> u64 {
-        let [vclock, kind] =
-            ["x-riak-vclock", "content-type"].map(|name| self.header(name).unwrap_or_default());
-        xxh3_64(format!("{} {vclock} {kind} {}", self.status(), self.body()).as_bytes())
+        let vclock = self.header("x-riak-vclock").unwrap_or_default();
+        let content_type = self.header("content-type").unwrap_or_default();
+        let text = format!("{} {vclock} {content_type} {}", self.status(), self.body());
+        xxh3_64(text.as_bytes())
     }
 
     /// Returns the key's values. Empty if the response contains no object.
@@ -54,10 +56,10 @@ impl Reply {
     /// Returns a hash of the `ETag` of each of the [values](Self::values).
     pub fn tags(&self) -> Vec<u64> {
         let versions = versions(&self.0).unwrap_or_default();
-        let tags = versions
+        versions
             .iter()
-            .map(|version| version.headers.get("etag").and_then(|tag| tag.to_str().ok()));
-        tags.map(|tag| xxh3_64(tag.unwrap_or_default().trim_matches('"').as_bytes()))
+            .map(|version| version.headers.get("etag").and_then(|tag| tag.to_str().ok()))
+            .map(|tag| xxh3_64(tag.unwrap_or_default().trim_matches('"').as_bytes()))
             .collect()
     }
 }
@@ -87,6 +89,7 @@ impl Client {
         let request = request
             .body(Bytes::from(body))
             .map_err(|error| error.to_string())?;
+
         let answered = timeout(RESPONSE_TIMEOUT, self.exchange(request)).await;
         let answered = answered.unwrap_or_else(|_| Err("no answer".to_owned()));
         if answered.is_err() {
@@ -107,6 +110,7 @@ impl Client {
                 Connection::new(stream).await.map_err(broken)?
             }
         };
+
         self.open
             .insert(connection)
             .send(request, BODY_BYTES_MAX)

@@ -21,34 +21,45 @@ pub fn judge(plan: &Plan, shop: &Shop) -> Judgement {
         // A connection that stalled during a partition is only detected when a message on it gets no reply.
         recovery_ns: ns(Duration::from_secs(5)),
     };
-    observations.outages.push(Outage {
+    observations.outages = outages(plan);
+    judge_guarantees(&observations)
+}
+
+/// Returns the plan's faults as outages. The nodes also get time to start, at the beginning of the run and
+/// after each fault.
+fn outages(plan: &Plan) -> Vec<Outage> {
+    let mut outages = vec![Outage {
         part: Part::Network,
         period: 0..=ns(START),
         is_total: false,
-    });
+    }];
+
     for fault in &plan.faults {
         let from = fault.at;
         let until = fault.at + fault.lasts;
+
         // Healing one fault also heals any other on the same node or link.
         let overlaps = |other: &&Fault| other.at <= until && from <= other.at + other.lasts;
         let is_alone = plan.faults.iter().filter(overlaps).count() == 1;
         let is_total = is_alone && !matches!(fault.kind, Kind::Stop(_) | Kind::Slow(_) | Kind::Lossy(_));
+
         for part in parts(&fault.kind, plan.nodes) {
-            observations.outages.push(Outage {
+            outages.push(Outage {
                 part,
                 period: ns(from)..=ns(until),
                 is_total,
             });
-            observations.outages.push(Outage {
+            outages.push(Outage {
                 part,
                 period: ns(until)..=ns(until + START),
                 is_total: false,
             });
         }
     }
-    judge_guarantees(&observations)
+    outages
 }
 
+/// Returns the parts that a fault affects. The plan numbers nodes from 0, and the checkers from 1.
 fn parts(kind: &Kind, nodes: usize) -> Vec<Part> {
     let link = |from: usize, to: usize| Part::Link(from as u32 + 1, to as u32 + 1);
     match kind {

@@ -47,17 +47,9 @@ fn seeds(text: &str) -> Result<Range<u64>, String> {
 fn main() -> ExitCode {
     let options = Options::parse();
     if let Some(seed) = options.one {
-        let log = tracing_subscriber::EnvFilter::from_default_env();
-        tracing_subscriber::fmt()
-            .with_env_filter(log)
-            .with_writer(io::stderr)
-            .without_time()
-            .init();
-        return match serde_json::to_writer(io::stdout(), &run(seed, options.sabotage)) {
-            Ok(()) => ExitCode::SUCCESS,
-            Err(_) => ExitCode::FAILURE,
-        };
+        return run_in_this_process(seed, options.sabotage);
     }
+
     match campaign(&options) {
         Ok(0) => ExitCode::SUCCESS,
         Ok(_) => ExitCode::FAILURE,
@@ -68,10 +60,26 @@ fn main() -> ExitCode {
     }
 }
 
+/// Runs one seed on behalf of [`apart::run`], which reads the outcome from standard output.
+fn run_in_this_process(seed: u64, sabotage: Option<PlantedBug>) -> ExitCode {
+    let log = tracing_subscriber::EnvFilter::from_default_env();
+    tracing_subscriber::fmt()
+        .with_env_filter(log)
+        .with_writer(io::stderr)
+        .without_time()
+        .init();
+
+    match serde_json::to_writer(io::stdout(), &run(seed, sabotage)) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(_) => ExitCode::FAILURE,
+    }
+}
+
 /// Runs all seeds, and returns how many failed.
 fn campaign(options: &Options) -> io::Result<u64> {
     let next = AtomicU64::new(options.seeds.start);
     let (sender, outcomes) = mpsc::channel();
+
     std::thread::scope(|scope| {
         for _ in 0..options.jobs {
             let sender = sender.clone();
@@ -79,14 +87,18 @@ fn campaign(options: &Options) -> io::Result<u64> {
             scope.spawn(move || {
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if !options.seeds.contains(&seed)
-                        || sender.send((seed, run_and_check(seed, options))).is_err()
-                    {
+                    if !options.seeds.contains(&seed) {
+                        return;
+                    }
+                    let outcome = run_and_check(seed, options);
+                    if sender.send((seed, outcome)).is_err() {
                         return;
                     }
                 }
             });
         }
+
+        // The report ends when all senders are gone.
         drop(sender);
         report(options, outcomes)
     })
@@ -99,11 +111,9 @@ fn run_and_check(seed: u64, options: &Options) -> io::Result<Outcome> {
         let again = apart::run(seed, options.sabotage)?;
         if again.digest != outcome.digest {
             let mut lines = outcome.told.lines.iter().zip(&again.told.lines);
-            let differ = lines.find(|(one, other)| one != other);
-            outcome
-                .told
-                .problems
-                .push(format!("the second run differs from the first one: {differ:?}"));
+            let difference = lines.find(|(one, other)| one != other);
+            let problem = format!("the second run differs from the first one: {difference:?}");
+            outcome.told.problems.push(problem);
         }
     }
     Ok(outcome)
@@ -118,6 +128,7 @@ fn report(options: &Options, outcomes: mpsc::Receiver<(u64, io::Result<Outcome>)
     let mut packets = 0;
     let mut err = io::stderr();
     let mut judgement = Judgement::default();
+
     for (finished, outcome) in outcomes {
         waiting.insert(finished, outcome?);
         while let Some(outcome) = waiting.remove(&seed) {
@@ -125,9 +136,12 @@ fn report(options: &Options, outcomes: mpsc::Receiver<(u64, io::Result<Outcome>)
             judgement.add(&outcome.judgement);
             acked += outcome.acked;
             packets += outcome.packets;
+
             writeln!(io::stdout(), "{seed} {:016x}", outcome.digest)?;
-            for line in outcome.told.lines.iter().filter(|_| options.trace) {
-                writeln!(err, "{line}")?;
+            if options.trace {
+                for line in &outcome.told.lines {
+                    writeln!(err, "{line}")?;
+                }
             }
             for problem in &outcome.told.problems {
                 writeln!(err, "seed {seed} is red: {problem}")?;
@@ -135,6 +149,7 @@ fn report(options: &Options, outcomes: mpsc::Receiver<(u64, io::Result<Outcome>)
             seed += 1;
         }
     }
+
     let seeds = seed - options.seeds.start;
     writeln!(err, "{judgement}build         {}", env!("CARGO_PKG_VERSION"))?;
     writeln!(

@@ -62,14 +62,18 @@ impl Plan {
         let random = &mut RandomSource::new(seed, 0);
         let nodes = random.within(3..6);
         let load = random.time(3_000..7_000);
-        let most = load.as_millis() as usize;
-        let faults = (0..random.within(2..7)).map(|_| Fault {
-            at: random.time(100..most),
-            lasts: random.time(200..3_000),
-            kind: Kind::sample(random, nodes),
-        });
-        let mut faults: Vec<Fault> = faults.collect();
+
+        let load_ms = load.as_millis() as usize;
+        let mut faults = Vec::new();
+        for _ in 0..random.within(2..7) {
+            faults.push(Fault {
+                at: random.time(100..load_ms),
+                lasts: random.time(200..3_000),
+                kind: Kind::sample(random, nodes),
+            });
+        }
         faults.sort_by_key(|fault| fault.at);
+
         let latency = if random.below(2) == 0 {
             latency(200..2_000)
         } else {
@@ -77,6 +81,7 @@ impl Plan {
         };
         let clients = random.within(3..9);
         let carts = random.within(1..5);
+
         Self {
             seed,
             nodes,
@@ -93,6 +98,7 @@ impl Kind {
     fn sample(random: &mut RandomSource, nodes: usize) -> Self {
         let node = random.below(nodes);
         let other = (node + random.within(1..nodes)) % nodes;
+
         match random.below(13) {
             0..=2 => Self::Kill(node),
             3 => Self::KillAll,
@@ -126,11 +132,8 @@ impl fmt::Display for Kind {
             Self::Stop(node) => write!(f, "{} is told to stop", name(node)),
             Self::Pause(node) => write!(f, "{} pauses", name(node)),
             Self::Partition(side) => {
-                write!(
-                    f,
-                    "{} cut off",
-                    side.iter().map(name).collect::<Vec<_>>().join("+")
-                )
+                let names: Vec<String> = side.iter().map(name).collect();
+                write!(f, "{} cut off", names.join("+"))
             }
             Self::OneWay { from, to } => write!(f, "{} does not reach {}", name(from), name(to)),
             Self::Deaf(node) => write!(f, "{} is deaf", name(node)),

@@ -19,7 +19,8 @@ use crate::plan::{Kind, Plan};
 use crate::shop::{Shop, Shopper};
 use crate::trace::{Trace, TraceContent};
 
-const LIMIT: Duration = Duration::from_secs(600);
+/// The simulated time after which madsim aborts a run.
+const TIME_LIMIT: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Outcome {
@@ -32,6 +33,13 @@ pub struct Outcome {
 }
 
 impl Outcome {
+    /// Returns the outcome of a run that did not reach its end.
+    pub(crate) fn of_crash(problem: String) -> Self {
+        let mut outcome = Self::default();
+        outcome.told.problems.push(problem);
+        outcome
+    }
+
     pub fn is_green(&self) -> bool {
         self.told.problems.is_empty()
     }
@@ -49,75 +57,73 @@ pub fn run(seed: u64, sabotage: Option<PlantedBug>) -> Outcome {
         // The storage engine flushes and compacts on its own threads. That work is not observable, and
         // nothing waits for it.
         runtime.set_allow_system_thread(true);
-        runtime.set_time_limit(LIMIT);
+        runtime.set_time_limit(TIME_LIMIT);
         runtime.block_on(simulate(Plan::of(seed), sabotage, &directory))
     });
-    world.join().unwrap_or_else(|panic| {
-        let problems = vec![format!("panicked: {}", message(&*panic))];
-        Outcome {
-            told: TraceContent {
-                problems,
-                lines: Vec::new(),
-            },
-            ..Outcome::default()
-        }
-    })
+
+    match world.join() {
+        Ok(outcome) => outcome,
+        Err(panic) => Outcome::of_crash(format!("panicked: {}", panic_message(&*panic))),
+    }
 }
 
-fn message(panic: &(dyn Any + Send)) -> String {
-    let text = panic.downcast_ref::<&str>().map(ToString::to_string);
-    text.or_else(|| panic.downcast_ref::<String>().cloned())
-        .unwrap_or_else(|| "(no message)".to_owned())
+fn panic_message(panic: &(dyn Any + Send)) -> &str {
+    if let Some(text) = panic.downcast_ref::<&str>() {
+        text
+    } else if let Some(text) = panic.downcast_ref::<String>() {
+        text
+    } else {
+        "(no message)"
+    }
 }
 
 async fn simulate(plan: Plan, sabotage: Option<PlantedBug>, data: &Path) -> Outcome {
     let trace = Trace::default();
     let mut cluster = Cluster::new(&plan, sabotage, trace.clone(), data);
-    (0..plan.nodes).for_each(|node| cluster.start(node));
-    let shop = Arc::new(Shop::new(
-        cluster.hosts.iter().map(|host| host.http).collect(),
-        plan.carts,
-        trace.clone(),
-    ));
+    cluster.start_all();
+
+    let addresses = cluster.hosts.iter().map(|host| host.http).collect();
+    let shop = Arc::new(Shop::new(addresses, plan.carts, trace.clone()));
     let client_machine = Handle::current()
         .create_node()
         .name("clients")
         .ip([10, 0, 1, 1].into())
         .build();
-    let visits: Vec<_> = (0..plan.clients as u32)
-        .map(|number| {
-            let shopper = Shopper::new(&shop, plan.seed, number);
-            let shop = Arc::clone(&shop);
-            client_machine.spawn(async move { shop.visit(shopper).await })
-        })
-        .collect();
+    let mut visits = Vec::new();
+    for number in 0..plan.clients as u32 {
+        let shopper = Shopper::new(&shop, plan.seed, number);
+        let shop = Arc::clone(&shop);
+        visits.push(client_machine.spawn(async move { shop.visit(shopper).await }));
+    }
+
     inject_faults(&mut cluster, &plan).await;
     shop.close();
     for visit in visits {
         visit.await.expect("the clients' task is not cancelled");
     }
     trace.log("the faults are over");
+
     let shopper = Shopper::new(&shop, plan.seed, plan.clients as u32);
-    match client_machine
-        .spawn(end(cluster, Arc::clone(&shop), shopper, trace.clone()))
-        .await
-    {
+    let checks = final_checks(cluster, Arc::clone(&shop), shopper, trace.clone());
+    match client_machine.spawn(checks).await {
         Ok(Ok(verdict)) => report_violations(&trace, &verdict),
         Ok(Err(problem)) => trace.add_problem(problem),
         Err(error) => trace.add_problem(error),
     }
+
     let judgement = judge(&plan, &shop);
     for (guarantee, ruling) in judgement.broken() {
-        ruling
-            .examples()
-            .iter()
-            .for_each(|example| trace.add_problem(format_args!("{guarantee}: {example}")));
+        for example in ruling.examples() {
+            trace.add_problem(format_args!("{guarantee}: {example}"));
+        }
     }
+
     let packets = NetSim::current().stat().msg_count;
     // Exposes any difference between two runs: consuming one random number more or fewer, for a packet or for
     // task scheduling, changes this value.
     let luck: u64 = madsim::rand::thread_rng().gen_range(0..=u64::MAX);
     trace.log(format_args!("{packets} packets; luck {luck:016x}"));
+
     let told = trace.told().clone();
     let acked = shop.history().acked().count() as u64;
     Outcome {
@@ -129,22 +135,28 @@ async fn simulate(plan: Plan, sabotage: Option<PlantedBug>, data: &Path) -> Outc
     }
 }
 
+/// The start or the end of a fault.
+enum Action<'a> {
+    Inject(&'a Kind),
+    Heal(&'a Kind),
+}
+
 /// Applies the plan's faults. Returns when the load period is over and all faults have ended.
 async fn inject_faults(cluster: &mut Cluster, plan: &Plan) {
-    let mut agenda: Vec<(Duration, bool, Kind)> = Vec::new();
+    let mut agenda: Vec<(Duration, Action<'_>)> = Vec::new();
     for fault in &plan.faults {
-        agenda.push((fault.at, true, fault.kind.clone()));
-        agenda.push((fault.at + fault.lasts, false, fault.kind.clone()));
+        agenda.push((fault.at, Action::Inject(&fault.kind)));
+        agenda.push((fault.at + fault.lasts, Action::Heal(&fault.kind)));
     }
-    agenda.sort_by_key(|(at, ..)| *at);
+    agenda.sort_by_key(|(at, _)| *at);
+
     let mut now = Duration::ZERO;
-    for (at, is_start, kind) in agenda {
+    for (at, action) in agenda {
         tokio::time::sleep(at - now).await;
         now = at;
-        if is_start {
-            cluster.inject(&kind)
-        } else {
-            cluster.heal(&kind)
+        match action {
+            Action::Inject(kind) => cluster.inject(kind),
+            Action::Heal(kind) => cluster.heal(kind),
         }
     }
     tokio::time::sleep(plan.load.saturating_sub(now)).await;
@@ -152,17 +164,18 @@ async fn inject_faults(cluster: &mut Cluster, plan: &Plan) {
 
 /// Checks the cluster after the faults. This runs on the clients' machine, because the simulation's main
 /// machine has no address.
-async fn end(
+async fn final_checks(
     mut cluster: Cluster,
     shop: Arc<Shop>,
     mut shopper: Shopper,
     trace: Trace,
 ) -> Result<Verdict, String> {
     // Faults can overlap, so make sure that all nodes are running.
-    (0..cluster.hosts.len()).for_each(|node| cluster.start(node));
+    cluster.start_all();
     let mut inspector = Inspector::new(&cluster);
     inspector.wait_until_settled().await?;
     trace.log("settled");
+
     check_healthy(&mut inspector, &shop, &mut shopper, cluster.hosts.len()).await?;
     shop.final_reads(&mut shopper).await?;
     check_disks(&mut cluster, &shop, &trace).await
@@ -177,15 +190,17 @@ fn report_violations(trace: &Trace, verdict: &Verdict) {
         refused_but_done,
         ..
     } = verdict;
-    lost.iter().for_each(|lost| trace.add_problem(&lost.why));
-    diverged.iter().for_each(|cart| {
+
+    for write in lost {
+        trace.add_problem(&write.why);
+    }
+    for cart in diverged {
         trace.add_problem(format_args!(
             "the replicas of {} differ: {:?}",
             cart.key, cart.copies
         ));
-    });
-    [resurrected, false_siblings, refused_but_done]
-        .into_iter()
-        .flatten()
-        .for_each(|why| trace.add_problem(why));
+    }
+    for why in resurrected.iter().chain(false_siblings).chain(refused_but_done) {
+        trace.add_problem(why);
+    }
 }

@@ -18,6 +18,7 @@ use crate::trace::Trace;
 /// The maximum number of nodes that a client tries for one request.
 const ATTEMPTS: usize = 3;
 
+/// The state that all clients share.
 #[derive(Default)]
 pub struct Shop {
     nodes: Vec<SocketAddr>,
@@ -61,6 +62,7 @@ fn lock<T>(what: &Mutex<T>) -> MutexGuard<'_, T> {
     what.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// One client, with an HTTP client for each node.
 pub struct Shopper {
     number: u32,
     random: RandomSource,
@@ -111,75 +113,75 @@ impl Shop {
 
     pub fn key_histories(&self) -> Vec<KeyHistory> {
         let mut keys: Vec<KeyHistory> = lock(&self.keys).values().cloned().collect();
-        keys.iter_mut()
-            .for_each(|key| key.writes.sort_by_key(|write| write.id));
+        for key in &mut keys {
+            key.writes.sort_by_key(|write| write.id);
+        }
         keys
     }
 
     fn record(&self, cart: &str, change: impl FnOnce(&mut KeyHistory)) {
-        change(
-            lock(&self.keys)
-                .entry(cart.to_owned())
-                .or_insert_with(|| KeyHistory::new(cart, KeyKind::Siblings)),
-        );
+        let mut keys = lock(&self.keys);
+        let key = keys
+            .entry(cart.to_owned())
+            .or_insert_with(|| KeyHistory::new(cart, KeyKind::Siblings));
+        change(key);
     }
 
     /// Reads each cart at each node, after all writes have ended.
     pub async fn final_reads(&self, shopper: &mut Shopper) -> Result<(), String> {
         for cart in self.carts() {
             for node in 0..self.nodes.len() {
-                let read = self.read(shopper, node, &cart, 1).await;
-                let (.., read) =
-                    read.ok_or_else(|| format!("a healthy cluster did not show {cart} at n{}", node + 1))?;
+                let Some(CartRead { read, .. }) = self.read(shopper, node, &cart, 1).await else {
+                    return Err(format!("a healthy cluster did not show {cart} at n{}", node + 1));
+                };
                 self.record(&cart, |key| key.final_reads.push(read));
             }
         }
         Ok(())
     }
 
-    /// Returns the response, the items of each of its versions, and the read as the checkers see it.
+    /// Reads a cart. Returns `None` if all attempts fail, or if the response is not this cart.
     async fn read(
         &self,
         shopper: &mut Shopper,
         node: usize,
         cart: &str,
         attempts: usize,
-    ) -> Option<(Reply, Vec<Vec<u64>>, Read)> {
+    ) -> Option<CartRead> {
         let get = CartRequest {
             method: "GET",
             cart,
             headers: &[("accept", "multipart/mixed, */*;q=0.5")],
             body: "",
         };
-        let (shown, attempts) = self.ask(shopper, node, &get, attempts).await;
-        let shown = shown?;
+        let (reply, attempts) = self.send(shopper, node, &get, attempts).await;
+        let reply = reply?;
         let &Attempt { node, ended_ns, .. } = attempts.last()?;
-        let versions: Option<Vec<Vec<u64>>> = shown.values().iter().map(|value| items(cart, value)).collect();
+
+        let versions: Option<Vec<Vec<u64>>> = reply.values().iter().map(|value| items(cart, value)).collect();
         let Some(versions) = versions else {
             self.trace.add_problem(format_args!(
                 "{cart} was asked for, and {:?} was shown",
-                shown.body()
+                reply.body()
             ));
             return None;
         };
-        let value = Reading::Versions(
-            versions
-                .iter()
-                .map(|items| write_of(items))
-                .zip(shown.tags())
-                .collect(),
-        );
-        Some((
-            shown,
+
+        let writes = versions.iter().map(|items| write_of(items));
+        let value = Reading::Versions(writes.zip(reply.tags()).collect());
+        let read = Read {
+            node,
+            ended_ns,
+            value,
+        };
+        Some(CartRead {
+            reply,
             versions,
-            Read {
-                node,
-                ended_ns,
-                value,
-            },
-        ))
+            read,
+        })
     }
 
+    /// Adds items to random carts at random nodes, until the shop is closed.
     pub async fn visit(&self, mut shopper: Shopper) {
         while !self.closed.load(Ordering::Relaxed) {
             let node = shopper.random.below(self.nodes.len());
@@ -194,31 +196,39 @@ impl Shop {
     /// Reads a cart at `node`, adds one item, and writes it back. Returns `true` if both requests succeeded.
     /// Each request tries at most `attempts` nodes.
     pub async fn add(&self, shopper: &mut Shopper, node: usize, cart: &str, attempts: usize) -> bool {
-        let Some((shown, versions, read)) = self.read(shopper, node, cart, attempts).await else {
+        let Some(CartRead {
+            reply,
+            versions,
+            read,
+        }) = self.read(shopper, node, cart, attempts).await
+        else {
             return false;
         };
         self.record(cart, |key| key.reads.push(read));
+
+        // The new item comes last, where it identifies this write.
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let union: BTreeSet<u64> = versions.iter().flatten().copied().collect();
         let items: Vec<String> = union.iter().chain([&id]).map(ToString::to_string).collect();
-        let request = format!("{id:032x}");
         let body = format!("{cart}:{}", items.join(","));
+
+        let request_id = format!("{id:032x}");
         let mut headers = vec![
             ("content-type", "text/plain"),
-            ("x-cartwheel-request-id", &request),
+            ("x-cartwheel-request-id", &request_id),
         ];
-        headers.extend(
-            shown
-                .header("x-riak-vclock")
-                .map(|vclock| ("x-riak-vclock", vclock)),
-        );
+        if let Some(vclock) = reply.header("x-riak-vclock") {
+            headers.push(("x-riak-vclock", vclock));
+        }
         let put = CartRequest {
             method: "PUT",
             cart,
             headers: &headers,
             body: &body,
         };
-        let (written, attempts) = self.ask(shopper, node, &put, attempts).await;
+        let (written, attempts) = self.send(shopper, node, &put, attempts).await;
+
+        // Record the write twice: for the checkers of the guarantees, and for the check of the disks.
         let seen: Vec<WriteId> = versions.iter().map(|items| write_of(items)).collect();
         let write = Write {
             id: WriteId(id),
@@ -248,59 +258,37 @@ impl Shop {
 
     /// Sends a request to `first`, and then to the nodes after it, until one succeeds. Returns the response,
     /// and all attempts.
-    async fn ask(
+    async fn send(
         &self,
         shopper: &mut Shopper,
         first: usize,
         request: &CartRequest<'_>,
         attempts: usize,
     ) -> (Option<Reply>, Vec<Attempt>) {
+        let CartRequest {
+            method,
+            cart,
+            headers,
+            body,
+        } = *request;
         let mut made = Vec::new();
         for attempt in 0..attempts {
             let node = (first + attempt) % self.nodes.len();
-            let CartRequest {
-                method,
-                cart,
-                headers,
-                body,
-            } = *request;
             let label = format!("c{} {method} {cart} at n{}", shopper.number, node + 1);
-            self.trace.log(format_args!(
-                "{label}: {}",
-                body.rsplit(',').next().unwrap_or_default()
-            ));
+            let last_item = body.rsplit(',').next().unwrap_or_default();
+            self.trace.log(format_args!("{label}: {last_item}"));
+
             let began_ns = self.trace.elapsed_ns();
             let answered = shopper.clients[node]
                 .send(method, &path(cart), headers, body.to_owned())
                 .await;
             match &answered {
                 Err(error) => self.trace.log(format_args!("{label}: {error}")),
-                Ok(reply) => {
-                    let own = |value: &String| items(cart, value)?.last().copied();
-                    let shown: Vec<_> = reply.values().iter().map(own).collect();
-                    self.trace.log(format_args!(
-                        "{label}: {} {shown:?} {:016x}",
-                        reply.status(),
-                        reply.digest()
-                    ));
-                }
+                Ok(reply) => self.log_reply(&label, cart, reply),
             }
-            let node = node as u32 + 1;
-            let ended_ns = self.trace.elapsed_ns();
             let reply = answered.ok();
-            let failure = reply
-                .as_ref()
-                .filter(|reply| reply.status() == 503)
-                .map(|reply| self.failure(reply));
-            let is_done = reply.as_ref().is_some_and(|reply| reply.status() == 204);
-            let outcome = if is_done { Outcome::Acked } else { Outcome::Unknown };
-            made.push(Attempt {
-                node,
-                began_ns,
-                ended_ns,
-                outcome,
-                failure,
-            });
+            made.push(self.finish_attempt(node, began_ns, reply.as_ref()));
+
             let Some(reply) = reply else { continue };
             match (method, reply.status()) {
                 ("GET", 200 | 300 | 404) | ("PUT", 204) => return (Some(reply), made),
@@ -315,6 +303,34 @@ impl Shop {
         (None, made)
     }
 
+    fn log_reply(&self, label: &str, cart: &str, reply: &Reply) {
+        let status = reply.status();
+        let writes: Vec<Option<u64>> = reply
+            .values()
+            .iter()
+            .map(|value| items(cart, value)?.last().copied())
+            .collect();
+        let digest = reply.digest();
+        self.trace
+            .log(format_args!("{label}: {status} {writes:?} {digest:016x}"));
+    }
+
+    /// Describes an attempt that has just ended, for the checkers.
+    fn finish_attempt(&self, node: usize, began_ns: u64, reply: Option<&Reply>) -> Attempt {
+        let (outcome, failure) = match reply {
+            Some(reply) if reply.status() == 204 => (Outcome::Acked, None),
+            Some(reply) if reply.status() == 503 => (Outcome::Unknown, Some(self.failure(reply))),
+            _ => (Outcome::Unknown, None),
+        };
+        Attempt {
+            node: node as u32 + 1,
+            began_ns,
+            ended_ns: self.trace.elapsed_ns(),
+            outcome,
+            failure,
+        }
+    }
+
     fn failure(&self, reply: &Reply) -> Box<Failure> {
         let error = reply.body().trim_end().to_owned();
         let members = (1..=self.nodes.len() as u32).collect();
@@ -326,6 +342,15 @@ impl Shop {
             ..Failure::default()
         })
     }
+}
+
+/// A successful read of a cart.
+struct CartRead {
+    reply: Reply,
+    /// The items of each version.
+    versions: Vec<Vec<u64>>,
+    /// The read as the checkers see it.
+    read: Read,
 }
 
 struct CartRequest<'a> {

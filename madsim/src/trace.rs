@@ -27,6 +27,7 @@ impl Trace {
         self.told().lines.push(line);
     }
 
+    /// Records a problem, which makes the run fail.
     pub fn add_problem(&self, what: impl fmt::Display) {
         self.log(format_args!("WRONG {what}"));
         self.told().problems.push(what.to_string());
@@ -36,6 +37,7 @@ impl Trace {
         u64::try_from(self.began.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 
+    /// Locks and returns what has been recorded so far.
     pub fn told(&self) -> MutexGuard<'_, TraceContent> {
         self.told.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -37,6 +37,7 @@ impl Channel {
             .initial_connection_window_size(WINDOW_BYTES);
         let handshake = poll_once(builder.handshake(other_end)).and_then(Result::ok);
         let (sender, connection) = handshake.expect("a client's handshake only writes to the pipe");
+
         Self {
             server,
             pipe,
@@ -46,6 +47,7 @@ impl Channel {
         }
     }
 
+    /// Starts a call, and appends its bytes to `outgoing`.
     pub fn call(&mut self, method: &str, message: &impl Message, outgoing: &mut BytesMut) {
         let response = self.start_stream(method, message);
         self.calls
@@ -57,12 +59,12 @@ impl Channel {
     /// Feeds `incoming` to `h2`, and appends its output to `outgoing`.
     pub fn exchange(&mut self, incoming: &mut BytesMut, outgoing: &mut BytesMut) -> Result<(), String> {
         poll_once(self.pipe.write_all_buf(incoming));
-        if let Some(end) = poll_once(&mut self.connection) {
-            return Err(end.map_or_else(
-                |error| error.to_string(),
-                |()| "the server closed the connection".to_owned(),
-            ));
+        match poll_once(&mut self.connection) {
+            Some(Ok(())) => return Err("the server closed the connection".to_owned()),
+            Some(Err(error)) => return Err(error.to_string()),
+            None => {}
         }
+
         while let Some(Ok(1..)) = poll_once(self.pipe.read_buf(outgoing)) {}
         Ok(())
     }
@@ -83,10 +85,12 @@ impl Channel {
             .header("content-type", "application/grpc")
             .header("te", "trailers")
             .body(())?;
+
         let mut body = BytesMut::with_capacity(PREFIX_BYTES + message.encoded_len());
         body.put_u8(0);
         body.put_u32(message.encoded_len().try_into()?);
         message.encode(&mut body)?;
+
         let (response, mut stream) = self.sender.send_request(head, false)?;
         stream.send_data(body.freeze(), true)?;
         Ok(response)
@@ -100,6 +104,7 @@ async fn read_reply(response: ResponseFuture) -> Reply {
         stream.flow_control().release_capacity(chunk.len())?;
         body.put(chunk);
     }
+
     // A call that fails immediately has its status in the headers.
     let fields = stream.trailers().await?.unwrap_or(head.headers);
     let field = |name| {
@@ -108,8 +113,10 @@ async fn read_reply(response: ResponseFuture) -> Reply {
             .and_then(|value| value.to_str().ok())
             .unwrap_or("none")
     };
-    if field("grpc-status") != "0" || body.len() < PREFIX_BYTES {
-        return Err(format!("gRPC status {}: {}", field("grpc-status"), field("grpc-message")).into());
+    let status = field("grpc-status");
+    if status != "0" || body.len() < PREFIX_BYTES {
+        let message = field("grpc-message");
+        return Err(format!("gRPC status {status}: {message}").into());
     }
     Ok(body.freeze().slice(PREFIX_BYTES..))
 }

@@ -50,23 +50,22 @@ impl Session for KvSession {
     fn send(&mut self, request: &Request, outgoing: &mut BytesMut) {
         let path = |key: &[u8]| [self.prefix.as_bytes(), key].concat();
         match request {
-            Request::Ping => self
-                .channel
-                .call(RANGE, &RangeRequest { key: path(b"ping") }, outgoing),
+            Request::Ping => {
+                let range = RangeRequest { key: path(b"ping") };
+                self.channel.call(RANGE, &range, outgoing);
+            }
             Request::Get { key } | Request::Head { key } => {
-                self.channel
-                    .call(RANGE, &RangeRequest { key: path(key) }, outgoing);
+                let range = RangeRequest { key: path(key) };
+                self.channel.call(RANGE, &range, outgoing);
             }
             Request::Put { key, value, .. } => {
-                self.channel.call(
-                    PUT,
-                    &PutRequest {
-                        key: path(key),
-                        value: value.clone(),
-                    },
-                    outgoing,
-                );
+                let put = PutRequest {
+                    key: path(key),
+                    value: value.clone(),
+                };
+                self.channel.call(PUT, &put, outgoing);
             }
+            // `receive` reports that scans are not supported.
             Request::Scan { .. } => {}
         }
     }
@@ -84,7 +83,8 @@ impl Session for KvSession {
         let Some(reply) = self.channel.next_reply() else {
             return Ok(None);
         };
-        Ok(Some(match (oldest, reply) {
+
+        let response = match (oldest, reply) {
             (_, Err(why)) => Response::Refused(why.to_string()),
             (Some(Request::Put { .. }), Ok(_)) => Response::DONE,
             (_, Ok(message)) => {
@@ -95,6 +95,7 @@ impl Session for KvSession {
                     Response::DONE
                 }
             }
-        }))
+        };
+        Ok(Some(response))
     }
 }

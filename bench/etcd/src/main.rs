@@ -88,10 +88,9 @@ fn compare(arguments: &Arguments) -> Result<(), Box<dyn std::error::Error>> {
     let targets = [&arguments.cartwheel, &etcd];
     let (comparison, _) = cartwheel_load::compare(targets, &arguments.plan(), arguments.rounds, &show)?;
     println!("{comparison}");
-    if [comparison.a, comparison.b]
-        .iter()
-        .any(|report| report.failed + report.missing > 0)
-    {
+
+    let reports = [comparison.a, comparison.b];
+    if reports.iter().any(|report| report.failed + report.missing > 0) {
         return Err("some requests failed, or some reads found nothing".into());
     }
     Ok(())

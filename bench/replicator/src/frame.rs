@@ -20,6 +20,7 @@ pub struct Frame {
     pub value: Bytes,
 }
 
+const LENGTH_BYTES: usize = 4;
 /// The size of the kind, ID and key length.
 const HEAD_BYTES: usize = 11;
 
@@ -33,14 +34,17 @@ pub fn put(out: &mut BytesMut, kind: Kind, id: u64, key: &[u8], value: &[u8]) {
     out.put_slice(value);
 }
 
+/// Removes the first message from `incoming`, or returns `None` if it is still incomplete.
 pub fn take(incoming: &mut BytesMut) -> Option<Frame> {
-    let length = u32::from_be_bytes(*incoming.first_chunk::<4>()?) as usize;
-    if incoming.len() < 4 + length {
-        incoming.reserve(4 + length - incoming.len());
+    let length = u32::from_be_bytes(*incoming.first_chunk::<LENGTH_BYTES>()?) as usize;
+    let frame_bytes = LENGTH_BYTES + length;
+    if incoming.len() < frame_bytes {
+        incoming.reserve(frame_bytes - incoming.len());
         return None;
     }
-    let mut frame = incoming.split_to(4 + length).freeze();
-    frame.advance(4);
+
+    let mut frame = incoming.split_to(frame_bytes).freeze();
+    frame.advance(LENGTH_BYTES);
     let kind = match frame.get_u8() {
         1 => Kind::Put,
         2 => Kind::Get,
@@ -48,8 +52,8 @@ pub fn take(incoming: &mut BytesMut) -> Option<Frame> {
         _ => Kind::Found,
     };
     let id = frame.get_u64();
-    let key = usize::from(frame.get_u16());
-    let key = frame.split_to(key);
+    let key_bytes = usize::from(frame.get_u16());
+    let key = frame.split_to(key_bytes);
     Some(Frame {
         kind,
         id,

@@ -44,6 +44,8 @@ impl Log {
         batch.bytes.extend_from_slice(key);
         batch.bytes.extend_from_slice(value);
         batch.waiters.push(waiter);
+
+        // The writer only waits while the batch is empty.
         if batch.waiters.len() == 1 {
             self.0.filled.notify_one();
         }
@@ -59,6 +61,7 @@ fn write(shared: &SharedBatch, mut file: File, synced: &UnboundedSender<Vec<Wait
             .expect("no thread panics while it appends");
         let Batch { bytes, waiters } = std::mem::take(&mut *batch);
         drop(batch);
+
         if let Err(error) = file.write_all(&bytes).and_then(|()| file.sync_data()) {
             // Nothing is acknowledged after a failed write, so client requests time out.
             eprintln!("failed to write the log: {error}");

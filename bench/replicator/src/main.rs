@@ -54,12 +54,14 @@ async fn main() -> io::Result<()> {
         return Err(io::Error::other(format!("no port given for member {me}")));
     };
     let listener = TcpListener::bind(("127.0.0.1", *port)).await?;
+
     let (synced, durable) = mpsc::unbounded_channel();
-    let log = log
-        .map(File::create)
-        .transpose()?
-        .map(|file| Log::start(file, synced));
+    let log = match log {
+        Some(path) => Some(Log::start(File::create(path)?, synced)),
+        None => None,
+    };
     let node = Rc::new(Node::new(me, ports.len(), log));
+
     LocalSet::new()
         .run_until(run(node, listener, ports, durable))
         .await
@@ -74,12 +76,16 @@ async fn run(
     for peer in node.others() {
         spawn_local(Rc::clone(&node).send_to_peer(peer, ports[peer]));
     }
+
     let responder = Rc::clone(&node);
     spawn_local(async move {
         while let Some(waiters) = durable.recv().await {
-            waiters.into_iter().for_each(|waiter| responder.on_stored(waiter));
+            for waiter in waiters {
+                responder.on_stored(waiter);
+            }
         }
     });
+
     loop {
         let (stream, _) = listener.accept().await?;
         // A failed connection must not stop the process, so ignore the result.
@@ -89,12 +95,15 @@ async fn run(
 
 async fn serve_connection(node: Rc<Node>, mut stream: TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
+
+    // A peer introduces itself with two bytes: `PEER` and its index.
     let mut incoming = BytesMut::with_capacity(BUFFER_BYTES);
     while incoming.len() < 2 {
         if stream.read_buf(&mut incoming).await? == 0 {
             return Ok(());
         }
     }
+
     if incoming[0] != PEER {
         return node.serve_client(stream, incoming).await;
     }

@@ -22,7 +22,7 @@ use crate::log::Log;
 /// The number of processes that must store a put, or answer a get.
 const QUORUM: u8 = 2;
 const REQUEST_BYTES_MAX: usize = 64 << 20;
-const PAUSE: Duration = Duration::from_millis(20);
+const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// A put that is waiting to be stored. Once it is, the process replies to `origin`, the member that received
 /// it from the client and counts the copies.
@@ -89,19 +89,24 @@ impl Node {
 
     pub fn on_stored(&self, Waiter { origin, id }: Waiter) {
         if origin == self.me {
-            self.add_reply(id, None)
+            self.add_reply(id, None);
         } else {
-            self.send(origin, Kind::Stored, id, b"", b"")
+            self.send(origin, Kind::Stored, id, b"", b"");
         }
     }
 
+    /// Counts a reply to request `id`, and completes the request once it has a quorum.
     fn add_reply(&self, id: u64, value: Option<Bytes>) {
         let mut running = self.running.borrow_mut();
         let Some(request) = running.get_mut(&id) else {
             return;
         };
+
         request.votes += 1;
-        request.value = value.or(request.value.take());
+        if value.is_some() {
+            request.value = value;
+        }
+
         if request.votes == QUORUM
             && let Some(request) = running.remove(&id)
         {
@@ -110,32 +115,33 @@ impl Node {
         }
     }
 
+    /// Registers a request. Returns its ID, and the receiver of its result.
     fn begin(&self) -> (u64, oneshot::Receiver<Option<Bytes>>) {
         let (done, answer) = oneshot::channel();
         let id = self.next_id.replace(self.next_id.get() + 1);
-        self.running.borrow_mut().insert(
-            id,
-            PendingRequest {
-                votes: 0,
-                value: None,
-                done,
-            },
-        );
+        let request = PendingRequest {
+            votes: 0,
+            value: None,
+            done,
+        };
+        self.running.borrow_mut().insert(id, request);
         (id, answer)
     }
 
     async fn put(&self, key: &[u8], value: &[u8]) -> Option<Bytes> {
         let (id, answer) = self.begin();
-        self.others()
-            .for_each(|to| self.send(to, Kind::Put, id, key, value));
+        for to in self.others() {
+            self.send(to, Kind::Put, id, key, value);
+        }
         self.store(key, value, Waiter { origin: self.me, id });
         answer.await.ok().flatten()
     }
 
     async fn get(&self, key: &[u8]) -> Option<Bytes> {
         let (id, answer) = self.begin();
-        self.others()
-            .for_each(|to| self.send(to, Kind::Get, id, key, b""));
+        for to in self.others() {
+            self.send(to, Kind::Get, id, key, b"");
+        }
         let own = self.copies.borrow().get(key).cloned();
         self.add_reply(id, own);
         answer.await.ok().flatten()
@@ -171,23 +177,18 @@ impl Node {
                     value,
                     ..RpbContent::default()
                 });
-                client_frame::put(
-                    out,
-                    &RpbGetResp {
-                        content: content.into_iter().collect(),
-                        ..Default::default()
-                    },
-                );
+                let response = RpbGetResp {
+                    content: content.into_iter().collect(),
+                    ..Default::default()
+                };
+                client_frame::put(out, &response);
             }
             _ => {
-                let errmsg = Bytes::from_static(b"the replicator supports only gets and puts");
-                client_frame::put(
-                    out,
-                    &RpbErrorResp {
-                        errmsg,
-                        ..Default::default()
-                    },
-                );
+                let response = RpbErrorResp {
+                    errmsg: Bytes::from_static(b"the replicator supports only gets and puts"),
+                    ..Default::default()
+                };
+                client_frame::put(out, &response);
             }
         }
         Ok(())
@@ -205,16 +206,12 @@ impl Node {
                     Kind::Put => self.store(&key, &value, Waiter { origin: from, id }),
                     Kind::Get => {
                         let copies = self.copies.borrow();
-                        self.send(
-                            from,
-                            Kind::Found,
-                            id,
-                            b"",
-                            copies.get(&key).map_or(b"", |copy| copy),
-                        );
+                        let copy = copies.get(&key).map(|copy| &copy[..]).unwrap_or_default();
+                        self.send(from, Kind::Found, id, b"", copy);
                     }
                     Kind::Stored => self.add_reply(id, None),
-                    Kind::Found => self.add_reply(id, Some(value).filter(|value| !value.is_empty())),
+                    Kind::Found if value.is_empty() => self.add_reply(id, None),
+                    Kind::Found => self.add_reply(id, Some(value)),
                 }
             }
             if stream.read_buf(&mut incoming).await? == 0 {
@@ -228,11 +225,12 @@ impl Node {
         let mut stream = loop {
             match TcpStream::connect(("127.0.0.1", port)).await {
                 Ok(stream) => break stream,
-                Err(_) => tokio::time::sleep(PAUSE).await,
+                Err(_) => tokio::time::sleep(CONNECT_RETRY_DELAY).await,
             }
         };
         stream.set_nodelay(true)?;
         stream.write_all(&[PEER, self.me as u8]).await?;
+
         loop {
             let out = self.peers[peer].bytes.borrow_mut().split();
             if out.is_empty() {
