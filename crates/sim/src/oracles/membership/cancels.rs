@@ -28,34 +28,33 @@ impl CancelOracle {
     /// Called when `node` changes its ring. Must not be called while there are rival rings for another
     /// reason.
     pub fn on_ring_changed(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
-        // Members do not wait for a removed node, so they can be any number of steps ahead of it.
-        let has_removed = || {
-            let mut members = snapshot
-                .statuses()
-                .flat_map(|status| status.cluster().members.values());
-            members.any(|member| member.status == MemberStatus::Removed)
-        };
-        if self.rings.is_empty() || findings.skip_if(has_removed(), Skip::ClusterChanged) {
+        if self.rings.is_empty() {
             return;
         }
+
+        // Members do not wait for a removed node, so they can be any number of steps ahead of it.
+        let mut members = snapshot
+            .statuses()
+            .flat_map(|status| status.cluster().members.values());
+        if members.any(|member| member.status == MemberStatus::Removed) {
+            findings.skip(Skip::ClusterChanged);
+            return;
+        }
+
         let in_use = snapshot
             .statuses()
             .map(|status| status.cluster().ring.version())
             .collect();
         if let Some((cancel, rival)) = self.find_rival(&in_use) {
-            findings.add(
-                Promise::RingConverge,
-                found(ViolationKind::Other, node, snapshot.at_ns),
-                || {
-                    format!(
-                        "at {}, nodes use both {cancel}, which a cancel created, and {rival}",
-                        seconds(snapshot.at_ns)
-                    )
-                },
-            );
+            let facts = found(ViolationKind::Other, node, snapshot.at_ns);
+            findings.add(Promise::RingConverge, facts, || {
+                let at = seconds(snapshot.at_ns);
+                format!("at {at}, nodes use both {cancel}, which a cancel created, and {rival}")
+            });
         }
     }
 
+    /// Returns the ring of a cancel and another with the same epoch, if both are `in_use`.
     fn find_rival(&self, in_use: &BTreeSet<RingVersion>) -> Option<(RingVersion, RingVersion)> {
         self.rings.intersection(in_use).find_map(|cancel| {
             let rival = in_use

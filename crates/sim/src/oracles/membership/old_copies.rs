@@ -32,6 +32,16 @@ struct Unaware {
     witnesses: BTreeMap<NodeId, Witness>,
 }
 
+impl Unaware {
+    /// Returns a witness whose answer has arrived, and the time of its arrival.
+    fn heard_witness(&self) -> Option<(NodeId, u64)> {
+        self.witnesses.iter().find_map(|(peer, witness)| match witness {
+            Witness::Heard(at_ns) => Some((*peer, *at_ns)),
+            _ => None,
+        })
+    }
+}
+
 /// The progress of a peer that received an acknowledgement of the missing data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Witness {
@@ -51,29 +61,25 @@ impl OldCopyOracle {
 
     /// Called when `node` starts. `held` describes what its disk holds.
     pub fn on_start(&mut self, node: NodeId, held: StoreMark) {
+        // `Lookup` has no iterator, so `retain` visits the entries.
         let mut witnesses = BTreeMap::new();
-        self.acknowledged.retain(|(peer, of), mark| {
-            if *of == node && mark.store == held.store && mark.commits > held.commits {
-                witnesses.insert(*peer, mark.boot < held.boot);
+        let mut reuses_boot = false;
+        self.acknowledged.retain(|(peer, sender), mark| {
+            if *sender == node && mark.store == held.store && mark.commits > held.commits {
+                witnesses.insert(*peer, Witness::Silent);
+                reuses_boot |= mark.boot >= held.boot;
             }
             true
         });
+        if witnesses.is_empty() {
+            return;
+        }
+
         // A copy that reuses a boot count is detected by that count instead.
-        if !witnesses.is_empty()
-            && self.judged.insert(node)
-            && witnesses.values().all(|is_earlier| *is_earlier)
-        {
-            let witnesses = witnesses
-                .into_keys()
-                .map(|peer| (peer, Witness::Silent))
-                .collect();
-            self.unaware.insert(
-                node,
-                Unaware {
-                    boot: held.boot,
-                    witnesses,
-                },
-            );
+        let is_first_loss = self.judged.insert(node);
+        if is_first_loss && !reuses_boot {
+            let boot = held.boot;
+            self.unaware.insert(node, Unaware { boot, witnesses });
         }
     }
 
@@ -105,16 +111,16 @@ impl OldCopyOracle {
         mine: StoreMark,
         yours: Option<StoreMark>,
     ) {
-        let is_present_boot = self
+        let is_current_boot = self
             .unaware
             .get(&from)
             .is_some_and(|unaware| unaware.boot == mine.boot);
-        if let Some(witness @ Witness::Silent) = self.witness(from, to).filter(|_| is_present_boot) {
+        if is_current_boot && let Some(witness @ Witness::Silent) = self.witness(from, to) {
             *witness = Witness::Greeted;
         }
-        if let Some(witness) = self
-            .witness(to, from)
-            .filter(|witness| **witness == Witness::Answered(yours))
+
+        if let Some(witness) = self.witness(to, from)
+            && *witness == Witness::Answered(yours)
         {
             *witness = Witness::Heard(at_ns);
         }
@@ -124,7 +130,8 @@ impl OldCopyOracle {
         self.unaware.get_mut(&node)?.witnesses.get_mut(&peer)
     }
 
-    /// Must be called between node inputs. A node that `is_recovering` has noticed the loss some other way.
+    /// Reports each node that serves although a witness has answered it, once. Must be called between node
+    /// inputs. A node that `is_recovering` has noticed the loss some other way.
     pub fn inspect(
         &mut self,
         is_recovering: impl Fn(NodeId) -> bool,
@@ -133,22 +140,19 @@ impl OldCopyOracle {
     ) {
         self.unaware.retain(|node, _| !is_recovering(*node));
         self.unaware.retain(|node, unaware| {
-            let heard = unaware
-                .witnesses
-                .iter()
-                .find_map(|(peer, witness)| match witness {
-                    Witness::Heard(at_ns) => Some((*peer, *at_ns)),
-                    _ => None,
-                });
-            let Some((peer, at_ns)) = heard.filter(|_| serves(*node)) else {
+            let Some((peer, at_ns)) = unaware.heard_witness() else {
                 return true;
             };
+            if !serves(*node) {
+                return true;
+            }
+
             let facts = found(ViolationKind::Other, *node, at_ns).peer(number(peer));
             findings.add(Promise::RingConverge, facts, || {
+                let at = seconds(at_ns);
                 format!(
                     "{node} lacks updates that it had acknowledged to {peer}, and did not notice that \
-                     when {peer} answered at {}",
-                    seconds(at_ns)
+                     when {peer} answered at {at}"
                 )
             });
             false

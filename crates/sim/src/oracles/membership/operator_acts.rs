@@ -20,14 +20,28 @@ use crate::world::cluster_snapshot::ClusterSnapshot;
 pub struct OperatorActOracle {
     /// The calls whose effect must persist.
     calls: BTreeSet<(NodeId, CallId)>,
-    /// The state that each node had saved when it acknowledged an action, with the time.
-    acknowledged: Vec<(NodeId, u64, Arc<Cluster>)>,
+    acknowledged: Vec<AcknowledgedAction>,
     was_cancel_tried: bool,
     /// When a fault last destroyed the saved cluster state of each node.
     state_lost_ns: BTreeMap<NodeId, u64>,
-    /// The commits that make a member leave, on a node that knows an earlier leave was cancelled. A later
-    /// cancel voids them.
-    second_leaves: Vec<(NodeId, CallId, NodeId)>,
+    second_leaves: Vec<SecondLeave>,
+}
+
+#[derive(Debug)]
+struct AcknowledgedAction {
+    node: NodeId,
+    at_ns: u64,
+    /// The cluster state that the node had saved at the time.
+    saved: Arc<Cluster>,
+}
+
+/// A commit that makes `member` leave, on a `node` that knows an earlier leave was cancelled. A later cancel
+/// voids it.
+#[derive(Debug)]
+struct SecondLeave {
+    node: NodeId,
+    call: CallId,
+    member: NodeId,
 }
 
 impl OperatorActOracle {
@@ -39,124 +53,125 @@ impl OperatorActOracle {
                 self.second_leaves.clear();
             }
             (AdminOp::Commit { .. }, Some(cluster)) if cluster.ring.phase().is_none() => {
-                let stays = |member: &NodeId| {
-                    cluster
-                        .members
-                        .get(member)
-                        .is_some_and(|entry| entry.status == MemberStatus::Leaving)
-                };
-                let staged = cluster.staged.value.iter();
-                let leaving = staged.filter(|(member, change)| **change == Change::Leave && stays(member));
-                self.second_leaves
-                    .extend(leaving.map(|(member, _)| (node, *call, *member)));
+                for (&member, change) in &cluster.staged.value {
+                    if *change == Change::Leave && has_begun_to_leave(cluster, member) {
+                        self.second_leaves.push(SecondLeave {
+                            node,
+                            call: *call,
+                            member,
+                        });
+                    }
+                }
             }
             _ => {}
         }
-        if !matches!(
+
+        let is_planning = matches!(
             op,
             AdminOp::Stage { .. } | AdminOp::StageN { .. } | AdminOp::Clear | AdminOp::Plan
-        ) {
+        );
+        if !is_planning {
             self.calls.insert((node, *call));
         }
     }
 
     pub fn on_reply(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, reply: &AdminReply) {
+        let must_persist = self.calls.remove(&(node, reply.call));
         if reply.result.is_err() {
             self.second_leaves
-                .retain(|(other, call, _)| (*other, *call) != (node, reply.call));
-        }
-        if self.calls.remove(&(node, reply.call)) && reply.result.is_ok() {
-            self.acknowledged.extend(
-                snapshot
-                    .disk(node)
-                    .cluster
-                    .clone()
-                    .map(|saved| (node, snapshot.at_ns, saved)),
-            );
+                .retain(|leave| (leave.node, leave.call) != (node, reply.call));
+        } else if must_persist && let Some(saved) = &snapshot.disk(node).cluster {
+            self.acknowledged.push(AcknowledgedAction {
+                node,
+                at_ns: snapshot.at_ns,
+                saved: saved.clone(),
+            });
         }
     }
 
     pub fn on_saved_state_lost(&mut self, at_ns: u64, node: NodeId) {
         self.state_lost_ns.insert(node, at_ns);
-        self.second_leaves.retain(|(other, ..)| *other != node);
+        self.second_leaves.retain(|leave| leave.node != node);
     }
 
     pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, losses: &Losses, findings: &mut Findings) {
         // A run that did not settle is reported elsewhere.
-        let mut serving = snapshot.statuses().filter(cartwheel_core::Status::serves);
-        let Some(last) = serving
-            .next()
-            .map(|status| status.cluster())
-            .filter(|cluster| cluster.ring.phase().is_none())
-        else {
+        let Some(status) = snapshot.statuses().find(|status| status.serves()) else {
             return;
         };
+        let last = status.cluster();
+        if last.ring.phase().is_some() {
+            return;
+        }
+
         let is_lost = |node: NodeId| losses.has_lost(node) || !snapshot.process(node).exists;
-        for &(node, call, member) in &self.second_leaves {
+        for &SecondLeave { node, call, member } in &self.second_leaves {
             let is_acknowledged = !self.calls.contains(&(node, call));
             if is_acknowledged && !is_lost(node) && last.status(member) == Some(MemberStatus::Member) {
-                findings.add(
-                    Promise::RingConverge,
-                    found(ViolationKind::Other, node, snapshot.at_ns),
-                    || {
-                        format!(
-                            "{node} acknowledged the second leave of {member}, but at the end it is still \
+                let facts = found(ViolationKind::Other, node, snapshot.at_ns);
+                findings.add(Promise::RingConverge, facts, || {
+                    format!(
+                        "{node} acknowledged the second leave of {member}, but at the end it is still \
                          a member"
-                        )
-                    },
-                );
+                    )
+                });
             }
         }
-        for (node, at_ns, saved) in &self.acknowledged {
-            if findings.skip_if(
-                is_lost(*node) || self.state_lost_ns.get(node) >= Some(at_ns),
-                Skip::DataLost,
-            ) {
+
+        for AcknowledgedAction { node, at_ns, saved } in &self.acknowledged {
+            if is_lost(*node) || self.state_lost_ns.get(node) >= Some(at_ns) {
+                findings.skip(Skip::DataLost);
                 continue;
             }
+
             findings.count(Promise::RingConverge, 1);
             if let Some(what) = self.find_lost_action(saved, last) {
-                findings.add(Promise::RingConverge, found(ViolationKind::Other, *node, *at_ns), || {
+                let facts = found(ViolationKind::Other, *node, *at_ns);
+                findings.add(Promise::RingConverge, facts, || {
+                    let at = seconds(*at_ns);
                     format!(
-                        "{node} acknowledged {what} to an operator at {}, but at the end it has no effect",
-                        seconds(*at_ns)
+                        "{node} acknowledged {what} to an operator at {at}, but at the end it has no effect"
                     )
                 });
             }
         }
     }
 
+    /// Names an action that is in the `saved` cluster state, but not in the `last` one of the run.
     fn find_lost_action(&self, saved: &Cluster, last: &Cluster) -> Option<&'static str> {
-        let lacks_props = saved
-            .props
-            .iter()
-            .any(|(bucket, props)| last.props.get(bucket) < Some(props));
-        let lacks_type = saved
-            .types
-            .iter()
-            .any(|(name, acked)| last.types.get(name).map(|kept| &kept.props) < Some(&acked.props));
-        let may_stay = |node: NodeId| {
-            let has_begun_to_leave = last
-                .members
-                .get(&node)
-                .is_some_and(|member| member.status == MemberStatus::Leaving);
-            self.was_cancel_tried && has_begun_to_leave && saved.is_active(node)
-        };
-        let lacks_status = saved
-            .members
-            .keys()
-            .any(|node| last.status(*node) < saved.status(*node) && !may_stay(*node));
-        let lacks_homes =
-            usize::from(last.homes_per_get()) < usize::from(saved.wanted_n()).min(last.active().count());
-        let acts = [
-            (lacks_props, "bucket properties"),
-            (lacks_type, "a bucket type"),
-            (lacks_status, "a membership change"),
-            (lacks_homes && !self.was_cancel_tried, "a higher N"),
-        ];
-        acts.into_iter()
-            .find_map(|(is_lost, what)| is_lost.then_some(what))
+        for (bucket, props) in saved.props.iter() {
+            if last.props.get(bucket) < Some(props) {
+                return Some("bucket properties");
+            }
+        }
+        for (name, acked) in saved.types.iter() {
+            if last.types.get(name).map(|kept| &kept.props) < Some(&acked.props) {
+                return Some("a bucket type");
+            }
+        }
+
+        for &node in saved.members.keys() {
+            let may_be_cancelled =
+                self.was_cancel_tried && has_begun_to_leave(last, node) && saved.is_active(node);
+            if last.status(node) < saved.status(node) && !may_be_cancelled {
+                return Some("a membership change");
+            }
+        }
+
+        let reachable_n = usize::from(saved.wanted_n()).min(last.active().count());
+        if usize::from(last.homes_per_get()) < reachable_n && !self.was_cancel_tried {
+            return Some("a higher N");
+        }
+        None
     }
+}
+
+/// Returns whether the entry of `node` says that it is leaving, which it still does after a cancel.
+fn has_begun_to_leave(cluster: &Cluster, node: NodeId) -> bool {
+    cluster
+        .members
+        .get(&node)
+        .is_some_and(|member| member.status == MemberStatus::Leaving)
 }
 
 #[cfg(test)]
@@ -209,7 +224,11 @@ mod tests {
                 .update(NodeId(99), |member| member.status = MemberStatus::Member);
             for (lost_ns, node, violations) in [(11, 1, 0), (9, 1, 1), (11, 2, 1)] {
                 let mut oracle = OperatorActOracle::default();
-                oracle.acknowledged.push((NodeId(1), 10, Arc::new(saved.clone())));
+                oracle.acknowledged.push(AcknowledgedAction {
+                    node: NodeId(1),
+                    at_ns: 10,
+                    saved: Arc::new(saved.clone()),
+                });
                 oracle.on_saved_state_lost(lost_ns, NodeId(node));
                 let mut findings = Findings::default();
                 oracle.finish(snapshot, &Losses::default(), &mut findings);

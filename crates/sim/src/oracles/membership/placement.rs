@@ -37,6 +37,7 @@ const IMBALANCE_MAX: usize = 2;
 pub struct PlacementOracle {
     first_imbalance: usize,
     checked: BTreeSet<RingVersion>,
+    /// The homes of all partitions, in each ring so far.
     layouts: BTreeSet<Vec<NodeId>>,
 }
 
@@ -50,33 +51,49 @@ impl PlacementOracle {
         if version.epoch.0 == 0 || !self.checked.insert(version) {
             return;
         }
-        let homes = cluster.ring.next_homes().unwrap_or(cluster.ring.homes());
+
         // Nodes that start with a saved ring report no change until they copy data for the next one.
         if version.epoch.0 <= RingEpoch::FIRST.0 + 1 {
             self.first_imbalance = imbalance(&cluster.ring.homes_of_all(snapshot.n));
         }
-        let is_copying = cluster.ring.phase() == Some(Phase::Copying);
-        let imbalance = imbalance(homes);
-        // A cancel returns to homes that were chosen for earlier shares.
-        let is_new = self.layouts.insert(homes.to_vec());
-        let is_uneven = (is_new || is_copying)
-            && imbalance > self.first_imbalance.max(IMBALANCE_MAX)
-            && has_equal_shares(cluster, homes);
-        let problem = (!has_distinct_homes(&cluster.ring, snapshot.n))
-            .then(|| "a partition has fewer homes than N".to_string())
-            .or_else(|| find_non_member(cluster, homes).filter(|_| is_copying))
-            .or_else(|| find_crowded_zone(cluster, homes).filter(|_| is_copying))
-            .or_else(|| find_double_home(homes, cluster.ring.partitions() as usize))
-            .or_else(|| {
-                is_uneven.then(|| format!("one node holds {imbalance} more partitions than another"))
-            });
-        if let Some(problem) = problem {
+
+        if let Some(problem) = self.find_problem(cluster, snapshot.n) {
             let at = seconds(snapshot.at_ns);
             let facts = found(ViolationKind::WrongRing, node, snapshot.at_ns).detail(&problem);
             findings.add(Promise::Placement, facts, || {
                 format!("{node} uses the ring of {version} since {at}, in which {problem}")
             });
         }
+    }
+
+    /// Records the layout of a new ring, and describes the first rule that it breaks.
+    fn find_problem(&mut self, cluster: &Cluster, n: u8) -> Option<String> {
+        let ring = &cluster.ring;
+        let homes = ring.next_homes().unwrap_or(ring.homes());
+        let is_new = self.layouts.insert(homes.to_vec());
+        let is_copying = ring.phase() == Some(Phase::Copying);
+
+        if !has_distinct_homes(ring, n) {
+            return Some("a partition has fewer homes than N".into());
+        }
+        if is_copying && let Some(problem) = find_non_member(cluster, homes) {
+            return Some(problem);
+        }
+        if is_copying && let Some(problem) = find_crowded_zone(cluster, homes) {
+            return Some(problem);
+        }
+        if let Some(problem) = find_double_home(homes, ring.partitions() as usize) {
+            return Some(problem);
+        }
+
+        // A cancel returns to homes that were chosen for earlier shares.
+        if !is_new && !is_copying {
+            return None;
+        }
+        let imbalance = imbalance(homes);
+        let is_uneven =
+            imbalance > self.first_imbalance.max(IMBALANCE_MAX) && has_equal_shares(cluster, homes);
+        is_uneven.then(|| format!("one node holds {imbalance} more partitions than another"))
     }
 
     /// Checks at the end of a run that each record is on one of its homes. `ring` is the final ring of all
@@ -90,6 +107,7 @@ impl PlacementOracle {
             if !process.exists || status.is_none_or(|status| status.is_gone()) {
                 continue;
             }
+
             let stray = |key: &&Key| !ring.is_home(node, key.token(), snapshot.n);
             if let Some(key) = process.disk.keys().find(stray) {
                 let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
@@ -101,7 +119,7 @@ impl PlacementOracle {
     }
 }
 
-/// A ring with fewer than `n` owners needs only as many homes as it has owners.
+/// Returns whether each partition has `n` distinct homes, or as many as the ring has owners.
 fn has_distinct_homes(ring: &Ring, n: u8) -> bool {
     let count = |homes: &[NodeId]| homes.iter().collect::<BTreeSet<_>>().len().min(usize::from(n));
     let homes_min = count(ring.homes()).min(count(ring.next_homes().unwrap_or(ring.homes())));
@@ -110,6 +128,7 @@ fn has_distinct_homes(ring: &Ring, n: u8) -> bool {
         .into_iter()
         .map(usize::from)
         .fold(homes_min, usize::min);
+
     let fits = |homes: &[NodeId]| count(homes) == homes.len() && homes.len() >= homes_min;
     (0..ring.partitions()).map(Partition).all(|partition| {
         let placement = ring.partition_placement(partition, n);
@@ -117,20 +136,18 @@ fn has_distinct_homes(ring: &Ring, n: u8) -> bool {
     })
 }
 
+/// Finds a partition whose `homes` span fewer zones than they could.
 fn find_crowded_zone(cluster: &Cluster, homes: &[NodeId]) -> Option<String> {
     let zone_of = |node: &NodeId| cluster.members.get(node).map(|member| &member.share.value.zone);
     let zones: Vec<_> = homes.iter().map(zone_of).collect();
     let n = homes.len() / cluster.ring.partitions() as usize;
+
     // A replacement takes over one node's positions unchanged, even in a ring from an earlier release.
-    if cluster
-        .ring
-        .homes_of_all(n as u8)
-        .iter()
-        .map(zone_of)
-        .eq(zones.iter().copied())
-    {
+    let old_homes = cluster.ring.homes_of_all(n as u8);
+    if old_homes.iter().map(zone_of).eq(zones.iter().copied()) {
         return None;
     }
+
     let wanted = BTreeSet::from_iter(&zones).len().min(n);
     let partition = zones
         .chunks(n)
@@ -157,25 +174,26 @@ fn has_equal_shares(cluster: &Cluster, homes: &[NodeId]) -> bool {
 
 /// Finds a partition that lists a home twice. `homes` is the concatenation of each partition's homes.
 fn find_double_home(homes: &[NodeId], partitions: usize) -> Option<String> {
-    homes
-        .chunks(homes.len() / partitions)
-        .enumerate()
-        .find_map(|(partition, homes)| {
-            let twice = homes
-                .iter()
-                .find(|home| homes.iter().filter(|other| other == home).count() > 1)?;
-            Some(format!("partition {partition} has {twice} as a home twice"))
-        })
+    for (partition, homes) in homes.chunks(homes.len() / partitions).enumerate() {
+        for (index, home) in homes.iter().enumerate() {
+            if homes[index + 1..].contains(home) {
+                return Some(format!("partition {partition} has {home} as a home twice"));
+            }
+        }
+    }
+    None
 }
 
 /// Returns the largest difference between two nodes' partition counts.
 fn imbalance(homes: &[NodeId]) -> usize {
-    let mut kept: BTreeMap<NodeId, usize> = BTreeMap::new();
-    homes.iter().for_each(|home| *kept.entry(*home).or_default() += 1);
-    kept.values()
-        .max()
-        .zip(kept.values().min())
-        .map_or(0, |(most, least)| most - least)
+    let mut counts: BTreeMap<NodeId, usize> = BTreeMap::new();
+    for home in homes {
+        *counts.entry(*home).or_default() += 1;
+    }
+
+    let most = counts.values().max().unwrap_or(&0);
+    let least = counts.values().min().unwrap_or(&0);
+    most - least
 }
 
 #[cfg(test)]
@@ -203,7 +221,7 @@ mod tests {
         let mut cluster = Cluster::new_node(&Ring::new(&[1, 2].map(NodeId), 8, 2).unwrap(), 2);
         for (node, zone) in [(1, 1), (2, 1), (3, 2)] {
             cluster.members.update(NodeId(node), |member| {
-                member.share.value = crate::scenario::share(1, zone)
+                member.share.value = crate::scenario::share(1, zone);
             });
         }
         let find = |homes: [u64; 4]| find_crowded_zone(&cluster, &homes.map(NodeId).repeat(4));

@@ -63,23 +63,24 @@ impl MembershipView {
                 before.epoch, self.epoch
             ));
         }
-        let status = |node: &NodeId| self.members.get(node).map(|member| member.status);
-        if let Some((node, member)) = before
-            .members
-            .iter()
-            .find(|(node, member)| status(node) < Some(member.status))
-        {
-            let now = status(node).map_or("unknown".into(), |status| status.to_string());
-            return Some(format!("{node} was {} and is {now}", member.status));
+
+        for (node, member) in before.members.iter() {
+            let status = self.members.get(node).map(|member| member.status);
+            if status < Some(member.status) {
+                let now = status.map_or("unknown".into(), |status| status.to_string());
+                return Some(format!("{node} was {} and is {now}", member.status));
+            }
         }
-        before.members.iter().find_map(|(node, member)| {
-            let number = |store| Some(self.members.get(node)?.boots.get(store)?.number);
-            let (_, boot) = member
-                .boots
-                .iter()
-                .find(|(store, boot)| number(*store) < Some(boot.number))?;
-            Some(format!("boot {} of {node} is not known any more", boot.number))
-        })
+
+        for (node, member) in before.members.iter() {
+            for (store, boot) in member.boots.iter() {
+                let known = self.members.get(node).and_then(|member| member.boots.get(store));
+                if known.is_none_or(|known| known.number < boot.number) {
+                    return Some(format!("boot {} of {node} is not known any more", boot.number));
+                }
+            }
+        }
+        None
     }
 }
 
@@ -98,12 +99,11 @@ impl RingConvergeOracle {
         findings: &mut Findings,
     ) {
         let disk = snapshot.disk(node);
-        if !has_lost
-            && self
-                .starts
-                .get(&disk.store)
-                .is_none_or(|starts| *starts <= disk.boots)
-        {
+        let has_newer_copy = self
+            .starts
+            .get(&disk.store)
+            .is_some_and(|starts| *starts > disk.boots);
+        if !has_lost && !has_newer_copy {
             let facts = found(ViolationKind::StorePutAside, node, snapshot.at_ns);
             findings.add(Promise::RingConverge, facts, || {
                 let at = seconds(snapshot.at_ns);
@@ -116,9 +116,11 @@ impl RingConvergeOracle {
         }
     }
 
+    /// Checks that the cluster state of `node` has not gone back since the last check.
     pub fn check_node(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
         let process = snapshot.process(node);
         let Some(running) = &process.node else { return };
+
         let now = MembershipView::of(process.starts, running.status().cluster());
         let before = self.views.insert(node, now.clone());
         if let Some(what) = before.and_then(|before| now.find_regression(&before)) {
@@ -136,29 +138,26 @@ impl RingConvergeOracle {
         {
             return;
         }
+
         let all = serving_nodes(snapshot);
         let Some((_, first)) = all.first() else { return };
-        let gone = first
-            .members
-            .iter()
-            .filter(|(_, member)| member.status.is_gone())
-            .map(|(node, _)| *node);
-        let to_all = |node: &NodeId| {
-            all.iter()
-                .all(|(_, cluster)| cluster.status(*node).is_some_and(|status| status.is_gone()))
-        };
-        self.departed.extend(gone.filter(to_all));
+        for (&node, member) in first.members.iter() {
+            if member.status.is_gone() && all.iter().all(|(_, cluster)| has_departed(cluster, node)) {
+                self.departed.insert(node);
+            }
+        }
     }
 
     pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
         let all = serving_nodes(snapshot);
         let mut add =
             |facts, what: String| findings.add(Promise::RingConverge, facts, || format!("at the end {what}"));
+
         for pair in all.windows(2) {
-            let [(one, known), (other, also)] = pair else {
+            let [(one, view), (other, other_view)] = pair else {
                 continue;
             };
-            if known.digest() != also.digest() {
+            if view.digest() != other_view.digest() {
                 let facts = Violation::of(ViolationKind::Disagreement)
                     .node(number(*one))
                     .peer(number(*other));
@@ -168,18 +167,20 @@ impl RingConvergeOracle {
                 );
             }
         }
+
         for (node, cluster) in &all {
             let facts = || Violation::of(ViolationKind::Other).node(number(*node));
             if let Some(phase) = cluster.ring.phase() {
                 add(facts(), format!("{node} is {phase:?}"));
             }
-            let is_back = |gone: &&NodeId| !cluster.status(**gone).is_some_and(|status| status.is_gone());
-            if let Some(back) = self.departed.iter().find(is_back) {
+
+            if let Some(back) = self.departed.iter().find(|gone| !has_departed(cluster, **gone)) {
                 add(
                     facts(),
                     format!("{back}, which had left, is back in the view of {node}"),
                 );
             }
+
             let disk = snapshot.disk(*node);
             let boot = cluster
                 .members
@@ -195,6 +196,10 @@ impl RingConvergeOracle {
             }
         }
     }
+}
+
+fn has_departed(cluster: &Cluster, node: NodeId) -> bool {
+    cluster.status(node).is_some_and(|status| status.is_gone())
 }
 
 /// Returns each serving node's view of the cluster state.

@@ -11,7 +11,7 @@ use cartwheel_check::{Skip, ViolationKind};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::{Phase, Ring, RingVersion};
-use cartwheel_core::version::Siblings;
+use cartwheel_core::version::{Siblings, Version};
 
 use crate::oracles::Findings;
 use crate::oracles::evidence::losses::Losses;
@@ -21,6 +21,7 @@ use crate::oracles::requests::durable::{Claim, covers};
 use crate::oracles::versions::ledger::LedgerOracle;
 use crate::scenario::promise::Promise;
 use crate::util::words::{join, seconds};
+use crate::workload::Truth;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 #[derive(Debug, Default)]
@@ -37,7 +38,14 @@ struct RingChange {
     has_props: bool,
     informed_members: BTreeSet<NodeId>,
     /// The old homes' durable records at the time the last of these members learned of the change.
-    records: Vec<(NodeId, Key, Siblings)>,
+    records: Vec<OldRecord>,
+}
+
+#[derive(Debug)]
+struct OldRecord {
+    home: NodeId,
+    key: Key,
+    state: Siblings,
 }
 
 impl RingStepOracle {
@@ -51,40 +59,43 @@ impl RingStepOracle {
     ) {
         let Some(ring) = snapshot.ring(node) else { return };
         if ring.phase() == Some(Phase::Copying) {
-            let (informed_members, records) = Default::default();
-            let new = || {
-                Some(RingChange {
-                    ring: ring.clone(),
-                    began_ns: snapshot.at_ns,
-                    has_props: snapshot
-                        .status(node)
-                        .is_some_and(|status| !status.cluster().props.is_empty()),
-                    informed_members,
-                    records,
-                })
-            };
-            // Nobody waits for a non-member, so it may learn of the change after fetching has started.
-            let is_awaited = snapshot
-                .status(node)
-                .is_some_and(|status| status.cluster().is_active(node))
-                && !is_gone(snapshot, node);
-            if let Some(change) = self.changes.entry(ring.advanced().version()).or_insert_with(new)
-                && is_awaited
-                && change.informed_members.insert(node)
-            {
-                change.note_records(snapshot);
-            }
+            self.on_change_learned(snapshot, node, ring);
             return;
         }
+
         // A single merge of two cluster states can take both remaining steps.
         let is_due = |version: RingVersion, change: &RingChange| {
             version == ring.version() || change.ring.advanced().advanced().version() == ring.version()
         };
         for (version, entry) in &mut self.changes {
             if let Some(mut change) = entry.take_if(|change| is_due(*version, change)) {
-                change.records.retain(|(_, key, _)| !ledger.owns(key));
+                change.records.retain(|record| !ledger.owns(&record.key));
                 change.check(snapshot, losses, node, findings);
             }
+        }
+    }
+
+    fn on_change_learned(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, ring: &Ring) {
+        let cluster = snapshot.status(node).map(|status| status.cluster());
+        let entry = self.changes.entry(ring.advanced().version()).or_insert_with(|| {
+            Some(RingChange {
+                ring: ring.clone(),
+                began_ns: snapshot.at_ns,
+                has_props: cluster.is_some_and(|cluster| !cluster.props.is_empty()),
+                informed_members: BTreeSet::new(),
+                records: Vec::new(),
+            })
+        });
+        let Some(change) = entry else { return };
+
+        // Nobody waits for a non-member, so it may learn of the change after fetching has started.
+        let is_awaited = cluster.is_some_and(|cluster| cluster.is_active(node)) && !is_gone(snapshot, node);
+        if !is_awaited {
+            return;
+        }
+
+        if change.informed_members.insert(node) {
+            change.note_records(snapshot);
         }
     }
 }
@@ -95,6 +106,7 @@ impl RingChange {
         let n_val = self
             .has_props
             .then(|| snapshot.replicas(old, key).min(snapshot.n));
+
         let mut all = Vec::new();
         for n in n_val.into_iter().chain([snapshot.n]) {
             let (new_homes, old_homes) = self.ring.transfer(self.ring.partition(key.token()), n);
@@ -111,7 +123,11 @@ impl RingChange {
             let disk = snapshot.disk(*old);
             for key in disk.keys() {
                 if !self.new_homes(snapshot, *old, key).is_empty() {
-                    self.records.push((*old, key.clone(), disk.durable(key).clone()));
+                    self.records.push(OldRecord {
+                        home: *old,
+                        key: key.clone(),
+                        state: disk.durable(key).clone(),
+                    });
                 }
             }
         }
@@ -119,37 +135,34 @@ impl RingChange {
 
     fn check(&self, snapshot: &ClusterSnapshot<'_>, losses: &Losses, node: NodeId, findings: &mut Findings) {
         let since_ns = self.began_ns;
-        for (old, key, state) in &self.records {
-            // A forgotten write has left all disks, and there is no longer any record of what replaced it.
-            let is_forgotten = |version| {
-                snapshot
-                    .truth
-                    .of_version(version)
-                    .is_some_and(|write| snapshot.truth.is_forgotten(write))
-            };
-            let state = &Siblings::from_versions(
-                state
-                    .versions()
-                    .iter()
-                    .filter(|version| !is_forgotten(*version))
-                    .cloned()
-                    .collect(),
-            );
-            let is_still_there = !findings.skip_if(losses.is_lost_since(since_ns, *old, key), Skip::DataLost)
-                && covers(snapshot.truth, snapshot.disk(*old).read(key), state);
-            if !is_still_there || findings.skip_if(is_gone(snapshot, *old), Skip::ClusterChanged) {
+        for OldRecord {
+            home: old,
+            key,
+            state,
+        } in &self.records
+        {
+            if losses.is_lost_since(since_ns, *old, key) {
+                findings.skip(Skip::DataLost);
                 continue;
             }
+            let state = &without_forgotten(snapshot.truth, state);
+            if !covers(snapshot.truth, snapshot.disk(*old).read(key), state) {
+                continue;
+            }
+            if is_gone(snapshot, *old) {
+                findings.skip(Skip::ClusterChanged);
+                continue;
+            }
+
             findings.count(Promise::NewHomesWhole, 1);
             let lacks = |new: &NodeId| {
-                !Claim {
+                let claim = Claim {
                     node: *new,
                     key,
                     state,
                     since_ns,
-                }
-                .holds(snapshot, losses)
-                    && !is_gone(snapshot, *new)
+                };
+                !claim.holds(snapshot, losses) && !is_gone(snapshot, *new)
             };
             if let Some(new) = self.new_homes(snapshot, *old, key).into_iter().find(lacks) {
                 let facts = found(ViolationKind::Other, node, snapshot.at_ns).peer(number(new));
@@ -164,6 +177,17 @@ impl RingChange {
             }
         }
     }
+}
+
+/// Returns `state` without the writes that the run has forgotten. They have left all disks, and there is no
+/// longer any record of what replaced them.
+fn without_forgotten(truth: &Truth, state: &Siblings) -> Siblings {
+    let is_remembered = |version: &&Version| {
+        truth
+            .of_version(version)
+            .is_none_or(|write| !truth.is_forgotten(write))
+    };
+    Siblings::from_versions(state.versions().iter().filter(is_remembered).cloned().collect())
 }
 
 /// Returns whether `node` was destroyed, or any node considers it gone.
